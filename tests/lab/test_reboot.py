@@ -7,15 +7,13 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import datetime
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from meshctl.lab.names import paths
 from tests.lab.conftest import ROOT, Lab
-from tests.lab.load import ASK, NODES, PING, SERVED, Interval, Load, gaps, longest, total
+from tests.lab.figures import Figures
+from tests.lab.load import NODES, Load
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -126,71 +124,6 @@ def test_nobody_gets_the_lock_while_a_host_is_away(cluster: Lab) -> None:
                 refused += other.returncode == 5
         assert run.returncode == 0
     assert refused > 0
-
-
-class Figures:
-    """What a rolling reboot cost those who were at work, from the witnesses' notes and the run's own log."""
-
-    def __init__(self, load: Load, report: dict[str, Any]) -> None:
-        self.report = report
-        self._cycles, self._moving = phases(load.lab)
-        whole = Interval(min(c.start for c in self._cycles.values()), max(c.end for c in self._cycles.values()))
-        self.writer_gap = max((took for node in NODES for took in self._slow_writes(load, node)), default=0.0)
-        self.failed_writes = sum(at > whole.start for node in NODES for at in load.failures(node))
-        self.lost_writes = [block for node in NODES for block in load.lost_writes(node)]
-        staying = {pair: self._while_both_stay(load, *pair) for pair in load.pairs()}
-        self.pings_lost = max(total(found) for pair, found in staying.items() if pair[1] != "gateway")
-        self.uplink_lost = max(total(found) for pair, found in staying.items() if pair[1] == "gateway")
-        self.moves = sorted(round(seconds, 2) for node in NODES for seconds in self._moves(load, node))
-        away = self._moving[SERVED]
-        service = [gap for gap in gaps(load.client.answers, ASK) if gap.touches(whole)]
-        self.service_lost = total(gap for gap in service if not any(gap.touches(one) for one in away))
-        self.service_moves = longest(gap for gap in service if any(gap.touches(one) for one in away))
-
-    def _slow_writes(self, load: Load, node: str) -> Iterator[float]:
-        """While others were rebooted: a host's own writer is no witness while its host goes down and comes up."""
-        cycles = [cycle for other, cycle in self._cycles.items() if other != node]
-        for at, took in load.writes(node):
-            if any(cycle.start < at < cycle.end for cycle in cycles):
-                yield took
-
-    def _while_both_stay(self, load: Load, one: str, other: str) -> list[Interval]:
-        cycles = [cycle for node, cycle in self._cycles.items() if node not in {one, other}]
-        return [gap for gap in gaps(load.pings(one, other), PING) if any(gap.touches(cycle) for cycle in cycles)]
-
-    def _moves(self, load: Load, node: str) -> Iterator[float]:
-        """As long as others could not reach the instance while it moved, away and back."""
-        (witness, *_) = (other for other in NODES if other != node)
-        for moving in self._moving[node]:
-            yield longest(gap for gap in gaps(load.pings(witness, node), PING) if gap.touches(moving))
-
-    def __str__(self) -> str:
-        seconds = ", ".join(f"{done['host']} {done['seconds']:.1f}" for done in self.report["rebooted"])
-        return (
-            f"rolling reboot: {self.report['wall_s']:.1f} s ({seconds}); longest RBD write {self.writer_gap:.2f} s, "
-            f"{self.failed_writes} failed, {len(self.lost_writes)} lost; pings lost between staying instances "
-            f"{self.pings_lost:.2f} s, to the uplink {self.uplink_lost:.2f} s; moves {self.moves} s; HTTP lost "
-            f"{self.service_lost:.2f} s, and {self.service_moves:.2f} s when it moved"
-        )
-
-
-def phases(lab: Lab, command: str = "reboot") -> tuple[dict[str, Interval], dict[str, list[Interval]]]:
-    """From the log of the last run: each host's cycle, and when its instances moved."""
-    log = max(paths(lab.name).state.glob(f"runs/*-{command}.jsonl"))
-    times: dict[tuple[str, str], float] = {}
-    for line in Path(log).read_text().splitlines():
-        event = json.loads(line)
-        times[event["event"], event.get("step", "")] = datetime.fromisoformat(event["time"]).timestamp()
-    started, ended = "step_started", "step_finished"
-    cycles = {n: Interval(times[started, f"survives@{n}"], times[ended, f"healthy@{n}"]) for n in NODES}
-    moving = {
-        n: [
-            Interval(times[started, step] - 1, times[ended, step] + 5)
-            for step in (f"incus.drain@{n}", f"incus.restore@{n}")
-        ]
-        for n in NODES
-    }
-    return cycles, moving
 
 
 @contextmanager

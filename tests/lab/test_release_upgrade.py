@@ -2,16 +2,14 @@
 
 import json
 import signal
-import time
 from collections.abc import Iterator
-from datetime import datetime
 from typing import Any
 
 import pytest
 
-from meshctl.lab.names import paths
 from tests.lab.conftest import Lab, running_lab
-from tests.lab.load import NODES, PING, Interval, Load, gaps, total
+from tests.lab.figures import Figures
+from tests.lab.load import NODES
 from tests.lab.test_reboot import host_flags, process, until, watchdogs, working
 from tests.lab.test_upgrade import status
 
@@ -34,19 +32,13 @@ def test_a_cluster_goes_to_the_next_release_under_load(bookworm: Lab) -> None:
     assert len(shown["runbook"]) == 5
     assert codenames(bookworm) == ["bookworm"] * 3
     with working(bookworm) as load:
-        began = time.time()
-        report = upgrade(bookworm)
-        figures = Figures(load, began, report["wall_s"])
-        print(figures)
-        assert figures.failed_writes == 0
-        assert figures.lost_writes == []
+        hardly_noticed(Figures(load, upgrade(bookworm), "upgrade"))
     everything_is_new(bookworm)
 
 
 def test_a_run_killed_in_the_middle_of_the_second_host_is_continued(bookworm: Lab) -> None:
-    """The controller dies, and dpkg on the host with it; then the host loses its power."""
+    """The controller dies, and dpkg on the host with it."""
     with working(bookworm) as load:
-        began = time.time()
         with process(bookworm, "upgrade", bookworm.topology, *RELEASE, "--yes") as run:
             until(lambda: status(bookworm, "node2").count("unpacked") > 1, "half installed packages", 3000)
             run.send_signal(signal.SIGKILL)
@@ -54,11 +46,8 @@ def test_a_run_killed_in_the_middle_of_the_second_host_is_continued(bookworm: La
             run.wait(10)
         assert bookworm.ssh("node2", "cat", "/var/lib/meshctl/masked").split()
         report = upgrade(bookworm)
-        figures = Figures(load, began, time.time() - began)
-        print(figures)
+        hardly_noticed(Figures(load, report, "upgrade", runs=2))
         assert [host for host, found in report["packages"].items() if found] == ["node3"]
-        assert figures.failed_writes == 0
-        assert figures.lost_writes == []
     everything_is_new(bookworm)
 
 
@@ -73,6 +62,16 @@ def test_a_newer_incus_comes_from_the_backports() -> None:
         assert {one["available"][0] for one in first["packages"]["node1"]} == {"7"}
         assert (again["changed"], again["packages"]["node1"]) == (0, [])
         assert lab.ssh("node3", "incus", "--version").startswith("7.")
+
+
+def hardly_noticed(figures: Figures) -> None:
+    """The figures that an owner is promised: on a machine that has nothing else to do."""
+    print(figures)
+    assert figures.failed_writes == 0
+    assert figures.lost_writes == []
+    assert figures.writer_gap < 2, figures
+    assert figures.pings_lost < 1, figures
+    assert max(figures.moves) < 6, figures
 
 
 def upgrade(lab: Lab) -> dict[str, Any]:
@@ -99,51 +98,3 @@ def everything_is_new(lab: Lab) -> None:
     assert json.loads(lab.ssh("node1", "ceph", "osd", "dump", "-f", "json"))["require_osd_release"] == "reef"
     assert upgrade(lab)["changed"] == 0
     assert lab.bootstrap()["changed"] == 0
-
-
-class Figures:
-    """What it cost those who were at work on hosts that stayed."""
-
-    def __init__(self, load: Load, began: float, seconds: float) -> None:
-        self._seconds = seconds
-        self.failed_writes = sum(at > began for node in NODES for at in load.failures(node))
-        cycles = _cycles(load.lab)
-        self._hosts = {node: round(cycle.seconds) for node, cycle in cycles.items()}
-        away = {node: cycles.get(node) for node in NODES}
-        self._slowest = max(
-            (
-                took
-                for node in NODES
-                for at, took in load.writes(node)
-                if at > began and not ((own := away[node]) and own.start < at < own.end)
-            ),
-            default=0.0,
-        )
-        others = {(one, other): [cycles[n] for n in cycles if n not in {one, other}] for one, other in load.pairs()}
-        self._pings = max(
-            total(gap for gap in gaps(load.pings(*pair), PING) if any(gap.touches(cycle) for cycle in staying))
-            for pair, staying in others.items()
-        )
-        self.lost_writes = [block for node in NODES for block in load.lost_writes(node)]
-
-    def __str__(self) -> str:
-        return (
-            f"release upgrade: {self._seconds:.0f} s, hosts {self._hosts} s; longest RBD write {self._slowest:.2f} s, "
-            f"{self.failed_writes} failed, {len(self.lost_writes)} lost; pings lost between instances that stay "
-            f"{self._pings:.2f} s"
-        )
-
-
-def _cycles(lab: Lab) -> dict[str, Interval]:
-    """Each host's, from its first drain to its last gate, over all runs."""
-    starts: dict[str, float] = {}
-    ends: dict[str, float] = {}
-    for log in sorted(paths(lab.name).state.glob("runs/*-upgrade.jsonl")):
-        for event in map(json.loads, log.read_text().splitlines()):
-            step, _, node = event.get("step", "").partition("@")
-            at = datetime.fromisoformat(event["time"]).timestamp()
-            if (event["event"], step) == ("step_started", "survives"):
-                starts.setdefault(node, at)
-            elif (event["event"], step) == ("step_finished", "healthy"):
-                ends[node] = at
-    return {node: Interval(starts[node], ends[node]) for node in NODES if node in starts.keys() & ends.keys()}

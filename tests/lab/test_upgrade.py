@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 
 from tests.lab.conftest import Lab
+from tests.lab.figures import phases
 from tests.lab.load import NODES, PING, Interval, Load, gaps, longest, total
 from tests.lab.newer import Newer
-from tests.lab.test_reboot import boot, host_flags, phases, process, until, watchdogs, working
+from tests.lab.test_reboot import boot, host_flags, process, until, watchdogs, working
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
