@@ -149,8 +149,9 @@ class DryRunHost(Host):
     async def put(self, files: Files) -> frozenset[str]:
         """Record a diff for each file that would be written."""
         differing = await self.differing(files)
-        for path in sorted(differing):
-            diff = await self._diff(path, files[path])
+        paths = sorted(differing)
+        diffs = await asyncio.gather(*(self._diff(path, files[path]) for path in paths))
+        for path, diff in zip(paths, diffs, strict=True):
             self._record(HostChange(self.name, "file", path, "content, mode or owner differs", diff))
         return differing
 

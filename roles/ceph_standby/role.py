@@ -19,7 +19,7 @@ class CephStandbyRole(Role):
     name: ClassVar[str] = "ceph_standby"
     summary: ClassVar[str] = "a Ceph manager on every host, ready to take over"
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_health"})
-    poll: ClassVar[float] = 0.2
+    poll: ClassVar[float] = 0.8
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Start the manager; the first host's runs already (ceph_mgr), unless it joined after the cluster's creation.

@@ -2,9 +2,8 @@
 
 from pathlib import Path
 
-from meshctl.host.base import Files, Host, text
+from meshctl.host.base import Files, text
 from meshctl.host.managed import HEADER
-from meshctl.services.units import units
 
 SCRIPT = "/usr/local/lib/meshctl/incus-api"
 UNIT = "meshctl-incus-api.service"
@@ -31,9 +30,3 @@ def files() -> Files:
     """The script and its unit, the same on every host."""
     script = f"{_INTERPRETER}\n# {HEADER}\n{_PROGRAM}"
     return {SCRIPT: text(script, mode=0o755), f"/etc/systemd/system/{UNIT}": text(_SERVICE)}
-
-
-async def watch(host: Host) -> None:
-    """Have each start of Incus start it."""
-    if not (await units(host, UNIT))[UNIT].enabled:
-        await host.run(["systemctl", "enable", UNIT], reason="an address that comes after Incus would stay closed")

@@ -11,6 +11,7 @@ from meshctl.services import incus as incusapi
 from meshctl.services.incus import Member, Resource, Wanted
 from meshctl.services.templates import environment
 from meshctl.services.together import together
+from meshctl.services.units import start_units, units
 from meshctl.topology import Node, Topology
 
 from . import api, census, joining, judge, late, own, strays
@@ -18,6 +19,7 @@ from .census import SERVICE, STARTUP, Census, State
 from .sockets import Api, closed_address
 
 DROP_INS = {f"/etc/systemd/system/{unit}.d/meshctl.conf": f"{unit}.conf.j2" for unit in (SERVICE, STARTUP)}
+BESIDE = (strays.UNIT, late.UNIT)
 
 
 class IncusRole(Role):
@@ -58,17 +60,22 @@ class IncusRole(Role):
 
     async def _adapt_unit(self, node: Node, host: Host, found: Census) -> None:
         changed = await host.put(self.render(node))
-        if changed or node.name in found.unread:
+        seen = await units(host, *BESIDE)
+        if idle := [unit for unit in BESIDE if not seen[unit].enabled]:  # which has systemd read all units again, too
+            await host.run(["systemctl", "enable", *idle], reason="the next boot would not start them")
+        elif changed or node.name in found.unread:
             await host.run(["systemctl", "daemon-reload"], reason="Incus' units have changed")
-        await together(strays.watch(host, restart=strays.SCRIPT in changed), late.watch(host))
+        if strays.SCRIPT in changed or not seen[strays.UNIT].runs:
+            reason = "instances may be taken over from a host that is cut off"
+            await start_units(host, strays.UNIT, reason=reason, restart=True)
 
     async def _belong(self, node: Node, host: Host, cluster: Cluster, found: Census) -> None:
         state = found.states[node.name]
         seed, there = cluster.hosts[self._seed] if self._seed else None, found.apis.get(node.name)
         if state is not State.MEMBER:
             there = await self._take_in(state, node, host, cluster, seed) or there
-        if units := found.disabled[node.name]:
-            await _enable(host, units)  # their start waits for the daemon's, which never ends in a join that is stuck
+        if idle := found.disabled[node.name]:
+            await _enable(host, idle)  # their start waits for the daemon's, which never ends in a join that is stuck
         self._seed = self._seed or node.name
         if there:
             await api.converge(self.topology, node, host, seed or host, there)
@@ -149,5 +156,5 @@ class IncusRole(Role):
         return await asyncio.gather(members, incusapi.read(host, incusapi.POOLS, incusapi.pools))
 
 
-async def _enable(host: Host, units: tuple[str, ...]) -> None:
-    await host.run(["systemctl", "enable", "--now", *units], reason=f"not running, or not at boot: {', '.join(units)}")
+async def _enable(host: Host, names: tuple[str, ...]) -> None:
+    await host.run(["systemctl", "enable", "--now", *names], reason=f"not running, or not at boot: {', '.join(names)}")

@@ -2,9 +2,8 @@
 
 from pathlib import Path
 
-from meshctl.host.base import Files, Host, text
+from meshctl.host.base import Files, text
 from meshctl.host.managed import HEADER
-from meshctl.services.units import start_units, units
 from meshctl.topology import Node
 
 SCRIPT = "/usr/local/lib/meshctl/strays"
@@ -32,12 +31,3 @@ def files(node: Node) -> Files:
     script = f"{_INTERPRETER}\n# {HEADER}\n{_PROGRAM}"
     service = _SERVICE.format(script=SCRIPT, member=node.name)
     return {SCRIPT: text(script, mode=0o755), f"/etc/systemd/system/{UNIT}": text(service)}
-
-
-async def watch(host: Host, *, restart: bool) -> None:
-    """Have the service run, now and after every boot; `restart`: with another script."""
-    seen = (await units(host, UNIT))[UNIT]
-    if not seen.enabled:
-        await host.run(["systemctl", "enable", UNIT], reason="the next boot would not start it")
-    if restart or not seen.runs:
-        await start_units(host, UNIT, reason="instances may be taken over from a host that is cut off", restart=True)

@@ -420,6 +420,8 @@ class IncusHost(FakeHost):
     """A FakeHost with an Incus."""
 
     world: World = field(default_factory=lambda: World({}))
+    beside: str = "enabled"
+    """How the units of meshctl's services beside Incus are."""
 
     async def query(
         self,
@@ -456,7 +458,8 @@ class IncusHost(FakeHost):
 
     def _incus(self, argv: Sequence[str], stdin: bytes, seconds: float, ok: Collection[int] | None) -> Result | None:
         if tuple(argv[:2]) == ("systemctl", "show") and argv[-1] in {strays.UNIT, late.UNIT}:
-            return Result(tuple(argv), 0, f"Id={argv[-1]}\nActiveState=active\nUnitFileState=enabled\n", "")
+            shown = (f"Id={unit}\nActiveState=active\nUnitFileState={self.beside}\n" for unit in argv[-2:])
+            return Result(tuple(argv), 0, "\n".join(shown), "")
         try:
             output = self.world.command(self.name, argv, stdin)
         except TimeoutError:

@@ -35,7 +35,7 @@ async def test_second_run_changes_nothing(triangle: Topology, hosts: dict[str, I
         host.queried.clear()
     await bootstrap(triangle, hosts)
     assert incusworld.changes(hosts) == before
-    assert [len(host.queried) for host in hosts.values()] == [9, 6, 6]
+    assert [len(host.queried) for host in hosts.values()] == [8, 5, 5]
 
 
 @pytest.mark.parametrize("used", [False, True])
@@ -194,6 +194,19 @@ async def test_systemd_reads_the_changed_unit_also_after_a_run_that_was_killed(
         changes == ["node2: systemctl daemon-reload", "node2: systemctl restart meshctl-strays.service"][: 2 - killed]
     )
     assert hosts["node2"].files.keys() >= DROP_INS.keys()
+
+
+async def test_systemd_reads_its_units_once_for_both_new_services(triangle, hosts):
+    await bootstrap(triangle, hosts)
+    host = hosts["node2"].on("systemctl enable *").on("systemctl restart *")
+    host.files.clear()
+    host.ran.clear()
+    host.beside = "disabled"
+    await bootstrap(triangle, hosts)
+    assert host.ran == [
+        "systemctl enable meshctl-strays.service meshctl-incus-api.service",
+        "systemctl restart meshctl-strays.service",
+    ]
 
 
 def asleep(incus: World, name: str, host: IncusHost) -> None:
