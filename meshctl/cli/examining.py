@@ -46,7 +46,9 @@ timeout_option = click.option(
 )
 
 
-async def examination(topology: "Topology", options: Options, seconds: float) -> "Examination":
+async def examination(
+    topology: "Topology", options: Options, seconds: float, *, activity: bool = False
+) -> "Examination":
     """Everything that can be known now; hosts and daemons that don't answer are part of it, never an error."""
     from meshctl.cli.reach import answering
     from meshctl.condition.gather import abilities, examine
@@ -58,7 +60,7 @@ async def examination(topology: "Topology", options: Options, seconds: float) ->
     async with answering(topology, options, state, knock=_KNOCK, login=seconds) as (hosts, errors):
         left = max(_LEAST, seconds - (time.monotonic() - began))
         away = {error.host: error for error in errors}
-        return await examine(Cluster(topology, hosts, state), away, patience=left)
+        return await examine(Cluster(topology, hosts, state), away, patience=left, activity=activity)
 
 
 def width() -> int | None:

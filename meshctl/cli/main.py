@@ -25,6 +25,7 @@ from meshctl.cli.commands import (
     importing,
     init,
     lab,
+    metrics,
     plan,
     reboot,
     recover,
@@ -80,7 +81,7 @@ for _command in (
     importing.import_,
     *(plan.plan, bootstrap.bootstrap, bootstrap.verify, status.status, doctor.doctor, access.access, unlock.unlock),
     *(evacuate.evacuate, evacuate.restore, reboot.reboot, replace.replace, disk.group, add.add, remove.remove),
-    upgrade.upgrade,
+    *(upgrade.upgrade, metrics.metrics),
     *(backup.backup, recover.recover, destroy.destroy),
     *(certify.certify, certs.group, state.group, lab.group, completion.completion),
 ):

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from meshctl.condition.hosts import AbsentHost, ImpatientHost
 from meshctl.condition.margin import Facts, stakes
+from meshctl.contract.activity import Activity, Fact
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     Condition,
@@ -49,6 +50,10 @@ class Examination:
     locks: Mapping[str, Shown] = field(default_factory=dict)
     """By host: the living run that has it."""
     seconds: float = 0.0
+    activity: tuple[Fact, ...] = ()
+    """What goes on, where that was asked for."""
+    unread: Mapping[str, str] = field(default_factory=dict)
+    """What of it nobody told, and why."""
 
     @property
     def state(self) -> State:
@@ -84,7 +89,11 @@ class Examination:
 
 
 async def examine(
-    cluster: Cluster, unreachable: Mapping[str, HostError] | None = None, *, patience: float = PATIENCE
+    cluster: Cluster,
+    unreachable: Mapping[str, HostError] | None = None,
+    *,
+    patience: float = PATIENCE,
+    activity: bool = False,
 ) -> Examination:
     """Ask all hosts and layers; `cluster.hosts` may lack those that are unreachable.
 
@@ -101,18 +110,29 @@ async def examine(
     hosts = {node.name: RememberingHost({**asked, **absent}[node.name]) for node in cluster.topology.nodes}
     view = replace(cluster, hosts=hosts)
     try:
-        layers = abilities()
-        locks, conditions = await asyncio.gather(
+        locks, found, (facts, unread) = await asyncio.gather(
             view.each(lambda _node, host: answer_or_error(look_at_lock(host))),
-            asyncio.gather(*(_ask(ability, view) for ability in layers.values())),
+            _conditions(view),
+            _going_on(view, activities() if activity else ()),
         )
-        found = {layer: one for layer, one in zip(layers, conditions, strict=True) if one}
-        found |= await complaints(view, found, [role for name, role in discover().items() if name not in layers])
     finally:
         await asyncio.gather(*(host.close() for host in hosts.values()))
     away |= {name: host.lost for name, host in asked.items() if host.lost}
     held = {name: lock for name, lock in locks.items() if isinstance(lock, Shown)}
-    return Examination(cluster.topology, found, away, held, time.monotonic() - began)
+    return Examination(cluster.topology, found, away, held, time.monotonic() - began, facts, unread)
+
+
+async def _conditions(cluster: Cluster) -> dict[str, Condition]:
+    layers = abilities()
+    conditions = await asyncio.gather(*(_ask(ability, cluster) for ability in layers.values()))
+    found = {layer: one for layer, one in zip(layers, conditions, strict=True) if one}
+    return found | await complaints(cluster, found, [role for name, role in discover().items() if name not in layers])
+
+
+async def _going_on(cluster: Cluster, asked: Sequence[Activity]) -> tuple[tuple[Fact, ...], dict[str, str]]:
+    told = await asyncio.gather(*(answer_or_error(one.look(cluster)) for one in asked))
+    unread = {one.subject: why(said) for one, said in zip(asked, told, strict=True) if isinstance(said, HostError)}
+    return tuple(fact for said in told if not isinstance(said, HostError) for fact in said), unread
 
 
 async def complaints(
@@ -153,6 +173,11 @@ async def complaint(role: Role, cluster: Cluster) -> tuple[str, Condition | None
 def abilities() -> dict[str, Ability]:
     """The roles with a `Status`, by name, from the cables upwards."""
     return {name: status.condition for name, status in _statuses()}
+
+
+def activities() -> list[Activity]:
+    """What roles have to show beside their condition."""
+    return [one for name in discover() if (one := offered(name, Activity))]
 
 
 def known_issues() -> dict[str, KnownIssue]:

@@ -10,6 +10,9 @@ from typing import Self
 
 UNKNOWN = "unknown"
 
+TIME = "%Y-%m-%d %H:%M:%S UTC"
+"""How the beginning of a run is written."""
+
 
 @dataclass(frozen=True, slots=True)
 class Holder:
@@ -29,7 +32,7 @@ class Holder:
     @classmethod
     def here(cls, run: str) -> Self:
         """This process, now."""
-        since = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+        since = datetime.now(UTC).strftime(TIME)
         return cls(_login(), socket.gethostname(), since, run, str(os.getpid()))
 
     @classmethod

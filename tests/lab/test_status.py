@@ -57,6 +57,20 @@ def test_a_healthy_cluster(cluster: Lab) -> None:
     assert report["lock"] == report["issues"] == []
 
 
+def test_the_page_has_what_goes_on(cluster: Lab, tmp_path) -> None:
+    cluster.ssh("node1", "incus create -q --empty shown -s local --target node2 </dev/null")
+    try:
+        cluster.ssh("node3", "systemd-run -q --wait --unit=nightly false; systemctl reset-failed nightly")
+        status(cluster, *PATIENT, "--html", str(tmp_path / "page.html"))
+    finally:
+        cluster.ssh("node1", "incus delete shown")
+    html = (tmp_path / "page.html").read_text()
+    assert html.count("bit/s") == 3
+    assert html.index("<h3>node2 <") < html.index("<li>shown") < html.index("<h3>node3 <")
+    for event in ("booted", "nightly.service failed (exit-code)", "meshctl bootstrap by"):
+        assert event in html
+
+
 def test_what_verify_finds_status_says(cluster: Lab) -> None:
     """Ceph is content with one manager, and only the gate of the standby ones isn't."""
     spare = next(
@@ -102,6 +116,9 @@ def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
         assert report["nodes"]["node3"]["reachable"] is False
         assert "172.31.0.13" in report["nodes"]["node3"]["error"]
         assert "1 of 3 cables" in layer(report, "links")
+        metrics = cluster.ok("metrics", cluster.topology, "--timeout", "15").splitlines()
+        assert 'meshctl_host_up{cluster="triangle",host="node3"} 0' in metrics
+        assert [line[-1] for line in metrics if line.startswith("meshctl_cable_up")] == ["1", "0", "0"]
         cluster.ssh("node2", "systemctl stop ceph-mon@node2 ovn-ovsdb-server-nb ovn-ovsdb-server-sb")
         began = time.monotonic()
         status(cluster)

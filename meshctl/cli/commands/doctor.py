@@ -1,10 +1,9 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
 """`doctor`: who may fail, which known issues the cluster has, and what to do."""
 
-import re
 import sys
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -18,17 +17,7 @@ from meshctl.cli.view.output import Style, coloured, emit_json
 if TYPE_CHECKING:
     from meshctl.condition.gather import Examination
     from meshctl.condition.margin import Reason
-    from meshctl.contract.condition import Condition
-    from meshctl.contract.role import Problem
-
-
-@dataclass(frozen=True)
-class Prognosis:
-    """Who may fail: for each host and each cable why not, and how many hosts, whichever they are."""
-
-    hosts: int
-    nodes: "Mapping[str, Sequence[Reason]]"
-    cables: "Mapping[str, Sequence[Reason]]"
+    from meshctl.condition.prognosis import Prognosis
 
 
 @click.command(short_help="Why the cluster is as it is, who may fail, and what to do.")
@@ -43,6 +32,7 @@ def doctor(options: Options, topology: Path, *, timeout: float) -> int:
     """
     import asyncio
 
+    from meshctl.condition.prognosis import prognosis
     from meshctl.topology import load
 
     found = asyncio.run(examination(load(topology), options, timeout))
@@ -54,27 +44,9 @@ def doctor(options: Options, topology: Path, *, timeout: float) -> int:
     return 0 if found.state == "healthy" else UNHEALTHY
 
 
-def prognosis(found: "Examination") -> Prognosis:
-    """Ask the margin about everybody."""
-    from meshctl.condition.margin import cable_may_fail, margin, may_fail
-
-    facts, topology = found.facts, found.topology
-    alive = [name for name in (node.name for node in topology.nodes) if name in facts.up]
-    whole = [
-        index
-        for index, cable in enumerate(topology.cables)
-        if index not in facts.dead_cables and {cable.a.node, cable.b.node} <= facts.up
-    ]
-    return Prognosis(
-        margin(facts),
-        {name: may_fail(facts, name) for name in alive},
-        {str(topology.cables[index]): cable_may_fail(facts, index) for index in whole},
-    )
-
-
-def lines(found: "Examination", expected: Prognosis, *, style: Style, columns: int | None) -> Iterator[str]:
+def lines(found: "Examination", expected: "Prognosis", *, style: Style, columns: int | None) -> Iterator[str]:
     """The report."""
-    yield style(f"{found.topology.cluster} is {found.state}", COLOURS[found.state]) + f": {_margin(expected)}"
+    yield style(f"{found.topology.cluster} is {found.state}", COLOURS[found.state]) + f": {expected}"
     for name, error in found.unreachable.items():
         yield from hanging(f"  {name} is down: ", error.message, columns)
     for name, reasons in expected.nodes.items():
@@ -92,8 +64,9 @@ def lines(found: "Examination", expected: Prognosis, *, style: Style, columns: i
 def _complaints(found: "Examination", style: Style, columns: int | None) -> Iterator[str]:
     """What gates say, the causes in full."""
     from meshctl.cli.view.summary import EFFECTS
+    from meshctl.condition.prognosis import by_cause
 
-    causes, effects = _by_cause(found)
+    causes, effects = by_cause(found)
     for layer, problem in causes:
         yield ""
         yield style(f"{layer}", "yellow") + f" on {problem.host}: {problem.what}"
@@ -105,22 +78,6 @@ def _complaints(found: "Examination", style: Style, columns: int | None) -> Iter
         yield EFFECTS
         for layer, problem in effects:
             yield from hanging(f"  {layer} on {problem.host}: ", problem.what, columns)
-
-
-def _by_cause(found: "Examination") -> "tuple[list[tuple[str, Problem]], list[tuple[str, Problem]]]":
-    """What gates complain about: in the lowest unhealthy layers, and in those that depend on them."""
-    from meshctl.engine.discovery import discover, roots
-
-    others = list(_others(found))
-    lowest = roots({layer for layer, _ in others}, discover())
-    return [one for one in others if one[0] in lowest], [one for one in others if one[0] not in lowest]
-
-
-def _margin(expected: Prognosis) -> str:
-    if not expected.hosts:
-        free = [name for name, reasons in expected.nodes.items() if not reasons]
-        return f"only {', '.join(free)} may fail" if free else "no host may fail"
-    return "any one host may fail" if expected.hosts == 1 else f"any {expected.hosts} hosts may fail"
 
 
 def _verdict(name: str, reasons: "Sequence[Reason]", style: Style, columns: int | None, carried: str) -> Iterator[str]:
@@ -138,30 +95,10 @@ def _carried(found: "Examination", name: str) -> str:
     return f"; with it goes {', '.join(carried)}" if carried else ""
 
 
-def _others(found: "Examination") -> "Iterator[tuple[str, Problem]]":
-    """What gates complain about, each once for all hosts that see it; without complaints about hosts that are down."""
-    said = set()
-    for layer, condition in found.conditions.items():
-        for problem in (*condition.problems, *_unexplained(layer, condition)):
-            about_absent = any(re.search(rf"\b{name}\b", problem.what) for name in found.unreachable)
-            if not about_absent and (problem.what, problem.seen) not in said:
-                said.add((problem.what, problem.seen))
-                yield layer, problem
-
-
-def _unexplained(layer: str, condition: "Condition") -> "Iterator[Problem]":
-    """Hosts where a layer is broken without a gate or a known issue that says so, as where a daemon hangs."""
-    from meshctl.contract.condition import State
-    from meshctl.contract.role import Problem
-
-    told = {one.host for one in condition.problems} | {one.host for one in condition.findings}
-    for name, part in condition.nodes.items():
-        if part.state is State.BROKEN and name not in told:
-            yield Problem(name, f"{layer} is {part.state} on {name}", "", part.detail)
-
-
-def as_json(found: "Examination", expected: Prognosis) -> dict[str, Any]:
+def as_json(found: "Examination", expected: "Prognosis") -> dict[str, Any]:
     """All keys but `schema`."""
+    from meshctl.condition.prognosis import problems
+
     return {
         "cluster": found.topology.cluster,
         "state": found.state,
@@ -182,7 +119,7 @@ def as_json(found: "Examination", expected: Prognosis) -> dict[str, Any]:
             for f in found.findings
         ],
         "problems": [
-            {"layer": layer, **{key: asdict(problem)[key] for key in _PROBLEM}} for layer, problem in _others(found)
+            {"layer": layer, **{key: asdict(problem)[key] for key in _PROBLEM}} for layer, problem in problems(found)
         ],
     }
 

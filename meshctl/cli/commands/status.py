@@ -4,6 +4,7 @@
 import sys
 import time
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +12,7 @@ import click
 
 from meshctl.cli.examining import COLOURS, examination, hanging, timeout_option, width
 from meshctl.cli.exits import UNHEALTHY
+from meshctl.cli.files import rewrite
 from meshctl.cli.options import Options, Seconds, topology_argument
 from meshctl.cli.view.entrance import LABEL, elsewhere
 from meshctl.cli.view.output import Style, coloured, emit_json
@@ -33,9 +35,14 @@ _CLEAR = "\x1b[H\x1b[2J"
     metavar="SECONDS",
     help="Pause between refreshes.",
 )
+@click.option(
+    "--html",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Also write a page: cables with their load, instances by host, what to do, the last day's events.",
+)
 @timeout_option
 @click.pass_obj
-def status(options: Options, topology: Path, *, watch: bool, every: float, timeout: float) -> int:
+def status(options: Options, topology: Path, *, watch: bool, every: float, html: Path | None, timeout: float) -> int:
     """Show cables, adjacencies, quorums, leaders, data, instances, versions, certificates, due reboots, the lock.
 
     Exits with 0 when the cluster is healthy, with 4 when it is degraded (it serves, but not as it should) or broken.
@@ -44,20 +51,24 @@ def status(options: Options, topology: Path, *, watch: bool, every: float, timeo
     from meshctl.topology import load
 
     loaded = load(topology)
-    code = _look(loaded, options, timeout, clear=watch)
+    code = _look(loaded, options, timeout, html, clear=watch)
     try:
         while watch:
             time.sleep(every)
-            code = _look(loaded, options, timeout, clear=True)
+            code = _look(loaded, options, timeout, html, clear=True)
     except KeyboardInterrupt:
         return code
     return code
 
 
-def _look(topology: "Topology", options: Options, timeout: float, *, clear: bool) -> int:
+def _look(topology: "Topology", options: Options, timeout: float, html: Path | None, *, clear: bool) -> int:
     import asyncio
 
-    found = asyncio.run(examination(topology, options, timeout))
+    found = asyncio.run(examination(topology, options, timeout, activity=html is not None))
+    if html:
+        from meshctl.condition.page import page
+
+        rewrite(html, page(found, datetime.now().astimezone()), "--html")
     if options.json:
         emit_json("status", as_json(found))
     else:

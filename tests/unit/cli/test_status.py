@@ -11,6 +11,7 @@ from meshctl.cli.examining import hanging
 from meshctl.cli.main import run
 from meshctl.cli.view.summary import EFFECTS
 from meshctl.condition.gather import Examination
+from meshctl.condition.prognosis import prognosis
 from meshctl.contract.condition import Condition, Finding, Part, Quorum, State
 from meshctl.contract.role import Problem
 from meshctl.errors import ConnectError
@@ -61,7 +62,7 @@ def screen(found: Examination, columns: int | None = None) -> list[str]:
 
 
 def report(found: Examination, columns: int | None = None) -> list[str]:
-    return list(doctor.lines(found, doctor.prognosis(found), style=plain, columns=columns))
+    return list(doctor.lines(found, prognosis(found), style=plain, columns=columns))
 
 
 def test_a_healthy_cluster_on_a_screen() -> None:
@@ -166,7 +167,7 @@ def test_doctor_tells_effects_in_short() -> None:
 def test_json_is_what_its_schema_says(found: Examination) -> None:
     told = check(json.dumps({"schema": "meshctl/status/1", **status.as_json(found)}), "meshctl/status/1")
     assert told["nodes"]["node3"]["reachable"] is not bool(found.unreachable)
-    told = doctor.as_json(found, doctor.prognosis(found))
+    told = doctor.as_json(found, prognosis(found))
     told = check(json.dumps({"schema": "meshctl/doctor/1", **told}), "meshctl/doctor/1")
     assert told["margin"]["hosts"] == int(not found.unreachable)
 

@@ -1,0 +1,42 @@
+# ruff: noqa: PLC0415  (imports happen where they are needed)
+"""`metrics`: what `status` and `doctor` know, for a monitoring system."""
+
+from dataclasses import asdict
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+
+from meshctl.cli.examining import examination, timeout_option
+from meshctl.cli.files import rewrite
+from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.view.output import emit_json
+
+
+@click.command(short_help="Print the cluster's health for Prometheus and other monitoring.")
+@topology_argument
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Write this file instead, whole or not at all: for node_exporter's textfile collector.",
+)
+@timeout_option
+@click.pass_obj
+def metrics(options: Options, topology: Path, *, out: Path | None, timeout: float) -> int:
+    """Print layers, hosts, cables, quorums, the failure margin and known issues in Prometheus' text format.
+
+    Exits with 0 however the cluster is: that is in the values. Changes nothing and takes no lock.
+    """
+    import asyncio
+
+    from meshctl.condition.metrics import samples, text
+    from meshctl.topology import load
+
+    found = samples(asyncio.run(examination(load(topology), options, timeout, activity=True)), datetime.now(UTC))
+    if out:
+        rewrite(out, text(found), "--out")
+    if options.json:
+        emit_json("metrics", {"samples": [asdict(one) for one in found]})
+    elif not out:
+        click.echo(text(found), nl=False)
+    return 0

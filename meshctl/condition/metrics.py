@@ -1,0 +1,93 @@
+"""An examination as metrics, and these in Prometheus' text format. Pure."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from meshctl.condition.gather import Examination
+from meshctl.condition.prognosis import prognosis
+from meshctl.contract.activity import Instance, Traffic
+from meshctl.contract.condition import State
+
+HELP = {
+    "meshctl_state": "The cluster: 0 healthy, 1 degraded, 2 broken.",
+    "meshctl_layer_state": "A layer: 0 healthy, 1 degraded, 2 broken.",
+    "meshctl_issue": "1 for each known issue that doctor finds; the label fix says what to do.",
+    "meshctl_margin_hosts": "How many hosts may fail now, whichever they are.",
+    "meshctl_host_up": "1 if the host answers by SSH.",
+    "meshctl_host_may_fail": "1 if the cluster would go on without this host.",
+    "meshctl_cable_up": "1 if the cable carries packets; missing where neither end answers.",
+    "meshctl_quorum_voters_up": "Voters of a quorum that take part.",
+    "meshctl_quorum_voters_needed": "Voters that are its majority.",
+    "meshctl_instances": "Instances by host, project and state.",
+    "meshctl_nic_sent_bytes_total": "What a NIC of the mesh has sent.",
+    "meshctl_run_active": "1 while a run of meshctl holds the lock, as during a rolling reboot.",
+    "meshctl_look_timestamp_seconds": "When all this was seen.",
+}
+
+_ESCAPED = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """One value of a metric of `HELP`."""
+
+    name: str
+    value: int
+    labels: Mapping[str, str] = field(default_factory=dict)
+
+
+def samples(found: Examination, now: datetime) -> list[Sample]:
+    """All that is known, each with the label `cluster`. What isn't known is left out, never 0."""
+    when = Sample("meshctl_look_timestamp_seconds", int(now.timestamp()))
+    every = (*_health(found), *_margin(found), *_activity(found), when)
+    return [Sample(one.name, int(one.value), {"cluster": found.topology.cluster, **one.labels}) for one in every]
+
+
+def _health(found: Examination) -> Iterator[Sample]:
+    level = list(State).index
+    yield Sample("meshctl_state", level(found.state))
+    for name, layer in found.conditions.items():
+        yield Sample("meshctl_layer_state", level(layer.state), {"layer": name})
+    # Without the evidence, whose figures change with every look: each would be another series.
+    for issue, host, fix in dict.fromkeys((one.issue, one.host, one.fix) for one in found.findings):
+        yield Sample("meshctl_issue", 1, {"issue": issue, "host": host, "fix": fix})
+    yield Sample("meshctl_run_active", bool(found.locks))
+
+
+def _margin(found: Examination) -> Iterator[Sample]:
+    facts, expected = found.facts, prognosis(found)
+    yield Sample("meshctl_margin_hosts", expected.hosts)
+    for node in found.topology.nodes:
+        yield Sample("meshctl_host_up", node.name in facts.up, {"host": node.name})
+    for name, reasons in expected.nodes.items():
+        yield Sample("meshctl_host_may_fail", not reasons, {"host": name})
+    seen = {one.host for one in found.activity if isinstance(one, Traffic)}
+    for index, cable in enumerate(found.topology.cables):
+        if index in facts.dead_cables or seen & {cable.a.node, cable.b.node}:
+            yield Sample("meshctl_cable_up", index not in facts.dead_cables, {"cable": str(cable)})
+    for quorum in facts.quorums:
+        yield Sample("meshctl_quorum_voters_up", len(quorum.alive & quorum.voters), {"quorum": quorum.name})
+        yield Sample("meshctl_quorum_voters_needed", quorum.needed, {"quorum": quorum.name})
+
+
+def _activity(found: Examination) -> Iterator[Sample]:
+    counted = Counter((one.host, one.project, one.state) for one in found.activity if isinstance(one, Instance))
+    for (host, project, state), count in sorted(counted.items()):
+        yield Sample("meshctl_instances", count, {"host": host, "project": project, "state": state})
+    for one in found.activity:
+        if isinstance(one, Traffic):
+            yield Sample("meshctl_nic_sent_bytes_total", one.total, {"host": one.host, "nic": one.nic})
+
+
+def text(found: Iterable[Sample]) -> str:
+    """The exposition format 0.0.4, in which all values of a metric stand together."""
+    lines = {
+        name: [f"# HELP {name} {said}", f"# TYPE {name} {'counter' if name.endswith('_total') else 'gauge'}"]
+        for name, said in HELP.items()
+    }
+    for one in found:
+        labels = ",".join(f'{key}="{value.translate(_ESCAPED)}"' for key, value in one.labels.items())
+        lines[one.name].append(f"{one.name}{{{labels}}} {one.value}")
+    return "".join(f"{line}\n" for metric in lines.values() for line in metric)

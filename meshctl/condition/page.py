@@ -1,0 +1,70 @@
+"""An examination as one HTML page: what to do, cables with their load, hosts with their instances, layers, events."""
+
+from collections import Counter
+from collections.abc import Iterator
+from datetime import datetime
+
+from meshctl.condition.gather import Examination
+from meshctl.condition.prognosis import by_cause, prognosis
+from meshctl.contract.activity import RECENT, Event, Instance, Traffic
+from meshctl.contract.condition import State, worst
+from meshctl.services.pages import environment, picture
+
+VERDICTS = {State.HEALTHY: "pass", State.DEGRADED: "warn", State.BROKEN: "fail"}
+
+BUSY = 0.8
+"""The share of its speed from which a cable is drawn as a warning."""
+
+
+def page(found: Examination, now: datetime) -> str:
+    """The whole page. A browser loads it again every half minute, and says when it has become old."""
+    hosts = {node.name: _state(found, node.name) for node in found.topology.nodes}
+    instances = sorted((one for one in found.activity if isinstance(one, Instance)), key=lambda i: (i.project, i.name))
+    return environment(__package__).get_template("page.html.j2").render(
+        found=found,
+        now=now,
+        verdicts=VERDICTS,
+        prognosis=prognosis(found),
+        problems=by_cause(found)[0],
+        picture=picture(found.topology, dict(cables(found)), {name: VERDICTS[state] for name, state in hosts.items()}),
+        hosts=hosts,
+        instances=instances,
+        events=events(found, now),
+    )  # fmt: skip
+
+
+def _state(found: Examination, host: str) -> State:
+    if host in found.unreachable:
+        return State.BROKEN
+    parts = (layer.nodes[host].state for layer in found.conditions.values() if host in layer.nodes)
+    return worst(*parts, *(State.DEGRADED for finding in found.findings if finding.host == host))
+
+
+def cables(found: Examination) -> Iterator[tuple[int, tuple[str, str]]]:
+    """Verdict and label of each, by index: what its busier end sends."""
+    sent = {(one.host, one.nic): one for one in found.activity if isinstance(one, Traffic)}
+    down = found.facts.dead_cables
+    ends: dict[int, list[Traffic]] = {index: [] for index in range(len(found.topology.cables))}
+    for node in found.topology.nodes:
+        for port in (port for port in node.ports if (node.name, port.nic) in sent):
+            ends[port.cable].append(sent[node.name, port.nic])
+    for index, known in ends.items():
+        yield index, ("fail", "down") if index in down else _load(max(known, key=lambda one: one.rate, default=None))
+
+
+def _load(end: Traffic | None) -> tuple[str, str]:
+    if end is None:
+        return "unmeasured", "unknown"
+    unit, size = next((one for one in (("G", 1e9), ("M", 1e6)) if end.rate >= one[1]), ("k", 1e3))
+    rate = f"{end.rate / size:.1f} {unit}bit/s"
+    if not end.speed:
+        return "pass", rate
+    return "warn" if end.rate >= BUSY * end.speed else "pass", f"{rate} · {end.rate / end.speed:.0%}"
+
+
+def events(found: Examination, now: datetime) -> list[tuple[Event, int]]:
+    """The recent ones, newest first; of those that are alike the last, and how many there were."""
+    recent = [one for one in found.activity if isinstance(one, Event) and now - one.at < RECENT]
+    times = Counter((one.host, one.text) for one in recent)
+    last = {(one.host, one.text): one for one in sorted(recent, key=lambda one: one.at)}
+    return sorted(((one, times[alike]) for alike, one in last.items()), key=lambda pair: pair[0].at, reverse=True)

@@ -1,0 +1,68 @@
+"""What follows from an examination: who may fail, and which problems are the causes of others. Pure."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from meshctl.condition.gather import Examination
+from meshctl.condition.margin import Reason, cable_may_fail, margin, may_fail
+from meshctl.contract.condition import Condition, State
+from meshctl.contract.role import Problem
+from meshctl.engine.discovery import discover, roots
+
+
+@dataclass(frozen=True)
+class Prognosis:
+    """Who may fail: for each host and each cable why not, and how many hosts, whichever they are."""
+
+    hosts: int
+    nodes: Mapping[str, Sequence[Reason]]
+    cables: Mapping[str, Sequence[Reason]]
+
+    def __str__(self) -> str:
+        if not self.hosts:
+            free = [name for name, reasons in self.nodes.items() if not reasons]
+            return f"only {', '.join(free)} may fail" if free else "no host may fail"
+        return "any one host may fail" if self.hosts == 1 else f"any {self.hosts} hosts may fail"
+
+
+def prognosis(found: Examination) -> Prognosis:
+    """Ask the margin about everybody."""
+    facts, topology = found.facts, found.topology
+    alive = [name for name in (node.name for node in topology.nodes) if name in facts.up]
+    whole = [
+        index
+        for index, cable in enumerate(topology.cables)
+        if index not in facts.dead_cables and {cable.a.node, cable.b.node} <= facts.up
+    ]
+    return Prognosis(
+        margin(facts),
+        {name: may_fail(facts, name) for name in alive},
+        {str(topology.cables[index]): cable_may_fail(facts, index) for index in whole},
+    )
+
+
+def by_cause(found: Examination) -> tuple[list[tuple[str, Problem]], list[tuple[str, Problem]]]:
+    """What gates complain about: in the lowest unhealthy layers, and in those that depend on them."""
+    others = list(problems(found))
+    lowest = roots({layer for layer, _ in others}, discover())
+    return [one for one in others if one[0] in lowest], [one for one in others if one[0] not in lowest]
+
+
+def problems(found: Examination) -> Iterator[tuple[str, Problem]]:
+    """What gates complain about, each once for all hosts that see it; without complaints about hosts that are down."""
+    said = set()
+    for layer, condition in found.conditions.items():
+        for problem in (*condition.problems, *_unexplained(layer, condition)):
+            about_absent = any(re.search(rf"\b{name}\b", problem.what) for name in found.unreachable)
+            if not about_absent and (problem.what, problem.seen) not in said:
+                said.add((problem.what, problem.seen))
+                yield layer, problem
+
+
+def _unexplained(layer: str, condition: Condition) -> Iterator[Problem]:
+    """Hosts where a layer is broken without a gate or a known issue that says so, as where a daemon hangs."""
+    told = {one.host for one in condition.problems} | {one.host for one in condition.findings}
+    for name, part in condition.nodes.items():
+        if part.state is State.BROKEN and name not in told:
+            yield Problem(name, f"{layer} is {part.state} on {name}", "", part.detail)

@@ -1,0 +1,82 @@
+"""What meshctl's HTML pages share: their style, and the picture of hosts and cables. A page needs no other file."""
+
+import math
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from jinja2 import ChoiceLoader, Environment, PackageLoader, StrictUndefined
+
+from meshctl.topology import Node, Topology
+
+_MARGIN = (110, 50)
+"""Pixels beside and above the middles of hosts."""
+_BOW = 64.0
+"""Pixels between the middles of two cables of the same pair."""
+
+
+@dataclass(frozen=True, slots=True)
+class Box:
+    """A host in the picture; x and y are its middle."""
+
+    node: Node
+    verdict: str
+    x: float
+    y: float
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """A cable in the picture: an SVG path, and where its label stands."""
+
+    cable: str
+    verdict: str
+    label: str
+    path: str
+    x: float
+    y: float
+
+
+@dataclass(frozen=True, slots=True)
+class Picture:
+    """What `picture.html.j2` draws; `frame` is the SVG's viewBox."""
+
+    frame: str
+    boxes: tuple[Box, ...]
+    lines: tuple[Line, ...]
+
+
+def environment(package: str) -> Environment:
+    """The templates of a package, which may include `page.css` and `picture.html.j2`. Every text is escaped."""
+    loader = ChoiceLoader([PackageLoader(package), PackageLoader(__name__)])
+    return Environment(loader=loader, autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True)
+
+
+def picture(topology: Topology, cables: Mapping[int, tuple[str, str]], hosts: Mapping[str, str]) -> Picture:
+    """The hosts on an ellipse, the first one on top; several cables between two are bowed, so that each is seen.
+
+    `cables`: verdict and label by index; `hosts`: verdicts by name. Verdicts are pass, warn, fail and unmeasured.
+    """
+    step, high = 2 * math.pi / len(topology.nodes), max(200, 25 * len(topology.nodes))
+    wide = 1.35 * high
+    boxes = {
+        node.name: Box(node, hosts.get(node.name, ""), wide * math.sin(i * step), high * (1 - math.cos(i * step)))
+        for i, node in enumerate(topology.nodes)
+    }
+    ends = [sorted((cable.a.node, cable.b.node)) for cable in topology.cables]
+    lines = []
+    for index, (verdict, label) in cables.items():
+        pair = ends[index]
+        bow = (ends[:index].count(pair) - (ends.count(pair) - 1) / 2) * _BOW
+        lines.append(Line(str(topology.cables[index]), verdict, label, *_curve(boxes[pair[0]], boxes[pair[1]], bow)))
+    half, low = wide + _MARGIN[0], max(box.y for box in boxes.values()) + 2 * _MARGIN[1]
+    return Picture(f"{-half:.0f} {-_MARGIN[1]} {2 * half:.0f} {low:.0f}", tuple(boxes.values()), tuple(lines))
+
+
+def _curve(one: Box, two: Box, bow: float) -> tuple[str, float, float]:
+    """Its path, and its middle."""
+    dx, dy = two.x - one.x, two.y - one.y
+    length = math.hypot(dx, dy) or 1.0
+    # A quadratic curve passes half way between its chord and its control point.
+    x, y = (one.x + two.x) / 2 - dy / length * bow, (one.y + two.y) / 2 + dx / length * bow
+    control = (x - dy / length * bow, y + dx / length * bow)
+    return f"M{one.x:.1f} {one.y:.1f}Q{control[0]:.1f} {control[1]:.1f} {two.x:.1f} {two.y:.1f}", x, y

@@ -1,0 +1,36 @@
+"""The runs of meshctl that changed something or tried to, whoever began them."""
+
+from datetime import UTC, datetime
+
+from meshctl.contract.activity import Activity, Event, answers
+from meshctl.contract.cluster import Cluster
+from meshctl.host.base import Host
+from meshctl.host.holder import TIME
+from meshctl.services.parsing import parse_output
+
+from . import history
+
+
+async def look(cluster: Cluster) -> list[Event]:
+    """From the cluster's own store."""
+    return (await answers(cluster, lambda _node, host: _events(host)))[0]
+
+
+async def _events(host: Host) -> list[Event]:
+    kept = ("ceph", "config-key", "get", history.KEY)
+    return [
+        Event(parse_output(host.name, kept, _time, run.at), "", _told(run), bad=not run.ok)
+        for run in await history.look(host)
+    ]
+
+
+def _time(text: str) -> datetime:
+    return datetime.strptime(text, TIME).replace(tzinfo=UTC)
+
+
+def _told(run: history.Run) -> str:
+    end = f"{run.changed} change{'' if run.changed == 1 else 's'}" if run.ok else "; ".join(run.problems)
+    return f"meshctl {run.command} by {run.by}: {end or 'interrupted'}"
+
+
+ACTIVITY = Activity(subject="the runs of meshctl", look=look)

@@ -1,0 +1,46 @@
+"""Boots, and units that failed, from each host's journal."""
+
+import json
+from datetime import UTC, datetime, timedelta
+
+from meshctl.contract.activity import RECENT, Activity, Event, answers
+from meshctl.contract.cluster import Cluster
+from meshctl.host.base import Host
+from meshctl.services.parsing import parse_output, parser
+from meshctl.topology import Node
+
+# sd-messages.h: UNIT_FAILURE_RESULT, STARTUP_FINISHED, and what systemd logs for the latter in a container.
+_IDS = ("d9b373ed55a64feb8242e02dbe79a49c", "b07a249cd024414a82dd00cd181378ff", "eed00a68ffd84e31882105fd973abdd1")
+_MOST = 500
+"""Entries, the newest: a unit may fail every few seconds."""
+
+JOURNAL = (
+    *("journalctl", "-q", "--reverse", f"--lines={_MOST}", f"--since=-{RECENT.total_seconds():.0f}s", "-o", "json"),
+    *("--output-fields=UNIT,UNIT_RESULT", "_PID=1", *(f"MESSAGE_ID={one}" for one in _IDS)),
+)
+_EPOCH = datetime.fromtimestamp(0, UTC)
+
+
+async def look(cluster: Cluster) -> list[Event]:
+    """Of the hosts that answer."""
+    return [one for found in await answers(cluster, _events) for one in found]
+
+
+async def _events(node: Node, host: Host) -> list[Event]:
+    found = parse_output(host.name, JOURNAL, entries, (await host.query(JOURNAL)).stdout)
+    return [Event(at, node.name, failure or "booted", bad=bool(failure)) for at, failure in found]
+
+
+@parser
+def entries(output: str) -> list[tuple[datetime, str]]:
+    """`JOURNAL`: when, and what failed; "" for a boot."""
+    return [
+        (
+            _EPOCH + timedelta(microseconds=int(one["__REALTIME_TIMESTAMP"])),
+            f"{one['UNIT']} failed ({one['UNIT_RESULT']})" if "UNIT" in one else "",
+        )
+        for one in map(json.loads, output.splitlines())
+    ]
+
+
+ACTIVITY = Activity(subject="the hosts' journals", look=look)
