@@ -38,13 +38,16 @@ async def remove_member(node: Node, host: Host, cluster: Cluster) -> None:
             f"its monitor is running, but not on the machine at {node.management}",
             advice="Switch the old host off first. To remove a running host: meshctl remove.",
         ) from None
-    await tell(other, [{"prefix": "mon rm", "name": node.name}], reason=f"removing {node.name} from the cluster")
+    await other.until("the monitors' quorum", despite_errors(lambda: _remove(node, other)), timeout=FAILURE_DETECTION)
 
-    async def electing() -> str:
+
+async def _remove(node: Node, other: Host) -> str:
+    """What is still missing. The monmap decides: `mon rm` starts an election, which may outlast its deadline."""
+    known, quorum = await _monitors(other)
+    if node.name in known:
+        await tell(other, [{"prefix": "mon rm", "name": node.name}], reason=f"removing {node.name} from the cluster")
         known, quorum = await _monitors(other)
-        return "" if node.name not in known and quorum == known else f"in quorum: {', '.join(sorted(quorum))}"
-
-    await other.until("the monitors' quorum", despite_errors(electing), timeout=FAILURE_DETECTION)
+    return "" if node.name not in known and quorum == known else f"in quorum: {', '.join(sorted(quorum))}"
 
 
 async def _monitors(host: Host) -> tuple[frozenset[str], frozenset[str]]:

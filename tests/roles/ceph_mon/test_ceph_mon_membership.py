@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import RefusedError
+from meshctl.errors import CommandError, RefusedError
 from meshctl.host.fake import FakeHost
 from meshctl.roles.ceph_mon import membership
 from tests.clusters import cluster_of
@@ -47,6 +47,22 @@ async def test_the_dead_one_leaves_the_map(place: FakeHost) -> None:
     assert world.map == ["node1", "node2"]
     assert await membership.stale_members(NODE3, place, mesh) == []
     await membership.remove_member(NODE3, place, mesh)
+
+
+@pytest.mark.parametrize("done", [True, False])
+async def test_an_election_outlasts_the_command(done):
+    """Which the monitors have carried out before, or not."""
+    world, place = World(), empty()
+
+    def late(command):
+        world.commands["mon rm"] = world.remove
+        if done:
+            world.remove(command)
+        raise CommandError("node1", ["ceph", "mon", "rm", "node3"], 110, "timed out")
+
+    world.commands["mon rm"] = late
+    await membership.remove_member(NODE3, place, cluster(world, place))
+    assert world.map == ["node1", "node2"]
 
 
 async def test_a_successor_stays() -> None:
