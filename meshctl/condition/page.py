@@ -25,7 +25,7 @@ def page(found: Examination, now: datetime) -> str:
         now=now,
         verdicts=VERDICTS,
         prognosis=prognosis(found),
-        problems=by_cause(found)[0],
+        problems=[] if found.unreachable else by_cause(found)[0],  # every layer misses a host that is down
         picture=picture(found.topology, dict(cables(found)), {name: VERDICTS[state] for name, state in hosts.items()}),
         hosts=hosts,
         instances=instances,
