@@ -24,7 +24,11 @@ _SCRUBS = (
 _DYING = (
     "A disk begins to fail: `ceph health detail` names the OSD, `smartctl -a` shows more. Have a replacement ready."
 )
-_UPGRADE = "An upgrade was interrupted before its end: run `meshctl upgrade` again."
+_UPGRADE = "An upgrade is under way, or was interrupted: then run the same `meshctl upgrade` again."
+_REQUIRE = (
+    f"{_UPGRADE} Leave `require-osd-release` to it: Ceph 18 says this also while OSDs still run Ceph 16 "
+    "(`ceph versions`)."
+)
 _DAMAGED = "Copies differ: `ceph health detail` names the placement groups, `ceph pg repair PG` takes the right copy."
 
 PASSING: Mapping[str, str] = {
@@ -41,7 +45,7 @@ PASSING: Mapping[str, str] = {
     "RECENT_MGR_MODULE_CRASH": _CRASH,
     "PG_NOT_SCRUBBED": _SCRUBS,
     "PG_NOT_DEEP_SCRUBBED": _SCRUBS,
-    "OSD_UPGRADE_FINISHED": _UPGRADE,
+    "OSD_UPGRADE_FINISHED": _REQUIRE,
     "DAEMON_OLD_VERSION": _UPGRADE,
     "MON_DISK_LOW": "A monitor stops itself when less than 5 % of its file system is free. `meshctl doctor` names what "
     "is large there.",
