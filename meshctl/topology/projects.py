@@ -143,6 +143,11 @@ class ProjectSection(Section):
         max_length=MOST_ENTRIES,
         description="With `uplinks`: networks that it has from the start.",
     )
+    groups: list[Name] | None = Field(
+        None,
+        max_length=MOST_ENTRIES,
+        description="Those of `incus.groups` that its instances are placed in; `[]`: any. Default: left as it is.",
+    )
     limits: LimitsSection = Field(LimitsSection(), description="What it may have in all.")
     instance: InstanceSection = Field(InstanceSection(), description="What an instance gets that states nothing.")
     allow: list[Allowance] = Field(

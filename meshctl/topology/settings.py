@@ -27,6 +27,7 @@ from meshctl.topology.values import (
     Milliseconds,
     Name,
     Network,
+    NodeName,
     PackageName,
     Port,
     ProjectName,
@@ -169,6 +170,11 @@ class Incus(Section):
         default_factory=dict,
         max_length=MOST_ENTRIES,
         description="Further settings of the cluster by Incus' own names: `images.auto_update_interval`.",
+    )
+    groups: dict[Name, list[NodeName]] = Field(
+        default_factory=dict,
+        max_length=MOST_ENTRIES,
+        description="Cluster groups with their hosts: `incus launch … --target @NAME` chooses one of them.",
     )
     projects: dict[ProjectName, ProjectSection] = Field(
         default_factory=dict, max_length=MOST_ENTRIES, description="Projects by name, each for a tenant."

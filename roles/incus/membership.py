@@ -112,6 +112,7 @@ async def purge_name(node: Node, cluster: Cluster) -> None:
     await own.drop(node, any_other_host(node, cluster))
 
 
+_OTHER_GROUP = "Project isn't allowed to use this cluster member"
 _MOVE_BODY = {"migration": True, "live": False}
 _START_BODY = {"action": "start", "timeout": 60}
 
@@ -136,12 +137,31 @@ async def _save(node: Node, other: Host, cluster: Cluster) -> None:
     if saved and not targets:
         raise HostError(other.name, "no member of Incus is online to take instances over", advice="incus cluster list")
     for one, target in zip(saved, cycle(targets), strict=False):
-        await _post(other, "POST", one.path(target=target), _MOVE_BODY, f"{node.name} was lost, its disks are on Ceph")
+        await _take_over(one, other, dict.fromkeys([target, *targets]))
     ran = {(one.project, one.name) for one in everywhere if one.running and one.survives(remote)}
     states = await incusapi.read(other, STATES, statuses)
     for one in await _instances(other):
         if states.get((one.project, one.name)) == "Stopped" and (one.project, one.name) in ran:
             await _start(one, other, cluster)
+
+
+async def _take_over(one: Instance, other: Host, targets: Collection[str]) -> None:
+    """To the first of these members that its project may use. Raises HostError where it may use none."""
+    for target in targets:
+        try:
+            await _post(
+                other, "POST", one.path(target=target), _MOVE_BODY, f"{one.member} was lost, its disks are on Ceph"
+            )
+        except CommandError as error:
+            if _OTHER_GROUP not in error.stderr:
+                raise
+        else:
+            return
+    raise HostError(
+        other.name,
+        f"instance {one.name} can't be taken over: its project {one.project} may not use {', '.join(targets)}",
+        advice=f"There: `incus project unset {one.project} restricted.cluster.groups`, then the same command again.",
+    )
 
 
 async def _start(one: Instance, other: Host, cluster: Cluster) -> None:

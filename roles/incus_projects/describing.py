@@ -11,7 +11,11 @@ from . import wanted
 
 Json = Any
 Config = Mapping[str, str]
-_LISTS = {"networks": "restricted.networks.access", "uplinks": "restricted.networks.uplinks"}
+_LISTS = {
+    "networks": "restricted.networks.access",
+    "uplinks": "restricted.networks.uplinks",
+    "groups": "restricted.cluster.groups",
+}
 _LIMITS = {name: f"limits.{name.replace('_', '-')}" for name in LimitsSection.model_fields}
 _SIZE = re.compile(r"[0-9]+([kMGTPE]i?B)?")
 _POOL = "limits.disk.pool."
@@ -47,7 +51,7 @@ def _pools(pools: Mapping[str, str | None]) -> Json:
 
 def beside(config: Config) -> list[str]:
     """Settings of a project for which the topology has no key."""
-    known = wanted.settings(ProjectSection(), ())
+    known = wanted.settings(ProjectSection(groups=[]), ())
     return [key for key in written.own(config) if key not in known and not key.startswith(_POOL)]
 
 

@@ -1,5 +1,6 @@
 """Tenants: restricted projects with their profiles, and the certificates that see them."""
 
+import asyncio
 from collections.abc import Iterator
 from typing import Any, ClassVar
 from urllib.parse import quote
@@ -15,7 +16,7 @@ from meshctl.services.declared import Declared, Seen
 from meshctl.topology import Node, Topology
 from meshctl.topology.projects import ProjectSection
 
-from . import authorization, own, wanted
+from . import authorization, groups, own, wanted
 from .look import Look, look
 
 Json = Any
@@ -23,7 +24,7 @@ _ACCESS = "restricted.networks.access"
 
 
 class IncusProjectsRole(Role):
-    """Nothing is asked where the topology has neither projects nor profiles nor certificates."""
+    """Nothing is asked where the topology has no projects, profiles, certificates or cluster groups."""
 
     name: ClassVar[str] = "incus_projects"
     summary: ClassVar[str] = "Incus' projects and profiles, and the certificates that may use them"
@@ -33,7 +34,9 @@ class IncusProjectsRole(Role):
     @property
     def _stated(self) -> bool:
         incus = self.topology.incus
-        return bool(incus.projects or incus.profiles or incus.certificates or incus.authorization == "scriptlet")
+        return any(
+            (incus.projects, incus.profiles, incus.certificates, incus.groups, incus.authorization == "scriptlet")
+        )
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Make or change projects with their profiles, then let certificates in.
@@ -43,10 +46,12 @@ class IncusProjectsRole(Role):
         del node
         if not self._stated:
             return
-        there = await look(host)
+        places = groups.wanted(self.topology)
+        there, grouped = await asyncio.gather(look(host), groups.look(host, places))
         certificates = self._certificates(host.name, there)
         for line in _undeclared(self.topology.incus.projects, there):
             cluster.note(line)
+        await declared.converge(host, places, grouped)
         seen = there.seen()
         for project in wanted.projects(self.topology, there.pools):
             await _converge(host, project, self.topology, there, seen)
@@ -75,13 +80,15 @@ class IncusProjectsRole(Role):
         if not self._stated:
             return []
         host, incus = cluster.leader, self.topology.incus
-        there = await look(host)
+        places = groups.wanted(self.topology)
+        there, grouped = await asyncio.gather(look(host), groups.look(host, places))
         all_ = [
             *wanted.projects(self.topology, there.pools),
             *wanted.profiles(self.topology),
             *(wanted.certificate(name, one) for name, one in incus.certificates.items() if one.der),
         ]
         return [
+            *declared.problems(host.name, places, grouped),
             *declared.problems(host.name, all_, there.seen()),
             *_profile_problems(host.name, incus.projects, there),
             *await own.problems(host, self.topology, there),

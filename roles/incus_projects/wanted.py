@@ -66,6 +66,7 @@ def settings(project: ProjectSection, pools: Iterable[str]) -> dict[str, str]:
         "restricted.devices.nic": "managed" if reachable else "block",
         "restricted.networks.access": ",".join(project.networks),
         "restricted.networks.uplinks": ",".join(project.uplinks),
+        **({} if project.groups is None else {"restricted.cluster.groups": ",".join(project.groups)}),
         **{f"restricted.{one}": "allow" if one in project.allow else BLOCKED.get(one, "block") for one in ALLOWANCES},
         **{f"limits.{name.replace('_', '-')}": _text(value) for name, value in limits.items()},
         **{_POOL + pool: _text(project.pools[pool]) if pool in project.pools else "0" for pool in sorted(pools)},

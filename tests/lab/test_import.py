@@ -85,6 +85,7 @@ incus profile device add default root disk path=/ pool=here size=1GiB --project 
 incus profile device add default eth0 nic network=mine --project florist
 incus project create playground
 incus cluster group create fast
+incus cluster group add node2 fast
 ceph auth get-or-create client.nightly mon 'profile rbd' >/dev/null
 printf '%s' "$1" >/tmp/bob.crt
 incus config trust add-certificate /tmp/bob.crt --name bob --restricted --projects florist
@@ -121,6 +122,7 @@ def test_nothing_is_left_to_do(lab: Lab, imported: dict[str, Any]) -> None:
     """But to keep the new file for another operator, which is no change."""
     before, _, after = imported["topology"].partition("ceph: {pool: ssd,\n")
     assert (before, after.count("    # fast\n")) == (BEFORE.partition("ceph:")[0], 1)
+    assert "fast: [node2]" in imported["topology"]
     assert imported["changes"] == []
     planned = lab.report("plan", imported["file"])
     assert (planned["changes"], kept(planned)) == ([], 1)
@@ -135,7 +137,6 @@ def test_nothing_is_left_to_do(lab: Lab, imported: dict[str, Any]) -> None:
 def test_what_no_topology_can_say_is_listed(imported: dict[str, Any]) -> None:
     assert {one["what"] for one in imported["omitted"]} == {
         "Ceph's user client.nightly",
-        "Incus' cluster group fast",
         "the description of the storage pool here",
         "the project playground",
         "user.user-data of the profile small",

@@ -30,7 +30,7 @@ _WEAK = 2048
 
 @rule(Severity.ERROR)
 def project_uses(topology: Topology) -> Iterator[Hit]:
-    """A project names storage pools and networks that this file has.
+    """A project names storage pools, networks and cluster groups that this file has.
 
     All others are closed to it. With a misspelt name it could use nothing, and would say so at its first instance.
     """
@@ -39,15 +39,47 @@ def project_uses(topology: Topology) -> Iterator[Hit]:
     outer = {name for name, one in incus.networks.items() if one.type != "ovn"}
     uplinks = outer | ({incus.uplink} if topology.uplink else set())
     known = {"pools": pools, "networks": {incus.network, *incus.networks}, "uplinks": uplinks}
+    known["groups"] = {DEFAULT, *incus.groups}
     for name, project in incus.projects.items():
         for key, there in known.items():
-            for one in getattr(project, key):
+            for one in getattr(project, key) or ():
                 if one not in there:
                     said = f"known here: {', '.join(sorted(there)) or 'none'}"
                     yield (*PROJECTS, name, key), f"there is no {one} in incus; {said}"
         if project.networks and project.uplinks:
             text = "with networks of its own (uplinks) a project can't use the cluster's; state one of the two"
             yield (*PROJECTS, name, "uplinks"), text
+
+
+@rule(Severity.ERROR)
+def group_hosts(topology: Topology) -> Iterator[Hit]:
+    """A cluster group has hosts of this file, and isn't Incus' own.
+
+    Incus puts each member into the group `default`, and wants it in one group at least.
+    """
+    nodes = [node.name for node in topology.nodes]
+    for name, hosts in topology.incus.groups.items():
+        if name == DEFAULT:
+            yield ("incus", "groups", name), "this group has all hosts by itself; choose another name"
+        for host in (host for host in hosts if host not in nodes):
+            yield ("incus", "groups", name), f"there is no node {host}; known here: {', '.join(nodes)}"
+
+
+@rule(Severity.WARNING)
+def project_groups(topology: Topology) -> Iterator[Hit]:
+    """A project's cluster groups have two hosts at least.
+
+    With one, its instances have nowhere to go when that host is lost.
+    """
+    groups = {**topology.incus.groups, DEFAULT: [node.name for node in topology.nodes]}
+    for name, project in topology.incus.projects.items():
+        if project.groups and groups.keys() >= set(project.groups):
+            hosts = {host for group in project.groups for host in groups[group]}
+            if len(hosts) < min(2, len(topology.nodes)):
+                yield (
+                    (*PROJECTS, name, "groups"),
+                    f"its instances may run on {''.join(hosts) or 'no host'}, and no other",
+                )
 
 
 @rule(Severity.ERROR)

@@ -1,4 +1,4 @@
-"""Incus' cluster groups that `import` names and leaves alone."""
+"""Incus' cluster groups that `import` writes down."""
 
 import json
 
@@ -12,4 +12,4 @@ async def test_groups_are_named():
     groups = [{"name": "default", "members": ["node1"]}, {"name": "fast", "members": ["node1"], "config": {}}]
     cluster.leader.on(f"incus query {GROUPS}".replace("?", "[?]"), json.dumps(groups))
     found = await EXISTING.look(cluster)
-    assert [one.what for one in found.omitted] == ["Incus' cluster group fast"]
+    assert found.keys == {("incus", "groups", "fast"): ["node1"]}

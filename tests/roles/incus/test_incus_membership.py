@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import RefusedError, WaitError
+from meshctl.errors import CommandError, HostError, RefusedError, WaitError
 from meshctl.host.fake import FakeHost
 from meshctl.roles.incus import membership
 from tests.clusters import cluster_of
@@ -175,4 +175,28 @@ async def test_it_does_not_leave_while_an_instance_stays(incus: World) -> None:
     there, mesh = cluster(incus)
     with pytest.raises(RefusedError, match=r"instances stay there: web \(default\), idle \(default\)"):
         await membership.leave(NODE3, there, mesh)
+    assert "node3" in incus.members
+
+
+def kept_from(incus, *members):
+    """A cluster whose projects may not use these members."""
+
+    class Restricted(Quick):
+        async def run(self, argv, **more):
+            if argv[-1].endswith(tuple(f"target={name}" for name in members)):
+                raise CommandError(self.name, argv, 1, "Error: Project isn't allowed to use this cluster member")
+            return await super().run(argv, **more)
+
+    others = [Restricted(name=name, world=incus).on(BAN, TOLD) for name in ("node1", "node2")]
+    return cluster_of(TRIANGLE, [*others, Nobody(name="node3")])
+
+
+async def test_instances_go_where_their_project_may(incus):
+    await membership.remove_member(NODE3, Nobody(name="node3"), kept_from(incus, "node1"))
+    assert [one["location"] for one in incus.instances if one["name"] in {"web", "idle"}] == ["node2", "node2"]
+
+
+async def test_an_instance_that_may_go_nowhere_is_not_removed_with_its_member(incus):
+    with pytest.raises(HostError, match="may not use node1, node2"):
+        await membership.remove_member(NODE3, Nobody(name="node3"), kept_from(incus, "node1", "node2"))
     assert "node3" in incus.members

@@ -27,6 +27,7 @@ class Tenancy(FakeHost):
     certificates: dict[str, Json] = field(default_factory=dict)
     networks: dict[tuple[str, str], Json] = field(default_factory=dict)
     """Projects' own, by project and name."""
+    groups: dict[str, Json] = field(default_factory=dict)
     config: dict[str, str] = field(default_factory=dict)
     guarded: list[list[str]] = field(default_factory=list)
     locked_out: bool = False
@@ -76,8 +77,8 @@ class Tenancy(FakeHost):
                 {"name": name, "driver": "dir", "status": "Created", "locations": [], "config": {}, "used_by": []}
                 for name in self.pools
             ]
-        if path == "/1.0/projects":
-            return [{"name": name, **one} for name, one in self.projects.items()]
+        if path in (named := {"/1.0/projects": self.projects, "/1.0/cluster/groups": self.groups}):
+            return [{"name": name, **one} for name, one in named[path].items()]
         if path == "/1.0/profiles":
             return [{"project": project, "name": name, **one} for (project, name), one in self.profiles.items()]
         return [
@@ -89,8 +90,10 @@ class Tenancy(FakeHost):
             for name, one in self.certificates.items()
         ]
 
-    def _change(self, method: str, path: list[str], project: str, body: Json) -> None:  # noqa: C901  (one per request)
+    def _change(self, method: str, path: list[str], project: str, body: Json) -> None:  # noqa: C901, PLR0912  (one per request)
         match method, path:
+            case "POST" | "PUT", ["cluster", "groups", *name]:
+                self.groups[name[0] if name else body["name"]] = {**body, "members": body["members"][::-1]}
             case "POST", ["projects"]:
                 assert all(body["config"].values())
                 self.projects[body["name"]] = {"config": body["config"], "description": ""}

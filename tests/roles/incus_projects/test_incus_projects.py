@@ -201,3 +201,20 @@ def test_networks_of_its_own() -> None:
     config = wanted.settings(project, ["local"])
     assert (config["features.networks"], config["restricted.networks.uplinks"]) == ("true", "UPLINK")
     assert (config["restricted.devices.nic"], config["restricted.networks.access"]) == ("managed", "")
+
+
+async def test_groups_come_before_the_projects_that_are_kept_to_them():
+    host, shop = Tenancy(), {**SHOP, "groups": ["gpu"]}
+    made = await apply(topology(shop, groups={"gpu": ["node2", "node1"]}), host)
+    assert made[:2] == ["POST /1.0/cluster/groups", "POST /1.0/projects"]
+    host.groups["gpu"]["config"] = own = {"instances.vm.cpu.x86_64.baseline": "kvm64"}
+    assert await apply(topology(shop, groups={"gpu": ["node2", "node3"]}), host) == ["PUT /1.0/cluster/groups/gpu"]
+    assert host.groups["gpu"]["config"] == own
+
+
+async def test_a_project_stays_in_its_groups_until_the_file_lets_it_out():
+    host = Tenancy()
+    await apply(topology({**SHOP, "groups": ["default"]}), host)
+    assert await apply(topology(), host) == []
+    assert await apply(topology({**SHOP, "groups": []}), host) == ["PUT /1.0/projects/shop"]
+    assert "restricted.cluster.groups" not in host.projects["shop"]["config"]

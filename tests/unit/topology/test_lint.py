@@ -83,6 +83,8 @@ CASES = {
     "network-addresses": TRIANGLE + "incus: {networks: {web: {address: 203.0.113.1/25}}}\n",
     "network-secrets": TRIANGLE + "incus: {zones: {example.net: {config: {peers.ns1.key: x}}}}\n",
     "project-uses": tenant("shop: {pools: [remote], networks: [lan]}"),
+    "group-hosts": TRIANGLE + "incus: {groups: {gpu: [node1, node9]}}\n",
+    "project-groups": TRIANGLE + "incus: {groups: {gpu: [node1]}, projects: {ai: {pools: [remote], groups: [gpu]}}}\n",
     "project-default": tenant("default: {pools: [remote]}"),
     "project-instance": tenant("shop: {pools: {remote: 1TiB}, limits: {memory: 512MiB}}"),
     "project-on-host": tenant("shop: {pools: [remote], allow: [snapshots, devices.unix-block]}"),
