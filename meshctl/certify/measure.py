@@ -128,6 +128,7 @@ async def iperf(
     listen = ["iperf3", "-s", "-1", "-B", f"{there}%{port.peer_nic}", "-p", number]
     send = ["iperf3", "-c", there, "-B", f"{here}%{port.nic}", "-p", number]
     send += ["-t", str(seconds), "-b", f"{rate}M", "-J", "--connect-timeout", f"{1000 * CONNECT}"]
+    send += ["-l", f"{min(rate, 128)}K"]  # the receiver counts whole blocks: of its 128 KiB a slow link may bring none
     server = asyncio.create_task(receiver.query(["timeout", str(served), *listen], timeout=served + 5, ok=None))
     found = Throughput(None)
     try:
