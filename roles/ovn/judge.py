@@ -27,13 +27,15 @@ class Look:
 def judge(topology: Topology, looks: Mapping[str, Look], chassis: tuple[Chassis, ...] | None) -> Iterator[Problem]:
     """Every fault: clusters, northd, controllers, and chassis unless no host could be asked for them (None).
 
-    While a cluster waits for its other hosts, northd and controllers wait for it: that is one fault.
+    While a cluster waits for its other hosts, northd and controllers wait for it: that is one fault. Where these
+    hosts answer and their servers don't, waiting won't help: the servers are the fault.
     """
     waits = False
     for database in databases(topology):
         servers = {name: look.servers[database.letter] for name, look in looks.items()}
         if too_few := _too_few(topology, database, servers):
-            yield too_few
+            silent = {name: None for name, server in servers.items() if server is None}
+            yield from _servers(topology, database, silent) if silent else [too_few]
             waits = True
             continue
         yield from _servers(topology, database, servers)

@@ -66,6 +66,8 @@ def test_a_host_that_is_back_before_the_others_waits_for_one_of_them() -> None:
         "OVN_Southbound waits for one more host",
     ]
     assert "one more host of node1, node3" in problems[0].advice
+    hanging = dict.fromkeys(("node1", "node3"), replace(alone["node2"], servers=dict.fromkeys(servers)))
+    assert {(one.host, one.seen) for one in judge(MESH, alone | hanging, None)} == {(n, "no answer") for n in hanging}
 
 
 def test_without_a_leader_nobody_speaks_of_two_clusters() -> None:
