@@ -6,6 +6,7 @@ would hand the lock over, and ask for it back. So the whole address is blocklist
 `unfence`.
 """
 
+import errno
 import json
 
 from meshctl.errors import CommandError, RefusedError
@@ -34,10 +35,25 @@ def _blocklist(operation: str, node: Node) -> Command:
     return {"prefix": "osd blocklist", "blocklistop": operation, "addr": _address(node)}
 
 
+async def _insist(other: Host, command: Command, reason: str) -> None:
+    """Again while it times out: the host's monitor leaves or joins at the same time, and the others elect."""
+
+    async def unanswered() -> str:
+        try:
+            await tell(other, [command], reason=reason)
+        except CommandError as error:
+            if error.status != errno.ETIMEDOUT:
+                raise
+            return error.message
+        return ""
+
+    await other.until("a change of Ceph's list of fenced hosts", unanswered, timeout=QUORUM)
+
+
 async def fence(node: Node, other: Host) -> None:
     """Blocklist the host: no OSD accepts its requests. `other` has a quorum."""
     wanted = {**_blocklist("add", node), "expire": FENCED_FOR}
-    await tell(other, [wanted], reason=f"{node.name} may only be cut off, and must not write to what others take over")
+    await _insist(other, wanted, f"{node.name} may only be cut off, and must not write to what others take over")
 
 
 async def unfence(node: Node, host: Host, other: Host) -> None:
@@ -49,7 +65,7 @@ async def unfence(node: Node, host: Host, other: Host) -> None:
             f"it was removed permanently, and still has disks open that other hosts took over: {', '.join(images[:5])}",
             advice="It can't write to them. Reboot it, then run the same command again.",
         )
-    await tell(other, [_blocklist("rm", node)], reason=f"{node.name} belongs to the cluster again")
+    await _insist(other, _blocklist("rm", node), f"{node.name} belongs to the cluster again")
 
 
 async def unfence_newcomer(node: Node, host: Host, other: Host) -> None:

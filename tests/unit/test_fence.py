@@ -1,0 +1,31 @@
+"""Ceph's blocklist is changed while monitors come and go."""
+
+import errno
+import json
+
+import pytest
+
+from meshctl.errors import CommandError
+from meshctl.host.fake import FakeHost
+from meshctl.services import fencing
+from tests.roles import golden
+
+NODE = golden.topology("triangle").nodes[2]
+
+
+def failing_once(number):
+    first, later = (json.dumps([{"status": -status, "output": "", "error": ""}]) for status in (number, 0))
+    host = FakeHost("node1")
+    return host.on("*", first, then=lambda: host.on("*", later))
+
+
+async def test_a_change_that_an_election_drops_is_made_again():
+    one, other = failing_once(errno.ETIMEDOUT), failing_once(errno.ETIMEDOUT)
+    await fencing.fence(NODE, one)
+    await fencing.unfence(NODE, FakeHost("node3").on("rbd *", "[]"), other)
+    assert (len(one.ran), len(other.ran)) == (2, 2)
+
+
+async def test_one_that_is_refused_is_not():
+    with pytest.raises(CommandError):
+        await fencing.fence(NODE, failing_once(errno.EACCES))
