@@ -1,6 +1,6 @@
 """What the gate says about each disk: pure functions."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from meshctl.contract.role import Problem
@@ -9,6 +9,11 @@ from meshctl.services.osdmap import Osd
 from meshctl.topology import Disk, Node
 
 from .parse import Places
+
+
+def really_up(osds: Mapping[str, Osd], running: Collection[str]) -> dict[str, Osd]:
+    """Up only where their units run. When all stop at once, none reports the others: Ceph says up for 15 minutes."""
+    return {uuid: replace(osd, up=osd.up and f"ceph-osd@{osd.id}.service" in running) for uuid, osd in osds.items()}
 
 
 def judge_all(node: Node, disk: Disk, seen: DiskFacts, osds: Mapping[str, Osd], places: Places) -> Iterator[Problem]:

@@ -14,12 +14,14 @@ from meshctl.contract.maintenance import RESTORE_TIMEOUT, STOP_TIMEOUT, Maintena
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services import watchdog
-from meshctl.services.ceph import Answer, Command, ask, start, tell
+from meshctl.services.ceph import Answer, Command, ask, tell
 from meshctl.services.osdmap import addresses, buckets, homes
 from meshctl.services.parsing import parser
 from meshctl.services.together import together
 from meshctl.services.units import units
 from meshctl.topology import Node
+
+from .starting import resume
 
 PEERING = 60.0
 """Seconds for the placement groups to serve without these OSDs; it takes one."""
@@ -83,8 +85,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
         await tell(other, [group("unset", node, WAIT)], reason="its monitor is back")
     osds = await osds_of(node, other, cluster)
     if osds:
-        seen = await units(host, *map(_service, osds))
-        await together(*(start(host, {name: unit}, name) for name, unit in seen.items()))
+        await resume(host, osds)
         await other.until("its OSDs", lambda: _down(other, osds), timeout=RESTORE_TIMEOUT)
         await other.until("clean placement groups", lambda: unclean(other), timeout=CATCH_UP)
     if STAY in await _flags(node, other):

@@ -12,11 +12,11 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.recovery import QuorumState, QuorumStatus, Recovery
 from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import Host
-from meshctl.services.ceph import MIN_SIZE_KEY, MIN_SIZE_NOTE, Command, ask, keep_running, tell
+from meshctl.services.ceph import MIN_SIZE_KEY, MIN_SIZE_NOTE, Command, ask, tell
 from meshctl.services.parsing import parser
 from meshctl.topology import Node
 
-from . import maintenance
+from . import maintenance, starting
 
 SERVING = 300.0
 """Seconds for the placement groups to serve what the survivor has."""
@@ -40,8 +40,7 @@ async def quorum_status(node: Node, host: Host, cluster: Cluster) -> QuorumStatu
 
 async def recover(node: Node, host: Host, cluster: Cluster) -> None:
     """Start the survivor's OSDs, mark the others down, and let the pools serve from one copy."""
-    for osd in await maintenance.osds_of(node, host, cluster):
-        await keep_running(host, f"ceph-osd@{osd}.service", "ceph-osd.target", "ceph.target")
+    await starting.resume(host, await maintenance.osds_of(node, host, cluster))
     ghosts, strict = await _look(node, host, cluster)
     if ghosts:
         down: Command = {"prefix": "osd down", "ids": [str(osd) for osd in ghosts]}

@@ -17,12 +17,11 @@ from meshctl.services.ceph import (
     OSD_TREE,
     Command,
     Setting,
-    keep_running,
     purge_new,
     survey,
     tell,
 )
-from meshctl.services.disks import DiskFacts, Label, Verdict, empty, read_disks
+from meshctl.services.disks import DiskFacts, Verdict, empty, read_disks
 from meshctl.services.osdmap import addresses, buckets, destroyed, homes, osds_by_uuid, strays
 from meshctl.services.parsing import parse_output
 from meshctl.services.templates import environment
@@ -30,8 +29,8 @@ from meshctl.services.together import together
 from meshctl.services.units import units
 from meshctl.topology import Disk, Node, Topology
 
-from . import arriving, classes, disks, lost, making, parse, purge, successor
-from .judge import judge_all
+from . import arriving, classes, disks, lost, making, parse, purge, starting, successor
+from .judge import judge_all, really_up
 from .purge import FOLDER
 from .zapping import databases, free_databases, zap, zap_databases
 
@@ -157,15 +156,18 @@ class CephOsdRole(Role):
         raw = {f"{FOLDER}/{label.osd}.env": text(f"OSD_UUID={label.uuid}\n") for label in found if not label.lvm}
         if raw:
             await host.put({**self.render(node), **raw})
-        await together(*(_start(host, label) for label in found))
+        await together(*(starting.converge(host, label) for label in found))
         await classes.prefer(host, node.disks, self._disks[node.name], self._places)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Every disk has an OSD of this cluster on it, which is up and in, with the device class of the topology."""
         if not self._disks:
             await self._look(cluster)
-        dump, tree = await survey(cluster.leader, OSD_DUMP, OSD_TREE)
-        osds, crush = dump.read(osds_by_uuid), tree.read(buckets)
+        (dump, tree), daemons = await asyncio.gather(
+            survey(cluster.leader, OSD_DUMP, OSD_TREE), cluster.each(lambda _node, host: units(host, "ceph-osd@*"))
+        )
+        running = {name for found in daemons.values() for name, unit in found.items() if unit.active}
+        osds, crush = really_up(dump.read(osds_by_uuid), running), tree.read(buckets)
         wrong = await strays(cluster.leader, homes(self.topology.nodes, dump.read(addresses), crush), crush)
         places = replace(tree.read(parse.places), strays=wrong)
         return [
@@ -324,16 +326,3 @@ async def _prepare(host: Host, disk: Disk, found: DiskFacts, number: int | None,
         script = ["sh", "-c", _SUCCEED, "sh", disk.path, destroyed_first, *argv, "--osd-id", str(number)]
         reason = f"{reason}, and osd.{number} has no disk"
     await host.run(script, reason=reason + after, timeout=_PREPARE_SECONDS)
-
-
-async def _start(host: Host, label: Label) -> None:
-    if label.osd is None:
-        return
-    service, targets = f"ceph-osd@{label.osd}.service", ("ceph-osd.target", "ceph.target")
-    if not label.lvm:
-        await keep_running(host, service, f"meshctl-osd@{label.osd}.service", *targets)
-        return
-    if not (await units(host, service))[service].runs:
-        argv = ["ceph-volume", "lvm", "activate", str(label.osd), label.uuid]
-        await host.run(argv, reason=f"osd.{label.osd} does not run")
-    await keep_running(host, service, f"ceph-volume@lvm-{label.osd}-{label.uuid}.service", *targets)

@@ -1,5 +1,6 @@
 """A Ceph cluster made of dictionaries, and hosts that are part of it: for tests of the Ceph roles."""
 
+import fnmatch
 import json
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
@@ -370,7 +371,9 @@ class CephHost(FakeHost):
 
     def _systemctl(self, words: Sequence[str], units: Sequence[str]) -> Answer:
         if "show" in words:
-            return Answer("\n\n".join(self._unit(unit) for unit in units) + "\n")
+            loaded = sorted(self.active | self.enabled)
+            names = (name for unit in units for name in (fnmatch.filter(loaded, unit) if "*" in unit else [unit]))
+            return Answer("\n\n".join(map(self._unit, names)) + "\n")
         if "enable" in words:
             self.enabled |= set(units)
         if "disable" in words:

@@ -8,8 +8,10 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import text
+from meshctl.host.fake import FakeHost
 from meshctl.roles.ceph_osd.purge import FOLDER
 from meshctl.roles.ceph_osd.role import UNIT, VOLUME, CephOsdRole
+from meshctl.roles.ceph_osd.starting import resume
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.roles import golden
@@ -121,6 +123,31 @@ async def test_logical_volumes_where_the_host_has_the_device_mapper(cluster: Clu
     assert changes(hosts) == []
 
 
+async def test_an_osd_in_lvm_is_started_by_its_volumes_alone(cluster, hosts):
+    """Version 0.1.0 enabled its own unit as well."""
+    host, service = hosts[0], "ceph-osd@0.service"
+    host.lvm = True
+    await bootstrap(cluster)
+    assert service not in host.enabled
+    host.enabled.add(service)
+    host.forget()
+    await bootstrap(cluster)
+    assert host.ran == [f"systemctl disable -- {service}"]
+
+
+async def test_after_maintenance_too():
+    volumes = f"ceph-volume@lvm-0-{UUID.format(0)}.service"
+    host = FakeHost("node1").on("systemctl *").on("systemctl show *", f"Id={volumes}\nActiveState=activating\n")
+    await resume(host, [0])
+    assert host.ran == ["systemctl reset-failed ceph-osd@0.service", f"systemctl start --no-block -- {volumes}"]
+
+
+async def test_an_osd_that_does_not_run_is_down_whatever_ceph_remembers(cluster, hosts):
+    role = await bootstrap(cluster)
+    hosts[1].active.discard("ceph-osd@1.service")
+    assert [(one.host, one.seen) for one in await role.verify(cluster)] == [("node2", "down and in")]
+
+
 async def test_a_logical_volume_that_never_ran_is_made_anew(cluster: Cluster, hosts: list[DiskHost]) -> None:
     hosts[0].lvm = True
     hosts[0].put_osd("/dev/sdb", 5, lvm=True)
@@ -224,7 +251,7 @@ async def test_an_osd_on_a_new_disk_takes_the_place_of_a_dead_one(
     world = hosts[0].world
     assert [command["prefix"] for command in world.told] == ["config rm", "osd destroy-actual"]
     former = f"ceph-volume@lvm-1-{UUID.format(1)}.service" if lvm else "meshctl-osd@1.service"
-    assert f"systemctl disable -- ceph-osd@1.service {former}" in hosts[1].ran
+    assert any(line.startswith("systemctl disable") and line.endswith(former) for line in hosts[1].ran)
     assert "/var/lib/ceph/osd/ceph-1" in hosts[1].ran[2]
     assert sorted(osd["osd"] for osd in world.osds.values()) == [0, 1, 2]
     assert hosts[1].labels["/dev/sdb"]["whoami"] == "1"

@@ -1,0 +1,52 @@
+"""How OSDs are started.
+
+One in LVM is started by `ceph-volume@`, once its volumes are there and open. Were its own unit enabled, it would use up
+its three starts before that, and stay down: an encrypted one has no key until the monitors have a quorum.
+"""
+
+from collections.abc import Iterable
+
+from meshctl.host.base import Host
+from meshctl.services.ceph import keep_running
+from meshctl.services.disks import Label
+from meshctl.services.together import together
+from meshctl.services.units import start_units, units
+
+
+async def converge(host: Host, label: Label) -> None:
+    """Have the OSD of a disk run, now and after every boot."""
+    if label.osd is None:
+        return
+    service, targets = f"ceph-osd@{label.osd}.service", ("ceph-osd.target", "ceph.target")
+    if not label.lvm:
+        await keep_running(host, service, f"meshctl-osd@{label.osd}.service", *targets)
+        return
+    seen = await units(host, service, f"ceph-volume@lvm-{label.osd}-{label.uuid}.service", *targets)
+    daemon = seen.pop(service)
+    if idle := [name for name, unit in seen.items() if not unit.enabled]:
+        await host.run(["systemctl", "enable", "--", *idle], reason="Ceph would not start at boot")
+    if daemon.enabled:
+        await host.run(["systemctl", "disable", "--", service], reason="at boot it would start before its volumes")
+    if daemon.state == "failed":
+        await host.run(["systemctl", "reset-failed", service], reason="it may have hit its start limit")
+    if not daemon.runs:
+        argv = ["ceph-volume", "lvm", "activate", str(label.osd), label.uuid]
+        await host.run(argv, reason=f"osd.{label.osd} does not run")
+
+
+async def resume(host: Host, osds: Iterable[int]) -> None:
+    """Start those that don't run as a boot would, without waiting until they are up."""
+    await together(*(_resume(host, osd) for osd in osds))
+
+
+async def _resume(host: Host, osd: int) -> None:
+    service, prefix = f"ceph-osd@{osd}.service", f"ceph-volume@lvm-{osd}-"
+    seen = await units(host, f"{prefix}*", service)
+    if seen[service].runs:
+        return
+    reason = f"{service} is {seen[service].state}"
+    if volumes := [name for name in seen if name.startswith(prefix)]:
+        await host.run(["systemctl", "reset-failed", service], reason="it may have hit its start limit", ok=None)
+        await host.run(["systemctl", "start", "--no-block", "--", *volumes], reason=reason)
+    else:
+        await start_units(host, service, reason=reason)
