@@ -60,6 +60,11 @@ class Ruleset:
         """Whether nothing passes through the host now."""
         return not self.at_boot and any(one.on for one in self.lost)
 
+    @property
+    def switched_off(self) -> bool:
+        """Whether no rule is the reason, but the kernel's setting as it is now."""
+        return self.closes and all(one.rule.startswith("net/") for one in self.lost)
+
 
 async def look(topology: Topology, node: Node, host: Host) -> tuple[Ruleset, ...]:
     """The rules that drop something of what has the services' addresses."""

@@ -31,7 +31,8 @@ def problems(topology: Topology, looks: Mapping[str, Look], facts: Mapping[str, 
     for node in topology.nodes:
         found = looks[node.name]
         if not _working(found, facts[node.name]):
-            yield from firewall.problems(node, found.rulesets)
+            # `system` switches forwarding on; a run may have been killed after it had written the file for that.
+            yield from firewall.problems(node, [one for one in found.rulesets if not one.switched_off])
         if not facts[node.name].ours:
             yield from policyrules.judge(topology, node, found.detours, ())
 

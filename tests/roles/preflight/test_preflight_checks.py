@@ -20,6 +20,7 @@ from meshctl.roles.preflight.parse import nics as parsed_nics
 from meshctl.roles.preflight.role import SCRIPT, Preflight
 from meshctl.services.disks import Label, Part
 from meshctl.services.fsid import common
+from meshctl.services.firewall import rulesets
 from meshctl.services.policyrules import Detour
 from meshctl.services.reached import REACHED
 from meshctl.topology import Disk, Topology
@@ -278,6 +279,13 @@ def test_rules_of_a_vpn_are_seen_before_the_first_bootstrap(
     looks["node2"] = passage.Look((), (Detour("10.50.1.1", 5270, "52", "tailscale0"),))
     told = passage.problems(mesh, looks, {node.name: replace(facts, ours=ours) for node in mesh.nodes})
     assert [problem.what for problem in told] == ([] if ours else ["a rule leads packets for node1 past the mesh"])
+
+
+@pytest.mark.parametrize(("rule", "stops"), [("net/ipv4/conf/eth1/forwarding = 0", False), ("ip filter FORWARD", True)])
+def test_forwarding_that_a_killed_run_left_off_is_for_the_next_to_switch_on(mesh, facts, rule, stops):
+    look = passage.Look(rulesets(f"now\nlost everything eth1 another\t{rule}\n"), ())
+    new = {node.name: replace(facts, ours=frozenset()) for node in mesh.nodes}
+    assert bool(list(passage.problems(mesh, dict.fromkeys(new, look), new))) is stops
 
 
 def test_address_of_a_former_topology_is_for_the_links_role_to_take_back(mesh: Topology, facts: HostFacts) -> None:
