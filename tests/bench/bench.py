@@ -32,6 +32,7 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if name != "PYT
 FIGURES = {
     "`lab up`: three hosts with sshd": ("s", 10),
     "first `bootstrap`: empty hosts, every gate and the smoke test": ("s", 35),
+    "all of it, hosts included: CPU": ("s", 55),
     "its controller: CPU": ("s", 4),
     "its controller: memory": ("MB", 120),
     "second `bootstrap`, 0 changes": ("s", 3),
@@ -81,6 +82,12 @@ def help_cpu_ms() -> float:
     return statistics.median(samples)
 
 
+def busy() -> float:
+    """Seconds that all cores of the machine have worked."""
+    user, nice, system, _, _, hard, soft = map(int, Path("/proc/stat").read_text().split()[1:8])
+    return (user + nice + system + hard + soft) / os.sysconf("SC_CLK_TCK")
+
+
 def power_loss() -> float:
     """Cut the power of all hosts at once, switch it on again: seconds until every gate passes."""
     nodes = ("node1", "node2", "node3")
@@ -107,14 +114,16 @@ def bare() -> list[float]:
 def once() -> list[float]:
     """All figures of one lab in their order, and the critical path on standard error."""
     with lab() as boot:
+        before = busy()
         first = meshctl("bootstrap", TOPOLOGY, "--yes")
+        cpu = busy() - before
         print(" → ".join(first["critical_path"]), file=sys.stderr)
         second = meshctl("bootstrap", TOPOLOGY, "--yes")
         if second["changed"]:
             sys.exit(f"the second bootstrap made {second['changed']} changes")
         recovery = power_loss()
     own = first["controller"]
-    figures = [boot, first["process_s"], own["cpu_s"], own["max_rss_mb"], second["process_s"], recovery]
+    figures = [boot, first["process_s"], cpu, own["cpu_s"], own["max_rss_mb"], second["process_s"], recovery]
     return [*figures, help_cpu_ms(), *bare()]
 
 
