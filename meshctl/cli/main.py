@@ -12,6 +12,7 @@ from meshctl import __version__
 from meshctl.cli.commands import (
     access,
     add,
+    alerts,
     backup,
     bootstrap,
     certify,
@@ -81,7 +82,7 @@ for _command in (
     importing.import_,
     *(plan.plan, bootstrap.bootstrap, bootstrap.verify, status.status, doctor.doctor, access.access, unlock.unlock),
     *(evacuate.evacuate, evacuate.restore, reboot.reboot, replace.replace, disk.group, add.add, remove.remove),
-    *(upgrade.upgrade, metrics.metrics),
+    *(upgrade.upgrade, metrics.metrics, alerts.group),
     *(backup.backup, recover.recover, destroy.destroy),
     *(certify.certify, certs.group, state.group, lab.group, completion.completion),
 ):

@@ -62,6 +62,8 @@ async def up(
     there = plan.load(paths(lab_name).plan)
     now = {host.name: host.release for host in there.hosts} if there else {}
     chosen = now | releases.chosen([node.name for node in topology.nodes], release, backports=backports, now=now)
+    if image_name == "full" and topology.monitoring:
+        image_name = "monitored"
     images = {one: await build.ensure(image_name, progress, one) for one in dict.fromkeys(chosen.values())}
     image = (image_name, next(iter(images.values())))
     shim = not capabilities.kernel_has_ovs()

@@ -70,6 +70,8 @@ _INSTANCES = (
 )
 GATEWAY = ("radosgw",)
 """For hosts of clusters with object storage."""
+MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager")
+"""For hosts of clusters that look at themselves."""
 MACHINES = ("ovmf", "qemu-utils")
 """For hosts of clusters with OSDs in virtual machines: firmware, and what images are unpacked with."""
 POOLS = {"btrfs": ("btrfs-progs",), "lvm": ("lvm2", "thin-provisioning-tools")}

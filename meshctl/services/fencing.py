@@ -9,7 +9,7 @@ would hand the lock over, and ask for it back. So the whole address is blocklist
 import errno
 import json
 
-from meshctl.errors import CommandError, RefusedError
+from meshctl.errors import CommandError, HostError, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import OSD_DUMP, Command, ask, tell
 from meshctl.services.parsing import parse_output, parser
@@ -35,6 +35,11 @@ def _blocklist(operation: str, node: Node) -> Command:
     return {"prefix": "osd blocklist", "blocklistop": operation, "addr": _address(node)}
 
 
+def _record(verb: str, node: Node) -> Command:
+    """About the note that a host was taken over by healing (roles/healing)."""
+    return {"prefix": f"config-key {verb}", "key": f"meshctl/healing/{node.name}"}
+
+
 async def _insist(other: Host, command: Command, reason: str) -> None:
     """Again while it times out: the host's monitor leaves or joins at the same time, and the others elect."""
 
@@ -53,7 +58,28 @@ async def _insist(other: Host, command: Command, reason: str) -> None:
 async def fence(node: Node, other: Host) -> None:
     """Blocklist the host: no OSD accepts its requests. `other` has a quorum."""
     wanted = {**_blocklist("add", node), "expire": FENCED_FOR}
+    await _insist(other, _record("rm", node), f"{node.name} must not lift its fence by itself")
     await _insist(other, wanted, f"{node.name} may only be cut off, and must not write to what others take over")
+
+
+async def end_healing(node: Node, other: Host) -> None:
+    """An operator takes charge of a host that may have been taken over: it is not restored by itself any more.
+
+    Raises HostError while it is fenced: instances could not start there.
+    """
+
+    async def fenced() -> str:
+        (osds,) = await ask(other, OSD_DUMP)
+        return "it is on Ceph's blocklist" if is_fenced(node, osds.read(blocklist)) else ""
+
+    if (await ask(other, _record("get", node), ok=(0, -errno.ENOENT)))[0].status:
+        return
+    try:
+        await other.until(f"{node.name} closing its disks", fenced, timeout=QUORUM)
+    except WaitError as error:
+        advice = "Reboot it with `incus.healing` on, then run the same command again."
+        raise HostError(node.name, f"its instances were taken over, and {error.seen}", advice=advice) from error
+    await _insist(other, _record("rm", node), f"an operator decides when {node.name} gets its instances back")
 
 
 async def unfence(node: Node, host: Host, other: Host) -> None:

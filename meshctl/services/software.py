@@ -52,12 +52,12 @@ def of_layer(layer: str, packages: Sequence[str], topology: Topology) -> list[st
     return [package for package in packages if distributions.layer(package) == layer]
 
 
-def query(topology: Topology) -> list[str]:
+def query(topology: Topology, *more: str) -> list[str]:
     """The command that shows the states of all that any distribution wants: one look suffices, whatever the host runs.
 
     It exits with 1 when dpkg has never heard of one.
     """
-    known = sorted({package for release in distributions.SUPPORTED for package in wanted(topology, release)})
+    known = sorted({package for release in distributions.SUPPORTED for package in wanted(topology, release)} | {*more})
     return ["dpkg-query", "-W", "-f", r"${Package}\t${db:Status-Status}\t${db:Status-Eflag}\n", *known]
 
 
@@ -84,7 +84,7 @@ async def install(
         cluster.note(f"{host.name}: apt continues without a list that it can't read: {line.removeprefix('E: ')}")
 
     async def probe() -> str:
-        return ", ".join(missing(packages, (await host.query(query(cluster.topology), ok=(0, 1))).stdout))
+        return ", ".join(missing(packages, (await host.query(query(cluster.topology, *packages), ok=(0, 1))).stdout))
 
     await host.until("packages", probe, timeout=2)
 

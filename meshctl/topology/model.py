@@ -299,3 +299,13 @@ class Topology(Settings):
         """Copies of every object: as stated, or 3, or fewer where fewer nodes have disks."""
         with_disks = sum(1 for node in self.nodes if node.osd_disks)
         return self.ceph.replicas or max(1, min(3, with_disks))
+
+    @property
+    def can_heal(self) -> bool:
+        """Whether quorums and data outlive a host, and a host that is evacuated still has its OSDs."""
+        return len(self.nodes) > 2 and self.replicas > 1 and not self.vm_disks  # noqa: PLR2004  (a majority)
+
+    @property
+    def heals(self) -> bool:
+        """Whether instances of a host that is lost start on the others."""
+        return self.can_heal and self.incus.healing is not False

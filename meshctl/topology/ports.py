@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from meshctl.topology.model import Topology
+from meshctl.topology.monitoring import EXPORTER, GOSSIP
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -121,6 +122,14 @@ DIRECTIONS = (
                 purpose="Incus: cluster, its database, API, TLS",
                 closed="mesh",
             ),
+            Use(
+                protocol="TCP",
+                port=f"{EXPORTER}-{GOSSIP}",
+                purpose="with `monitoring`: meshctl's exporter, node_exporter, Prometheus, Alertmanager and its peers",
+                closed="mesh",
+                only_with="monitoring",
+            ),
+            Use(protocol="UDP", port=str(GOSSIP), purpose="the same peers", closed="mesh", only_with="monitoring"),
             Use(protocol="UDP", port="123", purpose="chrony: the hosts are each other's clocks", closed="mesh"),
             Use(
                 protocol="TCP",
@@ -189,6 +198,7 @@ network forwards, load balancers and addresses in `uplink.bgp.announce` ([uplink
                 port="123",
                 purpose="time servers of the distribution or your own; without any the hosts agree on a time",
             ),
+            Use(protocol="TCP", purpose="messages and metrics, to the servers that `monitoring` names"),
             Use(protocol="UDP, TCP", port="53", purpose="names of these"),
         ),
     ),

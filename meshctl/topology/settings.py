@@ -8,6 +8,7 @@ from typing import Literal
 from pydantic import Field
 
 from meshctl.topology.images import Image
+from meshctl.topology.monitoring import Monitoring
 from meshctl.topology.networks import AclSection, NetworkSection, ZoneSection
 from meshctl.topology.pools import PoolSection
 from meshctl.topology.projects import CertificateSection, OidcSection, ProfileSection, ProjectSection, UserSection
@@ -134,6 +135,11 @@ class Incus(Section):
         "management",
         description="Where clients reach the API beside the mesh. management: at the hosts' management addresses; "
         "all: at all of their addresses; mesh: nowhere else.",
+    )
+    healing: bool | None = Field(
+        None,
+        description="Instances on Ceph of a host that is lost start on the others (docs/operations/healing.md); "
+        "default: with three hosts or more, unless data has one copy or OSDs are in virtual machines.",
     )
     remote_pool: Name = Field("remote", description="Storage pool on Ceph.")
     local_pool: Name = Field("local", description="Storage pool on each host's own disk (dir).")
@@ -295,6 +301,7 @@ class Settings:
     ceph: Ceph = Ceph()
     incus: Incus = Incus()
     firewall: Firewall = Firewall()
+    monitoring: Monitoring | None = None
     smoke: Smoke = Smoke()
     secrets: Secrets = Secrets()
     packages: Packages = Packages()

@@ -86,6 +86,14 @@ Url = Annotated[
 UserName = Annotated[
     str, StringConstraints(pattern=r"^[A-Za-z0-9._@|+:-]{1,255}$"), _like("a user like bob@example.net")
 ]
+Mailbox = Annotated[
+    str,
+    StringConstraints(pattern=r"^[A-Za-z0-9._+-]{1,64}@[A-Za-z0-9.-]{1,255}$"),
+    _like("an address like bob@example.net"),
+]
+Room = Annotated[
+    str, StringConstraints(pattern=r"^![A-Za-z0-9._:-]{1,254}$"), _like("a room's id like !abc:example.net")
+]
 # No part begins with a dot: /dev/../etc/passwd is no disk.
 DiskPath = Annotated[
     str,

@@ -5,6 +5,7 @@ from meshctl.contract.maintenance import RESTORE_TIMEOUT, STOP_TIMEOUT, Maintena
 from meshctl.contract.membership import despite_errors
 from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import Host
+from meshctl.services import fencing
 from meshctl.services import incus as incusapi
 from meshctl.services.units import units
 from meshctl.topology import Node
@@ -35,6 +36,8 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
     """
     other = any_other_host(node, cluster)
     await other.until("Incus' database", lambda: silent(other), timeout=STOP_TIMEOUT)
+    if await evacuation.state(node, other) in evacuation.AWAY:
+        await fencing.end_healing(node, other)
     await evacuation.evacuate(node, other)
     if any(unit.active for unit in (await units(host, *UNITS)).values()):
         await host.run(["systemctl", "stop", *UNITS], reason="another member leads the database", timeout=STOP_TIMEOUT)
@@ -52,6 +55,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     other = any_other_host(node, cluster)
     await host.until("Incus", lambda: silent(host), timeout=RESTORE_TIMEOUT)
     if await evacuation.state(node, host) in evacuation.AWAY:
+        await fencing.end_healing(node, other)
         # It may still be offline for the others, which then refuse to move its instances back.
         heard = despite_errors(lambda: _unheard(host, node))
         await host.until(f"{node.name}'s heartbeat in Incus' database", heard, timeout=STOP_TIMEOUT)

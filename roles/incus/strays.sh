@@ -1,6 +1,6 @@
 #!/bin/bash
 # Stops containers that keep running here although Incus has moved them to another host: this one was cut off or hung, and its
-# disks on Ceph were taken from it. $1: this member's name.
+# disks on Ceph were taken from it. $1: this member's name; or --on-ceph, which ends all instances that use Ceph, once.
 #
 # Their monitors go first, and hard: an orderly stop would tell Incus that the instance has stopped, and take its network away
 # where it runs now. Two looks must agree, because a container that moves is for a moment nowhere.
@@ -26,23 +26,80 @@ strays() {
     [[ -z $here ]] || comm -12 <(echo "$here") <(timeout 20 incus admin sql global --format csv "$elsewhere" 2>/dev/null | sort)
 }
 
-end() {
-    local name=$1 device place group
-    echo "$name runs on another host now: stopped here, where its disk was taken away"
-    for group in "$cgroups"/lxc.{monitor,payload}."$name"; do
+kill_container() {
+    local group
+    for group in "$cgroups"/lxc.{monitor,payload}."$1"; do
         echo 1 >"$group/cgroup.kill"
         timeout 10 sh -c 'while grep -qs "populated 1" "$1/cgroup.events"; do sleep 0.1; done' sh "$group"
         find "$group" -depth -type d -exec rmdir {} \; # or its next start here gets another name
     done
+}
+
+end() {
+    local name=$1 device place
+    echo "$name runs on another host now: stopped here, where its disk was taken away"
+    kill_container "$name"
     while read -r device place _; do
         [[ $place = */containers/$name ]] || continue
         umount --lazy "$place"
         [[ $device != /dev/rbd* ]] || timeout 60 rbd device unmap -o force "$device"
     done </proc/mounts
+    unplug
+}
+
+unplug() {
+    local device place
     ovs-vsctl --format=csv --no-headings --columns=name,error list Interface | while IFS=, read -r device place; do
         [[ $place != *"No such device"* ]] || ovs-vsctl --if-exists del-port "${device//\"/}"
     done
 }
+
+# Devices of the images that Incus has mapped.
+mapped() {
+    rbd device list | awk '/ (zombie_)?(container|virtual-machine|custom|image)_/ { print $NF }'
+}
+
+# Incus' QEMUs that speak to Ceph themselves.
+machines() {
+    local pid
+    for pid in $(pgrep -f '^[^ ]*qemu-system[^ ]* .*/run/incus/'); do
+        ! grep -qsx msgr-worker-0 /proc/"$pid"/task/*/comm || echo "$pid"
+    done
+}
+
+# Fails while anything is left: the kernel closes a disk only when Ceph has answered what was on its way.
+on_ceph() {
+    local name pid device place kind left
+    set -o pipefail
+    # It may be starting instances, and counts their mounts. Without a quorum it doesn't stop in an orderly way.
+    systemctl kill --kill-who=main --signal=STOP incus.service 2>/dev/null
+    trap 'systemctl kill --kill-who=main --signal=KILL incus.service 2>/dev/null' EXIT # systemd starts it again
+    for name in $(running); do
+        pid=$(find "$cgroups/lxc.payload.$name" -name cgroup.procs -exec cat {} + | head -1)
+        grep -qsE ' - ([^ ]+ /dev/rbd|ceph )' "/proc/$pid/mountinfo" || continue
+        echo "$name is stopped: it has disks on Ceph"
+        kill_container "$name" &
+    done
+    machines | xargs -r kill -KILL
+    wait
+    while read -r device place kind _; do
+        [[ $place = /var/lib/incus/* && ($device = /dev/rbd* || $kind = ceph) ]] || continue
+        timeout -s KILL 5 umount --lazy --no-canonicalize "$place" >/dev/null 2>&1 &
+    done < <(tac /proc/mounts)
+    wait
+    mapped | xargs -rn1 -P16 timeout -s KILL 20 rbd device unmap -o force >/dev/null 2>&1
+    unplug
+    find "$cgroups"/lxc.payload.* -maxdepth 0 2>/dev/null | while read -r place; do
+        ! grep -qs "populated 0" "$place/cgroup.events" || find "$place" -depth -type d -exec rmdir {} \;
+    done
+    left=$(mapped && machines) || return
+    [[ -z $left ]] || { echo "disks on Ceph are still open:" $left >&2 && return 1; }
+}
+
+if [[ $1 = --on-ceph ]]; then
+    on_ceph
+    exit
+fi
 
 before= ended=
 while :; do

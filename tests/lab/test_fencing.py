@@ -23,6 +23,8 @@ FSCK = f"set -e; disk=$(rbd --id incus map {DISK}); fsck.ext4 -fn $disk; rbd unm
 def lab() -> Iterator[Lab]:
     for lab in running_lab(f"fence{os.getpid()}"):
         assert lab.bootstrap()["ok"]
+        for node in ("node1", "node2", "node3"):  # the locks alone, and Incus' own healing
+            lab.ssh(node, "systemctl kill --signal=STOP meshctl-healing")
         lab.ssh("node1", "sh -s default writer writer", given=IMAGE)
         yield lab
 

@@ -35,6 +35,8 @@ class MaintenanceHost(FakeHost):
     def _one(self, command: dict[str, Any]) -> dict[str, Any]:
         found = self.ceph[command["prefix"]]
         found = found(command) if callable(found) else found
+        if isinstance(found, OSError):
+            return {"status": -found.errno, "output": "", "error": found.strerror}
         if isinstance(found, str):  # a refusal
             return {"status": -16, "output": "", "error": found}
         return {"status": 0, "output": json.dumps(found), "error": ""}

@@ -83,12 +83,14 @@ def test_above_the_hosts_nobody_waits_for_an_event_or_a_process() -> None:
 
 
 def test_above_the_hosts_nobody_sleeps() -> None:
-    """Polling is for `Host.until`, which ends."""
+    """Polling is for `Host.until`, which ends; and for the services that stay on hosts."""
     assert not [
         place
         for place, call, method in methods()
         if method.attr == "sleep"
-        and not place.startswith(("meshctl/host/", "meshctl/cli/"))
+        and not place.startswith(
+            ("meshctl/host/", "meshctl/cli/", "roles/healing/agent/", "roles/monitoring/exporter/")
+        )
         and not nothing(call.args[0])
     ]
 

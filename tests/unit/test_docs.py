@@ -124,7 +124,7 @@ def test_the_bench_writes_its_own_table():
     samples = [[float(i + run) for i in range(len(FIGURES))] for run in range(3)]
     written = rewritten(page, table(samples))
     assert BLOCK.sub("", written) == BLOCK.sub("", page)
-    assert "| its controller: memory | 4 MB | 3 MB | 5 MB | 120 MB |" in written
+    assert "| its controller: memory | 5 MB | 4 MB | 6 MB | 120 MB |" in written
     assert all(f"\n| {figure} | " in page for figure in FIGURES)
 
 
@@ -150,7 +150,8 @@ def test_pages_of_roles_name_the_files_that_they_write():
 
 
 def named(path, page):
-    """In full, or with `NIC` for what changes from host to host."""
+    """In full, or with `NIC` for what changes from host to host; of a program its folder."""
+    path = re.sub(r"/meshctl/(roles|services)/.*\.py$", "", path)
     return path in page or re.sub(r"(?<=05-meshctl-)[\w.-]+(?=\.\w+$)", "NIC", path) in page
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from meshctl.lab.errors import LabError
 from meshctl.lab.releases import NEWEST, RELEASES
+from meshctl.services.distributions import MONITORING
 
 RELEASE = NEWEST
 
@@ -114,11 +115,15 @@ class Recipe:
 
 
 def recipe(name: str, release: str = RELEASE) -> Recipe:
-    """`full`: the whole stack is installed. `bare`: nothing but sshd, and the stack in a repository of its own."""
+    """`full`: the whole stack is installed. `bare`: nothing but sshd, and the stack in a repository of its own.
+
+    `monitored`: as `full`, with the packages for `monitoring` in such a repository.
+    """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
     files = _FILES | (_LISTED if RELEASES[release].incus == "7.0" else {})
-    if name == "full":
-        return Recipe("full", tuple(sorted({*_HOST, *stack, *_RBD})), release=release, files=files)
+    if name in {"full", "monitored"}:
+        offered = MONITORING if name == "monitored" else ()
+        return Recipe(name, tuple(sorted({*_HOST, *stack, *_RBD})), offered, release=release, files=files)
     if name == "bare":
         packages = tuple(sorted({*_HOST, *_RBD}))
         return Recipe("bare", packages, offered=stack, alternatives=NETWORKS, release=release, files=files)

@@ -43,3 +43,13 @@ def too_few_disks(topology: Topology) -> Iterator[Hit]:
         yield ("nodes",), f"{have} disks; three copies need three"
     if hosts < topology.replicas:
         yield ("ceph", "replicas"), f"{topology.replicas} copies need as many hosts with disks; there are {hosts}"
+
+
+@rule(Severity.WARNING)
+def healing_impossible(topology: Topology) -> Iterator[Hit]:
+    """Healing needs three hosts, two copies of the data, and no OSD in a virtual machine.
+
+    Else nothing is left that could take instances over, or a host that returns would wait for its own OSD.
+    """
+    if topology.incus.healing and not topology.can_heal:
+        yield ("incus", "healing"), "it stays off: no host could take instances over"

@@ -1,5 +1,6 @@
 """Incus on a host that goes away for a while, and comes back."""
 
+import errno
 import json
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
@@ -25,6 +26,7 @@ class Member(MaintenanceHost):
     """All share what the database says of the members."""
 
     status: dict[str, str] = field(default_factory=dict)
+    ceph: dict = field(default_factory=lambda: {"config-key get": OSError(errno.ENOENT, "no such key")})
     late: int = 0
     """So many times yet all look Offline."""
     unheard: int = 0

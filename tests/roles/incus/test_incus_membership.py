@@ -16,7 +16,7 @@ from tests.roles.membershiphost import Nobody
 
 TRIANGLE = golden.topology("triangle")
 NODE3 = TRIANGLE.nodes[2]
-BAN = '*/ceph-ask * [[]{"prefix": "osd blocklist", "blocklistop": "add", "addr": "10.50.1.3:0/0", *'
+BAN = "*/ceph-ask *"
 TOLD = '[{"status": 0, "output": "", "error": ""}]'
 
 
@@ -84,8 +84,9 @@ async def test_instances_on_ceph_go_on_and_the_member_goes(incus: World, place: 
     assert await membership.stale_members(NODE3, there, mesh) == []
     lead = mesh.hosts["node1"]
     assert isinstance(lead, FakeHost)
-    first, *later = lead.ran
-    assert "blocklist" in first, "nothing starts elsewhere before the old host can't write any more"
+    forgotten, first, *later = lead.ran
+    assert '"config-key rm", "key": "meshctl/healing/node3"' in forgotten, "or it would lift the fence itself"
+    assert '"add", "addr": "10.50.1.3:0/0"' in first, "nothing starts elsewhere while the old host can write"
     assert any("target=" in line for line in later)
 
 

@@ -19,8 +19,8 @@ from meshctl.roles.preflight.parse import HostFacts, Nic, Space, host_facts
 from meshctl.roles.preflight.parse import nics as parsed_nics
 from meshctl.roles.preflight.role import SCRIPT, Preflight
 from meshctl.services.disks import Label, Part
-from meshctl.services.fsid import common
 from meshctl.services.firewall import rulesets
+from meshctl.services.fsid import common
 from meshctl.services.policyrules import Detour
 from meshctl.services.reached import REACHED
 from meshctl.topology import Disk, Topology

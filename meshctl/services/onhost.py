@@ -1,0 +1,93 @@
+"""How meshctl's own services speak to the daemons of their host. Whatever fails raises OSError.
+
+This file runs on hosts (`resident.py`): Python 3.10 and its standard library alone.
+"""
+
+import http.client
+import json
+import socket
+import subprocess
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+INCUS = "/var/lib/incus/unix.socket"
+CEPH = "/usr/local/lib/meshctl/ceph-ask"
+HOLDER = Path("/run/meshctl/holder")
+HEALING = "/run/meshctl-healing/state"
+"""A word for how the healing agent finds its host, and why."""
+
+ANSWER = 5
+"""Seconds for a question."""
+OPERATION = 1800
+"""Seconds for instances to move, or to start."""
+
+
+def operated() -> bool:
+    """Whether a run of meshctl holds this host's lock (meshctl/host/lockscripts.py)."""
+    try:
+        _, pid, start = HOLDER.read_text().split()[:3]
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[19] == start
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
+class Daemons:
+    """`slow` stretches every deadline."""
+
+    def __init__(self, slow: float) -> None:
+        self._slow = slow
+
+    def request(self, method: str, path: str, body: object = None, seconds: float = ANSWER) -> bytes:
+        """What Incus answers."""
+        with closing(http.client.HTTPConnection("incus")) as link:
+            link.sock = socket.socket(socket.AF_UNIX)
+            link.sock.settimeout(seconds * self._slow)
+            link.sock.connect(INCUS)
+            try:
+                link.request(method, path, None if body is None else json.dumps(body))
+                return link.getresponse().read()
+            except (http.client.HTTPException, OSError) as error:
+                raise OSError(f"Incus, {path}: {error}") from error
+
+    def incus(self, method: str, path: str, body: object = None, seconds: float = OPERATION) -> Any:
+        """A request, and the end of the operation that it starts."""
+        told = json.loads(self.request(method, path, body, seconds))
+        failed = told.get("error")
+        if told["type"] == "async":
+            failed = self.incus("GET", f"/1.0/operations/{told['metadata']['id']}/wait", seconds=seconds)["err"]
+        if failed:
+            raise OSError(f"Incus: {failed}")
+        return told["metadata"]
+
+    def sql(self, *statements: str) -> list[list[Any]]:
+        """The rows of each, as `incus admin sql global` gets them: the API hides what offline members have."""
+        told = self.incus("POST", "/internal/sql", {"database": "global", "query": ";".join(statements)}, ANSWER)
+        return [one["rows"] or [] for one in told["Results"]]
+
+    def ceph(self, *commands: dict[str, Any]) -> list[Any]:
+        """The monitors' answers, in one session. Nothing is sent after a change that failed."""
+        seconds = str(round(ANSWER * self._slow))
+        answers = json.loads(self.run(CEPH, seconds, *map(json.dumps, commands)))
+        for command, answer in zip(commands, answers, strict=False):
+            if answer["status"]:
+                raise OSError(f"ceph {command['prefix']}: {answer['error']}")
+        return [json.loads(answer["output"] or "null") for answer in answers]
+
+    def run(self, *argv: str, seconds: float = 60) -> str:
+        """What a program prints."""
+        try:
+            done = subprocess.run(argv, capture_output=True, text=True, timeout=seconds * self._slow, check=False)
+        except subprocess.TimeoutExpired as error:
+            raise OSError(f"{argv[0]} did not end in {error.timeout:g} s") from error
+        if done.returncode:
+            raise OSError(done.stderr.strip().rpartition("\n")[2] or f"{argv[0]} ended with {done.returncode}")
+        return done.stdout
+
+    def reaches(self, *target: str) -> bool:
+        """Whether a host's kernel answers a ping."""
+        try:
+            self.run("ping", "-nqc1", "-i0.5", "-w2", *target)
+        except OSError:
+            return False
+        return True

@@ -1,0 +1,55 @@
+"""The section `monitoring`: where messages go."""
+
+from typing import Literal
+
+from pydantic import Field
+
+from meshctl.topology.section import Section
+from meshctl.topology.values import AddressOrName, LocalPath, Mailbox, Port, Room, Url, UserName
+
+EXPORTER, NODE_EXPORTER, PROMETHEUS, ALERTMANAGER, GOSSIP = range(9481, 9486)
+"""Ports on the loopbacks; not the usual ones, which an owner's own may have."""
+
+
+class Mail(Section):
+    """Messages by mail."""
+
+    to: Mailbox = Field(description="Who gets them.")
+    sender: Mailbox | None = Field(None, description="Who they come from; default: the same.")
+    server: AddressOrName = Field(description="The SMTP server.")
+    port: Port = Field(587, description="Its port.")
+    tls: Literal["starttls", "implicit", "none"] = Field("starttls", description="implicit: as usual on port 465.")
+    user: UserName | None = Field(None, description="Login; default: the sender.")
+    secret: LocalPath | None = Field(None, description="A file beside the topology with the password; none: no login.")
+
+
+class Endpoint(Section):
+    """Messages by HTTP."""
+
+    url: Url = Field(description="Where they are posted; for ntfy with the topic.")
+    secret: LocalPath | None = Field(None, description="A file beside the topology with a bearer token.")
+
+
+class Matrix(Section):
+    """Messages into a room that is not encrypted."""
+
+    url: Url = Field(description="The homeserver.")
+    room: Room = Field(description='Its id, in quotes: `"!abc:example.net"`.')
+    secret: LocalPath = Field(description="A file beside the topology with the access token of a member.")
+
+
+class Monitoring(Section):
+    """The cluster looks at itself, and says when something is wrong (docs/operations/alerts.md)."""
+
+    mail: Mail | None = Field(None, description="Messages by mail.")
+    ntfy: Endpoint | None = Field(None, description="Messages to a topic of ntfy.")
+    matrix: Matrix | None = Field(None, description="Messages to a room of Matrix.")
+    webhook: Endpoint | None = Field(None, description="Messages as Alertmanager's JSON, with a `text` beside.")
+    prometheus: Url | None = Field(
+        None, description="A Prometheus of yours that gets all metrics as well: `http://HOST:9090/api/v1/write`."
+    )
+
+    @property
+    def channels(self) -> dict[str, Mail | Endpoint | Matrix]:
+        """Those that are stated, by their keys."""
+        return {name: one for name, one in self if isinstance(one, Mail | Endpoint | Matrix)}

@@ -1,0 +1,1 @@
+"""Instances of a host that was lost start on the others."""

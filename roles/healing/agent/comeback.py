@@ -1,0 +1,70 @@
+"""This host is cut off, or was: end what has its disks on Ceph, leave the fence, and take the instances back."""
+
+import logging
+from dataclasses import replace
+
+from meshctl.services.onhost import Daemons
+
+from .facts import NORMAL, Member, Record, Storage, blocklist
+from .watch import Watch
+
+STRAYS = "/usr/local/lib/meshctl/strays"
+
+WELL = 30
+"""Seconds for which all layers must be well before instances return."""
+
+_log = logging.getLogger(__name__)
+
+
+class Comeback:
+    """What an agent does for its own host."""
+
+    def __init__(self, daemons: Daemons, watch: Watch, address: str) -> None:
+        self._daemons, self._watch, self._address = daemons, watch, address
+        self.releasing = False
+        """Disks may refuse to be closed until Ceph answers again."""
+
+    def release(self) -> None:
+        """End all instances that use Ceph, and close their disks. Incus starts again those that stay here."""
+        self.releasing = True
+        for line in self._daemons.run(STRAYS, "--on-ceph", seconds=300).splitlines():
+            _log.warning("%s", line)
+        self.releasing = False
+
+    def unfence(self) -> None:
+        """Only when nothing here can write to a disk that was taken over."""
+        self.release()
+        self._daemons.ceph(blocklist("rm", self._address))
+        _log.warning("no disk on Ceph is open here any more: the fence is lifted")
+        # These are clients, too, and were refused.
+        self._daemons.run("systemctl", "try-restart", "--no-block", "ceph-mgr@*", "ceph-mds@*", "ceph-radosgw@*")
+
+    def restore(self, member: Member, storage: Storage) -> tuple[str, str]:
+        """When the time has come. Returns how the host is, and why."""
+        record = storage.record(member.name)
+        if record.flaps and member.state != NORMAL:
+            return "flapping", f"it was lost {len(record.losses)} times within a day"
+        if fault := self._fault(member, storage):
+            return "returning", fault
+        if not self._watch.lasted("well", WELL):
+            return "returning", "all layers are well; its instances come back within a minute"
+        if member.state != NORMAL:
+            self._daemons.ceph(replace(record, starting=()).keeping(member.name))
+            self._daemons.incus("POST", f"/1.0/cluster/members/{member.name}/state", {"action": "restore"})
+        self._daemons.ceph(Record(losses=() if record.flaps else record.losses).keeping(member.name))
+        _log.warning("%s is restored, and has its instances again", member.name)
+        return "watching", ""
+
+    def _fault(self, member: Member, storage: Storage) -> str:
+        if not member.online:
+            return "the other members of Incus don't hear it"
+        if down := [f"osd.{osd['osd']}" for osd in storage.osds(self._address) if osd["in"] and not osd["up"]]:
+            return f"down: {', '.join(down)}"
+        status, monmap = self._daemons.ceph(*({"prefix": word, "format": "json"} for word in ("status", "mon dump")))
+        if member.name in {mon["name"] for mon in monmap["mons"]} - set(status["quorum_names"]):
+            return "its monitor is not in the quorum"
+        if any("active" not in group["state_name"].split("+") for group in status["pgmap"]["pgs_by_state"]):
+            return "some of Ceph's placement groups are not active"
+        if self._daemons.run("ovn-appctl", "-T5", "-t", "ovn-controller", "connection-status").strip() != "connected":
+            return "ovn-controller has no southbound database"
+        return ""

@@ -1,0 +1,52 @@
+"""A test message from every host that would send real ones: any of them may be the one that is left."""
+
+import asyncio
+import json
+import secrets
+
+from meshctl.contract.alerting import Alerting, Delivery
+from meshctl.contract.cluster import Cluster
+from meshctl.errors import HostError, WaitError
+from meshctl.topology import Node
+from meshctl.topology.monitoring import ALERTMANAGER, EXPORTER
+
+from .ask import ask, request, trials
+from .rules import watchers
+
+SENDING = 45.0
+"""Seconds: the last Alertmanager waits ten for the others."""
+
+
+async def deliveries(cluster: Cluster) -> list[Delivery]:
+    """By host and channel."""
+    section = cluster.topology.monitoring
+    channels = list(section.channels) if section else []
+    sent = await asyncio.gather(*(_send(node, cluster, channels) for node in watchers(cluster.topology)))
+    return [one for of_host in sent for one in of_host]
+
+
+async def _send(node: Node, cluster: Cluster, channels: list[str]) -> list[Delivery]:
+    if node.name not in cluster.hosts:
+        return [Delivery(node.name, name, "the host was not reached") for name in channels]
+    host, trial, why = cluster.host(node), secrets.token_hex(4), ""
+    alert = {
+        "labels": {"alertname": "test", "cluster": cluster.topology.cluster, "trial": trial},
+        "annotations": {"summary": f"a test from {node.name}", "risk": "None.", "fix": "Nothing."},
+    }
+    posting = ("--header", "Content-Type: application/json", "--post-data", json.dumps([alert]))
+    failures: dict[str, str] = {}
+
+    async def unsent() -> str:
+        told = await ask(host, request(node, EXPORTER, "/trials"), trials)
+        failures.update({name: failure for name, (last, failure) in told.items() if last == trial})
+        return ", ".join(name for name in channels if name not in failures)
+
+    try:
+        await host.query(request(node, ALERTMANAGER, "/api/v2/alerts", *posting))
+        await host.until("the test message", unsent, timeout=SENDING, every=1.0)
+    except (HostError, WaitError):
+        why = "its monitoring doesn't run, or doesn't know this channel yet"
+    return [Delivery(node.name, name, failures.get(name, why)) for name in channels]
+
+
+ALERTING = Alerting(test=deliveries)

@@ -1,0 +1,71 @@
+"""Alertmanager's notifications as text, sent by one of the channels. It has none for ntfy and Matrix."""
+
+import json
+import smtplib
+import ssl
+import urllib.request
+import uuid
+from collections.abc import Mapping
+from email.message import EmailMessage
+from email.utils import formatdate, make_msgid
+from typing import Any
+from urllib.parse import quote
+
+from .sample import Settings
+
+SECONDS = 8
+"""Less than Alertmanager waits."""
+
+
+def wording(notification: Mapping[str, Any]) -> tuple[str, str]:
+    """Title and text: what happened, what is at risk, what to do."""
+    alerts = sorted(notification["alerts"], key=lambda alert: alert["status"])
+    forms = {"firing": "{summary}\nRisk: {risk}\nWhat to do: {fix}", "resolved": "Over: {summary}"}
+    parts = [forms[alert["status"]].format_map(alert["annotations"]) for alert in alerts]
+    more = f" (and {len(parts) - 1} more)" if parts[1:] else ""
+    return f"{alerts[0]['labels']['cluster']}: {parts[0].splitlines()[0]}{more}", "\n\n".join(parts)
+
+
+def send(kind: str, channel: Settings, secret: str, notification: Mapping[str, Any]) -> None:
+    """Raises OSError when the server doesn't take it."""
+    title, text = wording(notification)
+    whole = f"{title.partition(':')[0]}: {text}"
+    if kind == "mail":
+        _mail(channel, secret, title, text)
+    elif kind == "ntfy":
+        server, _, topic = channel["url"].rstrip("/").rpartition("/")
+        urgent = notification["status"] == "firing" and notification["commonLabels"].get("severity") == "critical"
+        _http("POST", f"{server}/", secret, {"topic": topic, "title": title, "message": text, "priority": 3 + urgent})
+    elif kind == "matrix":
+        room = f"{channel['url'].rstrip('/')}/_matrix/client/v3/rooms/{quote(channel['room'])}"
+        _http("PUT", f"{room}/send/m.room.message/{uuid.uuid4()}", secret, {"msgtype": "m.text", "body": whole})
+    else:
+        _http("POST", channel["url"], secret, {**notification, "text": whole})
+
+
+def _http(method: str, url: str, token: str, body: object) -> None:
+    headers = {"Content-Type": "application/json", "User-Agent": "meshctl"}
+    request = urllib.request.Request(url, json.dumps(body).encode(), headers, method=method)  # noqa: S310  (a `Url`)
+    if token:
+        request.add_unredirected_header("Authorization", f"Bearer {token}")
+    with urllib.request.urlopen(request, timeout=SECONDS) as answer:  # noqa: S310  (the same)
+        if answer.url != url:  # and was asked there without the message
+            raise OSError(f"it redirects to {answer.url}")
+
+
+def _mail(channel: Settings, password: str, title: str, text: str) -> None:
+    message, sender = EmailMessage(), channel["sender"] or channel["to"]
+    message["From"], message["To"], message["Subject"] = sender, channel["to"], title
+    message["Date"], message["Message-ID"] = formatdate(), make_msgid(domain=sender.partition("@")[2])
+    message.set_content(text)
+    place, context = (channel["server"], channel["port"]), ssl.create_default_context()
+    if channel["tls"] == "implicit":
+        server: smtplib.SMTP = smtplib.SMTP_SSL(*place, timeout=SECONDS, context=context)
+    else:
+        server = smtplib.SMTP(*place, timeout=SECONDS)
+    with server:
+        if channel["tls"] == "starttls":
+            server.starttls(context=context)
+        if password:
+            server.login(channel["user"] or sender, password)
+        server.send_message(message)

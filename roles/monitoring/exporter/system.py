@@ -1,0 +1,49 @@
+"""Incus, meshctl itself, certificates and names on this host."""
+
+import os
+import ssl
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from meshctl.services.onhost import HEALING, Daemons, operated
+
+from .sample import Settings, sample
+
+_STATES = ("normal", "pending", "evacuated", "evacuated", "evacuated")
+"""By their numbers in Incus' database; the last two are on the way."""
+_STARTED = time.time()
+_MEMBERS = "SELECT name, state, (SELECT COUNT(*) FROM instances WHERE node_id = nodes.id) FROM nodes"
+
+
+def incus(settings: Settings, daemons: Daemons) -> Iterator[str]:
+    """All members: one that is drained can't tell of itself."""
+    rows = {name: (_STATES[state], count) for name, state, count in daemons.sql(_MEMBERS)[0]}
+    for name, (state, count) in {settings["host"]: ("pending", 0), **rows}.items():
+        yield sample("incus_member", 1, host=name, state=state)
+        yield sample("incus_instances", count, host=name)
+
+
+def own(settings: Settings, _daemons: Daemons) -> Iterator[str]:
+    """What is asked at every scrape: a run's first change must not be seen before its lock."""
+    yield sample("locked", operated())
+    yield sample("start_timestamp_seconds", _STARTED)
+    if settings["heals"]:
+        yield sample("healing", 1, state=Path(HEALING).read_text().split()[0] if Path(HEALING).exists() else "stopped")
+    for path in {Path(path).stat().st_dev: path for path in ("/var/lib/incus", "/var/lib/ceph", "/")}.values():
+        space = os.statvfs(path)
+        yield sample("free_ratio", space.f_bavail / space.f_blocks, path=path)
+
+
+def certificates(settings: Settings, daemons: Daemons) -> Iterator[str]:
+    """When each ends."""
+    for path in settings["certificates"]:
+        end = daemons.run("openssl", "x509", "-noout", "-enddate", "-in", path).strip().removeprefix("notAfter=")
+        yield sample("certificate_end_timestamp_seconds", ssl.cert_time_to_seconds(end), path=path)
+
+
+def names(_settings: Settings, daemons: Daemons) -> Iterator[str]:
+    """Every resolver answers "no such name" to .invalid at once (RFC 6761)."""
+    began = time.monotonic()
+    daemons.run("sh", "-c", "timeout 4 getent ahosts meshctl.invalid || :")
+    yield sample("dns_seconds", time.monotonic() - began)

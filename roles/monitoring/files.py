@@ -1,0 +1,158 @@
+"""Each service with its files. They have units, ports and folders of their own, beside those of the packages."""
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import yaml
+
+from meshctl.host.base import File, Files, text
+from meshctl.host.managed import HEADER
+from meshctl.services import deadman, resident, tls
+from meshctl.services.templates import environment
+from meshctl.topology import Node, Topology, endpoint
+from meshctl.topology.model import Port
+from meshctl.topology.monitoring import ALERTMANAGER, EXPORTER, GOSSIP, NODE_EXPORTER, PROMETHEUS, Monitoring
+
+from . import exporter as program
+from . import rules
+
+FOLDER = "/usr/local/lib/meshctl/monitoring"
+SECRETS = f"{FOLDER}/exporter/secrets.json"
+PRESET = "/etc/systemd/system-preset/10-meshctl.preset"
+SERVICES = ("exporter", "node", "alertmanager", "prometheus")
+
+_COLLECTORS = ("cpu", "diskstats", "filesystem", "loadavg", "meminfo", "netdev", "pressure", "stat")
+_ROUTERS = {"ospf": {4: "ospfd", 6: "ospf6d"}, "openfabric": {4: "fabricd", 6: "fabricd"}, "static": {}}
+
+
+def unit(service: str) -> str:
+    """Its name in systemd."""
+    return f"meshctl-{service}.service"
+
+
+def data(service: str) -> str:
+    """Where it keeps what it has seen."""
+    return f"/var/lib/meshctl-{service}"
+
+
+def services(topology: Topology, node: Node) -> dict[str, Files]:
+    """Those of a host, in the order in which they start."""
+    if (section := topology.monitoring) is None:
+        return {}
+    found = {"exporter": _exporter(topology, section, node), "node": _node_exporter(node)}
+    if node in rules.watchers(topology):
+        found["alertmanager"] = _alertmanager(topology, section, node)
+        found["prometheus"] = _prometheus(topology, section, node)
+    return found
+
+
+def _unit(service: str, description: str, command: Sequence[str], *lines: str) -> Files:
+    own = lines or ("User=prometheus", f"StateDirectory=meshctl-{service}", "Environment=GOMAXPROCS=1")
+    told = environment(__package__).get_template("unit.j2").render(description=description, command=command, lines=own)
+    return {resident.unit_file(unit(service)): text(told)}
+
+
+def _yaml(content: Mapping[str, Any]) -> File:
+    return text(f"# {HEADER}\n{yaml.safe_dump(content, sort_keys=False, default_flow_style=None, width=1000)}")
+
+
+def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
+    routers = _ROUTERS[topology.routing.protocol] if node.ports else {}
+    settings = {
+        "host": node.name,
+        "address": str(node.loopback),
+        "port": EXPORTER,
+        "slow": topology.timeouts.stretched(1),
+        "heals": topology.heals,
+        "watches": node in rules.watchers(topology),
+        "ports": [_port(node, port) for port in node.ports],
+        "routers": sorted({daemon for family, daemon in routers.items() if family in topology.families}),
+        "pending": deadman.PENDING,
+        "disks": topology.devices(node.name),
+        "certificates": [tls.CA, tls.CERTIFICATE, "/var/lib/incus/cluster.crt"],
+        "channels": {name: one.model_dump(mode="json", exclude={"secret"}) for name, one in section.channels.items()},
+    }
+    folder = f"{FOLDER}/exporter"
+    command = [f"/usr/bin/python3 -BS -m {program.__name__}.server settings.json {SECRETS}"]
+    return {
+        **_unit("exporter", "Metrics of links, FRR, OVN, Ceph and Incus", command, f"WorkingDirectory={folder}"),
+        **resident.program(program, folder),
+        f"{folder}/settings.json": text(f"{json.dumps(settings, indent=1)}\n", mode=0o600),  # a topic is a password
+    }
+
+
+def _port(node: Node, port: Port) -> dict[str, object]:
+    cable = " - ".join(sorted([f"{node.name}:{port.nic}", f"{port.peer}:{port.peer_nic}"]))
+    strands = [plug.nic for plug in port.members]
+    return {"cable": cable, "nic": port.nic, "reach": port.reach, "payload": port.payload, "strands": strands}
+
+
+def _node_exporter(node: Node) -> Files:
+    command = [
+        f"/usr/bin/prometheus-node-exporter --web.listen-address={endpoint(node.loopback, NODE_EXPORTER)}",
+        "--web.disable-exporter-metrics --collector.disable-defaults",
+        " ".join(f"--collector.{name}" for name in _COLLECTORS),
+        "--collector.netdev.device-exclude=^(veth|tap) --collector.diskstats.device-exclude=^(loop|rbd|z?ram)",
+        "--collector.filesystem.mount-points-exclude=^/(dev|proc|run|sys|var/lib/incus/)",
+    ]
+    return _unit("node", "Metrics of the host", command)
+
+
+def _alertmanager(topology: Topology, section: Monitoring, node: Node) -> Files:
+    hooks = [{"url": f"http://{endpoint(node.loopback, EXPORTER)}/send/{name}"} for name in section.channels]
+    times = {"group_wait": "2s", "group_interval": "20s", "repeat_interval": "12h"}
+    config = {
+        "route": {"receiver": "owner", "group_by": ["alertname", "trial"], **times},
+        "receivers": [{"name": "owner", "webhook_configs": hooks}],
+    }
+    path, own = f"{FOLDER}/alertmanager/config.yaml", endpoint(node.loopback, GOSSIP)
+    command = [
+        f"/usr/bin/prometheus-alertmanager --web.listen-address={endpoint(node.loopback, ALERTMANAGER)}",
+        f"--config.file={path} --storage.path={data('alertmanager')}",
+        f"--cluster.listen-address={own} --cluster.advertise-address={own}",
+        "--cluster.peer-timeout=5s --cluster.settle-timeout=5s",
+        "--cluster.gossip-interval=1s --cluster.probe-interval=5s",
+        *(f"--cluster.peer={endpoint(one.loopback, GOSSIP)}" for one in rules.watchers(topology) if one != node),
+    ]
+    return {**_unit("alertmanager", "Sends each alert once", command), path: _yaml(config)}
+
+
+def _prometheus(topology: Topology, section: Monitoring, node: Node) -> Files:
+    folder, labels = f"{FOLDER}/prometheus", {"cluster": topology.cluster, "replica": node.name}
+    managers = [endpoint(one.loopback, ALERTMANAGER) for one in rules.watchers(topology)]
+    config = {
+        "global": {"scrape_interval": "1m", "evaluation_interval": "10s", "external_labels": labels},
+        "rule_files": ["rules.yaml"],
+        "alerting": {
+            "alert_relabel_configs": [{"action": "labeldrop", "regex": "replica"}],
+            "alertmanagers": [{"timeout": "3s", "static_configs": [{"targets": managers}]}],
+        },
+        "scrape_configs": _jobs(topology),
+        "remote_write": [{"url": section.prometheus}] if section.prometheus else [],
+    }
+    command = [
+        f"/usr/bin/prometheus --web.listen-address={endpoint(node.loopback, PROMETHEUS)}",
+        f"--config.file={folder}/config.yaml --storage.tsdb.path={data('prometheus')}",
+        "--storage.tsdb.retention.time=15d --storage.tsdb.retention.size=1GB",
+    ]
+    return {
+        **_unit("prometheus", "Judges the cluster's metrics", command),
+        f"{folder}/config.yaml": _yaml(config),
+        f"{folder}/rules.yaml": _yaml(rules.rules(rules.alerts(topology), node)),
+    }
+
+
+def _jobs(topology: Topology) -> list[dict[str, object]]:
+    def job(name: str, nodes: Sequence[Node], port: int, keep: str = "", **more: object) -> dict[str, object]:
+        targets = [{"targets": [endpoint(one.loopback, port)], "labels": {"host": one.name}} for one in nodes]
+        kept = [{"source_labels": ["__name__"], "action": "keep", "regex": keep}] if keep else []
+        return {"job_name": name, **more, "metric_relabel_configs": kept, "static_configs": targets}
+
+    return [
+        job("meshctl", topology.nodes, EXPORTER, scrape_interval="10s", scrape_timeout="5s", honor_labels=True),
+        job("incus", topology.nodes, EXPORTER, "incus_(cpu|memory_Mem|disk|network_.*_bytes).*", metrics_path="/incus"),
+        job("node", topology.nodes, NODE_EXPORTER),
+        job("prometheus", rules.watchers(topology), PROMETHEUS, "process_.*"),
+        job("alertmanager", rules.watchers(topology), ALERTMANAGER, "process_.*"),
+    ]

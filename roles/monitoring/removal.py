@@ -1,0 +1,39 @@
+"""Monitoring ends before what it looks at."""
+
+from collections.abc import Collection
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.removal import Removal
+from meshctl.host.base import Host
+from meshctl.services import resident
+from meshctl.services.removal import erase, give_back, present
+from meshctl.topology import Node
+
+from .files import FOLDER, PRESET, SERVICES, data, unit
+
+
+async def keep_only(host: Host, wanted: Collection[str], *, reason: str) -> None:
+    """Remove all other services with their data; those that tell go first."""
+    if not await present(host, FOLDER, PRESET):
+        return
+    for name in reversed(SERVICES):
+        if name not in wanted:
+            await resident.retire(host, unit(name), f"{FOLDER}/{name}", data(name), reason=reason)
+    if not wanted:
+        await give_back(host, [PRESET], reason=reason)
+        await erase(host, FOLDER, reason=reason)
+
+
+async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
+    """Its metrics."""
+    del node, cluster
+    return ["the metrics of the last two weeks"] if await present(host, data("prometheus")) else []
+
+
+async def remove(node: Node, host: Host, cluster: Cluster) -> None:
+    """Also where the topology has no monitoring any more."""
+    del node, cluster
+    await keep_only(host, (), reason="the cluster is being destroyed")
+
+
+REMOVAL = Removal(holdings=holdings, remove=remove)

@@ -1,0 +1,109 @@
+"""Exporters on all hosts, Prometheus and Alertmanager on three, where the topology has `monitoring`."""
+
+import asyncio
+import json
+from codecs import BOM_UTF8
+from pathlib import Path
+from typing import ClassVar
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.role import Problem, Role
+from meshctl.errors import CommandError, RefusedError
+from meshctl.host.base import File, Files, Host, text
+from meshctl.host.managed import HEADER
+from meshctl.services import resident, software
+from meshctl.services.distributions import MONITORING
+from meshctl.services.units import units
+from meshctl.topology import Node
+from meshctl.topology.monitoring import ALERTMANAGER, PROMETHEUS
+
+from . import files
+from .ask import ask, failing, peers, request, unscraped
+from .removal import keep_only
+from .rules import watchers
+
+_PRESET = text(f"# {HEADER}\n" + "".join(f"disable {package}.service\n" for package in MONITORING))
+"""The packages' own units would listen on all addresses. Those that were there before stay as they are."""
+
+
+class MonitoringRole(Role):
+    """Without the section it only takes away what an earlier topology had."""
+
+    name: ClassVar[str] = "monitoring"
+    summary: ClassVar[str] = "the cluster looks at itself, and sends a message when something is wrong"
+    needs: ClassVar[frozenset[str]] = frozenset({"incus", "ovn", "ceph_mon"})
+    poll: ClassVar[float] = 1.0
+
+    def render(self, node: Node) -> Files:
+        """All but passwords and tokens."""
+        return {path: file for own in files.services(self.topology, node).values() for path, file in own.items()}
+
+    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        """Packages, then each service that is new or has changed."""
+        wanted = files.services(self.topology, node)
+        if wanted:
+            wanted["exporter"] = {**wanted["exporter"], files.SECRETS: self._secrets(node)}
+            await self._install(node, host, cluster)
+        for name, own in wanted.items():
+            await resident.keep_running(host, files.unit(name), own)
+        await keep_only(host, wanted, reason="the topology has no such monitoring any more")
+
+    def _secrets(self, node: Node) -> File:
+        """Raises RefusedError for a file that has none."""
+        section, found = self.topology.monitoring, {}
+        for name, one in section.channels.items() if section and node in watchers(self.topology) else ():
+            if one.secret:
+                found[name] = _secret(node, name, self.topology.source.parent / Path(one.secret).expanduser())
+        return text(json.dumps(found), mode=0o600, secret=True)
+
+    async def _install(self, node: Node, host: Host, cluster: Cluster) -> None:
+        packages = MONITORING if node in watchers(self.topology) else MONITORING[:1]
+        listing = await host.query(software.query(self.topology, *packages), ok=(0, 1))
+        if not (lacking := software.missing(packages, listing.stdout)):
+            return
+        if not self.topology.packages.install:
+            advice = f"apt-get install {' '.join(lacking)}, or let meshctl do it (`packages.install`)."
+            raise RefusedError(node.name, "the packages for `monitoring` are missing", advice=advice)
+        release = software.distribution(host, (await host.query(software.OS_RELEASE)).stdout)
+        await host.put({files.PRESET: _PRESET})
+        await software.install(host, cluster, release, lacking)
+
+    async def verify(self, cluster: Cluster) -> list[Problem]:
+        """All services run; each Prometheus hears every host and evaluates its rules; Alertmanagers know each other."""
+        faults = await cluster.each(self._faults) if self.topology.monitoring else {}
+        command, advice = "systemctl status 'meshctl-*'", "Run bootstrap: it starts what has stopped."
+        return [
+            Problem(
+                name, "its monitoring is not whole", "services that hear each other", "; ".join(seen), command, advice
+            )
+            for name, seen in faults.items()
+            if seen
+        ]
+
+    async def _faults(self, node: Node, host: Host) -> list[str]:
+        watching = watchers(self.topology)
+        seen = await units(host, *map(files.unit, files.SERVICES if node in watching else files.SERVICES[:2]))
+        if (idle := [f"{one.name} is {one.state}" for one in seen.values() if not one.active]) or node not in watching:
+            return idle
+        try:
+            silent, broken, known = await asyncio.gather(
+                ask(host, request(node, PROMETHEUS, "/api/v1/targets"), unscraped),
+                ask(host, request(node, PROMETHEUS, "/api/v1/rules"), failing),
+                ask(host, request(node, ALERTMANAGER, "/api/v2/status"), peers),
+            )
+        except CommandError as error:
+            return [error.message]
+        apart = [f"Alertmanager knows {len(known)} of {len(watching)} peers"] if len(known) < len(watching) else []
+        return [*silent, *broken, *apart]
+
+
+def _secret(node: Node, channel: str, path: Path) -> str:
+    try:
+        content = path.read_bytes().removeprefix(BOM_UTF8).strip().decode(errors="replace")
+        fault = "" if content and content.isascii() and content.isprintable() else "it is not one line of ASCII"
+    except OSError as error:
+        fault = str(error.strerror)
+    if fault:
+        advice = "Write the password or token there, and nothing else."
+        raise RefusedError(node.name, f"monitoring.{channel}.secret: {path}: {fault}", advice=advice)
+    return content

@@ -1,0 +1,174 @@
+"""Faults that are made on purpose become messages; a healthy cluster is silent. MESHCTL_ROUNDS: rolling reboots."""
+
+import json
+import os
+import time
+from pathlib import Path
+from urllib.parse import quote
+
+import pytest
+
+from meshctl.lab.hosts.cgroups import host_cgroup
+from meshctl.lab.names import lab_namespace
+from meshctl.lab.network.netns import call_in
+from meshctl.roles.monitoring.files import SERVICES, unit
+from tests.inbox import Inbox
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.test_bootstrap import wait_until_healthy
+from tests.lab.test_healing import populate, restored, taken_over, without_power
+from tests.lab.test_reboot import reboot
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+HERE = "172.31.0.254"
+SECTION = f"""
+monitoring:
+  mail: {{to: me@example.net, server: {HERE}, port: 25, tls: none, secret: token}}
+  ntfy: {{url: "http://{HERE}/topic", secret: token}}
+  matrix: {{url: "http://{HERE}", room: "!room:example.net", secret: token}}
+  webhook: {{url: "http://{HERE}/hook"}}
+  prometheus: http://{HERE}/api/v1/write
+"""
+WITHIN = 90
+OSPF = "vtysh -c configure -c '{}' -c '{}'"
+AVOID = "max-metric router-lsa administrative"
+
+
+def stopped(name):
+    return f"systemctl stop {name}", f"systemctl start {name}"
+
+
+def configured(where, line):
+    return OSPF.format(where, line), OSPF.format(where, f"no {line}")
+
+
+FAULTS = {
+    "settings": {
+        "flag-left-behind": ("ceph osd set noout", "ceph osd unset noout"),
+        "full-osd": ("ceph osd set-nearfull-ratio 0.0001", "ceph osd set-nearfull-ratio 0.85"),
+        "traffic-kept-away": configured("router ospf", AVOID),
+        "no-adjacency": configured("interface eth1", "ip ospf passive"),
+        "healing-stopped": stopped("meshctl-healing"),
+    },
+    "daemons": {
+        "cable-down": ("ip link set eth1 down", "ip link set eth1 up"),
+        "osd-down": stopped("ceph-osd.target"),
+        "monitor-down": stopped("ceph-mon.target"),
+        "daemon-silent": stopped("ovn-ovsdb-server-nb"),
+    },
+    "stalls": {
+        "unequal-mtu": ("ip link set eth1 mtu 1400", "ip link set eth1 mtu 1500"),
+        "paused-ceph": ("ceph osd pause", "ceph osd unpause"),
+    },
+}
+"""Some at a time, on node3: what makes each, and what mends it."""
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    topology = tmp_path_factory.mktemp("alerts") / "my.yaml"
+    topology.write_text((ROOT / TRIANGLE).read_text() + SECTION)
+    topology.with_name("token").write_text("s3cret\n")
+    yield from running_lab(f"alert{os.getpid()}", topology=str(topology))
+
+
+@pytest.fixture(scope="module")
+def inbox(lab):
+    with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25))) as made:
+        populate(lab)
+        yield made
+
+
+def told(inbox, since, status="firing"):
+    """Seconds until the first message, by alert."""
+    hooks = [one for one in inbox.received if one.path == "/hook" and one.at > since and one.body["status"] == status]
+    return {one.body["commonLabels"]["alertname"]: round(one.at - since) for one in reversed(hooks)}
+
+
+def awaited(inbox, since, names, status="firing"):
+    while not set(names) <= told(inbox, since, status).keys():
+        assert time.monotonic() - since < 2 * WITHIN, told(inbox, since, status)
+        time.sleep(1)
+    return told(inbox, since, status)
+
+
+def query(lab, expression):
+    answer = lab.ssh("node1", f"busybox wget -qO- http://10.50.1.1:9483/api/v1/query?query={quote(expression)}")
+    return json.loads(answer)["data"]["result"]
+
+
+def calm(lab):
+    began = time.monotonic()
+    while left := query(lab, "ALERTS or meshctl:quiet or meshctl:host_away"):
+        assert time.monotonic() - began < 300, left
+        time.sleep(5)
+
+
+def test_a_test_message_leaves_every_host_by_every_channel(lab, inbox):
+    assert lab.bootstrap()["changed"] == 0
+    assert len(lab.report("alerts", "test", lab.topology)["messages"]) == 12
+    assert [one.secret for one in inbox.received].count("s3cret") == 9
+    assert lab.there("node1", "systemctl is-enabled prometheus prometheus-node-exporter").stdout.count("disabled") == 2
+
+
+def test_a_healthy_cluster_is_watched_cheaply(lab, inbox):
+    groups = [host_cgroup(lab.name, "node2") / "payload/system.slice" / unit(name) for name in SERVICES]
+    calm(lab)
+    before = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
+    time.sleep(60)
+    after = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
+    pages = [Path("/proc", (one / "cgroup.procs").read_text().split()[0], "statm").read_text() for one in groups]
+    megabytes = sum(int(one.split()[1]) for one in pages) * os.sysconf("SC_PAGE_SIZE") / 1e6
+    print(f"% of a core: {[round((b - a) / 6e5, 2) for a, b in zip(before, after, strict=True)]}, {megabytes:.0f} MB")
+    assert megabytes < 300
+    assert told(inbox, 0).keys() <= {"test"}
+    assert any(one.path == "/api/v1/write" for one in inbox.received)
+
+
+def test_every_panel_of_the_dashboard_has_data(lab, inbox):
+    panels = json.loads((ROOT / "docs/operations/grafana.json").read_text())["panels"]
+    empty = {panel["title"] for panel in panels for one in panel.get("targets", ()) if not query(lab, one["expr"])}
+    assert empty <= {"Cores in use"}  # which Incus counts only where the machine hands its cpu controller to the lab
+
+
+@pytest.mark.parametrize("kind", FAULTS)
+def test_each_fault_is_told_and_so_is_its_end(lab, inbox, kind):
+    calm(lab)
+    began = time.monotonic()
+    try:
+        lab.ssh("node3", " && ".join(make for make, _ in FAULTS[kind].values()))
+        print(seconds := awaited(inbox, began, FAULTS[kind]))
+    finally:
+        mended = time.monotonic()
+        lab.ssh("node3", " && ".join(mend for _, mend in FAULTS[kind].values()))
+    awaited(inbox, mended, FAULTS[kind], "resolved")
+    assert told(inbox, began).keys() == FAULTS[kind].keys()
+    assert max(seconds.values()) <= WITHIN
+    wait_until_healthy(lab, 120)
+
+
+def test_a_host_that_is_down_is_one_message(lab, inbox):
+    calm(lab)
+    with without_power(lab, "node1"):
+        began = time.monotonic()
+        print(awaited(inbox, began, ["host-down"]))
+        taken_over(lab, "node1")
+    restored(lab, "node1")
+    calm(lab)
+    mails = [one.body["Subject"] for one in inbox.received if one.path == "mail" and one.at > began]
+    assert mails == ["triangle: node1 does not answer", "triangle: Over: node1 does not answer"]
+
+
+def test_reboots_are_no_message(lab, inbox):
+    began = time.monotonic()
+    for _ in range(int(os.environ.get("MESHCTL_ROUNDS", "1"))):
+        assert len(reboot(lab)["rebooted"]) == 3
+        calm(lab)
+    assert not told(inbox, began)
+
+
+def test_without_the_section_nothing_is_left(lab, inbox):
+    began = time.monotonic()
+    lab.ok("bootstrap", TRIANGLE, "--yes")
+    lab.ssh("node2", "! ss -Hltn | grep :948 && ! ls -d /var/lib/meshctl-* && ! ls /usr/local/lib/meshctl/monitoring")
+    assert not told(inbox, began)

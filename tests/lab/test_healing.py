@@ -1,0 +1,185 @@
+"""A host is lost in three ways: its instances run elsewhere, one writer a disk, and all returns by itself.
+
+MESHCTL_TRIALS is the number of times for each way; the hosts take turns.
+"""
+
+import os
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from meshctl.lab.hosts.cgroups import host_cgroup
+from tests.lab.conftest import Lab, running_lab
+from tests.lab.test_bootstrap import wait_until_healthy
+from tests.lab.test_fencing import IMAGE, until
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NODES = ("node1", "node2", "node3")
+TRIALS = int(os.environ.get("MESHCTL_TRIALS", "1"))
+WRITER = """#!/bin/sh
+trap 'exit' PWR
+me=$(cat /proc/sys/kernel/random/uuid)
+while :; do echo $me >>/root/log; sync /root/log; sleep 0.5; done
+"""
+"""Each start has a name of its own: with two writers, names alternate."""
+RUNNING = "grep -qs 'populated 1' /sys/fs/cgroup/lxc.payload.{}/cgroup.events"
+STATE = "cat /run/meshctl-healing/state"
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    for lab in running_lab(f"heal{os.getpid()}"):
+        populate(lab)
+        yield lab
+
+
+def populate(lab):
+    assert lab.bootstrap()["ok"]
+    lab.ssh("node1", "sh -s default writer writer", given=IMAGE)
+    for node in NODES:
+        create(lab, f"on-{node}", node, "-s remote")
+
+
+def create(lab, name, node, options):
+    lab.ssh(node, f"incus create -q writer {name} --target {node} {options} </dev/null")
+    lab.ssh(node, f"incus file push -q - {name}/sbin/init --mode 755 && incus start {name}", given=WRITER)
+
+
+def others(node):
+    return [other for other in NODES if other != node]
+
+
+@contextmanager
+def without_power(lab, node):
+    lab.ok("lab", "power-off", lab.topology, node)
+    try:
+        yield
+    finally:
+        lab.ok("lab", "power-on", lab.topology, node)
+
+
+@contextmanager
+def hung(lab, node):
+    """Every process stands still, while the kernel answers pings and takes connections."""
+    freezer = host_cgroup(lab.name, node) / "cgroup.freeze"
+    freezer.write_text("1")
+    try:
+        yield
+    finally:
+        freezer.write_text("0")
+
+
+@contextmanager
+def cut_off(lab, node):
+    for other in others(node):
+        lab.ok("lab", "cut", lab.topology, node, other)
+    try:
+        yield
+        until(lab, node, f"! {RUNNING.format(f'on-{node}')}", 90)
+    finally:
+        for other in others(node):
+            lab.ok("lab", "heal", lab.topology, node, other)
+
+
+def taken_over(lab, node):
+    """Seconds until the host's instance runs on another one."""
+    began = time.monotonic()
+    while not any(runs(lab, other, f"on-{node}") for other in others(node)):
+        assert time.monotonic() - began < 300, lab.ssh(others(node)[0], "journalctl -u meshctl-healing -n 20")
+        time.sleep(1)
+    return time.monotonic() - began
+
+
+def runs(lab, node, name):
+    with suppress(FileNotFoundError):
+        return "populated 1" in (host_cgroup(lab.name, node) / f"payload/lxc.payload.{name}/cgroup.events").read_text()
+    return False
+
+
+def restored(lab, node):
+    """Until the host has its instance again."""
+    record = f"ceph config-key get meshctl/healing/{node} | grep 'out.: false'"
+    until(lab, node, f"for i in $(seq 20); do {STATE} | grep watching && exec true; sleep 1; done; {STATE}; false", 400)
+    until(lab, node, f"{record} || ! sleep 4", 400)
+    assert [one for one in NODES if runs(lab, one, f"on-{node}")] == [node]
+
+
+def whole(lab, node):
+    """The starts that wrote to the disk, which needs no repair."""
+    disk = f"incus/container_on-{node}"
+    starts = lab.ssh(node, f"incus exec -T on-{node} -- cat /root/log | uniq").split()
+    assert len(starts) == len(set(starts))
+    lab.ssh(node, f"incus stop on-{node}")
+    lab.ssh(node, f"set -e; disk=$(rbd --id incus map {disk}); fsck.ext4 -fn $disk; rbd unmap $disk")
+    lab.ssh(node, f"incus start on-{node}")
+    return starts
+
+
+WAYS = (without_power, hung, cut_off)
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("trial", range(TRIALS))
+def test_instances_run_elsewhere_and_return(lab, way, trial):
+    node = NODES[(trial + WAYS.index(way)) % len(NODES)]
+    lab.ssh(node, f"ceph config-key rm meshctl/healing/{node}")  # or it flaps
+    with way(lab, node):
+        away = taken_over(lab, node)
+        assert f"10.50.1.{node[-1]}:0/0" in lab.ssh(others(node)[0], "ceph osd blocklist ls")
+    began = time.monotonic()
+    restored(lab, node)
+    print(f"{way.__name__} {node}: runs again after {away:.0f} s, back after {time.monotonic() - began:.0f} s")
+    assert len(whole(lab, node)) >= 3
+    wait_until_healthy(lab, 120)
+
+
+def test_a_host_that_flaps_stays_out_until_it_is_restored(lab):
+    create(lab, "local", "node3", "-s local")
+    create(lab, "pinned", "node3", "-s remote -c cluster.evacuate=stop")
+    earlier = f'{{"losses": [{time.time() - 7200}, {time.time() - 3600}]}}'
+    lab.ssh("node1", "ceph config-key set meshctl/healing/node3 -i -", given=earlier)
+    with without_power(lab, "node3"):
+        taken_over(lab, "node3")
+    until(lab, "node3", f"{STATE} | grep flapping", 200)
+    assert lab.ssh("node1", "incus list -f csv -c nL | grep ,node3").split() == ["local,node3", "pinned,node3"]
+    assert "flapping-host" in lab.call("doctor", lab.topology, "--timeout", "30").stdout
+    lab.ok("restore", lab.topology, "node3", "--yes")
+    assert all(runs(lab, "node3", name) for name in ("on-node3", "local", "pinned"))
+    until(lab, "node3", f"{STATE} | grep watching", 30)
+
+
+def test_a_host_whose_daemons_hang_keeps_its_instances(lab):
+    """Incus and its OSD are silent, but the host runs."""
+    signal = "systemctl kill --kill-who=main incus.service 'ceph-osd@*' --signal="
+    lab.ssh("node2", f"{signal}STOP")
+    try:
+        time.sleep(100)
+        assert [one for one in NODES if runs(lab, one, "on-node2")] == ["node2"]
+        assert "10.50.1.2:0/0" not in lab.ssh("node1", "ceph osd blocklist ls")
+    finally:
+        lab.ssh("node2", f"{signal}CONT")
+    wait_until_healthy(lab, 180)
+
+
+def test_after_a_loss_of_all_power_instances_start_where_they_were_in_their_order(lab):
+    create(lab, "z-first", "node1", "-s remote -c boot.autostart.priority=9")
+    for change in ("power-off", "power-on"):
+        for node in NODES:
+            lab.ok("lab", change, lab.topology, node)
+    until(lab, "node1", RUNNING.format("on-node1"), 300)
+    assert runs(lab, "node1", "z-first")
+    for node in NODES:
+        until(lab, node, RUNNING.format(f"on-{node}"), 300)
+    wait_until_healthy(lab, 180)
+
+
+def test_it_can_be_switched_off(lab, tmp_path):
+    off = tmp_path / "off.yaml"
+    off.write_text(f"{Path(lab.topology).read_text()}\nincus: {{healing: off}}\n")
+    lab.ok("bootstrap", str(off), "--yes")
+    lab.ssh("node2", "! systemctl is-active meshctl-healing && ! test -e /usr/local/lib/meshctl/healing")
+    assert lab.report("bootstrap", str(off), "--yes")["changed"] == 0

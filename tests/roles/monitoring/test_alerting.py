@@ -1,0 +1,113 @@
+"""Rules, secrets and messages, as far as they need no Prometheus."""
+
+import json
+import re
+import subprocess
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from meshctl.condition.gather import known_issues
+from meshctl.errors import RefusedError
+from meshctl.roles.healing import agent
+from meshctl.roles.monitoring import exporter, files, rules
+from meshctl.roles.monitoring.exporter.network import adjacent
+from meshctl.roles.monitoring.exporter.server import Exporter
+from meshctl.roles.monitoring.role import MonitoringRole
+from meshctl.services import resident
+from meshctl.topology.monitoring import Mail, Monitoring
+from tests.clusters import cluster_of
+from tests.inbox import Inbox
+from tests.roles import golden
+
+ALERT = {"status": "firing", "labels": {"cluster": "c"}, "annotations": {"summary": "S", "risk": "R", "fix": "F"}}
+TOLD = {"status": "firing", "commonLabels": {"trial": "7", "severity": "critical"}, "alerts": [ALERT]}
+TEXT = "S\nRisk: R\nWhat to do: F"
+
+
+def monitored(name, **section):
+    return replace(golden.topology(name), monitoring=Monitoring(**section))
+
+
+def serving(channels, token):
+    return Exporter(
+        {"address": "127.0.0.1", "port": 0, "slow": 1, "channels": channels}, dict.fromkeys(channels, token)
+    )
+
+
+def test_every_known_issue_has_an_alert_and_every_alert_its_labels():
+    alerts = rules.alerts(monitored("triangle"))
+    assert known_issues().keys() <= {*alerts, *(name for one in alerts.values() for name in one.get("covers", ()))}
+    for one in alerts.values():
+        assert all(label in one["summary"] for label in re.findall(r"<\w+>", one["risk"] + one["fix"]))
+
+
+@pytest.mark.parametrize(
+    ("name", "counts"), [("five", [4, 4, 4, 2, 2]), ("ipv6-only", [4] * 3), ("homelab-single", [4])]
+)
+def test_three_hosts_watch(name, counts):
+    mesh = monitored(name)
+    assert [len(files.services(mesh, node)) for node in mesh.nodes] == counts
+
+
+@pytest.mark.parametrize(("package", "module"), [(agent, "loop"), (exporter, "server")])
+def test_what_runs_on_hosts_needs_nothing_but_its_files(package, module, tmp_path):
+    for path, file in resident.program(package, str(tmp_path)).items():
+        Path(path).parent.mkdir(parents=True, exist_ok=True)
+        Path(path).write_bytes(file.content)
+    argv = [sys.executable, "-ES", "-c", f"import {package.__name__}.{module} as it; print(it.__file__)"]
+    assert subprocess.check_output(argv, cwd=tmp_path, text=True).startswith(str(tmp_path))
+
+
+@pytest.mark.parametrize("content", [None, b"", b"one\ntwo", "s3cret".encode("utf-16")])
+async def test_a_secret_that_is_none_is_refused_before_any_change(content, tmp_path):
+    if content is not None:
+        (tmp_path / "token").write_bytes(content)
+    cluster = cluster_of(monitored("triangle", ntfy={"url": "https://a.example/b", "secret": f"{tmp_path}/token"}))
+    with pytest.raises(RefusedError, match=r"monitoring\.ntfy\.secret: .*/token"):
+        await MonitoringRole(cluster.topology).apply(cluster.topology.nodes[0], cluster.leader, cluster)
+    assert not cluster.leader.written
+
+
+def test_each_channel_gets_the_message_in_its_own_form():
+    with Inbox("127.0.0.1") as inbox:
+        channels = {
+            "mail": Mail(to="a@example.net", server="127.0.0.1", port=inbox.smtp[1], tls="none").model_dump(
+                mode="json"
+            ),
+            "ntfy": {"url": f"{inbox.url}/topic"},
+            "matrix": {"url": inbox.url, "room": "!r:example.net"},
+            "webhook": {"url": f"{inbox.url}/hook"},
+        }
+        with serving(channels, "s3cret") as server:
+            assert [server.send(kind, TOLD) for kind in channels] == [""] * 4
+            channels["mail"]["tls"] = "starttls"
+            assert "STARTTLS" in server.send("mail", TOLD)  # and no password without it
+    mail, ntfy, matrix, hook = inbox.received
+    assert {one.secret for one in inbox.received} == {"s3cret"}
+    assert (mail.body["Subject"], mail.body.get_content().splitlines()) == ("c: S", TEXT.splitlines())
+    assert (ntfy.path, ntfy.body) == ("/", {"topic": "topic", "title": "c: S", "message": TEXT, "priority": 4})
+    assert matrix.path.startswith("/_matrix/client/v3/rooms/%21r%3Aexample.net/send/m.room.message/")
+    assert matrix.body["body"] == hook.body["text"] == f"c: {TEXT}"
+
+
+def test_what_fails_is_a_metric():
+    def frr(_settings, _daemons):
+        yield "half 1\n"
+        raise KeyError
+
+    with Inbox("127.0.0.1") as inbox, serving({"webhook": {"url": inbox.url}}, "wrong") as server:
+        server.send("webhook", TOLD)
+        server.look(frr)
+    assert server.trials == {"webhook": ("7", "HTTP Error 401: Unauthorized")}
+    wanted = ['meshctl_message_failed{channel="webhook"} 1.0', 'meshctl_answers{subject="frr"} 0.0']
+    assert server.metrics().splitlines()[:2] == wanted
+
+
+@pytest.mark.parametrize("name", ["neighbors", "openfabric-neighbors"])
+def test_adjacencies_are_found_in_what_frr_says(name):
+    told = (Path(__file__).parents[1] / f"frr/data/{name}.json").read_text()
+    assert sorted(adjacent(json.loads(told))) == ["eth1", "eth2"]
+    assert not list(adjacent(json.loads(told.replace('"Full', '"Init').replace('"Up', '"Init'))))
