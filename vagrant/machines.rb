@@ -55,7 +55,7 @@ module Machines
 
   # Every wire as two ends, [node, NIC, UDP port here, UDP port there].
   def wires(topology, settings)
-    topology.fetch("cables").flat_map { |cable| strands(cable) }.each_with_index.map do |(a, b), i|
+    topology.fetch("cables", []).flat_map { |cable| strands(cable) }.each_with_index.map do |(a, b), i|
       port = settings["first_port"] + 2 * i
       [[*a, port, port + 1], [*b, port + 1, port]]
     end

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from tests.vagrant.machines import ROOT, VAGRANT, Machines, StageError
 from tests.vagrant.results import Results
-from tests.vagrant.stages import STAGES
+from tests.vagrant.stages import EVERY, STAGES
 
 SLOW = """
 # Plain emulation is ten to thirty times slower than a CPU.
@@ -28,7 +28,7 @@ def arguments(words: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.vagrant", description=__doc__)
     parser.add_argument("--minutes", type=float, default=80, help="the run's own deadline (default %(default)s)")
     parser.add_argument("--from", dest="start", choices=list(STAGES), help="this stage and all behind it once more")
-    parser.add_argument("--only", nargs="+", choices=list(STAGES), help="these stages alone")
+    parser.add_argument("--only", nargs="+", choices=list(EVERY), help="these stages alone")
     parser.add_argument("--folder", type=Path, default=ROOT / "build/vagrant", help="results (default %(default)s)")
     parser.add_argument("--list", action="store_true", help="print stages and results; run none")
     parser.add_argument("--destroy", action="store_true", help="remove the machines, and the results with them")
@@ -58,7 +58,7 @@ def _wanted(given: argparse.Namespace, results: Results) -> list[str]:
     """Those asked for; else the first that has not passed, and all behind it. Machines that are off are started."""
     names = list(STAGES)
     if given.only:
-        return [name for name in names if name in given.only]
+        return [name for name in EVERY if name in given.only]
     first = given.start or next((name for name in names if not results.done(name)), None)
     if first is None:
         return []
@@ -67,10 +67,10 @@ def _wanted(given: argparse.Namespace, results: Results) -> list[str]:
 
 def _run(machines: Machines, results: Results, name: str) -> bool:
     """One stage; False when it failed. What it found is printed and kept."""
-    print(f"{time.strftime('%H:%M:%S')} {name}: {STAGES[name].__doc__}", flush=True)
+    print(f"{time.strftime('%H:%M:%S')} {name}: {EVERY[name].__doc__}", flush=True)
     begun = time.monotonic()
     try:
-        found, passed = STAGES[name](machines), True
+        found, passed = EVERY[name](machines), True
     except StageError as error:
         found, passed = str(error), False
     seconds = time.monotonic() - begun

@@ -21,6 +21,7 @@ from meshctl.lab.image import mirror
 from meshctl.lab.image.recipe import RELEASE, recipe
 from meshctl.lab.image.rootfiles import RootFiles
 from meshctl.lab.proc import run
+from meshctl.services.distributions import POOLS
 
 ROOT = Path(__file__).resolve().parents[2]
 NAME = "meshctl/trixie"
@@ -138,7 +139,7 @@ MASKED = (
 class Box:
     """All that makes the box; its hash names kernel and initrd on the machine that starts them."""
 
-    packages: tuple[str, ...] = tuple(sorted({*recipe("full").packages, *KERNEL}))
+    packages: tuple[str, ...] = tuple(sorted({*recipe("full").packages, *KERNEL, *POOLS["lvm"]}))
     files: tuple[tuple[str, str], ...] = tuple(sorted(FILES.items()))
     enabled: tuple[str, ...] = ENABLED
     masked: tuple[str, ...] = MASKED

@@ -89,18 +89,7 @@ def reboot(machines: Machines) -> str:
 
 def power(machines: Machines) -> str:
     """All machines lose their power at once; switched on again, every gate passes and the instance runs."""
-    for name in machines.names:
-        machines.cut_power(name)
-    for name in machines.names:
-        machines.power_on(name)
-    topology = str(_lasting(machines))
-
-    def unhealthy() -> str:
-        # Patient, because it then asks only the layers that aren't well yet, and lets busy machines rest.
-        report = machines.meshctl("verify", topology, "--wait=1800", codes=(0, 1, 4))
-        return "; ".join(f"{p['host']}: {p['what']}" for p in report["problems"]) or ("" if report["ok"] else "not ok")
-
-    machines.until("every gate after the power loss", unhealthy, seconds=_RETURN_SECONDS)
+    _lose_power(machines, str(_lasting(machines)))
 
     def stopped() -> str:
         where, state = _located(machines)
@@ -108,6 +97,20 @@ def power(machines: Machines) -> str:
 
     machines.until(f"{INSTANCE} to run", stopped, seconds=_RETURN_SECONDS)
     return f"every gate passes; {INSTANCE} runs on {_located(machines)[0]}"
+
+
+def _lose_power(machines: Machines, topology: str) -> None:
+    for name in machines.names:
+        machines.cut_power(name)
+    for name in machines.names:
+        machines.power_on(name)
+
+    def unhealthy() -> str:
+        # Patient, because it then asks only the layers that aren't well yet, and lets busy machines rest.
+        report = machines.meshctl("verify", topology, "--wait=1800", codes=(0, 1, 4))
+        return "; ".join(f"{p['host']}: {p['what']}" for p in report["problems"]) or ("" if report["ok"] else "not ok")
+
+    machines.until("every gate after the power loss", unhealthy, seconds=_RETURN_SECONDS)
 
 
 def classes(machines: Machines) -> str:
@@ -125,9 +128,26 @@ def classes(machines: Machines) -> str:
     return f"{report['changed']} changes; classes {found}"
 
 
+def mapper(machines: Machines) -> str:
+    """Of the variant `mapper`: dm-crypt with a database device, two OSDs on a disk, a thin pool; a power loss."""
+    host, topology = machines.names[0], str(machines.topology)
+    report = machines.meshctl("bootstrap", topology, "--yes", "--accept-new-host-keys")
+    _lose_power(machines, topology)
+    for disk, kind, count in (("sdb", "crypt", 1), ("sde", "crypt", 1), ("sdc", "lvm", 2)):
+        seen = machines.on(host, "lsblk", "-no", "TYPE", f"/dev/{disk}").split()
+        _want(seen.count(kind) == count, f"{count} of type {kind} on {disk}", seen)
+    for verb in ("create", "delete"):
+        machines.on(host, "incus", "storage", "volume", verb, "thin", "tried")
+    same = machines.meshctl("bootstrap", topology, "--yes")
+    _want(same["changed"] == 0, "0 changes", same["changed"])
+    return f"{report['changed']} changes in {report['wall_s']:.0f} s; none after a power loss"
+
+
 STAGES: dict[str, Callable[[Machines], str]] = {
     stage.__name__: stage for stage in (up, bootstrap, datapath, evacuate, again, reboot, power, classes)
 }
+EVERY = {**STAGES, "mapper": mapper}
+"""With those that run only when they are named."""
 
 
 def _by_serial(machines: Machines) -> dict[str, list[str]]:
