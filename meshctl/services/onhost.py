@@ -39,7 +39,9 @@ class Daemons:
         self._slow = slow
 
     def request(self, method: str, path: str, body: object = None, seconds: float = ANSWER) -> bytes:
-        """What Incus answers."""
+        """What Incus answers. Its socket would start a daemon that somebody has stopped."""
+        if not Path("/run/systemd/units/invocation:incus.service").is_symlink():
+            raise OSError("incus.service doesn't run")
         with closing(http.client.HTTPConnection("incus")) as link:
             link.sock = socket.socket(socket.AF_UNIX)
             link.sock.settimeout(seconds * self._slow)

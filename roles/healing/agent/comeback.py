@@ -6,6 +6,7 @@ from dataclasses import replace
 from meshctl.services.onhost import Daemons
 
 from .facts import NORMAL, Member, Record, Storage, blocklist
+from .instances import inventory
 from .watch import Watch
 
 STRAYS = "/usr/local/lib/meshctl/strays"
@@ -21,6 +22,7 @@ class Comeback:
 
     def __init__(self, daemons: Daemons, watch: Watch, address: str) -> None:
         self._daemons, self._watch, self._address = daemons, watch, address
+        self._failures: list[str] = []
         self.releasing = False
         """Disks may refuse to be closed until Ceph answers again."""
 
@@ -33,6 +35,7 @@ class Comeback:
 
     def unfence(self) -> None:
         """Only when nothing here can write to a disk that was taken over."""
+        self._failures.clear()
         self.release()
         self._daemons.ceph(blocklist("rm", self._address))
         _log.warning("no disk on Ceph is open here any more: the fence is lifted")
@@ -46,14 +49,28 @@ class Comeback:
             return "flapping", f"it was lost {len(record.losses)} times within a day"
         if fault := self._fault(member, storage):
             return "returning", fault
-        if not self._watch.lasted("well", WELL):
-            return "returning", "all layers are well; its instances come back within a minute"
+        if not self._watch.lasted("well", WELL * 4 ** len(self._failures)):
+            return "returning", self._failures[-1] if self._failures else "all layers are well, but not for long yet"
         if member.state != NORMAL:
             self._daemons.ceph(replace(record, starting=()).keeping(member.name))
-            self._daemons.incus("POST", f"/1.0/cluster/members/{member.name}/state", {"action": "restore"})
+            self._take_back(member)
         self._daemons.ceph(Record(losses=() if record.flaps else record.losses).keeping(member.name))
         _log.warning("%s is restored, and has its instances again", member.name)
         return "watching", ""
+
+    def _take_back(self, member: Member) -> None:
+        """Incus leaves an instance stopped whose move has failed, also at the next attempt."""
+        running = [one for one in inventory(self._daemons).instances if one.ran]
+        try:
+            self._daemons.incus("POST", f"/1.0/cluster/members/{member.name}/state", {"action": "restore"})
+        except OSError as failure:
+            self._failures.append(str(failure))
+            for one in (one for one in running if one.config.get("volatile.evacuate.origin") == member.name):
+                try:
+                    one.start(self._daemons)
+                except OSError as error:
+                    _log.warning("%s does not start again: %s", one, error)
+            raise
 
     def _fault(self, member: Member, storage: Storage) -> str:
         if not member.online:

@@ -7,6 +7,9 @@ from urllib.parse import quote, urlencode
 
 from meshctl.services.onhost import Daemons
 
+START = 120
+"""Seconds for an instance to move, or to start."""
+
 _NONE, _NIC, _DISK, _TPM = 0, 1, 2, 10
 """Types of devices (internal/server/db/cluster/devices.go)."""
 
@@ -15,7 +18,8 @@ JOIN projects p ON p.id = i.project_id JOIN nodes n ON n.id = i.node_id ORDER BY
 _CONFIG = """SELECT instance_id, key, value FROM (
 SELECT instance_id, key, value, apply_order FROM instances_profiles JOIN profiles_config USING (profile_id)
 UNION ALL SELECT instance_id, key, value, 1000000 FROM instances_config)
-WHERE key LIKE 'boot.%' OR key LIKE '%cluster.%' OR key = 'volatile.last_state.power' ORDER BY apply_order"""
+WHERE key LIKE 'boot.%' OR key LIKE '%cluster.%' OR key IN ('volatile.last_state.power', 'volatile.evacuate.origin')
+ORDER BY apply_order"""
 _DEVICES = """SELECT instance_id, name, type, COALESCE(key, ''), COALESCE(value, '') FROM (
 SELECT instance_id, name, type, key, value, apply_order FROM instances_profiles
 JOIN profiles_devices d USING (profile_id)
@@ -46,6 +50,16 @@ class Instance:
         """Its address in the API."""
         return f"/1.0/instances/{quote(self.name)}{what}?{urlencode({'project': self.project, **query})}"
 
+    @property
+    def ran(self) -> bool:
+        """Whether it was running when its host was last heard of."""
+        return self.config.get("volatile.last_state.power") == "RUNNING"
+
+    def start(self, daemons: Daemons) -> None:
+        """Where it is, unless it runs."""
+        if daemons.incus("GET", self.path(), seconds=START)["status"] == "Stopped":
+            daemons.incus("PUT", self.path("/state"), {"action": "start"}, START)
+
     def number(self, key: str) -> int:
         """A setting that is 0 unless stated."""
         return int(self.config.get(key) or 0)
@@ -61,8 +75,7 @@ class Inventory:
 
     def movable(self, member: str) -> list[Instance]:
         """Those that ran there, and need nothing of that host."""
-        there = (one for one in self.instances if one.member == member)
-        return [one for one in there if one.config.get("volatile.last_state.power") == "RUNNING" and self._moves(one)]
+        return [one for one in self.instances if one.member == member and one.ran and self._moves(one)]
 
     def _moves(self, one: Instance) -> bool:
         """By the rules of an evacuation, but without copying: the host's own pools are out of reach."""

@@ -36,7 +36,8 @@ class Agent:
         """Do what is due; whether more may be due at once. Raises OSError when a step fails."""
         self._watch.next_look()
         began, members = self._watch.running(), self._members()
-        if members and all(one.serves for one in members.values()) and self.state[0] == "watching":
+        serving = [one.name for one in members.values() if one.serves]
+        if self._name in serving and self.state[0] == "watching" and (len(serving) == len(members) or self._locked()):
             return False
         try:
             storage = facts.storage(self._daemons)
@@ -45,8 +46,8 @@ class Agent:
                 self._without_quorum()
             raise
         self._own(members.get(self._name), storage)
-        first = next((one.name for one in members.values() if one.serves), None)
-        if first != self._name or self._locked() or self._watch.running() - began > self._watch.stretched(STALE):
+        stale = self._watch.running() - began > self._watch.stretched(STALE)
+        if serving[:1] != [self._name] or self._locked() or stale:
             return False
         return any(self._takeover.step(one, members, storage) for one in members.values() if not one.serves)
 
@@ -63,7 +64,8 @@ class Agent:
         return members
 
     def _without_quorum(self) -> None:
-        if not self._peers or self._locked() or any(map(self._daemons.reaches, self._peers)):
+        """A single other host has no majority either, and takes nothing over."""
+        if not self._peers[1:] or self._locked() or any(map(self._daemons.reaches, self._peers)):
             return
         if self._watch.lasted("alone", ALONE) and self.state[0] != "alone":
             self.state = ("alone", "it reaches no other host, and has stopped its instances on Ceph")
@@ -79,7 +81,8 @@ class Agent:
             self._comeback.unfence()
             self.state = ("returning", "its Incus starts")
         elif self._comeback.releasing:
-            self._comeback.release()
+            if not self._locked():  # `recover` works on Incus
+                self._comeback.release()
         elif member and not out:
             self.state = ("watching", "")
         elif member and self._locked():

@@ -10,7 +10,7 @@ from dataclasses import replace
 from meshctl.services.onhost import Daemons
 
 from .facts import DAY, EVACUATED, NORMAL, Member, Record, Storage, blocklist
-from .instances import Instance, Inventory, inventory
+from .instances import START, Instance, Inventory, inventory
 from .watch import Watch
 
 SILENCE = 30
@@ -19,8 +19,8 @@ CONFIRMED = 3
 """Seconds for which looks must agree."""
 BOOTING = 180
 """The same for a host that this agent has never seen online: after a loss of power some boot more slowly."""
-START, PAUSE = 120, 30
-"""Seconds for an instance to move or to start, and before one that failed is tried again."""
+PAUSE = 30
+"""Seconds before an instance that failed is tried again."""
 
 _log = logging.getLogger(__name__)
 
@@ -79,8 +79,7 @@ class Takeover:
         try:
             if one.member == member.name:
                 self._move(one, member, found.targets(one, serving))
-            if self._daemons.incus("GET", one.path(), seconds=START)["status"] == "Stopped":
-                self._daemons.incus("PUT", one.path("/state"), {"action": "start"}, START)
+            one.start(self._daemons)
         except OSError as error:
             _log.warning("%s of %s does not start elsewhere: %s", one, member.name, error)
             self._not_before[one.id] = self._watch.running() + PAUSE

@@ -181,6 +181,12 @@ def test_the_fence_stays_while_a_disk_is_open_and_instances_wait_for_the_osds(re
     assert (own.state[0], returned.done[2:]) == ("watching", ["restore"])
 
 
+def test_a_restoration_that_fails_leaves_instances_running_and_is_tried_ever_more_rarely(returned):
+    returned.failing = {"restore"}
+    returned.passes(1800, own := returned.agent(3))
+    assert (own.state, returned.done[2:]) == (("returning", "restore"), ["start web", "start db"] * 3)
+
+
 def test_a_host_that_an_operator_has_fenced_stays_so(returned):
     returned.keys.clear()
     returned.passes(600, returned.agent(3))
