@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from meshctl.services.onhost import Daemons
 
+from . import facts
 from .facts import NORMAL, Member, Record, Storage, blocklist
 from .instances import inventory
 from .watch import Watch
@@ -33,10 +34,12 @@ class Comeback:
             _log.warning("%s", line)
         self.releasing = False
 
-    def unfence(self) -> None:
+    def unfence(self, name: str) -> None:
         """Only when nothing here can write to a disk that was taken over."""
         self._failures.clear()
         self.release()
+        if not facts.storage(self._daemons).record(name).out:
+            raise OSError("an operator has removed this host meanwhile")
         self._daemons.ceph(blocklist("rm", self._address))
         _log.warning("no disk on Ceph is open here any more: the fence is lifted")
         # These are clients, too, and were refused.

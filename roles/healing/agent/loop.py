@@ -78,7 +78,7 @@ class Agent:
             self._daemons.ceph(sign)
         if out and storage.fenced(self._address):
             self.state = ("fenced", "its instances were taken over")
-            self._comeback.unfence()
+            self._comeback.unfence(self._name)
             self.state = ("returning", "its Incus starts")
         elif self._comeback.releasing:
             if not self._locked():  # `recover` works on Incus
@@ -106,7 +106,7 @@ def main() -> None:
             _log.warning("%s", last := said)
             Path(f"{HEALING}.new").write_text(f"{said}\n")
             Path(f"{HEALING}.new").replace(HEALING)
-        time.sleep(0 if busy else EVERY)
+        time.sleep(0 if busy else EVERY)  # a host that is lost sends no event
 
 
 if __name__ == "__main__":

@@ -193,6 +193,13 @@ def test_a_host_that_an_operator_has_fenced_stays_so(returned):
     assert returned.done == []
 
 
+def test_so_does_one_that_is_removed_while_it_closes_its_disks(returned):
+    returned.run = lambda *_, **__: returned.keys.clear() or ""
+    returned.failing = {"an operator has removed this host meanwhile"}
+    returned.passes(600, returned.agent(3))
+    assert returned.blocklist == {FENCE}
+
+
 def test_a_host_that_flaps_stays_out(returned):
     returned.ceph(Record(out=True, losses=(1, 2, 3)).keeping("node3"))
     returned.passes(600, own := returned.agent(3))
