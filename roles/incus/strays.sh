@@ -49,8 +49,8 @@ end() {
 
 unplug() {
     local device place
-    ovs-vsctl --format=csv --no-headings --columns=name,error list Interface | while IFS=, read -r device place; do
-        [[ $place != *"No such device"* ]] || ovs-vsctl --if-exists del-port "${device//\"/}"
+    ovs-vsctl --timeout=5 --format=csv --no-headings --columns=name,error list Interface | while IFS=, read -r device place; do
+        [[ $place != *"No such device"* ]] || ovs-vsctl --timeout=5 --if-exists del-port "${device//\"/}"
     done
 }
 
