@@ -45,7 +45,7 @@ async def _send(node: Node, cluster: Cluster, channels: list[str]) -> list[Deliv
         await host.query(request(node, ALERTMANAGER, "/api/v2/alerts", *posting))
         await host.until("the test message", unsent, timeout=SENDING, every=1.0)
     except (HostError, WaitError):
-        why = "its monitoring doesn't run, or doesn't know this channel yet"
+        why = "monitoring doesn't run there with this channel"
     return [Delivery(node.name, name, failures.get(name, why)) for name in channels]
 
 

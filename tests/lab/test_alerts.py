@@ -115,7 +115,7 @@ def test_a_healthy_cluster_is_watched_cheaply(lab, inbox):
     groups = [host_cgroup(lab.name, "node2") / "payload/system.slice" / unit(name) for name in SERVICES]
     calm(lab)
     before = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
-    time.sleep(60)
+    time.sleep(60)  # the time that is measured
     after = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
     pages = [Path("/proc", (one / "cgroup.procs").read_text().split()[0], "statm").read_text() for one in groups]
     megabytes = sum(int(one.split()[1]) for one in pages) * os.sysconf("SC_PAGE_SIZE") / 1e6
@@ -128,7 +128,8 @@ def test_a_healthy_cluster_is_watched_cheaply(lab, inbox):
 def test_every_panel_of_the_dashboard_has_data(lab, inbox):
     panels = json.loads((ROOT / "docs/operations/grafana.json").read_text())["panels"]
     empty = {panel["title"] for panel in panels for one in panel.get("targets", ()) if not query(lab, one["expr"])}
-    assert empty <= {"Cores in use"}  # which Incus counts only where the machine hands its cpu controller to the lab
+    counted = "cpu" in lab.ssh("node1", "cat /sys/fs/cgroup/cgroup.controllers").split()
+    assert empty <= (set() if counted else {"Cores in use"})
 
 
 @pytest.mark.parametrize("kind", FAULTS)

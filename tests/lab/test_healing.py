@@ -157,7 +157,7 @@ def test_a_host_whose_daemons_hang_keeps_its_instances(lab):
     signal = "systemctl kill --kill-who=main incus.service 'ceph-osd@*' --signal="
     lab.ssh("node2", f"{signal}STOP")
     try:
-        time.sleep(100)
+        time.sleep(100)  # twice as long as a takeover would need
         assert [one for one in NODES if runs(lab, one, "on-node2")] == ["node2"]
         assert "10.50.1.2:0/0" not in lab.ssh("node1", "ceph osd blocklist ls")
     finally:
