@@ -35,15 +35,13 @@ class Seal:
 
         Raises SecretsError when the identity can't open it: what nobody here can open may be lost.
         """
-        import pyrage  # noqa: PLC0415  (only where something is encrypted)
-
         if self.identity is None:
             raise SecretsError(
                 "the topology's secrets.age_recipients wants the CA's key encrypted, and no identity was given to see "
                 "that it can be opened again",
                 advice=_NAME_IT,
             )
-        sealed: bytes = pyrage.encrypt(secret, [recipient(text) for text in self.recipients], armored=True)
+        sealed = encrypted(secret, self.recipients)
         if self.decrypt(sealed, "what is encrypted to the topology's secrets.age_recipients") != secret:
             raise SecretsError("what was encrypted came back changed; nothing was replaced")
         return sealed
@@ -74,6 +72,13 @@ class Seal:
 
 PLAIN = Seal()
 """Nothing is encrypted."""
+
+
+def encrypted(secret: bytes, recipients: tuple[str, ...]) -> bytes:
+    """Armored text that any one of them opens."""
+    import pyrage  # noqa: PLC0415  (only where something is encrypted)
+
+    return bytes(pyrage.encrypt(secret, [recipient(text) for text in recipients], armored=True))
 
 
 def recipient(text: str) -> Any:

@@ -32,6 +32,7 @@ from meshctl.cli.commands import (
     recover,
     remove,
     replace,
+    restore,
     state,
     status,
     topology,
@@ -83,7 +84,7 @@ for _command in (
     *(plan.plan, bootstrap.bootstrap, bootstrap.verify, status.status, doctor.doctor, access.access, unlock.unlock),
     *(evacuate.evacuate, evacuate.restore, reboot.reboot, replace.replace, disk.group, add.add, remove.remove),
     *(upgrade.upgrade, metrics.metrics, alerts.group),
-    *(backup.backup, recover.recover, destroy.destroy),
+    *(backup.backup, restore.restore_backup, recover.recover, destroy.destroy),
     *(certify.certify, certs.group, state.group, lab.group, completion.completion),
 ):
     root.add_command(_command)

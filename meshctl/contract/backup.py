@@ -1,12 +1,12 @@
 """What of a layer belongs in a backup.
 
-A piece is what can't be made again: no files that follow from the topology, programs or instances' data. Whatever
+A piece is what can't be made again: no files that follow from the topology, and no programs. Whatever
 is here may be a secret, so none of it goes through parsers that quote in their errors.
 """
 
 import base64
 import binascii
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import ClassVar
@@ -43,6 +43,26 @@ class Piece:
     chunks: AsyncIterator[bytes] = field(repr=False)
 
 
+@dataclass(frozen=True, slots=True)
+class Saved:
+    """An archive that was read, and is intact."""
+
+    files: Mapping[str, bytes] = field(repr=False)
+    """All but the compressed ones, which are the large ones."""
+    parts: Callable[[], AsyncIterator[tuple[str, bytes]]]
+    """Reads it again, for these."""
+
+
+@dataclass(frozen=True, slots=True)
+class Lost:
+    """What archives have and the cluster lacks."""
+
+    what: Sequence[str]
+    """In an operator's words."""
+    restore: Callable[[Cluster], Awaitable[None]]
+    """Makes all of it, and overwrites nothing."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backup(Ability):
     """What a layer has to give. `shared` and `own` only look, on a cluster that continues to work."""
@@ -55,6 +75,10 @@ class Backup(Ability):
     """What a host alone has."""
     standstill: Callable[[Cluster], AsyncIterator[Piece]] | None = None
     """What can only be copied while a daemon is stopped: only on request, and everything runs again at its end."""
+    volumes: Callable[[Cluster, str, str], AsyncIterator[Piece]] | None = None
+    """Instances' data, on request. Gets the stamps of this archive and of the one that it builds on, if any."""
+    lost: Callable[[Cluster, Sequence[Saved], Sequence[str]], Awaitable[Lost]] | None = None
+    """Only looks. Gets a chain of archives, oldest first, and the names that the operator has chosen, if any."""
 
 
 def piece(name: str, content: bytes) -> Piece:

@@ -6,6 +6,7 @@ meant to be in it is, and that it can be read back as it was.
 
 import asyncio
 import hashlib
+import io
 import json
 import os
 import tarfile
@@ -22,6 +23,7 @@ from meshctl.operations.envelope import DamagedError, Envelope
 
 LIST = "MANIFEST.json"
 _BLOCK = 512
+_COMPRESSED = ".gz"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,9 @@ class Contents:
     by: str
     members: tuple[Member, ...]
     missing: tuple[str, ...] = ()
+    stamp: str = ""
+    """Of one with volumes (`meshctl/services/series.py`)."""
+    base: str = ""
 
     def encode(self) -> bytes:
         """The last member."""
@@ -143,14 +148,14 @@ def _all(stream: IO[bytes], data: bytes) -> None:
         view = view[stream.write(view) :]
 
 
-def inspect(path: Path, envelope: Envelope) -> Contents:
-    """Read an archive from end to end, and prove that it is whole.
+def inspect(path: Path, envelope: Envelope, files: dict[str, bytes] | None = None) -> Contents:
+    """Read an archive from end to end, and prove that it is whole. `files` gets all but the compressed ones.
 
     Raises UsageError when it can't be read, SecretsError when it can't be opened, DamagedError when it is damaged.
     """
     with _opened(path, envelope) as plain:
         try:
-            seen, listed = _walk(plain)
+            seen, listed = _walk(plain, files)
         except tarfile.TarError as error:
             raise DamagedError(f"{path} is damaged: {error}", advice="Take another one.") from error
     if listed is None:
@@ -162,7 +167,20 @@ def inspect(path: Path, envelope: Envelope) -> Contents:
     return contents
 
 
-def _walk(plain: IO[bytes]) -> tuple[list[Member], bytes | None]:
+def compressed(path: Path, envelope: Envelope) -> Iterator[tuple[str, bytes]]:
+    """The files that `inspect` leaves out, one at a time. Raises as it does."""
+    with _opened(path, envelope) as plain:
+        try:
+            with tarfile.open(fileobj=plain, mode="r|") as tar:
+                for info in tar:
+                    if info.name.endswith(_COMPRESSED) and (file := tar.extractfile(info)):
+                        yield info.name, file.read()
+        except tarfile.TarError as error:
+            raise DamagedError(f"{path} is damaged: {error}", advice="Take another one.") from error
+        plain.read()
+
+
+def _walk(plain: IO[bytes], files: dict[str, bytes] | None) -> tuple[list[Member], bytes | None]:
     seen, listed = [], None
     with tarfile.open(fileobj=plain, mode="r|") as tar:
         for info in tar:
@@ -172,6 +190,9 @@ def _walk(plain: IO[bytes]) -> tuple[list[Member], bytes | None]:
             if info.name == LIST:
                 listed = file.read()
                 continue
+            if files is not None and not info.name.endswith(_COMPRESSED):
+                files[info.name] = file.read()
+                file = io.BytesIO(files[info.name])
             seen.append(Member(info.name, info.size, hashlib.file_digest(file, "sha256").hexdigest()))  # type: ignore[arg-type]
     while plain.read(1 << 20):  # to the end, which is where age notices that there is none
         pass
@@ -182,7 +203,8 @@ def _contents(path: Path, listed: bytes) -> Contents:
     try:
         told: dict[str, Any] = json.loads(listed)
         members = tuple(Member(one["name"], one["size"], one["sha256"]) for one in told["members"])
-        return Contents(told["cluster"], told["at"], told["by"], members, tuple(told["missing"]))
+        series = (told.get("stamp", ""), told.get("base", ""))
+        return Contents(told["cluster"], told["at"], told["by"], members, tuple(told["missing"]), *series)
     except (ValueError, KeyError, TypeError) as error:
         raise DamagedError(f"{path} has a {LIST} that can't be read: {error!r}") from error
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +19,9 @@ from meshctl.host.holder import Holder
 from meshctl.operations.archive import Archive, Contents, inspect
 from meshctl.operations.envelope import Envelope
 from meshctl.operations.operation import Operation, Session
+from meshctl.services.series import Entry
 from meshctl.topology import Node
+from meshctl.topology.standalone import standalone
 
 Ask = Callable[[Node, Host, Cluster], AsyncIterator[Piece]]
 
@@ -32,6 +34,8 @@ class BackupCluster(Operation):
     envelope: Envelope
     standstill: bool = False
     """Whether daemons may be stopped, one host's at a time, for what can't be copied otherwise."""
+    volumes: Entry | None = None
+    """Its place among the archives with instances' data, if it is to be one."""
     contents: Contents | None = None
     size: int = 0
 
@@ -44,12 +48,14 @@ class BackupCluster(Operation):
         source = cluster.topology.source
         reached = [node for node in cluster.topology.nodes if node.name in cluster.hosts]
         async with Archive(self.path, self.envelope) as archive:
-            await archive.add(piece(f"topology/{source.name}", await asyncio.to_thread(source.read_bytes)))
-            steps = collecting(session.roles, reached, archive, standstill=self.standstill)
+            await archive.add(piece(f"topology/{source.name}", standalone(source).encode()))
+            steps = collecting(session.roles, reached, archive, standstill=self.standstill, volumes=self.volumes)
             report = await Executor(Plan(steps), cluster, session.emit).run()
             if report.interrupted:
                 return report
             self.contents = _list(cluster, archive, report)
+            if self.volumes:
+                self.contents = replace(self.contents, stamp=self.volumes.stamp, base=self.volumes.base)
             self.size = await archive.finish(self.contents)
         if self.envelope.opens:
             await asyncio.to_thread(inspect, self.path, self.envelope)
@@ -67,7 +73,9 @@ class BackupCluster(Operation):
         }
 
 
-def collecting(roles: Sequence[Role], nodes: Sequence[Node], archive: Archive, *, standstill: bool) -> list[Step]:
+def collecting(
+    roles: Sequence[Role], nodes: Sequence[Node], archive: Archive, *, standstill: bool, volumes: Entry | None = None
+) -> list[Step]:
     """All layers' pieces from all hosts that were reached, at the same time; what needs a standstill comes last."""
 
     def step(layer: str, ability: str, node: Node, ask: Ask) -> Step:
@@ -85,6 +93,8 @@ def collecting(roles: Sequence[Role], nodes: Sequence[Node], archive: Archive, *
             together.append(step(layer.name, "shared", nodes[0], _through_any(has.shared)))
         if has.own:
             together += [step(layer.name, "own", node, has.own) for node in nodes]
+        if has.volumes and volumes:
+            together.append(step(layer.name, "volumes", nodes[0], _since(has.volumes, volumes)))
         if has.standstill and standstill:
             last.append(step(layer.name, "standstill", nodes[-1], _of_cluster(has.standstill)))
     return in_turn(together, last)
@@ -96,6 +106,10 @@ def _through_any(shared: Callable[[Host, Cluster], AsyncIterator[Piece]]) -> Ask
 
 def _of_cluster(standstill: Callable[[Cluster], AsyncIterator[Piece]]) -> Ask:
     return lambda _node, _host, cluster: standstill(cluster)
+
+
+def _since(volumes: Callable[[Cluster, str, str], AsyncIterator[Piece]], entry: Entry) -> Ask:
+    return lambda _node, _host, cluster: volumes(cluster, entry.stamp, entry.base)
 
 
 def _list(cluster: Cluster, archive: Archive, report: Report) -> Contents:

@@ -1,4 +1,4 @@
-"""The cluster's own certificate authority, in the operator's state folder. Its key never travels.
+"""The cluster's own certificate authority, in the operator's state folder. Hosts get its key only with `renewal`.
 
 OVN's daemons check no names, only the CA, so that a CA per cluster is the whole protection. The key is opened only
 where something is issued: a cluster that is in order needs no identity to be looked at.
@@ -20,7 +20,7 @@ from meshctl.errors import SecretsError
 from meshctl.pki import issuing
 from meshctl.pki.certs import same
 from meshctl.pki.issuing import CA_LIFE, Leaf, SigningKey
-from meshctl.secrets import BEGIN, END, Seal
+from meshctl.secrets import BEGIN, END, Seal, encrypted
 from meshctl.state import StateFolder
 
 CA_FILE = "ca.pem"
@@ -112,6 +112,18 @@ class Authority:
     def issue(self, name: str, addresses: Sequence[IPv4Address | IPv6Address]) -> Leaf:
         """A certificate for servers and clients with these names; it never outlives the CA. Raises as `unlock` does."""
         return issuing.leaf(self._certificate(), self.unlock(), name, addresses)
+
+    def shared_with(self, recipient: str) -> bytes:
+        """Its file for a host that renews certificates, encrypted to that one as well. Raises as `unlock` does."""
+        sealed = encrypted(issuing.key_pem(self.unlock()), (*self._seal.recipients, recipient))
+        return self._head(recipient).encode() + sealed + self.certificate.encode()
+
+    def is_shared(self, file: str, recipient: str) -> bool:
+        """Whether that is such a file: no two encryptions are alike."""
+        return file.startswith(self._head(recipient)) and file.endswith(self.certificate)
+
+    def _head(self, recipient: str) -> str:
+        return f"{_RECIPIENTS}{', '.join(self._seal.recipients)}\nAnd a host: {recipient}\n"
 
     def _plain(self) -> bytes:
         armor = _ARMOR.search(self._key)

@@ -72,6 +72,7 @@ GATEWAY = ("radosgw",)
 """For hosts of clusters with object storage."""
 MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager")
 """For hosts of clusters that look at themselves."""
+ZABBIX = ("zabbix-agent2",)
 MACHINES = ("ovmf", "qemu-utils")
 """For hosts of clusters with OSDs in virtual machines: firmware, and what images are unpacked with."""
 POOLS = {"btrfs": ("btrfs-progs",), "lvm": ("lvm2", "thin-provisioning-tools")}

@@ -16,6 +16,8 @@ CEPH = "/usr/local/lib/meshctl/ceph-ask"
 HOLDER = Path("/run/meshctl/holder")
 HEALING = "/run/meshctl-healing/state"
 """A word for how the healing agent finds its host, and why."""
+TIMERS = "meshctl/timers/"
+"""Before the config-key of each timer (roles/timers/record.py)."""
 
 ANSWER = 5
 """Seconds for a question."""

@@ -17,6 +17,7 @@ from meshctl.topology.addresses import unique_local
 from meshctl.topology.document import BondSection, Uplink
 from meshctl.topology.settings import Settings
 from meshctl.topology.storage import Disk
+from meshctl.topology.timers import Timer
 from meshctl.topology.values import End, RendererName
 
 
@@ -309,3 +310,9 @@ class Topology(Settings):
     def heals(self) -> bool:
         """Whether instances of a host that is lost start on the others."""
         return self.can_heal and self.incus.healing is not False
+
+    @property
+    def timers(self) -> dict[str, Timer]:
+        """What the hosts do by themselves, by key, in the order in which they do it."""
+        stated = {"backup": self.backup, "renewal": self.renewal, "reboot": self.reboot}
+        return {name: one for name, one in stated.items() if one}

@@ -38,6 +38,14 @@ class Matrix(Section):
     secret: LocalPath = Field(description="A file beside the topology with the access token of a member.")
 
 
+class Zabbix(Section):
+    """Zabbix agent 2 on every host; it calls the server, and opens no port (docs/operations/alerts.md)."""
+
+    server: AddressOrName = Field(description="The server or proxy.")
+    port: Port = Field(10051, description="Its port.")
+    secret: LocalPath | None = Field(None, description="A file beside the topology with a pre-shared key for TLS.")
+
+
 class Monitoring(Section):
     """The cluster looks at itself, and says when something is wrong (docs/operations/alerts.md)."""
 
@@ -48,6 +56,7 @@ class Monitoring(Section):
     prometheus: Url | None = Field(
         None, description="A Prometheus of yours that gets all metrics as well: `http://HOST:9090/api/v1/write`."
     )
+    zabbix: Zabbix | None = Field(None, description="A Zabbix of yours that gets hosts' metrics and all alerts.")
 
     @property
     def channels(self) -> dict[str, Mail | Endpoint | Matrix]:

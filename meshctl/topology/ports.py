@@ -5,6 +5,7 @@ from typing import Literal
 
 from meshctl.topology.model import Topology
 from meshctl.topology.monitoring import EXPORTER, GOSSIP
+from meshctl.topology.timers import SSH
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,6 +131,13 @@ DIRECTIONS = (
                 only_with="monitoring",
             ),
             Use(protocol="UDP", port=str(GOSSIP), purpose="the same peers", closed="mesh", only_with="monitoring"),
+            Use(
+                protocol="TCP",
+                port=str(SSH),
+                purpose="with timers: SSH for their runs",
+                closed="mesh",
+                only_with="timers",
+            ),
             Use(protocol="UDP", port="123", purpose="chrony: the hosts are each other's clocks", closed="mesh"),
             Use(
                 protocol="TCP",

@@ -14,6 +14,7 @@ from meshctl.topology.pools import PoolSection
 from meshctl.topology.projects import CertificateSection, OidcSection, ProfileSection, ProjectSection, UserSection
 from meshctl.topology.section import Section
 from meshctl.topology.storage import Ceph
+from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
 from meshctl.topology.values import (
     MOST_ENTRIES,
     Address,
@@ -302,6 +303,9 @@ class Settings:
     incus: Incus = Incus()
     firewall: Firewall = Firewall()
     monitoring: Monitoring | None = None
+    reboot: RebootTimer | None = None
+    backup: BackupTimer | None = None
+    renewal: Timer | None = None
     smoke: Smoke = Smoke()
     secrets: Secrets = Secrets()
     packages: Packages = Packages()

@@ -106,6 +106,13 @@ PoolSource = Annotated[
     StringConstraints(pattern=r"^(/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+$", max_length=255),
     _like("a disk like /dev/disk/by-id/… or a folder like /srv/fast"),
 ]
+Folder = Annotated[
+    str,
+    StringConstraints(pattern=r"^(/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+/?$", max_length=255),
+    _like("a folder like /mnt/nas"),
+]
+_TIME = "([01][0-9]|2[0-3]):[0-5][0-9]"
+Window = Annotated[str, StringConstraints(pattern=f"^{_TIME}-{_TIME}$"), _like("hours like 02:00-05:00")]
 SettingName = Annotated[
     str,
     StringConstraints(pattern=r"^[a-z][A-Za-z0-9._/-]{0,127}$"),

@@ -16,7 +16,8 @@ from meshctl.pki.certs import bundle as certificates
 from meshctl.pki.certs import same
 from meshctl.services.parsing import parser
 from meshctl.state import StateFolder, host_of
-from meshctl.topology import Topology, read
+from meshctl.topology import Topology
+from meshctl.topology.standalone import standalone
 
 LARGEST = 65_536
 """Bytes that Ceph's monitors take for one key (`mon_config_key_max_entry_size`); EFBIG above it."""
@@ -75,7 +76,7 @@ def bundle(text: str) -> Bundle:
 
 def own(topology: Topology, state: StateFolder) -> Bundle:
     """What this operator has to hand over."""
-    return Bundle(read(topology.source), "".join(host_keys(topology, state)), encrypted(state))
+    return Bundle(standalone(topology.source), "".join(host_keys(topology, state)), encrypted(state))
 
 
 def encrypted(state: StateFolder) -> dict[str, str]:

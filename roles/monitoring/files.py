@@ -12,15 +12,17 @@ from meshctl.services import deadman, resident, tls
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology, endpoint
 from meshctl.topology.model import Port
-from meshctl.topology.monitoring import ALERTMANAGER, EXPORTER, GOSSIP, NODE_EXPORTER, PROMETHEUS, Monitoring
+from meshctl.topology.monitoring import ALERTMANAGER, EXPORTER, GOSSIP, NODE_EXPORTER, PROMETHEUS, Monitoring, Zabbix
 
 from . import exporter as program
 from . import rules
+from .ask import request
 
 FOLDER = "/usr/local/lib/meshctl/monitoring"
 SECRETS = f"{FOLDER}/exporter/secrets.json"
 PRESET = "/etc/systemd/system-preset/10-meshctl.preset"
-SERVICES = ("exporter", "node", "alertmanager", "prometheus")
+SERVICES = ("exporter", "node", "alertmanager", "prometheus", "zabbix")
+PSK = f"{FOLDER}/zabbix/psk"
 
 _COLLECTORS = ("cpu", "diskstats", "filesystem", "loadavg", "meminfo", "netdev", "pressure", "stat")
 _ROUTERS = {"ospf": {4: "ospfd", 6: "ospf6d"}, "openfabric": {4: "fabricd", 6: "fabricd"}, "static": {}}
@@ -36,6 +38,12 @@ def data(service: str) -> str:
     return f"/var/lib/meshctl-{service}"
 
 
+def names(topology: Topology, node: Node) -> tuple[str, ...]:
+    """Of a host's services, where there is monitoring."""
+    zabbix = SERVICES[4:] if topology.monitoring and topology.monitoring.zabbix else ()
+    return SERVICES[: 4 if node in rules.watchers(topology) else 2] + zabbix
+
+
 def services(topology: Topology, node: Node) -> dict[str, Files]:
     """Those of a host, in the order in which they start."""
     if (section := topology.monitoring) is None:
@@ -44,6 +52,8 @@ def services(topology: Topology, node: Node) -> dict[str, Files]:
     if node in rules.watchers(topology):
         found["alertmanager"] = _alertmanager(topology, section, node)
         found["prometheus"] = _prometheus(topology, section, node)
+    if section.zabbix:
+        found["zabbix"] = _zabbix(topology, section.zabbix, node)
     return found
 
 
@@ -141,6 +151,18 @@ def _prometheus(topology: Topology, section: Monitoring, node: Node) -> Files:
         f"{folder}/config.yaml": _yaml(config),
         f"{folder}/rules.yaml": _yaml(rules.rules(rules.alerts(topology), node)),
     }
+
+
+def _zabbix(topology: Topology, section: Zabbix, node: Node) -> Files:
+    path, server = (
+        f"{FOLDER}/zabbix/agent.conf",
+        f"[{section.server}]" if ":" in str(section.server) else section.server,
+    )
+    alerts = request(node, PROMETHEUS, "/api/v1/rules") if node in rules.watchers(topology) else []
+    template = environment(__package__).get_template("zabbix.conf.j2")
+    config = template.render(node=node, cluster=topology.cluster, server=server, zabbix=section, alerts=alerts, psk=PSK)
+    lines = ("User=zabbix", "RuntimeDirectory=meshctl-zabbix", "Environment=GOMAXPROCS=1")
+    return {**_unit("zabbix", "Zabbix agent 2", [f"/usr/sbin/zabbix_agent2 -c {path}"], *lines), path: text(config)}
 
 
 def _jobs(topology: Topology) -> list[dict[str, object]]:

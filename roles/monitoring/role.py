@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from codecs import BOM_UTF8
 from pathlib import Path
 from typing import ClassVar
@@ -12,7 +13,7 @@ from meshctl.errors import CommandError, RefusedError
 from meshctl.host.base import File, Files, Host, text
 from meshctl.host.managed import HEADER
 from meshctl.services import resident, software
-from meshctl.services.distributions import MONITORING
+from meshctl.services.distributions import MONITORING, ZABBIX
 from meshctl.services.units import units
 from meshctl.topology import Node
 from meshctl.topology.monitoring import ALERTMANAGER, PROMETHEUS
@@ -22,7 +23,7 @@ from .ask import ask, failing, peers, request, unscraped
 from .removal import keep_only
 from .rules import watchers
 
-_PRESET = text(f"# {HEADER}\n" + "".join(f"disable {package}.service\n" for package in MONITORING))
+_PRESET = text(f"# {HEADER}\n" + "".join(f"disable {package}.service\n" for package in (*MONITORING, *ZABBIX)))
 """The packages' own units would listen on all addresses. Those that were there before stay as they are."""
 
 
@@ -43,7 +44,9 @@ class MonitoringRole(Role):
         wanted = files.services(self.topology, node)
         if wanted:
             wanted["exporter"] = {**wanted["exporter"], files.SECRETS: self._secrets(node)}
-            await self._install(node, host, cluster)
+            if "zabbix" in wanted:
+                wanted["zabbix"] = {**wanted["zabbix"], **self._psk(node)}
+            await self._install(node, host, cluster, ZABBIX if "zabbix" in wanted else ())
         for name, own in wanted.items():
             await resident.keep_running(host, files.unit(name), own)
         await keep_only(host, wanted, reason="the topology has no such monitoring any more")
@@ -56,8 +59,18 @@ class MonitoringRole(Role):
                 found[name] = _secret(node, name, self.topology.source.parent / Path(one.secret).expanduser())
         return text(json.dumps(found), mode=0o600, secret=True)
 
-    async def _install(self, node: Node, host: Host, cluster: Cluster) -> None:
-        packages = MONITORING if node in watchers(self.topology) else MONITORING[:1]
+    def _psk(self, node: Node) -> Files:
+        section = self.topology.monitoring
+        if not (section and section.zabbix and (file := section.zabbix.secret)):
+            return {}
+        key = _secret(node, "zabbix", self.topology.source.parent / Path(file).expanduser())
+        if not re.fullmatch("([0-9a-fA-F]{2}){16,256}", key):
+            what = f"monitoring.zabbix.secret: {file} has no key of 32 to 512 hexadecimal digits"
+            raise RefusedError(node.name, what, advice="`openssl rand -hex 32` makes one; the server needs the same.")
+        return {files.PSK: text(key, mode=0o640, group="zabbix", secret=True)}
+
+    async def _install(self, node: Node, host: Host, cluster: Cluster, more: tuple[str, ...]) -> None:
+        packages = (MONITORING if node in watchers(self.topology) else MONITORING[:1]) + more
         listing = await host.query(software.query(self.topology, *packages), ok=(0, 1))
         if not (lacking := software.missing(packages, listing.stdout)):
             return
@@ -82,7 +95,7 @@ class MonitoringRole(Role):
 
     async def _faults(self, node: Node, host: Host) -> list[str]:
         watching = watchers(self.topology)
-        seen = await units(host, *map(files.unit, files.SERVICES if node in watching else files.SERVICES[:2]))
+        seen = await units(host, *map(files.unit, files.names(self.topology, node)))
         if (idle := [f"{one.name} is {one.state}" for one in seen.values() if not one.active]) or node not in watching:
             return idle
         try:

@@ -22,6 +22,8 @@ class Figures:
         self.lost_writes = [block for node in NODES for block in load.lost_writes(node)]
         staying = {pair: self._while_both_stay(load, *pair) for pair in load.pairs()}
         self.pings_lost = max(total(found) for pair, found in staying.items() if pair[1] != "gateway")
+        self._silences = {pair: found for pair, found in staying.items() if found}
+        self._steps = steps(load.lab, command, runs)
         self.uplink_lost = max(total(found) for pair, found in staying.items() if pair[1] == "gateway")
         self.moves = sorted(round(seconds, 2) for node in NODES for seconds in self._moves(load, node))
         away = self._moving[SERVED]
@@ -53,23 +55,27 @@ class Figures:
             f"{self.failed_writes} failed, {len(self.lost_writes)} lost; pings lost between staying instances "
             f"{self.pings_lost:.2f} s, to the uplink {self.uplink_lost:.2f} s; moves {self.moves} s; HTTP lost "
             f"{self.service_lost:.2f} s, and {self.service_moves:.2f} s when it moved"
+        ) + "".join(
+            f"\n{pair}: {gap.seconds:.1f} s in {[one for one, at in self._steps.items() if at.touches(gap)]}"
+            for pair, found in self._silences.items()
+            for gap in found
         )
 
 
-def phases(lab: Lab, command: str, runs: int = 1) -> tuple[dict[str, Interval], dict[str, list[Interval]]]:
-    """From the logs of the last runs: each host's cycle, and when its instances moved."""
+def steps(lab: Lab, command: str, runs: int) -> dict[str, Interval]:
+    """From the logs of the last runs."""
     logs = sorted(paths(lab.name).state.glob(f"runs/*-{command}.jsonl"))[-runs:]
     times: dict[tuple[str, str], float] = {}
     for line in (line for log in logs for line in log.read_text().splitlines()):
         event = json.loads(line)
         times.setdefault((event["event"], event.get("step", "")), datetime.fromisoformat(event["time"]).timestamp())
-    started, ended = "step_started", "step_finished"
-    cycles = {n: Interval(times[started, f"survives@{n}"], times[ended, f"healthy@{n}"]) for n in NODES}
-    moving = {
-        n: [
-            Interval(times[started, step] - 1, times[ended, step] + 5)
-            for step in (f"incus.drain@{n}", f"incus.restore@{n}")
-        ]
-        for n in NODES
-    }
-    return cycles, moving
+    ended = {step: at for (event, step), at in times.items() if event == "step_finished"}
+    return {step: Interval(times.get(("step_started", step), at), at) for step, at in ended.items()}
+
+
+def phases(lab: Lab, command: str, runs: int = 1) -> tuple[dict[str, Interval], dict[str, list[Interval]]]:
+    """Each host's cycle, and when its instances moved."""
+    at = steps(lab, command, runs)
+    cycles = {n: Interval(at[f"survives@{n}"].start, at[f"healthy@{n}"].end) for n in NODES}
+    moves = {n: (at[f"incus.drain@{n}"], at[f"incus.restore@{n}"]) for n in NODES}
+    return cycles, {n: [Interval(one.start - 1, one.end + 5) for one in own] for n, own in moves.items()}

@@ -81,17 +81,19 @@ class Client:
             self._thread.join(10)
 
 
+# One source port after the other. The kernel's own choice repeats some within a minute, and the userspace datapath of
+# Open vSwitch 3.1.0, which only labs use, aborts at a packet of a NAT connection that has just expired (docs/lab.md).
 _ASKING = """
-import sys, time, urllib.request
-url, every = f"http://{sys.argv[1]}/", float(sys.argv[2])
-opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-while True:
+import contextlib, http.client, itertools, sys, time
+address, every = sys.argv[1], float(sys.argv[2])
+for port in itertools.cycle(range(10000, 30000)):
     asked = time.time()
     try:
-        with opener.open(url, timeout=1) as answer:
-            if answer.read() == b"served\\n":
+        with contextlib.closing(http.client.HTTPConnection(address, timeout=1, source_address=("", port))) as link:
+            link.request("GET", "/")
+            if link.getresponse().read() == b"served\\n":
                 print(time.time(), flush=True)
-    except OSError:
+    except (OSError, http.client.HTTPException):
         pass
     time.sleep(max(0, asked + every - time.time()))
 """

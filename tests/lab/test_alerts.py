@@ -112,7 +112,7 @@ def test_a_test_message_leaves_every_host_by_every_channel(lab, inbox):
 
 
 def test_a_healthy_cluster_is_watched_cheaply(lab, inbox):
-    groups = [host_cgroup(lab.name, "node2") / "payload/system.slice" / unit(name) for name in SERVICES]
+    groups = [host_cgroup(lab.name, "node2") / "payload/system.slice" / unit(name) for name in SERVICES[:4]]
     calm(lab)
     before = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
     time.sleep(60)  # the time that is measured

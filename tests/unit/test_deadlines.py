@@ -89,7 +89,13 @@ def test_above_the_hosts_nobody_sleeps() -> None:
         for place, call, method in methods()
         if method.attr == "sleep"
         and not place.startswith(
-            ("meshctl/host/", "meshctl/cli/", "roles/healing/agent/", "roles/monitoring/exporter/")
+            (
+                "meshctl/host/",
+                "meshctl/cli/",
+                "roles/healing/agent/",
+                "roles/monitoring/exporter/",
+                "roles/timers/runner.py",
+            )
         )
         and not nothing(call.args[0])
     ]

@@ -1,10 +1,10 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
 """`backup`: one encrypted archive of what can't be recreated; and checking one from end to end."""
 
+import shlex
 import sys
 from collections.abc import Iterator
 from dataclasses import asdict
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,7 +17,9 @@ from meshctl.cli.view.output import columns, emit_json
 
 if TYPE_CHECKING:
     from meshctl.operations.archive import Contents
+    from meshctl.operations.backup import BackupCluster
     from meshctl.operations.envelope import Envelope
+    from meshctl.services.series import Entry
     from meshctl.topology import Topology
 
 VERDICTS = ("the backup is complete", "the backup is NOT complete; what it lacks is listed in it")
@@ -39,6 +41,9 @@ recipient_option = click.option(
 @passphrase_option
 @click.option("--mon-store", is_flag=True, help="Also copy one monitor's store; that monitor is stopped meanwhile.")
 @click.option(
+    "--volumes", is_flag=True, help="Also instances and volumes on Ceph; builds on the last archive in --out."
+)
+@click.option(
     "--verify",
     "archive",
     type=click.Path(path_type=Path, dir_okay=False),
@@ -46,28 +51,52 @@ recipient_option = click.option(
 )
 @click.pass_obj
 def backup(
-    options: Options, /, topology: Path, *, out: Path | None, mon_store: bool, archive: Path | None, **who: Any
+    options: Options,
+    /,
+    topology: Path,
+    *,
+    out: Path | None,
+    mon_store: bool,
+    volumes: bool,
+    archive: Path | None,
+    **who: Any,
 ) -> int:
     """Back up Ceph's keys, configuration and maps, OVN's and Incus' databases, the CA and the topology.
 
     Encrypted to the topology's secrets.age_recipients, or with a passphrase; it is never on a disk unencrypted. The
-    cluster keeps running. Data of instances is not included.
+    cluster keeps running. Data of instances is only included with --volumes.
     """
+    from meshctl.operations.backup import BackupCluster
     from meshctl.topology import load
 
     loaded = load(topology)
     envelope = envelope_of(options, loaded, who["recipients"], who["passphrase_file"], again=archive is None)
     if archive:
         return _verify(options, loaded, archive, envelope)
-    return _write(options, loaded, chosen(out, loaded.cluster), envelope, mon_store=mon_store)
+    folder = out or Path()
+    entry = _following(folder, loaded, envelope) if volumes else None
+    path = chosen(folder / entry.name if entry else out, loaded.cluster)
+    return _write(options, loaded, BackupCluster(path, envelope, standstill=mon_store, volumes=entry))
 
 
-def _write(options: Options, topology: "Topology", path: Path, envelope: "Envelope", *, mon_store: bool) -> int:
+def _following(folder: Path, topology: "Topology", envelope: "Envelope") -> "Entry":
+    from meshctl.errors import UsageError
+    from meshctl.services.series import following
+
+    if not folder.is_dir():
+        raise UsageError(f"{folder} is no folder", advice="Archives with --volumes build on each other in one.")
+    if envelope.passphrase is not None:
+        advice = "Name age recipients in the topology's secrets section, or by --to."
+        raise UsageError("with a passphrase all volumes would have to fit into this machine's memory", advice=advice)
+    return following(folder, topology.cluster)
+
+
+def _write(options: Options, topology: "Topology", operation: "BackupCluster") -> int:
     from meshctl.cli import converge
-    from meshctl.operations.backup import BackupCluster
 
-    operation = BackupCluster(path, envelope, standstill=mon_store)
-    code = converge.run(converge.Job("backup", topology, options, operation, verdicts=VERDICTS, some=True))
+    path = operation.path
+    words = f" --volumes --out {shlex.quote(str(path.parent))}" if operation.volumes else ""
+    code = converge.run(converge.Job("backup", topology, options, operation, words, verdicts=VERDICTS, some=True))
     contents = operation.contents
     if contents and not options.json:
         click.echo(f"{path}: {len(contents.members)} files, {operation.size / 1e6:.1f} MB encrypted")
@@ -91,14 +120,14 @@ def _verify(options: Options, topology: "Topology", path: Path, envelope: "Envel
 
 
 def envelope_of(
-    options: Options, topology: "Topology", recipients: tuple[str, ...], file: Path | None, *, again: bool
+    options: Options, topology: "Topology | None", recipients: tuple[str, ...], file: Path | None, *, again: bool
 ) -> "Envelope":
     """The recipients or the passphrase. Asks for a passphrase where there is neither; UsageError when it can't."""
     from meshctl.errors import UsageError
     from meshctl.operations.envelope import Envelope
     from meshctl.secrets import Seal
 
-    known = Envelope(Seal(tuple(topology.secrets.age_recipients), options.age_identity))
+    known = Envelope(Seal(tuple(topology.secrets.age_recipients if topology else ()), options.age_identity))
     if file:
         return Envelope(known.seal, passphrase_in(file, new=again))
     try:
@@ -139,7 +168,9 @@ def passphrase_in(file: Path, *, new: bool) -> str:
 
 def chosen(out: Path | None, cluster: str) -> Path:
     """The file to write. Raises UsageError when it is there already, or can't be made."""
-    name = f"{cluster}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.tar.age"
+    from meshctl.services.series import Entry, now
+
+    name = Entry(cluster, now()).name
     path = out / name if out and out.is_dir() else out or Path(name)
     check_new(path)
     return path
@@ -148,7 +179,11 @@ def chosen(out: Path | None, cluster: str) -> Path:
 def lines(path: Path, contents: "Contents") -> Iterator[str]:
     """For people."""
     yield f"{path} is intact: {contents.cluster}, {contents.at}, by {contents.by}"
-    yield columns(sorted([one.name, str(one.size), one.sha256[:12]] for one in contents.members))
+    rows = [[one.name, str(one.size), one.sha256[:12]] for one in contents.members if not one.name.endswith(".diff.gz")]
+    yield columns(sorted(rows))
+    if contents.stamp:
+        base = f", what has changed since the archive of {contents.base}" if contents.base else ""
+        yield f"and {len(contents.members) - len(rows)} parts of volumes{base}"
     yield from (f"missing: {line}" for line in contents.missing)
 
 

@@ -42,9 +42,10 @@ def show(options: Options, topology: Path) -> int:
     """Show what the cluster keeps, whether it is what this machine has, and who ran what. Changes nothing."""
     import asyncio
 
-    from meshctl.topology import load, read
+    from meshctl.topology import load
+    from meshctl.topology.standalone import standalone
 
-    loaded, text = load(topology), read(topology)
+    loaded, text = load(topology), standalone(topology)
     kept = asyncio.run(_ask(options, loaded, options.state(loaded)))
     if options.json:
         emit_json("state", as_json(kept, text))

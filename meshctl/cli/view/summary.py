@@ -37,6 +37,9 @@ def _headline(report: Report, style: Style, verdicts: tuple[str, str]) -> Iterat
         yield f"  {report.stopped.advice}"
     elif report.interrupted:
         yield style(f"{report.cluster}: interrupted", "magenta") + f" after {report.wall_s:.1f} s"
+    elif _never_began(report):
+        yield style(f"{report.cluster}: refused", "red") + ", nothing was changed"
+        return
     elif report.ok:
         yield style(verdicts[0], "green") + f", {_what_changed(report)}, {report.wall_s:.1f} s"
     else:
@@ -45,6 +48,11 @@ def _headline(report: Report, style: Style, verdicts: tuple[str, str]) -> Iterat
     steps = ", ".join(f"{number} {state}" for state, number in counts if number)
     yield f"  steps: {steps or 'none'}; controller: {report.cpu_s:.1f} s CPU, {report.max_rss_mb:.0f} MB"
     yield from (f"  note: {one_line(note)}" for note in report.notes)
+
+
+def _never_began(report: Report) -> bool:
+    """Then it says nothing of how the cluster is."""
+    return report.refused and not report.changes and not any(one.state.good for one in report.results)
 
 
 def _what_changed(report: Report) -> str:
@@ -106,6 +114,9 @@ def _problem(problem: Problem, places: dict[str, list[str]], style: Style) -> It
 
 
 def _how_to_go_on(report: Report, again: str) -> Iterator[str]:
+    if _never_began(report):
+        yield f"Fix this, then run again: {again}"
+        return
     works = [r.step.role for r in report.results if r.step.kind is Kind.VERIFY and r.state.good]
     broken = dict.fromkeys(
         r.step.role for r in report.results if r.state in {State.FAILED, State.BLOCKED, State.INTERRUPTED}

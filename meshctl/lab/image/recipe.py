@@ -8,7 +8,7 @@ from pathlib import Path
 
 from meshctl.lab.errors import LabError
 from meshctl.lab.releases import NEWEST, RELEASES
-from meshctl.services.distributions import MONITORING
+from meshctl.services.distributions import MONITORING, ZABBIX
 
 RELEASE = NEWEST
 
@@ -122,7 +122,7 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
     files = _FILES | (_LISTED if RELEASES[release].incus == "7.0" else {})
     if name in {"full", "monitored"}:
-        offered = MONITORING if name == "monitored" else ()
+        offered = (*MONITORING, *ZABBIX) if name == "monitored" else ()
         return Recipe(name, tuple(sorted({*_HOST, *stack, *_RBD})), offered, release=release, files=files)
     if name == "bare":
         packages = tuple(sorted({*_HOST, *_RBD}))

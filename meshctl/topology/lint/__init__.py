@@ -20,6 +20,7 @@ from meshctl.topology.lint import (
     recipients,
     routers,
     storage,
+    timers,
     virtual,
     vlans,
 )
@@ -45,6 +46,7 @@ __all__ = [
     "recipients",
     "routers",
     "storage",
+    "timers",
     "virtual",
     "vlans",
 ]

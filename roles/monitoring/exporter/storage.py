@@ -1,13 +1,19 @@
 """Ceph as a whole, and this host's disks."""
 
+import json
 import shutil
 from collections.abc import Iterator
 
-from meshctl.services.onhost import Daemons
+from meshctl.services.onhost import TIMERS, Daemons
 
 from .sample import Settings, sample
 
-_ASKED = ({"prefix": "status"}, {"prefix": "osd tree"}, {"prefix": "osd dump", "keep": ["flags"]})
+_ASKED = (
+    {"prefix": "status"},
+    {"prefix": "osd tree"},
+    {"prefix": "osd dump", "keep": ["flags"]},
+    {"prefix": "config-key dump", "key": TIMERS},
+)
 _FIGURES = {
     "bytes_used": "used_bytes",
     "bytes_total": "size_bytes",
@@ -22,7 +28,7 @@ def ceph(settings: Settings, daemons: Daemons) -> Iterator[str]:
     """From the monitors: the manager's own exporter would cost more than all of this, and ends with its host."""
     if not settings["watches"]:
         return
-    status, tree, osdmap = daemons.ceph(*({**one, "format": "json"} for one in _ASKED))
+    status, tree, osdmap, timers = daemons.ceph(*({**one, "format": "json"} for one in _ASKED))
     for name, check in status["health"]["checks"].items():
         yield sample("ceph_check", not check["muted"], check=name)
     for key, name in _FIGURES.items():
@@ -33,6 +39,10 @@ def ceph(settings: Settings, daemons: Daemons) -> Iterator[str]:
     hosts = {osd: one["name"] for one in tree["nodes"] if one["type"] == "host" for osd in one["children"]}
     for osd in (one for one in tree["nodes"] if one["type"] == "osd"):
         yield sample("ceph_osd_up", osd["status"] == "up", osd=osd["name"], host=hosts.get(osd["id"], "no host"))
+    for key, value in timers.items():
+        record, timer = json.loads(value), key.removeprefix(TIMERS)
+        yield sample("timer_due_timestamp_seconds", record["due"], timer=timer)
+        yield sample("timer_failed", bool(record["failure"]), timer=timer, why=record["failure"])
 
 
 def smart(settings: Settings, daemons: Daemons) -> Iterator[str]:

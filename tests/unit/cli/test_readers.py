@@ -214,6 +214,8 @@ def test_every_refusal_is_told_with_what_solves_it() -> None:
     said = summarize(recorded.report(results), again="", log="", style=plain)
     assert said.count("advice:") == len(results)
     assert EFFECTS not in said
+    assert "refused, nothing was changed" in said
+    assert not [claim for claim in ("healthy", "Works:", "Failed") if claim in said]
 
 
 def test_what_a_wait_saw_last_is_told_once() -> None:

@@ -183,7 +183,7 @@ def roles() -> list[Role]:
 
 
 def answering(name: str) -> FakeHost:
-    host = FakeHost(name=name).on("bash *", "eA==").on("sh *", "")
+    host = FakeHost(name=name).on("bash *", "eA==").on("sh *", "").on("incus query *", "")
     return host.on("sh * /etc/ceph/ceph.conf *", "/etc/ceph/ceph.conf\neA==\n")
 
 

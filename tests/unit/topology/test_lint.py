@@ -70,6 +70,11 @@ CASES = {
     "gateway-port": TRIANGLE + "ceph: {gateway: {port: 3300}}\n",
     "healing-impossible": TRIANGLE + "ceph: {replicas: 1}\nincus: {healing: on}\n",
     "secret-in-clear": TRIANGLE + "monitoring: {ntfy: {url: 'http://a.example/b', secret: token}}\n",
+    "short-window": TRIANGLE + "reboot: {window: 02:00-02:10}\nmonitoring: {}\n",
+    "reboot-without-quorum": "cluster: a\nnodes: {a: {address: 192.0.2.1, disks: [/dev/sdb]}}\nreboot: {}\n"
+    "mesh: {loopbacks: 10.50.1.0/24, links: 192.168.11.0/24}\n",
+    "backup-without-recipient": TRIANGLE + "backup: {to: /mnt}\nmonitoring: {}\n",
+    "timer-unheard": TRIANGLE + "renewal: {}\n",
     "monitoring-open": TRIANGLE + "monitoring: {}\nfirewall: {enabled: false}\n",
     "gateway-names": TRIANGLE + "ceph: {gateway: {users: [meshctl]}}\n",
     "image-source": TRIANGLE + "incus: {images: {debian: {rootfs: disk.qcow2}}}\n",

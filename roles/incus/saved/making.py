@@ -1,0 +1,135 @@
+# ruff: noqa: S608  (values are in hexadecimal)
+"""Objects from an archive. Data goes into images of other names first; Incus makes empty ones, which they replace."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from meshctl.contract.backup import Saved
+from meshctl.contract.cluster import Cluster
+from meshctl.errors import HostError, HostsError
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+
+from .catalog import Item
+from .volumes import OSD_POOL, SECONDS, Image
+
+UNFINISHED = "user.meshctl.restoring"
+"""A setting of an instance or volume that has yet to get its data."""
+
+_IDENTITY = ("volatile.uuid", "volatile.cloud-init.instance-id", "volatile.last_state.idmap")
+"""What makes an instance the same as before. The API takes none of these in a restricted project."""
+_TOLD = ("used_by", "location", "locations", "status", "status_code", "expanded_config", "expanded_devices", "stateful")
+_REMOVE = 'if rbd info "$1" >/dev/null 2>&1; then rbd rm --no-progress "$1" || exit; fi; '
+_IMPORT = 'gunzip | rbd import-diff --no-progress - "$1"'
+_REMOVING = 3600.0
+
+
+@dataclass(frozen=True, slots=True)
+class Disk:
+    """An image to restore."""
+
+    image: Image
+    first: int
+    """The archive of the chain that has it whole."""
+    pool: Mapping[str, str]
+    """The settings of Incus' pool."""
+
+    @property
+    def final(self) -> str:
+        """Where Incus looks for it."""
+        return f"{self.pool[OSD_POOL]}/{self.image.name}"
+
+    @property
+    def draft(self) -> str:
+        """Where it is until it is whole."""
+        return f"{self.pool[OSD_POOL]}/meshctl-restoring_{self.image.name}"
+
+
+async def restore(
+    chain: Sequence[Saved], disks: Mapping[Item, Sequence[Disk]], there: Collection[Item], cluster: Cluster
+) -> None:
+    """What Incus refuses is tried again after the rest, which it may name. Raises HostsError for what is left then."""
+    host, left = cluster.leader, dict.fromkeys(disks, "")
+    await _fill(host, chain, [disk for own in disks.values() for disk in own])
+    while left:
+        before = len(left)
+        left = {one: why for one in left if (why := await _make(cluster, one, disks[one], begun=one in there))}
+        if len(left) == before:
+            break
+    if made := [one.full_name for one in disks if one.kind == "instance" and one not in left]:
+        cluster.note(f"restored, and stopped until you run `incus start`: {', '.join(made)}")
+    for disk in (disk for one in left for disk in disks[one]):
+        await host.run(["sh", "-c", _REMOVE, "sh", disk.draft], reason="Incus has no use for it", timeout=_REMOVING)
+    if left:
+        advice = "Make what it lacks; the same command restores the rest."
+        raise HostsError([HostError(host.name, f"{one}: {why}", advice=advice) for one, why in left.items()])
+
+
+async def _fill(host: Host, chain: Sequence[Saved], disks: Sequence[Disk]) -> None:
+    for disk in disks:
+        options = [
+            f"--image-feature={one.strip()}" for one in disk.pool.get("ceph.rbd.features", "layering").split(",")
+        ]
+        options += [f"--data-pool={pool}"] if (pool := disk.pool.get("ceph.osd.data_pool_name")) else []
+        argv = ["sh", "-c", f'{_REMOVE}rbd create "$@"', "sh", disk.draft, "--size=0", *options]
+        await host.run(argv, reason="for what the archive has of it", timeout=_REMOVING)
+    for number, saved in enumerate(chain):
+        if drafts := {one.image.folder: one.draft for one in disks if one.first <= number}:
+            async for name, content in saved.parts():
+                if draft := drafts.get(name.rpartition("/")[0]):
+                    argv = ["bash", "-o", "pipefail", "-c", _IMPORT, "bash", draft]
+                    await host.run(argv, stdin=content, reason=name, timeout=SECONDS)
+
+
+async def _make(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: bool) -> str:
+    """Why Incus refuses it."""
+    host, reason = cluster.leader, f"the cluster lacks the {item}"
+    if not (begun and disks):
+        told = await incusapi.change(host, *_request(item, cluster.hosts), reason=reason, timeout=SECONDS, ok=(0, 1))
+        if not told.ok:
+            if item.kind == "network" and "already" not in told.stderr:  # it would stay, as "Errored"
+                await incusapi.change(host, "DELETE", item.url(item.path), None, reason="it is half made", ok=(0, 1))
+            return told.stderr.strip().removeprefix("Error: ") or "Incus refuses it"
+    for disk in disks:
+        argv = ["sh", "-c", f'{_REMOVE}rbd rename "$2" "$1"', "sh", disk.final, disk.draft]
+        await host.run(argv, reason="its data takes the place of the empty image", timeout=_REMOVING)
+    if item.kind == "instance":
+        await host.run(["incus", "admin", "sql", "global", _as_before(item)], reason=f"the {item} is whole")
+    elif disks:
+        argv = ["incus", "storage", "volume", "unset", "--project", item.project, item.pool, item.name, UNFINISHED]
+        await host.run(argv, reason=f"the {item} is whole")
+    return ""
+
+
+def _request(item: Item, members: Collection[str]) -> tuple[str, str, dict[str, Any]]:
+    body = {key: value for key, value in item.body.items() if key not in _TOLD}
+    config = {
+        key: value
+        for key, value in (body.get("config") or {}).items()
+        if item.kind == "volume" or not key.startswith("volatile.") or key.endswith((".hwaddr", ".base_image"))
+    }
+    body["config"] = config | ({UNFINISHED: "true"} if item.images else {})
+    if (item.kind, item.name) == ("profile", "default"):  # which every project has
+        return "PUT", item.url(item.path), body
+    if item.kind == "instance":
+        target = f"&target={item.body['location']}" if item.body["location"] in members else ""
+        return "POST", item.url(item.collection) + target, body | {"source": {"type": "none"}}
+    return "POST", item.url(item.collection), body
+
+
+def _as_before(item: Item) -> str:
+    """Without `volatile.apply_template` the first start leaves /etc/hosts and the like alone."""
+
+    def text(value: str) -> str:
+        return f"CAST(x'{value.encode().hex()}' AS TEXT)"
+
+    project = f"(SELECT id FROM projects WHERE name = {text(item.project)})"
+    instance = f"(SELECT id FROM instances WHERE name = {text(item.name)} AND project_id = {project})"
+    config, template = item.body["config"], "volatile.apply_template"
+    rows = ", ".join(f"({instance}, '{key}', {text(config[key])})" for key in (*_IDENTITY, template) if key in config)
+    surplus = ", ".join(f"'{key}'" for key in (UNFINISHED, *({template} - config.keys())))
+    return (
+        f"INSERT OR REPLACE INTO instances_config (instance_id, key, value) VALUES {rows}; "
+        f"DELETE FROM instances_config WHERE instance_id = {instance} AND key IN ({surplus})"
+    )

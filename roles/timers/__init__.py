@@ -1,0 +1,1 @@
+"""Reboots, backups and new certificates that the hosts run by themselves."""

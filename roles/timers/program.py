@@ -1,0 +1,158 @@
+"""meshctl itself on a host: the operator's version, with the versions of its libraries that he has.
+
+Debian 12 lacks some of them, and hosts may have no way out: pip on the operator's machine gets them for their Python.
+"""
+
+import asyncio
+import hashlib
+import io
+import os
+import re
+import subprocess
+import sys
+import threading
+import zipfile
+from dataclasses import dataclass
+from functools import cache
+from importlib import metadata
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import meshctl
+from meshctl.errors import MeshctlError, RefusedError
+from meshctl.host.base import Host
+from meshctl.services.parsing import parse_output, parser
+from meshctl.services.removal import present
+
+from .files import PROGRAM
+
+MARK = f"{PROGRAM}/version"
+SECONDS = 600.0
+
+_PLATFORM = "import os, sys; print(sys.version_info[1], os.uname()[4], os.confstr('CS_GNU_LIBC_VERSION').split('.')[1])"
+_OLDEST = 11
+_INSTALL = """
+set -eu
+cd "$1.new"
+rm -rf ./*
+cat >all.zip
+/usr/bin/python3 -m zipfile -e all.zip .
+for wheel in *.whl; do /usr/bin/python3 -m zipfile -e "$wheel" .; done
+rm all.zip ./*.whl
+/usr/bin/python3 -S -c 'import pyrage, meshctl.cli.reach, meshctl.roles.timers.runner'
+sync -f .
+rm -rf "$1/version" "$1"
+mv "$1.new" "$1"
+echo "$2" >"$1/version"
+"""
+_fetching = threading.Lock()
+
+
+@dataclass(frozen=True, slots=True)
+class Platform:
+    """What wheels have to fit: Python 3.`python`, glibc 2.`glibc`."""
+
+    python: int
+    machine: str
+    glibc: int
+
+    def __str__(self) -> str:
+        return f"python3.{self.python}-{self.machine}"
+
+
+@parser
+def _platform(output: str) -> Platform:
+    python, machine, glibc = output.split()
+    if not machine.isidentifier():
+        raise ValueError("no kind of machine")
+    return Platform(int(python), machine, int(glibc))
+
+
+async def look(host: Host) -> tuple[Platform | None, str]:
+    """The host's Python, unless it is bare, and what is installed. Raises RefusedError for one that is too old."""
+    argv = ["/usr/bin/python3", "-Sc", _PLATFORM]
+    told, mark = await asyncio.gather(host.query(argv, ok=(0, 127)), host.read(MARK))
+    found = parse_output(host.name, argv, _platform, told.stdout) if told.ok else None
+    if found and found.python < _OLDEST:
+        advice = "Leave out `reboot`, `backup` and `renewal`, and run their commands from another machine."
+        raise RefusedError(host.name, f"timers need Python 3.{_OLDEST}, and it has 3.{found.python}", advice=advice)
+    return found, (mark or "").strip()
+
+
+async def outdated(host: Host) -> Platform | None:
+    """The platform of a host that lacks this version."""
+    found, mark = await look(host)
+    return found if found and mark != _version(found) else None
+
+
+async def install(host: Host) -> None:
+    """Beside the one that is there, which it replaces once it starts."""
+    if not (found := await outdated(host)):
+        return
+    await host.run(["mkdir", "-p", f"{PROGRAM}.new"], reason="timers run this version of meshctl")
+
+    async def lacking() -> str:
+        return "" if await present(host, f"{PROGRAM}.new") else "no folder"
+
+    await host.until("meshctl and its libraries", lacking, timeout=2)  # where `plan` ends, with nothing downloaded
+    argv, content = ["sh", "-c", _INSTALL, "sh", PROGRAM, _version(found)], await asyncio.to_thread(_bundle, found)
+    await host.run(argv, stdin=content, reason="meshctl and its libraries", timeout=SECONDS)
+
+
+def wheels(platform: Platform) -> list[Path]:
+    """From the operator's cache, which is filled once. Raises MeshctlError when that can't be done."""
+    base = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "meshctl/wheels")
+    folder = base / f"{platform}-{platform.glibc}-{_digest(_libraries())}"
+    try:
+        with _fetching:
+            if not folder.is_dir():
+                base.mkdir(parents=True, exist_ok=True)
+                with TemporaryDirectory(dir=base) as scratch:
+                    _download(platform, Path(scratch)).rename(folder)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise MeshctlError(
+            f"meshctl's libraries for the hosts' timers ({platform}) can't be fetched: {error}",
+            advice=f"`{sys.executable} -m pip download` has to work on this machine, by an index or $PIP_FIND_LINKS.",
+        ) from error
+    return sorted(folder.glob("*.whl"))
+
+
+def _download(platform: Platform, scratch: Path) -> Path:
+    here = {one.name: f"{one.name}=={one.version}\n" for one in reversed(list(metadata.distributions()))}
+    (scratch / "versions").write_text("".join(here.values()))
+    tags = ("manylinux2014", *(f"manylinux_2_{minor}" for minor in range(17, platform.glibc + 1)))
+    argv = [sys.executable, "-m", "pip", "download", "-q", "--disable-pip-version-check", "--only-binary=:all:"]
+    argv += [f"--python-version=3.{platform.python}", *(f"--platform={tag}_{platform.machine}" for tag in tags)]
+    argv += [f"--dest={scratch}/wheels", f"--constraint={scratch}/versions", *_libraries()]
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=SECONDS, check=False)
+    if done.returncode:
+        raise OSError(done.stderr.strip().rpartition("\n")[2])
+    return scratch / "wheels"
+
+
+def _bundle(platform: Platform) -> bytes:
+    with zipfile.ZipFile(whole := io.BytesIO(), "w") as bundle:
+        for name, content in (_sources() | {one.name: one.read_bytes() for one in wheels(platform)}).items():
+            bundle.writestr(name, content)
+    return whole.getvalue()
+
+
+@cache
+def _version(platform: Platform) -> str:
+    return f"{platform} {_digest((_libraries(), _sources()))}"
+
+
+def _libraries() -> list[str]:
+    names = (re.split("[<=>]", one)[0] for one in metadata.requires("meshctl") or ())
+    return [f"{name}=={metadata.version(name)}" for name in names]
+
+
+def _sources() -> dict[str, bytes]:
+    top = Path(meshctl.__file__).parent
+    found = (Path(folder, name) for folder, _, names in os.walk(top, followlinks=True) for name in names)
+    wanted = sorted(one for one in found if "__pycache__" not in one.parts and one.suffix != ".md")
+    return {str(one.relative_to(top.parent)): one.read_bytes() for one in wanted}
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(repr(value).encode()).hexdigest()[:16]

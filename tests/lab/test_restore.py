@@ -1,0 +1,122 @@
+"""Instances and volumes into archives that build on each other, and back: into the same cluster, and onto new hosts."""
+
+import json
+import os
+import signal
+from pathlib import Path
+
+import pyrage
+import pytest
+
+from meshctl.lab.names import paths
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.test_fencing import IMAGE, until
+from tests.lab.test_reboot import process
+from tests.unit.cli.schemas import check
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+MADE = """set -e; exec </dev/null
+incus network acl create web
+incus network create inner --type ovn security.acls=web ipv4.address=10.9.0.1/24 ipv4.nat=true ipv6.address=none
+incus network zone create example.net; incus network zone record create example.net www
+incus project create shop -c features.images=false -c restricted=true
+incus profile device add default root disk path=/ pool=remote size=1GiB --project shop
+incus storage volume create remote data size=200MiB
+incus storage volume create remote raw --type block size=100MiB
+incus create -q box web -s remote -n inner -c environment.TOKEN=s3cret
+incus storage volume attach remote data web /data; incus start web
+incus launch -q box till --project shop
+incus create -q box scratch -s local
+"""
+FILES = {"web": "/root/* /data/?", "till --project shop": "/root/*"}
+
+
+def write(lab, instance, path, megabytes):
+    lab.ssh(
+        "node1", f"incus exec -T {instance} -- sh -c 'head -c {megabytes}000000 /dev/urandom >{path}; sync -f {path}'"
+    )
+
+
+def contents(lab):
+    told = [f"incus exec -T {one} -- sh -c 'sha256sum {files}; stat -c %u {files}'" for one, files in FILES.items()]
+    told += [f"incus config get {one} volatile.cloud-init.instance-id" for one in FILES]
+    told += ["incus config get web volatile.eth0.hwaddr", "incus config get web environment.TOKEN"]
+    told += [
+        "rbd export --no-progress incus/custom_default_raw.block - | sha256sum",
+        "incus network zone record ls example.net",
+    ]
+    return [lab.ssh("node1", one) for one in told]
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    made, identity = tmp_path_factory.mktemp("restore"), pyrage.x25519.Identity.generate()
+    (made / "key").touch(0o600)
+    (made / "key").write_text(str(identity))
+    (made / "my.yaml").write_text(
+        f"{(ROOT / TRIANGLE).read_text()}secrets: {{age_recipients: [{identity.to_public()}]}}"
+    )
+    return made
+
+
+@pytest.fixture(scope="module")
+def lab(folder):
+    for lab in running_lab(f"rest{os.getpid()}", topology=str(folder / "my.yaml")):
+        lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
+        lab.ssh("node1", "sh -s default box box", given=IMAGE)
+        lab.ssh("node1", MADE)
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def saved(lab, folder):
+    """What the instances have, and the command that restores it."""
+    write(lab, "web", "/root/a", 150)
+    write(lab, "web", "/data/a", 10)
+    write(lab, "till --project shop", "/root/a", 1)
+    full = lab.report("backup", lab.topology, "--volumes", f"--out={folder}")
+    write(lab, "web", "/root/b", 2)
+    write(lab, "web", "/data/a", 1)
+    lab.ssh("node1", "incus storage volume set remote raw size=150MiB")
+    lab.ssh("node1", "rbd bench --io-type write --io-pattern rand --io-total 400K incus/custom_default_raw.block")
+    more = lab.report("backup", lab.topology, "--volumes", f"--out={folder}")
+    print(*(f"{one['size'] / 1e6:.1f} MB in {one['wall_s']:.0f} s" for one in (full, more)), sep=", then ")
+    assert more["size"] < 10e6
+    assert full["size"] > 160e6
+    return contents(lab), ("restore-backup", lab.topology, more["file"], "--yes", f"--age-identity={folder}/key")
+
+
+def test_an_instance_that_was_deleted_comes_back_and_no_other_is_touched(lab, saved):
+    before, command = saved
+    assert lab.report(*command)["changed"] == 0
+    lab.ssh("node1", "incus delete -f till --project shop && ! rbd ls incus | grep till")
+    lab.ssh("node1", "rbd create -s 1 incus/container_shop_till")
+    assert lab.call(*command).returncode == 6
+    lab.ssh("node1", "rbd rm incus/container_shop_till")
+    write(lab, "web", "/newer", 1)
+    told = check(lab.ok("-o", "json", *command, "--only=shop/till", "--only=web"), "meshctl/restore-backup/1")
+    assert told["lacking"] == ["instance shop/till"]
+    lab.ssh("node1", "incus start till --project shop && incus exec web -- test -s /newer")
+    assert contents(lab) == before
+
+
+def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
+    """Also when the run is killed while an instance has no data yet."""
+    before, command = saved
+    authority = (paths(lab.name).state / "ca.pem").read_text()
+    for change in ("down", "up"):
+        lab.ok("lab", change, lab.topology)
+    Path(lab.topology).unlink()
+    check(lab.ok("-o", "json", *command), "meshctl/restore-backup-files/1")
+    lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
+    assert lab.ssh("node2", "cat /etc/ovn/pki/ca.pem") in authority
+    with process(lab, *command) as run:
+        until(lab, "node1", "incus config get web user.meshctl.restoring | grep true", 300)
+        run.send_signal(signal.SIGKILL)
+    until(lab, "node1", "! incus operation list -f csv | grep RUNNING", 60)
+    assert "instance scratch is not restored" in lab.ok(*command)
+    lab.ssh("node1", "incus start web && incus start till --project shop && ! rbd ls incus | grep meshctl-restoring")
+    assert contents(lab) == before
+    assert json.loads(lab.ssh("node1", "incus query /1.0/networks/inner"))["config"]["security.acls"] == "web"
+    assert lab.report(*command)["changed"] == 0

@@ -1,0 +1,78 @@
+"""Archives that build on each other, and what is restored from them without a host."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pyrage
+import pytest
+
+from meshctl.cli.main import run
+from meshctl.contract.backup import piece
+from meshctl.operations.archive import Archive, Contents
+from meshctl.operations.envelope import DamagedError, Envelope
+from meshctl.operations.restore import bases, opened
+from meshctl.secrets import Seal
+from meshctl.services import series
+from meshctl.topology import load
+from meshctl.topology.standalone import standalone
+from tests.unit.cli.schemas import check
+
+COLO = Path(__file__).parents[2] / "topologies/colo.yaml"
+
+
+def nightly(folder, nights):
+    for night in range(1, nights + 1):
+        entry = replace(series.following(folder, "c"), stamp=f"202701{night:02}T020000Z")
+        (folder / entry.name).touch()
+        yield entry
+
+
+@pytest.fixture
+def envelope(tmp_path):
+    identity, file = pyrage.x25519.Identity.generate(), tmp_path / "key"
+    file.touch(0o600)
+    file.write_text(str(identity))
+    return Envelope(Seal((str(identity.to_public()),), file))
+
+
+@pytest.fixture
+async def archives(tmp_path, envelope):
+    entries = list(nightly(tmp_path, 3))
+    for number, entry in enumerate(entries):
+        files = {"topology/a.yaml": standalone(COLO).encode(), "operator/ca.pem": b"CA", "x.gz": bytes([number])}
+        async with Archive(tmp_path / entry.name, envelope) as archive:
+            for name, content in files.items():
+                await archive.add(piece(name, content))
+            await archive.finish(Contents("c", "", "", tuple(archive.members), (), entry.stamp, entry.base))
+    return [tmp_path / one.name for one in entries]
+
+
+def test_a_chain_begins_again_when_it_is_long_or_broken(tmp_path):
+    made = list(nightly(tmp_path, 10))
+    assert [number for number, one in enumerate(made) if not one.base] == [0, 7]
+    (tmp_path / made[8].name).unlink()
+    assert not series.following(tmp_path, "c").base
+
+
+@pytest.mark.parametrize(("keep", "deleted"), [(1, 7), (3, 7), (4, 0)])
+def test_what_another_builds_on_stays(tmp_path, keep, deleted):
+    made = list(nightly(tmp_path, 10))
+    (tmp_path / "other-c-20200101T000000Z.tar.age").touch()
+    assert series.surplus(tmp_path, "c", keep) == [tmp_path / one.name for one in made[:deleted]]
+
+
+async def test_a_chain_is_read_oldest_first_and_no_other_archive_stands_in(archives, envelope):
+    contents, last = opened(archives[2], envelope)
+    chain = [*bases(archives[2], contents, envelope), last]
+    assert [content for one in chain async for _, content in one.parts()] == [b"\0", b"\1", b"\2"]
+    archives[0].replace(archives[1])
+    with pytest.raises(DamagedError, match="builds on c-20270102T020000Z"):
+        bases(archives[2], contents, envelope)
+
+
+def test_a_topology_comes_back_with_its_certificates_and_no_ca_is_overwritten(archives, tmp_path, capsys):
+    options = [str(archives[0]), "-ojson", f"--state-dir={tmp_path}/state", f"--age-identity={tmp_path}/key"]
+    for name, files in (("one.yaml", 2), ("two.yaml", 1)):
+        assert run(["restore-backup", str(tmp_path / name), *options]) == 0
+        assert len(check(capsys.readouterr().out, "meshctl/restore-backup-files/1")["written"]) == files
+        assert load(tmp_path / name).incus.certificates == load(COLO).incus.certificates != {}
