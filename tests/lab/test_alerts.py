@@ -162,10 +162,12 @@ def test_a_host_that_is_down_is_one_message(lab, inbox):
 
 def test_reboots_are_no_message(lab, inbox):
     began = time.monotonic()
-    for _ in range(int(os.environ.get("MESHCTL_ROUNDS", "1"))):
+    for left in reversed(range(int(os.environ.get("MESHCTL_ROUNDS", "1")))):
         assert len(reboot(lab)["rebooted"]) == 3
-        calm(lab)
-    assert not told(inbox, began)
+        if left % 4 == 0:  # which takes two minutes
+            calm(lab)
+        assert not told(inbox, began)
+        print(f"{left} rounds left", flush=True)
 
 
 def test_without_the_section_nothing_is_left(lab, inbox):

@@ -22,6 +22,7 @@ incus network create inner --type ovn security.acls=web ipv4.address=10.9.0.1/24
 incus network zone create example.net; incus network zone record create example.net www
 incus project create shop -c features.images=false -c restricted=true
 incus profile device add default root disk path=/ pool=remote size=1GiB --project shop
+incus profile device add default eth0 nic network=overlay name=eth0 --project shop
 incus storage volume create remote data size=200MiB
 incus storage volume create remote raw --type block size=100MiB
 incus create -q box web -s remote -n inner -c environment.TOKEN=s3cret
@@ -97,7 +98,7 @@ def test_an_instance_that_was_deleted_comes_back_and_no_other_is_touched(lab, sa
     write(lab, "web", "/newer", 1)
     told = check(lab.ok("-o", "json", *command, "--only=shop/till", "--only=web"), "meshctl/restore-backup/1")
     assert told["lacking"] == ["instance shop/till"]
-    lab.ssh("node1", "incus start till --project shop && incus exec web -- test -s /newer")
+    lab.ssh("node1", "incus start till --project shop && incus exec web -- sh -c 'test -s /newer'")
     assert contents(lab) == before
 
 
