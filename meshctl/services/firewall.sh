@@ -22,7 +22,7 @@ owner() {
 }
 
 now() {
-    nft -s list ruleset | awk '/^table /{ kept = $2 != "netdev" && $3 != "meshctl"; if (kept) print "%% nft -f -" } kept'
+    nft -s list ruleset | awk '/^table /{ kept = $2 != "netdev" && $3 !~ /^meshctl(-healing)?$/; if (kept) print "%% nft -f -" } kept'
     for kind in $tables $tables-legacy; do
         saved=$($kind-save) && [ -n "$saved" ] && printf '%%%% %s\n%s\n' "$kind-restore" "$saved"
     done

@@ -31,7 +31,9 @@ class HealingRole(Role):
             return {}
         address = endpoint(node.loopback, 0).removesuffix(":0")
         template = environment(__package__).get_template("healing.service.j2")
-        unit = template.render(name=node.name, address=address, slow=f"{self.topology.timeouts.stretched(1):g}")
+        unit = template.render(
+            name=node.name, address=address, ovn=self.topology.ovn, slow=f"{self.topology.timeouts.stretched(1):g}"
+        )
         return {resident.unit_file(UNIT): text(unit), **resident.program(agent, FOLDER)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:

@@ -127,6 +127,10 @@ WAYS = (without_power, hung, cut_off)
 def test_instances_run_elsewhere_and_return(lab, way, trial):
     node = NODES[(trial + WAYS.index(way)) % len(NODES)]
     lab.ssh(node, f"ceph config-key rm meshctl/healing/{node}")  # or it flaps
+    for other in others(node):
+        lab.ssh(other, "ip route replace default via 172.31.0.254")  # as real hosts have: packets for it get no answer
+        if node == "node1":  # whose OVN servers Incus takes when it starts
+            lab.ssh(other, "systemctl restart incus && ss -Htnp dst 10.50.1.1:6641 | grep incusd")
     with way(lab, node):
         away = taken_over(lab, node)
         assert f"10.50.1.{node[-1]}:0/0" in lab.ssh(others(node)[0], "ceph osd blocklist ls")
@@ -134,6 +138,7 @@ def test_instances_run_elsewhere_and_return(lab, way, trial):
     restored(lab, node)
     print(f"{way.__name__} {node}: runs again after {away:.0f} s, back after {time.monotonic() - began:.0f} s")
     assert len(whole(lab, node)) >= 3
+    assert "meshctl-healing" not in lab.ssh(others(node)[0], "nft list tables")
     wait_until_healthy(lab, 120)
 
 

@@ -3,7 +3,7 @@
 import logging
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from meshctl.services.onhost import HEALING, Daemons, operated
@@ -11,6 +11,7 @@ from meshctl.services.onhost import HEALING, Daemons, operated
 from . import facts
 from .comeback import Comeback
 from .facts import KEYS, Member, Storage
+from .failover import Failover
 from .takeover import Takeover
 from .watch import Watch
 
@@ -24,11 +25,14 @@ _log = logging.getLogger(__name__)
 
 
 class Agent:
-    """Of the member `name`, whose loopback is `address`."""
+    """Of the member `name`, whose loopback is `address`. `ovn`: the ports of its databases."""
 
-    def __init__(self, name: str, address: str, daemons: Daemons, watch: Watch, locked: Callable[[], bool]) -> None:
+    def __init__(
+        self, name: str, address: str, daemons: Daemons, watch: Watch, locked: Callable[[], bool], *, ovn: Sequence[str]
+    ) -> None:
         self._name, self._address, self._daemons, self._watch, self._locked = name, address, daemons, watch, locked
         self._takeover, self._comeback = Takeover(daemons, watch), Comeback(daemons, watch, address)
+        self._failover = Failover(daemons, ovn)
         self._peers: list[str] = []
         self.state = ("starting", "")
 
@@ -37,6 +41,8 @@ class Agent:
         self._watch.next_look()
         began, members = self._watch.running(), self._members()
         serving = [one.name for one in members.values() if one.serves]
+        if self._locked() or (members and all(one.online for one in members.values())):
+            self._avoid([])
         if self._name in serving and self.state[0] == "watching" and (len(serving) == len(members) or self._locked()):
             return False
         try:
@@ -46,10 +52,24 @@ class Agent:
                 self._without_quorum()
             raise
         self._own(members.get(self._name), storage)
+        if members and not self._locked():
+            self._avoid([one.address for one in members.values() if self._down(one, storage)])
         stale = self._watch.running() - began > self._watch.stretched(STALE)
         if serving[:1] != [self._name] or self._locked() or stale:
             return False
         return any(self._takeover.step(one, members, storage) for one in members.values() if not one.serves)
+
+    def _down(self, member: Member, storage: Storage) -> bool:
+        """Known some seconds before it counts as lost."""
+        signs = member.online or self._watch.date() - storage.sign(member.name) < member.threshold
+        return not (signs or member.name == self._name or any(osd["up"] for osd in storage.osds(member.address)))
+
+    def _avoid(self, addresses: Sequence[str]) -> None:
+        """Instances may start without it."""
+        try:
+            self._failover.avoid(addresses)
+        except OSError as error:
+            _log.warning("Incus may wait for OVN on a host that is down: %s", error)
 
     def _members(self) -> Mapping[str, Member]:
         """None where Incus doesn't answer."""
@@ -92,10 +112,10 @@ class Agent:
 
 
 def main() -> None:
-    """Arguments: the member's name, its loopback, and `timeouts.slow`."""
+    """Arguments: the member's name, its loopback, `timeouts.slow`, and OVN's ports."""
     logging.basicConfig(format="%(message)s")
-    name, address, slow = sys.argv[1:]
-    agent, last = Agent(name, address, Daemons(float(slow)), Watch(float(slow)), operated), ""
+    name, address, slow, *ovn = sys.argv[1:]
+    agent, last = Agent(name, address, Daemons(float(slow)), Watch(float(slow)), operated, ovn=ovn), ""
     while True:
         try:
             busy, failure = agent.look(), ""

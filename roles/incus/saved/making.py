@@ -21,6 +21,8 @@ _IDENTITY = ("volatile.uuid", "volatile.cloud-init.instance-id", "volatile.last_
 """What makes an instance the same as before. The API takes none of these in a restricted project."""
 _TOLD = ("used_by", "location", "locations", "status", "status_code", "expanded_config", "expanded_devices", "stateful")
 _REMOVE = 'if rbd info "$1" >/dev/null 2>&1; then rbd rm --no-progress "$1" || exit; fi; '
+# Incus leaves a new block volume mapped where /sys doesn't list it, as in a lab.
+_REPLACE = f'rbd unmap "$1" 2>/dev/null; {_REMOVE}rbd rename "$2" "$1"'
 _IMPORT = 'gunzip | rbd import-diff --no-progress - "$1"'
 _REMOVING = 3600.0
 
@@ -92,7 +94,7 @@ async def _make(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: b
                 await incusapi.change(host, "DELETE", item.url(item.path), None, reason="it is half made", ok=(0, 1))
             return told.stderr.strip().removeprefix("Error: ") or "Incus refuses it"
     for disk in disks:
-        argv = ["sh", "-c", f'{_REMOVE}rbd rename "$2" "$1"', "sh", disk.final, disk.draft]
+        argv = ["sh", "-c", _REPLACE, "sh", disk.final, disk.draft]
         await host.run(argv, reason="its data takes the place of the empty image", timeout=_REMOVING)
     if item.kind == "instance":
         await host.run(["incus", "admin", "sql", "global", _as_before(item)], reason=f"the {item} is whole")

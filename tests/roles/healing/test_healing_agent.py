@@ -27,7 +27,7 @@ class World:
     def agent(self, number):
         watch = Watch(1)
         watch.running = watch.date = lambda: self.now
-        return Agent(f"node{number}", f"10.50.1.{number}", self, watch, lambda: self.locked)
+        return Agent(f"node{number}", f"10.50.1.{number}", self, watch, lambda: self.locked, ovn=["6641"])
 
     def passes(self, seconds, *agents):
         failures = set()
@@ -81,7 +81,10 @@ class World:
         }
         return [told.get(one["prefix"]) for one in commands]
 
+    ran = ()
+
     def run(self, *argv, seconds=0):
+        self.ran = (*self.ran, " ".join(argv))
         if "--on-ceph" in argv:
             self.does("release")
         return "connected"
@@ -135,6 +138,16 @@ def test_a_host_is_left_alone(world, reason):
     world.sql(changes.get(reason, ""))
     world.passes(600, *[world.agent(3)] * (reason == "its agent"), *world.others)
     assert world.done == []
+
+
+def test_every_host_avoids_ovn_on_one_that_is_down_until_an_operator_works(world):
+    world.passes(60, agent := world.agent(2))
+    refusing, ending = world.ran
+    assert "ip daddr 10.50.1.3 tcp dport { 6641 } reject" in refusing
+    assert ending == "ss -Ktn dst 10.50.1.3:6641"
+    world.locked = True
+    world.passes(60, agent)
+    assert [one.endswith("delete table inet meshctl-healing") for one in world.ran[2:]] == [True]
 
 
 def test_a_host_may_boot_more_slowly_than_the_others(world):
