@@ -17,13 +17,14 @@ from meshctl.secrets import Seal
 from meshctl.state import StateFolder
 from tests.inbox import Inbox
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.test_alerts import HERE, awaited
+from tests.lab.test_alerts import awaited
 from tests.lab.test_fencing import until
 from tests.lab.test_reboot import boot
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NODES = ("node1", "node2", "node3")
+HERE = "172.31.0.253"
 IDENTITY = pyrage.x25519.Identity.generate()
 ALWAYS = f"""{(ROOT / TRIANGLE).read_text().replace("172.31.0.13", "node3.example.net")}
 secrets: {{age_recipients: [{IDENTITY.to_public()}]}}
