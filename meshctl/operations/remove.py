@@ -62,6 +62,7 @@ class RemoveHost(Operation):
         report = run.end()
         name = self.node.name
         advice = f"take {name} and its cables out of the topology file: a bootstrap would add it again"
+        advice += "; then run one, for the hosts' timers to know" if cluster.topology.timers else ""
         return replace(report, notes=(*report.notes, *([advice] if report.ok else [])))
 
     def parts(

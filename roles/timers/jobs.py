@@ -87,9 +87,10 @@ class Jobs:
         return Outcome(over, failure, tuple(name for name in left if name not in remaining))
 
     def _backup(self, timer: BackupTimer) -> Outcome:
-        """Old archives go only after a complete one, and only from the timer's own folder."""
+        """Old archives go only after a complete one; an earlier cluster of this name has another folder."""
         self._check_outside(timer.to)
-        folder = Path(timer.to, f"meshctl-{self.topology.cluster}")
+        (ceph,) = self.daemons.ceph({"prefix": "fsid", "format": "json"})
+        folder = Path(timer.to, f"meshctl-{self.topology.cluster}-{ceph['fsid'][:8]}")
         folder.mkdir(mode=0o700, exist_ok=True)
         drafts = list(folder.glob(".*.tar.age.*"))
         told = self.command("backup", f"--out={folder}", *(["--volumes"] if timer.volumes else []))

@@ -102,6 +102,14 @@ def test_an_instance_that_was_deleted_comes_back_and_no_other_is_touched(lab, sa
     assert contents(lab) == before
 
 
+def test_an_instance_that_was_renamed_runs_beside_its_backup(lab, saved):
+    lab.ssh("node1", "export INCUS_PROJECT=shop; incus stop -f till && incus rename till newer")
+    lab.ok(*saved[1], "--only=shop/till")
+    lab.ssh("node1", "incus start till newer --project shop")
+    told = lab.ssh("node1", "incus list --project shop -f csv -c volatile.uuid,volatile.eth0.hwaddr")
+    assert len(set(told.replace(",", " ").split())) == 4
+
+
 def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
     """Also when the run is killed while an instance has no data yet."""
     before, command = saved

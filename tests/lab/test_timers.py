@@ -87,7 +87,7 @@ def test_what_is_refused_or_missed_is_told(lab, inbox):
 
 
 def test_the_backup_is_written_once_its_place_is_there(lab, inbox, tmp_path):
-    began, folder = time.monotonic(), "/mnt/meshctl-triangle"
+    began, folder = time.monotonic(), f"/mnt/meshctl-triangle-{lab.ssh('node1', 'ceph fsid')[:8]}"
     lab.ssh("node2", "incus storage volume create remote data size=100MiB")
     lab.ssh(
         "node2", f"mount -t ramfs nas /mnt && mkdir {folder} && cd $_ && touch mine triangle-20200101T000000Z.tar.age"

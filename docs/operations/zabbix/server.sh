@@ -5,7 +5,7 @@ cd "$(dirname "$0")"
 
 apt-get update
 DEBIAN_FRONTEND=noninteractive apt-get -qy install --no-install-recommends \
-    zabbix-server-pgsql zabbix-frontend-php postgresql apache2 libapache2-mod-php php-pgsql openssl
+    zabbix-server-pgsql zabbix-frontend-php postgresql apache2 libapache2-mod-php php-pgsql openssl zabbix-agent2
 
 for secret in psk password; do
     [ -s $secret ] || (umask 077 && openssl rand -hex 16 >$secret)

@@ -2,7 +2,8 @@
 
 import asyncio
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 
 from meshctl.contract.backup import Lost, Saved
@@ -16,6 +17,8 @@ from .making import UNFINISHED, Disk, restore
 from .volumes import INDEX, OSD_POOL, Image
 
 Pools = Mapping[str, Mapping[str, str]]
+
+_UUID = "volatile.uuid"
 
 
 async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) -> Lost:
@@ -33,7 +36,7 @@ async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) ->
         elif item.kind == "network" and item.body["type"] != "ovn":
             cluster.note(f"{item} is not restored: state it in the topology, with what each host has of it")
         else:
-            disks[item] = [_disk(item, newest[item.pool, name], images, pools) for name in item.images]
+            disks[_unique(item, there)] = [_disk(item, newest[item.pool, name], images, pools) for name in item.images]
     await _refuse_unknown(cluster.leader, [disk for item, own in disks.items() if item not in there for disk in own])
     return Lost([str(one) for one in disks], partial(restore, chain, disks, frozenset(there)))
 
@@ -65,6 +68,15 @@ def _unfinished(there: Item, saved: Item) -> bool:
         return empty and there.name == "default" and _other_profile(there, saved)
     used = there.body.get("used_by") or there.body.get("last_used_at", "") > "1971"
     return UNFINISHED in (there.body.get("config") or {}) and not used
+
+
+def _unique(item: Item, there: Iterable[Item]) -> Item:
+    """An instance that is still there under another name keeps its MAC addresses and its ports in OVN."""
+    taken = {(one.body["config"] or {}).get(_UUID) for one in there if one.kind == "instance" and one != item}
+    if item.kind != "instance" or item.body["config"].get(_UUID) not in taken:
+        return item
+    config = {key: value for key, value in item.body["config"].items() if not key.endswith((_UUID, ".hwaddr"))}
+    return replace(item, body={**item.body, "config": config})
 
 
 def _other_profile(one: Item, other: Item) -> bool:
