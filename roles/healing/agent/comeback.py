@@ -42,8 +42,15 @@ class Comeback:
             raise OSError("an operator has removed this host meanwhile")
         self._daemons.ceph(blocklist("rm", self._address))
         _log.warning("no disk on Ceph is open here any more: the fence is lifted")
-        # These are clients, too, and were refused.
-        self._daemons.run("systemctl", "try-restart", "--no-block", "ceph-mgr@*", "ceph-mds@*", "ceph-radosgw@*")
+        self._restart_clients()
+
+    def _restart_clients(self) -> None:
+        """Ceph's daemons that were refused, too. Their units give up after three starts in half an hour."""
+        listing = ("systemctl", "list-units", "--plain", "--no-legend", "--state=active,activating,failed")
+        told = self._daemons.run(*listing, "ceph-mgr@*", "ceph-mds@*", "ceph-radosgw@*")
+        if units := [line.split()[0] for line in told.splitlines()]:
+            self._daemons.run("systemctl", "reset-failed", *units)
+            self._daemons.run("systemctl", "restart", "--no-block", *units)
 
     def restore(self, member: Member, storage: Storage) -> tuple[str, str]:
         """When the time has come. Returns how the host is, and why."""
