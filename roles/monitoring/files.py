@@ -145,6 +145,7 @@ def _prometheus(topology: Topology, section: Monitoring, node: Node) -> Files:
         f"/usr/bin/prometheus --web.listen-address={endpoint(node.loopback, PROMETHEUS)}",
         f"--config.file={folder}/config.yaml --storage.tsdb.path={data('prometheus')}",
         "--storage.tsdb.retention.time=15d --storage.tsdb.retention.size=1GB",
+        f"--query.lookback-delta={rules.LOOKBACK}",
     ]
     return {
         **_unit("prometheus", "Judges the cluster's metrics", command),

@@ -15,6 +15,10 @@ WATCHERS = 3
 LASTS = "30s"
 """Longer than from one look of the exporter to the next."""
 
+LOOKBACK = "75s"
+"""After a boot, Prometheus takes what it saw last for true so long: 5m by default. More than between two scrapes, less
+than its quiet first minute and LASTS."""
+
 _LABEL = re.compile(r"<(\w+)>")
 _RECORDED = {
     # No run takes six hours. A Prometheus that has just booted with its host may have no routes yet.

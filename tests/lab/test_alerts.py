@@ -92,8 +92,8 @@ def awaited(inbox, since, names, status="firing"):
     return told(inbox, since, status)
 
 
-def query(lab, expression):
-    answer = lab.ssh("node1", f"busybox wget -qO- http://10.50.1.1:9483/api/v1/query?query={quote(expression)}")
+def query(lab, expression, node="node1"):
+    answer = lab.ssh("node1", f"busybox wget -qO- http://{node}:9483/api/v1/query?query={quote(expression)}")
     return json.loads(answer)["data"]["result"]
 
 
@@ -166,6 +166,7 @@ def test_reboots_are_no_message(lab, inbox):
         assert len(reboot(lab)["rebooted"]) == 3
         if left % 4 == 0:  # which takes two minutes
             calm(lab)
+            assert not query(lab, 'ALERTS or meshctl_ceph_check{check="OSD_FLAGS"}', "node3")  # from before its reboot
         assert not told(inbox, began)
         print(f"{left} rounds left", flush=True)
 
