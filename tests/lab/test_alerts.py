@@ -15,7 +15,7 @@ from meshctl.roles.monitoring.files import SERVICES, unit
 from tests.inbox import Inbox
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.lab.test_healing import populate, restored, taken_over, without_power
+from tests.lab.test_healing import NODES, populate, restored, taken_over, without_power
 from tests.lab.test_reboot import reboot
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -30,6 +30,8 @@ monitoring:
   prometheus: http://{HERE}/api/v1/write
 """
 WITHIN = 90
+STALE = "time() - timestamp(meshctl_ceph_placement_groups) > 90"
+"""What a Prometheus saw before its host went down."""
 OSPF = "vtysh -c configure -c '{}' -c '{}'"
 AVOID = "max-metric router-lsa administrative"
 
@@ -166,7 +168,7 @@ def test_reboots_are_no_message(lab, inbox):
         assert len(reboot(lab)["rebooted"]) == 3
         if left % 4 == 0:  # which takes two minutes
             calm(lab)
-            assert not query(lab, 'ALERTS or meshctl_ceph_check{check="OSD_FLAGS"}', "node3")  # from before its reboot
+            assert not [node for node in NODES if query(lab, STALE, node)]
         assert not told(inbox, began)
         print(f"{left} rounds left", flush=True)
 
