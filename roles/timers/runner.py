@@ -65,7 +65,7 @@ def main() -> None:
     if verb == "run":
         if jobs.busy():
             return
-        time.sleep(WRITING)
+        time.sleep(WRITING)  # or it would repeat what another host has just done
     try:
         for name in topology.timers:
             (turn if verb == "run" else arm)(jobs, name, datetime.now())  # noqa: DTZ005  (windows are in local time)

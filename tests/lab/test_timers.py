@@ -119,7 +119,7 @@ def test_the_hosts_reboot_each_other_once(lab):
     stated(lab, f"reboot: {{{window()}}}\n")
     while '"over": true' not in lab.there("node1", "timeout 9 ceph config-key get meshctl/timers/reboot").stdout:
         assert time.monotonic() - began < 1500, record(lab, "reboot")
-        time.sleep(10)
+        time.sleep(10)  # each look is a login and a client of Ceph, on hosts that boot
     print(kept := record(lab, "reboot"), f"{time.monotonic() - began:.0f} s")
     assert (sorted(kept["done"]), kept["failure"]) == (list(NODES), "")
     after = {boot(lab, node) for node in NODES}
