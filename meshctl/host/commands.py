@@ -6,11 +6,12 @@ Queries that are asked in one turn of the event loop share a channel, and each i
 import asyncio
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from meshctl.errors import CommandError, CommandTimeout, ConnectionLost, HostError, shown
 from meshctl.host import batch, quoting
 from meshctl.host.channel import Channels, lost
+from meshctl.host.merging import merged
 
 CHANNELS = 4
 """At once, on one connection. sshd allows 10 (MaxSessions) but frees them late, and then refuses more than these."""
@@ -20,6 +21,9 @@ RUNNING = 3
 
 GRACE = 10.0
 """Seconds after a command's own deadline until we stop waiting for the host to end it."""
+
+_NOT_FOUND = 127
+"""The shell's status for a command that isn't there."""
 
 
 class Commands:
@@ -55,10 +59,16 @@ class Commands:
 class _Pending:
     """A query on its way."""
 
-    argv: tuple[str, ...]
     question: batch.Question
-    answer: asyncio.Future[batch.Answer]
+    alone: bool
+    """Whether nothing may be merged with it."""
     since: float = 0.0
+    _answers: list[asyncio.Future[batch.Answer]] = field(default_factory=list)
+    """One for each who asked: he may be cancelled without the others."""
+
+    @property
+    def argv(self) -> tuple[str, ...]:
+        return self.question.argv
 
     @property
     def seconds(self) -> float:
@@ -68,13 +78,21 @@ class _Pending:
     def what(self) -> str:
         return f"`{shown(self.argv)}`"
 
+    @property
+    def awaited(self) -> list[asyncio.Future[batch.Answer]]:
+        return [future for future in self._answers if not future.done()]
+
+    def answer(self) -> asyncio.Future[batch.Answer]:
+        self._answers.append(asyncio.get_running_loop().create_future())
+        return self._answers[-1]
+
     def settle(self, answer: batch.Answer) -> None:
-        if not self.answer.done():
-            self.answer.set_result(answer)
+        for future in self.awaited:
+            future.set_result(answer)
 
     def fail(self, error: HostError) -> None:
-        if not self.answer.done():
-            self.answer.set_exception(error)
+        for future in self.awaited:
+            future.set_exception(error)
 
 
 class Queries:
@@ -84,21 +102,42 @@ class Queries:
         self._commands = commands
         self._name = commands.channels.host
         self._pending: list[_Pending] = []
+        self._asked = 0
         self._gathering = False
         self._batches: set[asyncio.Task[None]] = set()
 
     async def ask(self, argv: Sequence[str], seconds: float, stdin: bytes | None = None) -> batch.Answer:
-        """The answer, whatever its status; `stdin` as `batch.can_carry` has it. Raises as `Commands.execute` does."""
-        future: asyncio.Future[batch.Answer] = asyncio.get_running_loop().create_future()
-        self._pending.append(_Pending(tuple(argv), batch.Question(quoting.join(argv), seconds, stdin), future))
-        self._start_batch()
-        return await future
+        """The answer, whatever its status. Raises as `Commands.execute` does."""
+        quoting.join(argv)  # what is no command fails here, and alone
+        question = batch.Question(tuple(argv), seconds, stdin or b"")
+        pending = self._join(question) or self._add(question)
+        answer = await self._await(pending)
+        if answer.status and pending.question != question:  # which of those that were merged has failed?
+            return await self._await(self._add(question, alone=True))
+        return answer
 
     async def close(self) -> None:
         """End what is under way: it gets ConnectionLost."""
         for task in self._batches:
             task.cancel()
         await asyncio.gather(*self._batches, return_exceptions=True)
+
+    def _join(self, question: batch.Question) -> _Pending | None:
+        """A query that has not left yet, and asks this as well now."""
+        for pending in self._pending:
+            if not pending.alone and (both := merged(pending.question, question)):
+                pending.question = both
+                return pending
+        return None
+
+    def _add(self, question: batch.Question, *, alone: bool = False) -> _Pending:
+        self._pending.append(_Pending(question, alone))
+        return self._pending[-1]
+
+    def _await(self, pending: _Pending) -> asyncio.Future[batch.Answer]:
+        self._asked += 1
+        self._start_batch()
+        return pending.answer()
 
     def _start_batch(self) -> None:
         if self._gathering or not self._pending:
@@ -126,26 +165,26 @@ class Queries:
     async def _gather(self) -> None:
         """Let every query that is about to be asked be asked: until a turn of the event loop brings no new one."""
         count = -1
-        while len(self._pending) > count:
-            count = len(self._pending)
+        while self._asked > count:
+            count = self._asked
             await asyncio.sleep(0)
 
     def _take(self) -> list[_Pending]:
         self._gathering = False
         taken, self._pending = self._pending[: batch.LIMIT], self._pending[batch.LIMIT :]
         self._start_batch()
-        return [pending for pending in taken if not pending.answer.done()]
+        return [pending for pending in taken if pending.awaited]
 
     async def _send(self, taken: Sequence[_Pending]) -> None:
         """Carry a batch to the host and its answers back."""
-        if len(taken) == 1:  # half the price of a batch
+        if len(taken) == 1:
             await self._send_one(taken[0])
         else:
             await self._send_batch(taken)
 
     async def _send_one(self, pending: _Pending) -> None:
         try:
-            answer = await self._commands.execute(pending.argv, pending.question.stdin or b"", pending.seconds)
+            answer = await self._commands.execute(pending.argv, pending.question.stdin, pending.seconds)
         except HostError as error:
             pending.fail(error)
         else:
@@ -170,9 +209,9 @@ class Queries:
     async def _carry(self, taken: Sequence[_Pending]) -> None:
         reader = batch.Reader(lambda number, answer: self._deliver(taken[number], answer))
         script = batch.script([pending.question for pending in taken])
-        shell = quoting.shell(sudo=self._commands.sudo)
+        told = quoting.one_line(batch.PERL, None, sudo=self._commands.sudo) + script
         try:
-            ended = await self._commands.channels.execute(shell, script, "queries", on_data=reader.feed)
+            ended = await self._commands.channels.execute(quoting.ONE_COMMAND, told, "queries", on_data=reader.feed)
         except ConnectionLost:
             return  # what is unanswered gets this error from the caller, each with its own command
         except batch.FramingError as error:
@@ -182,6 +221,8 @@ class Queries:
         else:
             said = ended.stderr.decode(errors="replace") or "and gave no answer"
             for pending in taken:
+                if ended.status == _NOT_FOUND:  # no Perl: preflight is to say what system this is
+                    await self._send_one(pending)
                 pending.fail(CommandError(self._name, pending.argv, ended.status, said))
 
     def _refuse(self, taken: Sequence[_Pending], message: str, advice: str) -> None:

@@ -17,7 +17,7 @@ becomes the change, with the same PID and START.
 from meshctl.host.holder import Holder
 
 FOLDER = "/run/meshctl"
-"""Of root alone. The batches' folders are /run/meshctl.XXXXXX."""
+"""Of root alone."""
 
 SAYS = "meshctl-lock "
 """Before every line that the scripts print: login scripts may print others."""

@@ -51,8 +51,3 @@ def one_line(argv: Sequence[str], seconds: float | None, *, sudo: bool, before: 
     if "\n" in body:
         body = NEWLINE + body.replace("\n", "'\"$n\"'")
     return body.encode(errors="surrogateescape") + b"\n"
-
-
-def shell(*, sudo: bool) -> str:
-    """The line that starts a shell as root, which reads a script from stdin."""
-    return join((*(SUDO if sudo else ()), "/bin/sh", "-s"))

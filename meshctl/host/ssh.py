@@ -81,12 +81,8 @@ class SshHost(Host):
         timeout: float = QUERY_TIMEOUT,  # noqa: ASYNC109  (contract of Host)
         ok: Collection[int] | None = (0,),
     ) -> Result:
-        """See Host. A query whose `stdin` no batch can carry takes a channel of its own."""
-        seconds = timeout * self.slow
-        if batch.can_carry(stdin):
-            return self._judge(argv, await self._queries.ask(argv, seconds, stdin), ok)
-        async with self._commands.slots:
-            return self._judge(argv, await self._commands.execute(argv, stdin or b"", seconds), ok)
+        """See Host."""
+        return self._judge(argv, await self._queries.ask(argv, timeout * self.slow, stdin), ok)
 
     async def safeguard(
         self,

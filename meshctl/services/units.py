@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import RUN_TIMEOUT, Host
+from meshctl.host.merging import SHOW_UNITS
 from meshctl.services.parsing import parse_output, parser
-
-_FIELDS = "Id,ActiveState,UnitFileState,NeedDaemonReload,Job"
 
 # $1: a unit, $2…: files. The time when it began to start, before it read anything; empty or n/a if it never did.
 _UNREAD = """
@@ -46,9 +46,10 @@ class Unit:
 
 async def units(host: Host, *names: str) -> dict[str, Unit]:
     """The units of these names; of a pattern (`ceph-osd@*`) those that are loaded."""
-    argv = ["systemctl", "show", "--all", "-p", _FIELDS, "--", *names]
+    argv = [*SHOW_UNITS, *names]
     found = parse_output(host.name, argv, parse, (await host.query(argv)).stdout)
-    return {name: Unit(name) for name in names if "*" not in name} | found
+    own = {name: unit for name, unit in found.items() if any(fnmatchcase(name, asked) for asked in names)}
+    return {name: Unit(name) for name in names if "*" not in name} | own
 
 
 async def unread(host: Host, unit: str, *paths: str) -> list[str]:

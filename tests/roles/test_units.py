@@ -22,6 +22,11 @@ def test_units_that_run() -> None:
     assert found["ovn-central.service"].active
 
 
+async def test_units_that_others_asked_for_in_the_same_command_are_left_out() -> None:
+    host = FakeHost().on("systemctl show *", SHOWN)
+    assert list(await units(host, "ovn-northd.service")) == ["ovn-northd.service"]
+
+
 def test_a_unit_that_is_about_to_run() -> None:
     found = parse("Id=x.service\nActiveState=activating\nUnitFileState=disabled\nNeedDaemonReload=yes\n")
     assert (found["x.service"].runs, found["x.service"].active, found["x.service"].stale) == (True, False, True)

@@ -125,7 +125,8 @@ async def test_other_users_work_through_sudo(
         assert [result.stdout for result in both] == ["C\n"] * 2
     lines = log.read_text().splitlines()
     assert "timeout -k 5 40.000 true" in lines[0]
-    assert lines[-1] == "-n -- /bin/sh -s"
+    assert lines[-1].startswith("-n -- env ")
+    assert lines[-1].endswith(" perl -")
 
 
 async def test_sudo_that_wants_a_password(

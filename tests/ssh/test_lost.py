@@ -57,22 +57,18 @@ async def test_answers_that_came_before_the_loss_count(host: SshHost, server: Se
         await slow
 
 
-async def test_what_a_lost_batch_left_is_removed_when_its_commands_have_ended(
+async def test_the_commands_of_a_lost_batch_end_at_their_deadline(
     host: SshHost, server: Server, tmp_path: Path
 ) -> None:
-    fifo = fifos.make(tmp_path / "fifo")
-    slow = asyncio.create_task(host.query(["cat", str(fifo)]))
-    folder = Path((await host.query(["readlink", "/proc/self/fd/1"])).stdout.strip()).parent
-
-    async def there(wanted: object) -> str:
-        return "" if folder.exists() is wanted else str(folder)
-
-    await until("the folder", partial(there, True), timeout=1)
+    fifo, lock = fifos.make(tmp_path / "fifo"), str(tmp_path / "lock")
+    slow = asyncio.create_task(host.query(["flock", lock, "sh", "-c", f"cat {fifo}; sleep 60"], timeout=2))
+    await host.query(["true"])
+    await fifos.say(fifo, "x")
     server.drop()
     with pytest.raises(ConnectionLost):
         await slow
-    await fifos.say(fifo, "x")
-    await until("its removal", partial(there, False), timeout=5, every=0.01)
+    free = await asyncio.create_subprocess_exec("flock", "--wait", "20", lock, "true")
+    assert await free.wait() == 0
 
 
 async def test_after_the_loss_commands_fail_at_once(host: SshHost, server: Server) -> None:

@@ -1,12 +1,13 @@
 """Queries: together in one channel, apart in every other respect."""
 
 import asyncio
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from meshctl.errors import CommandError, CommandTimeout
-from meshctl.host import Result
+from meshctl.host import File, Result, batch, merging
 from meshctl.host.ssh import SshHost
 from meshctl.host.wait import until
 from tests.ssh import fifo as fifos
@@ -207,15 +208,34 @@ async def test_a_child_that_goes_on_writing_does_not_break_the_frames(host: SshH
     assert [result.stdout for result in others] == [f"{n}\n" for n in range(10)]
 
 
-async def test_nothing_is_left_on_the_host(host: SshHost, tmp_path: Path) -> None:
+async def test_answers_are_in_no_file_on_the_host(host: SshHost) -> None:
     output, _ = await asyncio.gather(host.query(["readlink", "/proc/self/fd/1"]), host.query(["true"]))
-    folder = Path(output.stdout.strip()).parent
-    assert folder.name.startswith(("meshctl.", "tmp."))
+    assert output.stdout.startswith("pipe:")
 
-    async def left() -> str:
-        return str(folder) if folder.exists() else ""
 
-    await until("its removal", left, timeout=5, every=0.01)
+async def test_a_host_without_perl_is_asked_one_by_one(host: SshHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(batch, "PERL", ("meshctl-no-perl", "-"))
+    results = await asyncio.gather(*(host.query(["echo", str(number)]) for number in range(3)))
+    assert [result.stdout for result in results] == ["0\n", "1\n", "2\n"]
+
+
+async def test_merged_queries_have_each_their_own_answer(host: SshHost, tmp_path: Path) -> None:
+    there, missing = tmp_path / "there", tmp_path / "missing"
+    there.write_text("one")
+    own = File(b"one", there.stat().st_mode & 0o777, there.owner(), there.group())
+    asked = [{str(there): own}, {str(missing): own}, {str(there): replace(own, content=b"two")}]
+    left, *looks = (asyncio.create_task(host.differing(files)) for files in (asked[1], *asked))
+    await asyncio.sleep(0)
+    left.cancel()
+    assert await asyncio.gather(*looks) == [set(), {str(missing)}, {str(there)}]
+
+
+async def test_of_merged_queries_only_the_wrong_one_fails(host: SshHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(merging, "_COMMANDS", [("ls", "-d")])
+    both = await asyncio.gather(host.query(["ls", "-d", "/etc"]), host.query(["ls", "-d", "/usr"]))
+    assert [result.stdout for result in both] == ["/etc\n/usr\n"] * 2
+    good, bad = await asyncio.gather(host.query(["ls", "-d", "/etc"]), host.query(["ls", "-d", "/none"], ok=None))
+    assert (good.stdout, bad.status, bad.stdout) == ("/etc\n", 2, "")
 
 
 async def test_a_cancelled_query_leaves_the_others_alone(host: SshHost, tmp_path: Path) -> None:
@@ -252,12 +272,14 @@ async def test_two_hundred_commands_at_once(host: SshHost) -> None:
 
 async def test_queries_asked_while_all_channels_are_busy_share_the_next_one(host: SshHost, tmp_path: Path) -> None:
     waiting_on = [fifos.make(tmp_path / f"fifo{number}") for number in range(4)]
-    busy = [asyncio.create_task(host.query(["cat", str(fifo)], stdin=b"\0", timeout=10)) for fifo in waiting_on]
+    busy = []
 
     async def all_open() -> str:
-        return "" if host.round_trips == 4 else f"{host.round_trips} channels"
+        return "" if host.round_trips == len(busy) else f"{host.round_trips} channels"
 
-    await until("busy channels", all_open, timeout=5, every=0.01)
+    for fifo in waiting_on:
+        busy.append(asyncio.create_task(host.query(["cat", str(fifo)], timeout=10)))
+        await until("busy channels", all_open, timeout=5, every=0.01)
     waiting = [asyncio.create_task(host.query(["echo", str(number)])) for number in range(5)]
     for fifo in waiting_on:
         await fifos.say(fifo, "x")

@@ -1,39 +1,20 @@
-import io
+import os
 import signal
 import subprocess
-import tarfile
-import time
 from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from meshctl.host.batch import LIMIT, Answer, FramingError, Question, Reader, can_carry, script
-from meshctl.host.quoting import join
+from meshctl.host import filing
+from meshctl.host.batch import LIMIT, PERL, Answer, FramingError, Question, Reader, script
+from meshctl.host.merging import LONGEST, SHOW_UNITS, merged
 
 
-def group(answers: dict[int, Answer]) -> bytes:
-    """What the script would send for these; tar's own writer as the reference."""
-    files: dict[str, bytes] = {}
-    for number, answer in answers.items():
-        files |= {f"{number}.o": answer.stdout} if answer.stdout else {}
-        files |= {f"{number}.e": answer.stderr} if answer.stderr else {}
-    head = " ".join(f"{number} {answer.status}" for number, answer in answers.items())
-    names = "".join(f" {name}" for name in files)
-    return f"{head}\n{names}\n".encode() + (archive(files) if files else b"")
-
-
-def archive(files: dict[str, bytes]) -> bytes:
-    buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w", format=tarfile.GNU_FORMAT) as tar:
-        for name, content in files.items():
-            member = tarfile.TarInfo(name)
-            member.size = len(content)
-            tar.addfile(member, io.BytesIO(content))
-    data = buffer.getvalue()
-    used = sum(512 + -(-len(content) // 512) * 512 for content in files.values())
-    return data[: used + 1024]  # tar -b 1 pads to 512, tarfile to 10240
+def sent(number: int, answer: Answer) -> bytes:
+    head = f"{number} {answer.status} {len(answer.stdout)} {len(answer.stderr)}\n"
+    return head.encode() + answer.stdout + answer.stderr
 
 
 def read(stream: bytes, piece: int) -> dict[int, Answer]:
@@ -44,82 +25,105 @@ def read(stream: bytes, piece: int) -> dict[int, Answer]:
     return seen
 
 
+def asked(*questions: Question) -> dict[int, Answer]:
+    """By the Perl of this machine."""
+    done = subprocess.run(PERL, input=script(questions), capture_output=True, check=True, timeout=20)
+    assert done.stderr == b""
+    return read(done.stdout, 65536)
+
+
 ANSWERS = st.dictionaries(
-    st.integers(0, LIMIT - 1),
-    st.builds(Answer, st.integers(0, 255), st.binary(max_size=2000), st.binary(max_size=50)),
-    min_size=1,
-    max_size=8,
+    st.integers(0, LIMIT - 1), st.builds(Answer, st.integers(0, 255), st.binary(max_size=2000), st.binary(max_size=50))
 )
 
 
 @settings(max_examples=50, deadline=None)
-@given(st.lists(ANSWERS, max_size=3), st.integers(1, 5000))
-def test_any_output_in_any_pieces(groups: list[dict[int, Answer]], piece: int) -> None:
-    expected: dict[int, Answer] = {}
-    for answers in groups:
-        expected |= answers
-    assert read(b"".join(map(group, groups)), piece) == expected
+@given(ANSWERS, st.integers(1, 5000))
+def test_any_output_in_any_pieces(answers: dict[int, Answer], piece: int) -> None:
+    assert read(b"".join(sent(*item) for item in answers.items()), piece) == answers
 
 
-@pytest.mark.parametrize(
-    "stream",
-    [
-        b"Welcome to node1!\n",
-        b"0\n\n",
-        b"0 0 1\n\n",
-        b"0 0\n 0.o\n" + b"x" * 2000,
-        b"0 0\n 0.o\n" + archive({"1.o": b"x"}),
-    ],
-)
+@pytest.mark.parametrize("stream", [b"Welcome to node1!\n", b"\n", b"0 0 1\n", b"0 0 1 0\nxy0 0 0 0\n"])
 def test_anything_else_is_an_error(stream: bytes) -> None:
     with pytest.raises(FramingError):
         read(stream, 100)
 
 
-def test_the_script_runs_in_the_shell_of_this_machine() -> None:
-    commands = [Question(join(["printf", "%s", f"{number}\n\0"[:-1]]), 5.0) for number in range(LIMIT)]
-    done = subprocess.run(["sh", "-s"], input=script(commands), capture_output=True, check=True, timeout=20)
-    assert done.stderr == b""
-    assert read(done.stdout, 65536) == {n: Answer(0, f"{n}\n".encode(), b"") for n in range(LIMIT)}
+def test_a_full_batch_is_answered() -> None:
+    answers = asked(*(Question(("sh", "-c", f"cat; echo {number}"), 10.0, b"-") for number in range(LIMIT)))
+    assert answers == {number: Answer(0, f"-{number}\n".encode(), b"") for number in range(LIMIT)}
 
 
 def test_a_batch_has_a_limit() -> None:
     with pytest.raises(ValueError, match="at most"):
-        script([Question("true", 1.0)] * (LIMIT + 1))
+        script([Question(("true",), 1.0)] * (LIMIT + 1))
 
 
-@pytest.mark.parametrize("stdin", [b"", b"one\n", b"no end", b"'$(false)' %s \\n -n\n\n", b"\xff\xfe", b"x" * 200_000])
+INPUTS = [b"", b"one\n", b"no end", b"'$(false)' %s \\n -n\n\n", b"\xff\xfe\0\x04\x1a", b"x" * 200_000]
+
+
+@pytest.mark.parametrize("stdin", INPUTS, ids=len)
 def test_input_arrives_as_it_is(stdin: bytes) -> None:
-    assert can_carry(stdin)
-    questions = [Question("cat", 5.0, stdin), Question("cat", 5.0), Question("wc -c", 5.0, stdin)]
-    done = subprocess.run(["sh", "-s"], input=script(questions), capture_output=True, check=True, timeout=20)
-    answers = read(done.stdout, 65536)
-    assert (answers[0].stdout, answers[1].stdout) == (stdin, b"")
-    assert int(answers[2].stdout) == len(stdin)
-
-
-def test_a_shell_can_not_say_nul() -> None:
-    assert not can_carry(b"a\0b")
+    answers = asked(Question(("cat",), 5.0, stdin), Question(("cat",), 5.0), Question(("true",), 5.0, stdin))
+    assert (answers[0].stdout, answers[1].stdout, answers[2].status) == (stdin, b"", 0)
 
 
 def test_input_is_in_no_list_of_processes() -> None:
-    questions = [Question("sh -c 'cat >/dev/null; ps axww -o args'", 5.0, b"hunter2")]
-    done = subprocess.run(["sh", "-s"], input=script(questions), capture_output=True, check=True, timeout=20)
-    listing = read(done.stdout, 65536)[0].stdout
+    listing = asked(Question(("sh", "-c", "cat >/dev/null; ps axww -o args"), 5.0, b"hunter2"))[0].stdout
     assert b"ps axww" in listing
     assert b"hunter2" not in listing
 
 
-def test_nothing_stays_when_the_shell_is_hung_up(tmp_path: Path) -> None:
-    """As when the controller is killed: commands go on for a moment, and so do the shells around them."""
-    text = script([Question(f"sleep 0.0{number % 10}", 5.0) for number in range(60)])
-    here = text.replace(b"/run/meshctl.", f"{tmp_path}/".encode())
-    assert here != text
-    for attempt in range(30):
-        with subprocess.Popen(["sh", "-s"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as shell:
-            assert shell.stdin
-            shell.stdin.write(here)
-            shell.stdin.flush()
-            time.sleep(0.003 * attempt)  # another moment of its work each time
-            shell.send_signal(signal.SIGHUP)
-    assert list(tmp_path.iterdir()) == []
+def test_files_are_read_as_cat_reads_them(tmp_path: Path) -> None:
+    for name, content in {"empty": b"", "zero": b"0", "large": bytes(range(256)) * 1000}.items():
+        (tmp_path / name).write_bytes(content)
+    for path in (*tmp_path.iterdir(), tmp_path, tmp_path / "missing", Path("/proc/version"), Path("/proc/self/mem")):
+        real = subprocess.run(["cat", "--", path], capture_output=True, check=False)
+        assert asked(Question(("cat", "--", str(path)), 5.0))[0] == Answer(real.returncode, real.stdout, real.stderr)
+
+
+def test_statuses_are_those_of_a_shell(tmp_path: Path) -> None:
+    commands = [("sh", "-c", "kill -9 $$"), ("meshctl-no-such-command",), (str(tmp_path),), ("echo a; echo b",)]
+    answers = asked(*(Question(argv, 5.0) for argv in commands))
+    assert [answers[number].status for number in range(4)] == [137, 127, 126, 127]
+
+
+def test_a_deadline_ends_a_commands_children_too(tmp_path: Path) -> None:
+    lock = str(tmp_path / "lock")
+    assert asked(Question(("flock", lock, "sh", "-c", "sleep 60 & sleep 60"), 0.3))[0].status == 124
+    subprocess.run(["flock", "--wait", "10", lock, "true"], check=True)
+
+
+def test_no_command_stays_when_the_program_is_hung_up(tmp_path: Path) -> None:
+    lock, begun = str(tmp_path / "lock"), tmp_path / "begun"
+    os.mkfifo(begun)
+    question = Question(("flock", lock, "sh", "-c", f"echo >{begun}; sleep 60"), 60.0)
+    with subprocess.Popen(PERL, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as program:
+        assert program.stdin
+        program.stdin.write(script([question]))
+        program.stdin.flush()
+        begun.read_text()
+        program.send_signal(signal.SIGHUP)
+    subprocess.run(["flock", "--wait", "10", lock, "true"], check=True)
+
+
+def show(*names: str, seconds: float = 20.0) -> Question:
+    return Question((*SHOW_UNITS, *names), seconds)
+
+
+def look(*paths: str) -> Question:
+    return Question(tuple(filing.look(paths)), 20.0)
+
+
+def test_the_same_question_about_other_things_is_merged() -> None:
+    assert merged(show("a.service", "ceph.target"), show("ceph.target", "b")) == show("a.service", "ceph.target", "b")
+    assert merged(look("/a"), look("/b")) == look("/a", "/b")
+
+
+@pytest.mark.parametrize(
+    "other",
+    [show("ceph-osd@*"), show(), show("b", seconds=1.0), look("/b"), show("b" * LONGEST), Question(("true",), 20.0)],
+)
+def test_anything_else_is_not(other: Question) -> None:
+    assert merged(show("a"), other) is None
+    assert merged(other, show("a")) is None

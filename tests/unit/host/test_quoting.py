@@ -5,7 +5,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from meshctl.host.quoting import ONE_COMMAND, SUDO, join, one_line, shell
+from meshctl.host.quoting import ONE_COMMAND, SUDO, join, one_line
 
 ARGUMENTS = st.lists(st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=20), max_size=5)
 
@@ -23,9 +23,8 @@ def test_a_shell_reads_back_what_was_given(arguments: list[str], stdin: bytes) -
 
 
 def test_what_sshd_sees_means_the_same_to_every_shell() -> None:
-    for line in (ONE_COMMAND, shell(sudo=False), shell(sudo=True)):
-        assert not set(line) & set("\\\n!")
-        assert line.count("'") % 2 == 0
+    assert not set(ONE_COMMAND) & set("\\\n!")
+    assert ONE_COMMAND.count("'") % 2 == 0
 
 
 def test_sudo_comes_before_everything_else() -> None:

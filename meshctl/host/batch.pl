@@ -1,0 +1,121 @@
+# Runs the commands that follow this program on standard input, all at once, and sends each answer when it is whole.
+# batch.py has the format. No module is used: the first one would cost more than the rest of the start.
+
+my $PIPE_BUF = 4096;    # what a pipe that select calls writable takes without waiting
+my $WNOHANG = 1;
+my $KILLED_AFTER = 2;   # seconds after TERM
+my $TIMED_OUT = 124;    # as coreutils' timeout says it
+
+my (%running, %reading, %writing, $stopped, $woken);    # commands by process, pipes by descriptor
+my $answers = {handle => \*STDOUT, text => ""};
+
+sub now {
+    open my $file, "<", "/proc/uptime" or die "/proc/uptime: $!\n";
+    return 0 + <$file>;
+}
+
+sub take {
+    read(DATA, my $bytes, $_[0]) == $_[0] or die "the batch is cut off\n";
+    return $bytes;
+}
+
+sub answer {
+    my ($number, $status, $out, $err) = @_;
+    $answers->{text} .= "$number $status " . length($out) . " " . length($err) . "\n$out$err";
+    $writing{fileno STDOUT} = $answers;
+}
+
+# What `cat -- FILE` would print, where that is plain: a fifth of all commands.
+sub content {
+    return if @_ != 3 || "@_[0, 1]" ne "cat --" || !-f $_[2];
+    open my $file, "<", $_[2] or return;
+    my ($text, $got) = ("", 1);
+    $got = sysread $file, $text, 1 << 16, length $text while $got;
+    return defined $got ? $text : undef;
+}
+
+sub start {
+    my ($number, $seconds, $input, @argv) = @_;
+    my $text = content(@argv);
+    return answer($number, 0, $text, "") if defined $text;
+    pipe(my $in, my $to) && pipe(my $from_out, my $out) && pipe(my $from_err, my $err) or die "pipe: $!\n";
+    my $pid = fork // die "fork: $!\n";
+    if (!$pid) {
+        setpgrp;
+        open(STDIN, "<&", $in) && open(STDOUT, ">&", $out) && open(STDERR, ">&", $err) && exec {$argv[0]} @argv;
+        my $status = $! == 2 ? 127 : 126;    # ENOENT, as a shell says it
+        syswrite STDERR, "$argv[0]: " . ($status == 127 ? "not found" : $!) . "\n";
+        exit $status;
+    }
+    my @outputs = map { $reading{fileno $_} = {handle => $_, text => ""} } $from_out, $from_err;
+    $writing{fileno $to} = {handle => $to, text => $input} if length $input;
+    $running{$pid} = {number => $number, outputs => \@outputs, deadline => now() + $seconds + 0.01};
+}
+
+sub bits {
+    my $bits = "";
+    vec($bits, $_, 1) = 1 for @_;
+    return $bits;
+}
+
+sub collect {
+    my ($pipe) = @_;
+    sysread($pipe->{handle}, $pipe->{text}, 1 << 16, length $pipe->{text}) or delete $reading{fileno $pipe->{handle}};
+}
+
+sub feed {
+    my ($pipe) = @_;
+    my $sent = syswrite $pipe->{handle}, $pipe->{text}, $PIPE_BUF;
+    substr($pipe->{text}, 0, $sent // length $pipe->{text}, "");
+    delete $writing{fileno $pipe->{handle}} if !length $pipe->{text};
+}
+
+# The end of a process interrupts the wait; one that comes just before it is seen a moment later.
+sub transfer {
+    my ($readable, $writable) = (bits(keys %reading), bits(keys %writing));
+    my $ready = select $readable, $writable, undef, $woken ? 0 : 0.02;
+    return if $ready <= 0;
+    collect($reading{$_}) for grep { vec $readable, $_, 1 } keys %reading;
+    feed($writing{$_}) for grep { vec $writable, $_, 1 } keys %writing;
+}
+
+# With what it has written by now: a child that it has left may keep its pipes open.
+sub finish {
+    my ($command, $status) = @_;
+    for my $pipe (@{$command->{outputs}}) {
+        my $descriptor = fileno $pipe->{handle};
+        collect($pipe) if $reading{$descriptor} && select(my $readable = bits($descriptor), undef, undef, 0) > 0;
+        delete $reading{$descriptor};
+    }
+    $status = $command->{late} ? $TIMED_OUT : $status & 127 ? 128 + ($status & 127) : $status >> 8;
+    answer($command->{number}, $status, map { $_->{text} } @{$command->{outputs}});
+}
+
+sub end_late {
+    my $now = now();
+    for my $pid (grep { $running{$_}{deadline} < $now } keys %running) {
+        kill $running{$pid}{late}++ ? "KILL" : "TERM", -$pid;
+        $running{$pid}{deadline} = $now + $KILLED_AFTER;
+    }
+}
+
+# Handlers, because what is ignored would be ignored by the commands, too.
+$SIG{CHLD} = sub { $woken = 1 };
+$SIG{PIPE} = sub { };
+$SIG{$_} = sub { $stopped = 1 } for qw(HUP INT TERM);
+my $self = $$;
+END { kill "KILL", map { (-$_, $_) } keys %running if $$ == $self }
+
+my @questions = map {
+    my ($seconds, @sizes) = split " ", scalar <DATA>;
+    [$_ - 1, $seconds, map { take($_) } @sizes];
+} 1 .. <DATA>;
+start(@$_) for @questions;
+while (!$stopped && (%running || length $answers->{text})) {
+    transfer();
+    $woken = 0;
+    while ((my $pid = waitpid -1, $WNOHANG) > 0) { finish(delete $running{$pid}, $?) if $running{$pid} }
+    end_late();
+}
+exit($stopped ? 75 : 0);
+__END__
