@@ -9,7 +9,7 @@ import click
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
-    from meshctl.engine.plan import Limits
+    from meshctl.engine.limits import Limits
     from meshctl.topology import Topology
 
     Command = TypeVar("Command", bound=Callable[..., Any])
@@ -66,7 +66,7 @@ def limit_options(command: "Command") -> "Command":
 def limits_of(topology: "Topology", only: Iterable[str], node: Iterable[str]) -> "Limits":
     """What the options say. Raises UsageError for a name that nothing has."""
     from meshctl.engine.discovery import discover
-    from meshctl.engine.plan import Limits
+    from meshctl.engine.limits import Limits
 
     limits = Limits(frozenset(only), frozenset(node))
     limits.check(topology, discover() if limits.roles else ())

@@ -1,16 +1,15 @@
 """The graph of steps: a networkx DAG whose edges say what must have succeeded before. A bootstrap's: roles x hosts."""
 
-import difflib
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 
 import networkx as nx
 
 from meshctl.contract.role import Role, Rollout, Scope
 from meshctl.engine.discovery import all_needs, needs
 from meshctl.engine.events import Step
+from meshctl.engine.limits import EVERYTHING, Limits
 from meshctl.engine.steps import apply, prepare, verify
-from meshctl.errors import MeshctlError, UsageError
+from meshctl.errors import MeshctlError
 from meshctl.topology import Node, Topology
 
 
@@ -47,31 +46,6 @@ def stacked(needs: Mapping[str, Iterable[str]]) -> dict[str, frozenset[str]]:
     return {name: frozenset(nx.ancestors(graph, name)) for names in nx.topological_generations(graph) for name in names}
 
 
-@dataclass(frozen=True, slots=True)
-class Limits:
-    """What a bootstrap may change: these roles, on these nodes. None named: all."""
-
-    roles: frozenset[str] = frozenset()
-    nodes: frozenset[str] = frozenset()
-
-    def check(self, topology: Topology, roles: Iterable[str]) -> None:
-        """Raise UsageError for a name that nothing has."""
-        _known("--only", "role", self.roles, list(roles))
-        _known("--node", "node", self.nodes, [node.name for node in topology.nodes])
-
-    @property
-    def narrow(self) -> bool:
-        """Whether anything is left out."""
-        return bool(self.roles or self.nodes)
-
-    def has_node(self, name: str) -> bool:
-        """Whether a node may be changed."""
-        return not self.nodes or name in self.nodes
-
-
-EVERYTHING = Limits()
-
-
 def bootstrap_plan(topology: Topology, roles: Sequence[Role], limits: Limits = EVERYTHING) -> Plan:
     """Prepare, apply and verify of every role, or of those within the limits and the gates that these rely on.
 
@@ -104,14 +78,6 @@ def _check_needs(roles: Sequence[Role]) -> None:
     for role in roles:
         if missing := needs(role) - names:
             raise PlanError(f"role {role.name} needs {', '.join(sorted(missing))}, which is not there")
-
-
-def _known(option: str, thing: str, given: Iterable[str], names: Sequence[str]) -> None:
-    if unknown := sorted(set(given) - set(names)):
-        alike = difflib.get_close_matches(unknown[0], names, n=1)
-        guess = f"Did you mean {alike[0]}? " if alike else ""
-        message = f"{option} {unknown[0]}: there is no {thing} of that name"
-        raise UsageError(message, advice=f"{guess}Known: {', '.join(names)}.")
 
 
 def _gates(needs: Iterable[str]) -> tuple[str, ...]:

@@ -11,7 +11,8 @@ from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Event, Report
 from meshctl.engine.executor import Executor
 from meshctl.engine.foresight import refusal
-from meshctl.engine.plan import EVERYTHING, Limits, Plan, bootstrap_plan, verify_plan
+from meshctl.engine.limits import EVERYTHING, Limits
+from meshctl.engine.plan import Plan, bootstrap_plan, verify_plan
 from meshctl.engine.preview import Preview, Previewer
 from meshctl.engine.settled import settled
 from meshctl.host.views import remembering

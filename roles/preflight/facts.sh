@@ -1,7 +1,7 @@
-# All that preflight wants to know about a host, in one go: read-only, POSIX sh, and nothing beyond the essential
-# packages but iproute2 (which is one of the things to find out). Arguments: the disks that the topology names; then, after
-# another "--", those among them that are to be emptied.
-# meshctl/services/reached.sh and meshctl/services/disks/look.sh stand before it.
+# All that preflight wants to know about a host but its disks, in one go: read-only, POSIX sh, and nothing beyond the essential
+# packages but iproute2 (which is one of the things to find out). meshctl/services/reached.sh stands before it.
+
+section() { printf '\n@@ %s\n' "$*"; }
 
 # What other products keep under the host's name.
 filed() {
@@ -25,17 +25,15 @@ facts() {
     section memory; grep MemTotal: /proc/meminfo
     section space; df -Pk / /var/lib
     section init; readlink /proc/1/exe; ls -d /run/systemd/system
-    section ssh; systemctl is-enabled ssh.service ssh.socket sshd.service
+    section ssh; for unit in ssh.service ssh.socket sshd.service; do systemctl is-enabled $unit | grep -x enabled && break; done
     section fsid; grep -E '^[[:space:]]*fsid[[:space:]]*=' /etc/ceph/ceph.conf
     section nics; ip -j -d addr show
     section reached; reached
     section known; cat /usr/local/lib/meshctl/nics
     section ours; grep -hsE '^(Address=|# has: )' /etc/systemd/network/*-meshctl-*.network /etc/netplan/90-meshctl.yaml \
         /etc/network/interfaces.d/meshctl /etc/rc.d/*meshctl
-    while [ $# -gt 0 ] && [ "$1" != -- ]; do disk "$1"; shift; done
-    for disk; do users "$disk"; done
     section clock.end; date +%s.%N
 }
 
-facts "$@" 2>/dev/null </dev/null
+facts 2>/dev/null </dev/null
 exit 0

@@ -3,13 +3,14 @@
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import ParseError
 from meshctl.host.base import Host
-from meshctl.services.disks import LOOK
+from meshctl.services.disks import read_disks
 from meshctl.services.fsid import common
 from meshctl.services.reached import REACHED
 from meshctl.topology import Node, Topology
@@ -17,7 +18,7 @@ from meshctl.topology import Node, Topology
 from . import checks, clocks, disks, lan, nics, overlaps, passage, virtual
 from .parse import HostFacts, host_facts
 
-SCRIPT = REACHED + LOOK + Path(__file__).with_name("facts.sh").read_bytes()
+SCRIPT = REACHED + Path(__file__).with_name("facts.sh").read_bytes()
 
 
 class Preflight(Role):
@@ -52,7 +53,16 @@ class Preflight(Role):
         ]
 
     async def _look(self, node: Node, host: Host, wiped: Sequence[str]) -> tuple[HostFacts, clocks.Offset]:
-        argv = ["sh", "-s", "--", *(disk.path for disk in node.disks), *(("--", *wiped) if wiped else ())]
+        """Its disks are asked for as Ceph's roles do it, which then share the answer."""
+        (facts, offset), found, used = await asyncio.gather(
+            self._facts(host),
+            read_disks(host, [disk.path for disk in node.disks]),
+            read_disks(host, [disk.path for disk in node.disks if disk.path in wiped], users=True),
+        )
+        return replace(facts, disks=found | used), offset
+
+    async def _facts(self, host: Host) -> tuple[HostFacts, clocks.Offset]:
+        argv = ["sh", "-s"]
         sent = self._clock()
         result = await host.query(argv, stdin=SCRIPT)
         received = self._clock()

@@ -11,7 +11,7 @@ from meshctl.cli.commands.plan import previewed
 from meshctl.cli.options import Options
 from meshctl.cli.reach import connected
 from meshctl.contract.cluster import Cluster
-from meshctl.engine.plan import EVERYTHING
+from meshctl.engine.limits import EVERYTHING
 from meshctl.engine.preview import Preview
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, Lab

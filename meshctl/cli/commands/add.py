@@ -31,7 +31,7 @@ def add(options: Options, topology: Path, node: str, *, yes: bool, host_key: str
     import asyncio
 
     from meshctl.cli import converge
-    from meshctl.engine.plan import Limits
+    from meshctl.engine.limits import Limits
     from meshctl.operations.add import AddHost
     from meshctl.topology import load
 

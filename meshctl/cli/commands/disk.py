@@ -42,7 +42,7 @@ def replace(
     import asyncio
 
     from meshctl.cli import converge
-    from meshctl.engine.plan import Limits
+    from meshctl.engine.limits import Limits
     from meshctl.topology import load
 
     loaded = load(topology)

@@ -64,7 +64,7 @@ async def _look(options: Options, topology: "Topology", text: str, *, changes: b
     from meshctl.contract.cluster import Cluster
     from meshctl.discover.existing import complete, look, with_changes
     from meshctl.engine.discovery import roles_of
-    from meshctl.engine.plan import EVERYTHING
+    from meshctl.engine.limits import EVERYTHING
     from meshctl.host.views import remembering
 
     state = options.state(topology)

@@ -4,6 +4,7 @@
 import sys
 from contextlib import suppress
 from dataclasses import replace
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -17,7 +18,7 @@ from meshctl.cli.view.output import coloured, emit_json
 
 if TYPE_CHECKING:
     from meshctl.contract.cluster import Cluster
-    from meshctl.engine.plan import Limits
+    from meshctl.engine.limits import Limits
     from meshctl.engine.preview import Preview
     from meshctl.topology import Topology
 
@@ -51,12 +52,24 @@ def plan(options: Options, /, topology: Path, **chosen: tuple[str, ...]) -> int:
 async def _preview(
     topology: "Topology", options: Options, limits: "Limits", wipe: frozenset[tuple[str, str]]
 ) -> "Preview":
+    import asyncio
+
     from meshctl.cli.reach import connected
     from meshctl.contract.cluster import Cluster
 
     state = options.state(topology)
+    importing = asyncio.create_task(asyncio.to_thread(_import_all))
     async with connected(topology, options, state, accept_new=False) as hosts:
+        await importing
         return await previewed(Cluster(topology, hosts, state, wipe=wipe), limits)
+
+
+def _import_all() -> None:
+    """Roles and engine, while hosts take the logins."""
+    from meshctl.engine.discovery import discover
+
+    discover()
+    import_module("meshctl.engine.preview")
 
 
 async def previewed(cluster: "Cluster", limits: "Limits") -> "Preview":

@@ -44,7 +44,7 @@ def replace(
     import asyncio
 
     from meshctl.cli import converge
-    from meshctl.engine.plan import Limits
+    from meshctl.engine.limits import Limits
     from meshctl.operations.replace import ReplaceHost
     from meshctl.topology import load
 

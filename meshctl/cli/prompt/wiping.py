@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 if TYPE_CHECKING:
-    from meshctl.engine.plan import Limits
+    from meshctl.engine.limits import Limits
     from meshctl.engine.preview import Preview
     from meshctl.topology import Disk, Node, Topology
 

@@ -30,6 +30,7 @@ from tests.roles import golden
 DATA = Path(__file__).parent / "data"
 FSID = "3f6f9e0a-1b7c-4a54-9a3a-0d5e2c1b7a11"
 GIB = 1 << 30
+DISK = "sh -s -- /dev/sdb"
 WAYS = "sh -c ip -j * rule show*"
 
 
@@ -392,7 +393,7 @@ def test_slow_connection_excuses_an_offset() -> None:
 
 async def look(mesh: Topology, outputs: list[str]) -> tuple[list[Problem], list[str], list[FakeHost]]:
     fakes = [
-        FakeHost(n.name).on("sh -s -- 10.*").on(WAYS, status=1).on("sh -s -- /dev/sdb", out)
+        FakeHost(n.name).on("sh -s -- 10.*").on(WAYS, status=1).on("sh -s", out).on(DISK, out)
         for n, out in zip(mesh.nodes, outputs, strict=True)
     ]
     notes: list[str] = []
@@ -408,7 +409,7 @@ async def test_all_findings_of_all_hosts_come_at_once(mesh: Topology) -> None:
     assert {("node1", f"{disk} is in use".format(8.6)), ("node2", f"{disk} is not empty".format(0.1))} <= found
     assert ("node2", "172.31.0.12 is another node's address") in found
     assert ("node3", "the same machine-id as node1") in found
-    assert all(len(fake.queried) == 3 for fake in fakes), "the facts, the packet filter, rules for routes"
+    assert all(len(fake.queried) == 4 for fake in fakes), "the facts, the disks, the packet filter, rules for routes"
     assert any(note.startswith("node1, node2, node3: ") for note in notes)
 
 
@@ -416,7 +417,7 @@ async def test_a_packet_filter_is_refused_before_anything_changes(mesh: Topology
     dropped = "now\nlost OSPF eth1\tinet filter input policy drop\nowner /etc/nftables.conf\n"
     fakes = [FakeHost(n.name).on("sh -s -- /dev/sdb", data("empty")).on("sh -s -- 10.*", dropped) for n in mesh.nodes]
     for fake in fakes:
-        fake.on(WAYS, status=1)
+        fake.on(WAYS, status=1).on("sh -s", data("empty"))
     cluster = cluster_of(mesh, {fake.name: ReadOnlyHost(fake) for fake in fakes})
     found = [p for p in await Preflight(mesh, clock=lambda: 0.0).verify(cluster) if "packet filter" in p.what]
     assert [(p.host, p.final) for p in found] == [("node1", True), ("node2", True), ("node3", True)]
@@ -478,10 +479,13 @@ async def test_users_are_looked_for_only_on_disks_that_are_to_be_wiped(mesh: Top
     text = data("own-osd").replace(f"fsid = {FSID}", "")
     outputs = {"node1": text.replace("@@ clock.end", f"{users}\n@@ clock.end")}
     fakes = [FakeHost(n.name).on("sh -s -- /dev/sdb", outputs.get(n.name, data("empty"))) for n in mesh.nodes[1:]]
-    first = FakeHost("node1").on("sh -s -- /dev/sdb -- /dev/sdb", outputs["node1"])
-    hosts = {host.name: ReadOnlyHost(host.on("sh -s -- 10.*").on(WAYS, status=1)) for host in (first, *fakes)}
+    first = FakeHost("node1").on(DISK, outputs["node1"])
+    for host in (first, *fakes):
+        host.on("sh -s", text).on("sh -s -- 10.*").on(WAYS, status=1)
+    hosts = {host.name: ReadOnlyHost(host) for host in (first, *fakes)}
     cluster = cluster_of(mesh, hosts, wipe=frozenset({("node1", "/dev/sdb")}))
     problems = await Preflight(mesh, clock=lambda: 0.0).verify(cluster)
+    assert [host.queried.count(DISK) for host in (first, *fakes)] == [2, 1, 1]
     assert [p.what for p in problems if p.refused] == [
         "/dev/sdb (unknown model, no serial number, 8.6 GB) is in use by ceph-osd (process 77), so it is not wiped"
     ]

@@ -4,7 +4,7 @@ import pytest
 
 from meshctl.cli.prompt.wiping import as_options, destroyed, named_disks
 from meshctl.engine.events import Change
-from meshctl.engine.plan import EVERYTHING, Limits
+from meshctl.engine.limits import EVERYTHING, Limits
 from meshctl.engine.preview import Preview
 from meshctl.errors import UsageError
 from tests.roles import golden

@@ -7,7 +7,8 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.engine.events import Event, GateWaits, Noted, Report, RunFinished, State, StepFinished
 from meshctl.engine.executor import Executor
-from meshctl.engine.plan import Limits, bootstrap_plan, verify_plan
+from meshctl.engine.limits import Limits
+from meshctl.engine.plan import bootstrap_plan, verify_plan
 from meshctl.engine.steps import LOOKED_AT
 from meshctl.errors import CommandTimeout, ConnectionLost, HostError, ParseError, RefusedError
 from meshctl.host import Host

@@ -2,7 +2,8 @@ import pytest
 
 from meshctl.contract.role import Rollout, Scope
 from meshctl.engine.events import Kind
-from meshctl.engine.plan import Limits, Plan, PlanError, bootstrap_plan, verify_plan
+from meshctl.engine.limits import Limits
+from meshctl.engine.plan import Plan, PlanError, bootstrap_plan, verify_plan
 from meshctl.errors import UsageError
 from meshctl.topology import Topology
 from tests.unit.engine.toys import MakeRole
