@@ -12,6 +12,7 @@ import pytest
 from meshctl.lab import running
 from meshctl.lab.login import ssh_argv
 from meshctl.lab.names import paths
+from meshctl.services import software
 from meshctl.topology import loads
 
 pytestmark = pytest.mark.lab
@@ -90,6 +91,18 @@ def test_packages_come_from_the_labs_repository_and_nics_survive_open_vswitch() 
     pinged = on("alpha", "sudo ping -c3 -i.2 -W1 192.168.11.2")
     assert " 0% packet loss" in pinged
     assert "DUP" not in pinged
+
+
+@pytest.mark.usefixtures("lab")
+@pytest.mark.parametrize("state", ["unpacked", "half-installed"])
+def test_a_package_that_dpkg_was_unpacking_is_mended(state: str) -> None:
+    """What a kill or a power loss leaves at two moments of it; `apt-get -f install` mends neither."""
+    argv = ssh_argv(LAB, "alpha", ["sudo sh -s -- -- ethtool"])
+    subprocess.run(argv, input=software.INSTALL, check=True, timeout=120)
+    damage = f"/^Package: ethtool$/,/^$/s/^Status:.*/Status: install reinstreq {state}/"
+    assert on("alpha", f"sudo sed -i '{damage}' /var/lib/dpkg/status") == ""
+    subprocess.run(argv, input=software.INSTALL, check=True, timeout=120)
+    assert on("alpha", "dpkg-query -W -f '${Status}' ethtool") == "install ok installed"
 
 
 def carried(command: str) -> str:

@@ -95,6 +95,7 @@ def empty(folder: Path) -> Machine:
     made.tool("sed", "sleep", "sort", "tail", "touch", "wc", "xargs")
     made.put("tools/apt-get", APT_GET)
     made.put("tools/dpkg", DPKG)
+    made.put("tools/dpkg-query", '#!/bin/sh\ncat "$ROOT/flags" 2>/dev/null\n')
     made.put("tools/systemctl", SYSTEMCTL)
     made.put("tools/gpg", GPG)
     made.put("usr/lib/apt/apt-helper", APT_HELPER)

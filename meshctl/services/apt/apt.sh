@@ -40,7 +40,18 @@ repair() {
         echo "$said"
         case $said in *'lock was locked by '*) sleep 1 ;; *) break ;; esac
     done
-    apt --no-remove -f install
+    mend apt --no-remove
+}
+
+# Arguments: how apt is called. A package that dpkg was unpacking when it ended is "in a very bad inconsistent state". dpkg refuses
+# to configure it, and apt (2.6, 3.0) unpacks the same version again only when it is told.
+mend() {
+    "$@" -f install
+    failed=$?
+    damaged=$(dpkg-query -W -f '${db:Status-Eflag} ${binary:Package}\n' | sed -n 's/^reinstreq //p')
+    [ -n "$damaged" ] || return $failed
+    # shellcheck disable=SC2086  # names of packages
+    "$@" -f --reinstall install $damaged
 }
 
 conclude() {

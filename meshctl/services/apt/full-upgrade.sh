@@ -64,7 +64,7 @@ work() {
     keep_names
     dpkg --configure -a # after an interrupted run; what it can't do, the next two can
     update || return
-    release -f install && release full-upgrade || return
+    mend release && release full-upgrade || return
     # shellcheck disable=SC2086  # names of packages
     [ -z "$more" ] || release install $more || return
     grep -qsxF release-upgrade "$due.pkgs" || echo release-upgrade >>"$due.pkgs"

@@ -85,6 +85,13 @@ def test_apt_fetches_what_half_unpacked_packages_need(machine: Machine) -> None:
     assert "apt-get install frr" not in machine.log.rpartition("dependency problems")[2]
 
 
+def test_a_package_that_dpkg_was_unpacking_is_unpacked_again(machine: Machine) -> None:
+    machine.put("flags", "ok frr\nreinstreq dbus\nreinstreq libc6:amd64\n")
+    machine.fail("install")
+    assert machine.install("--", "frr").returncode == 0
+    assert machine.log.index("apt-get install dbus libc6:amd64\n") < machine.log.index("apt-get install frr\n")
+
+
 def test_a_key_with_the_pinned_fingerprint_is_kept(machine: Machine) -> None:
     machine.keys(WANTED)
     assert machine.install(URL, KEYRING, WANTED, "--", "incus").returncode == 0
