@@ -9,6 +9,7 @@ FUZZ ?= long
 VENV := .venv
 BIN := $(VENV)/bin
 EVERY_CORE := -n auto --dist worksteal  # for tests that need no lab
+TWO_LABS := -n 2 --dist loadgroup  # one mostly waits for its daemons
 # Named by what it was made from, so that a changed lock file or pyproject.toml, or a moved folder, makes it again.
 READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyproject.toml; } | sha256sum | cut -c1-16)
 
@@ -84,7 +85,7 @@ images: setup ## The images of the lab's hosts, once; `lab up` makes those that 
 test: setup ## Every check and every test, the lab included (root)
 	@$(MAKE) -j -Otarget lint typecheck images
 	$(BIN)/pytest $(EVERY_CORE) -m "not lab"
-	$(BIN)/pytest -m "lab and not long" tests/lab
+	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" tests/lab
 
 test-long: setup ## Bare hosts, killed runs, secrets, reboots under load, failures, known issues, disks, certification, another CA: hours (root, a quiet machine)
 	$(BIN)/pytest -m "lab and long" tests/lab
@@ -96,7 +97,7 @@ fuzz: $(READY) ## Forty times the fuzzing that test-unit does, other inputs each
 	MESHCTL_FUZZ=$(FUZZ) $(BIN)/pytest tests/fuzz
 
 test-lab: setup ## Only the tests in the lab (root)
-	$(BIN)/pytest -m "lab and not long" tests/lab
+	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" tests/lab
 
 test-failures: setup ## Failures and hanging daemons, those that wait for minutes too (root)
 	MESHCTL_LONG=1 $(BIN)/pytest -m lab tests/lab/test_failures.py tests/lab/test_hangs.py

@@ -90,7 +90,7 @@ class Previewer:
 
     def __post_init__(self) -> None:
         self._state = VolatileState(self.cluster.state.path, self.cluster.state.seal)
-        self._reader = BatchReader()
+        self._reader = BatchReader(self.cluster.hosts.values())
 
     async def run(self) -> Preview:
         """Ask every step what it would do."""

@@ -6,7 +6,7 @@ unchanged host, or no answer; `Unknowable` and the errors that follow from it me
 
 import asyncio
 import difflib
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from pathlib import PurePath
 from typing import Any, TypeVar
 
@@ -37,10 +37,11 @@ class BatchReader:
     Many steps that look at many hosts at the same time cost each host as many round trips as the longest of their
     chains of questions, not as many as there are steps. One reader for all hosts: a chain often goes on only when all
     of them have answered (every `prepare` does), and on hosts that had gone ahead its next question would be a batch of
-    its own.
+    its own. The slowest of `hosts` says how long a batch is waited for.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, hosts: Iterable[Host] = ()) -> None:
+        self._patience = _SLOW * max((host.slow for host in hosts), default=1.0)
         self._waiting: list[tuple[Callable[[], Awaitable[Any]], asyncio.Future[Any]]] = []
         self._running: asyncio.Task[None] | None = None
         self._asked = set[asyncio.Task[None]]()  # the event loop alone would let go of them
@@ -62,7 +63,7 @@ class BatchReader:
             self._asked = {one for one in self._asked if not one.done()}
             if asked := {asyncio.create_task(_answer(ask, future)) for ask, future in batch if not future.done()}:
                 self._asked |= asked
-                await asyncio.wait(asked, timeout=_SLOW)
+                await asyncio.wait(asked, timeout=self._patience)
             await self._gather()
         self._running = None
 

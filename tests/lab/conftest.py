@@ -120,3 +120,12 @@ def cluster(empty_lab: Lab, first_run: dict[str, Any]) -> Lab:
     """A bootstrapped cluster."""
     assert first_run["ok"]
     return empty_lab
+
+
+@pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the marks
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """For `--dist loadgroup`: one worker has the shared cluster, and a file with a lab of its own stays together."""
+    sharing = {item.path for item in items if "empty_lab" in item.fixturenames}
+    for item in items:
+        if item.get_closest_marker("lab"):
+            item.add_marker(pytest.mark.xdist_group("shared" if item.path in sharing else item.path.stem))

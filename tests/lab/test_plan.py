@@ -81,6 +81,8 @@ async def look(lab: Lab) -> tuple[Preview, dict[str, int]]:
     """What `plan` does, and how often it visited each host."""
     options, topology = Options(lab=lab.name), load(ROOT / lab.topology)
     async with connected(topology, options, options.state(topology), accept_new=False) as hosts:
+        for host in hosts.values():
+            host.slow = 10  # beside another lab: an answer that is late would be left behind by its batch
         preview = await previewed(Cluster(topology, hosts, options.state(topology)), EVERYTHING)
         return preview, {name: host.round_trips for name, host in hosts.items()}
 
