@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab import name_server
 from tests.lab.conftest import ROOT, Lab, running_lab
 from tests.unit.cli.schemas import check
 
@@ -21,6 +22,9 @@ EDITS = [
     ("    archive:\n", "    press: {pools: [hdd], networks: [public]}\n    archive:\n", "incus_projects@node1"),
 ]
 """A new pool, a moved limit, a new tenant: what is replaced by what, and the only step that changes something."""
+
+NAME_SERVER = "cat >/run/names.py; ip address add 192.0.2.53/32 dev lo; systemd-run python3 /run/names.py 192.0.2.53"
+"""The provider's, which colo.yaml names."""
 
 
 def adapted(text: str, file: Path) -> str:
@@ -45,9 +49,12 @@ def settled(lab: Lab) -> None:
 def test_three_hosts(name: str, tmp_path: Path) -> None:
     text, file = (EXAMPLES / f"{name}.yaml").read_text(), tmp_path / "lab.yaml"
     for lab in running_lab(f"ex{os.getpid()}", topology=adapted(text, file)):
+        for provider in ("provider1", "provider2") if name == "colo" else ():
+            lab.ssh(provider, NAME_SERVER, given=Path(name_server.__file__).read_text())
         first = lab.bootstrap()
-        print(f"{name}: {first['wall_s']:.0f} s")
+        print(f"{name}: {first['wall_s']:.1f} s")
         assert first["ok"], first["problems"]
+        assert name != "colo" or "can't look up names" not in str(first)
         settled(lab)
         for old, new, step in EDITS if name == "colo" else ():
             assert old in text
