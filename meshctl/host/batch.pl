@@ -1,5 +1,5 @@
 # Runs the commands that follow this program on standard input, all at once, and sends each answer when it is whole.
-# batch.py has the format. No module is used: the first one would cost more than the rest of the start.
+# batch.py has the format, and shortcuts.pl stands before it. No module is used: the first would cost more than all the rest.
 
 my $PIPE_BUF = 4096;    # what a pipe that select calls writable takes without waiting
 my $WNOHANG = 1;
@@ -25,28 +25,30 @@ sub answer {
     $writing{fileno STDOUT} = $answers;
 }
 
-# What `cat -- FILE` would print, where that is plain: a fifth of all commands.
-sub content {
-    return if @_ != 3 || "@_[0, 1]" ne "cat --" || !-f $_[2];
-    open my $file, "<", $_[2] or return;
-    my ($text, $got) = ("", 1);
-    $got = sysread $file, $text, 1 << 16, length $text while $got;
-    return defined $got ? $text : undef;
+# In a process of its own, with its three pipes. Others wait for the end of their input, so their pipes are closed.
+sub become {
+    my ($in, $out, $err, @argv) = @_;
+    setpgrp;
+    $SIG{TERM} = "DEFAULT";
+    close $_->{handle} for grep { $_ != $answers } values %writing;
+    open(STDIN, "<&", $in) && open(STDOUT, ">&", $out) && open(STDERR, ">&", $err) or exit 126;
+    if (defined(my $text = incus_answer(@argv))) {
+        print $text;
+        exit 0;
+    }
+    exec {$argv[0]} @argv;
+    my $missing = $! == 2;    # ENOENT; statuses and words are a shell's
+    print STDERR "$argv[0]: ", $missing ? "not found" : $!, "\n";
+    exit($missing ? 127 : 126);
 }
 
 sub start {
     my ($number, $seconds, $input, @argv) = @_;
-    my $text = content(@argv);
+    my $text = file_content(@argv);
     return answer($number, 0, $text, "") if defined $text;
     pipe(my $in, my $to) && pipe(my $from_out, my $out) && pipe(my $from_err, my $err) or die "pipe: $!\n";
     my $pid = fork // die "fork: $!\n";
-    if (!$pid) {
-        setpgrp;
-        open(STDIN, "<&", $in) && open(STDOUT, ">&", $out) && open(STDERR, ">&", $err) && exec {$argv[0]} @argv;
-        my $status = $! == 2 ? 127 : 126;    # ENOENT, as a shell says it
-        syswrite STDERR, "$argv[0]: " . ($status == 127 ? "not found" : $!) . "\n";
-        exit $status;
-    }
+    become($in, $out, $err, @argv) if !$pid;
     my @outputs = map { $reading{fileno $_} = {handle => $_, text => ""} } $from_out, $from_err;
     $writing{fileno $to} = {handle => $to, text => $input} if length $input;
     $running{$pid} = {number => $number, outputs => \@outputs, deadline => now() + $seconds + 0.01};

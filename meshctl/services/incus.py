@@ -2,13 +2,15 @@
 
 `incus query` is used because a host has no other client for Incus' socket; it takes bodies as arguments alone, so that
 those with secrets go through `incus.pl`. One client costs some 30 ms of CPU, so reads ask for whole collections
-(`recursion=1`). Without quorum reads block, hence the deadlines.
+(`recursion=1`), and in a batch do without it (`host/shortcuts.pl`).
+Without quorum reads block, hence the deadlines.
 """
 
 import asyncio
 import json
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, Literal, TypeVar
 from urllib.parse import quote
@@ -89,9 +91,18 @@ async def read(host: Host, path: str, parse: Callable[[Any], T], *, timeout: flo
     argv = query(path)
     output = (await host.query(argv, timeout=timeout)).stdout
     try:
-        return parse(json.loads(output) if output.strip() else [])  # it prints nothing for an empty collection
+        return parse(_loaded(output))
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise ParseError(host.name, argv, f"Incus' JSON for {path} ({error!r})", output) from error
+
+
+def _loaded(output: str) -> Any:
+    """With keys in the client's order, also where a batch has asked without it. An empty collection is no output."""
+    return (
+        json.loads(output, object_pairs_hook=lambda pairs: dict(sorted(pairs, key=itemgetter(0))))
+        if output.strip()
+        else []
+    )
 
 
 async def change(

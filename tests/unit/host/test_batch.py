@@ -1,6 +1,9 @@
 import os
 import signal
+import socket
 import subprocess
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -82,6 +85,56 @@ def test_files_are_read_as_cat_reads_them(tmp_path: Path) -> None:
         assert asked(Question(("cat", "--", str(path)), 5.0))[0] == Answer(real.returncode, real.stdout, real.stderr)
 
 
+@pytest.fixture
+def incus(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[socket.socket]:
+    """The socket of an Incus, whose client says that it was started."""
+    (tmp_path / "incus").write_text("#!/bin/sh\necho client\n")
+    (tmp_path / "incus").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    monkeypatch.setenv("INCUS_DIR", str(tmp_path))
+    with socket.socket(socket.AF_UNIX) as server:
+        server.bind(str(tmp_path / "unix.socket"))
+        server.listen()
+        server.settimeout(20)
+        yield server
+
+
+def reply(server: socket.socket, status: str, body: str) -> bytes:
+    with server.accept()[0] as client:
+        request = client.recv(4096)
+        client.sendall(f"HTTP/1.0 {status}\r\nContent-Type: application/json\r\n\r\n{body}".encode())
+    return request
+
+
+SYNC = '{"type":"sync","status":"Success","status_code":200,"operation":"","error_code":0,"error":"","metadata":'
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "printed"),
+    [
+        ("200 OK", SYNC + '[{"metadata":"é"}]}\n', '[{"metadata":"é"}]\n'),
+        ("200 OK", SYNC + "{}}\n", ""),
+        ("200 OK", SYNC + "null}\n", ""),
+        ("200 OK", SYNC + '{"cut":{"off":1}}', "client\n"),
+        ("200 OK", "a log\n", "client\n"),
+        ("404 Not Found", '{"type":"error","error":"Not found","metadata":null}\n', "client\n"),
+    ],
+)
+def test_incus_is_read_without_its_client_where_all_is_plain(
+    incus: socket.socket, status: str, body: str, printed: str
+) -> None:
+    with ThreadPoolExecutor() as pool:
+        request = pool.submit(reply, incus, status, body)
+        assert asked(Question(("incus", "query", "/1.0/a?b=1"), 10.0))[0] == Answer(0, printed.encode(), b"")
+    assert request.result().startswith(b"GET /1.0/a?b=1 HTTP/1.0\r\n")
+
+
+@pytest.mark.usefixtures("incus")
+def test_an_incus_that_hangs_holds_up_nobody() -> None:
+    answers = asked(Question(("cat",), 10.0, b"in"), Question(("incus", "query", "/1.0"), 2.0))
+    assert list(answers.items()) == [(0, Answer(0, b"in", b"")), (1, Answer(124, b"", b""))]
+
+
 def test_statuses_are_those_of_a_shell(tmp_path: Path) -> None:
     commands = [("sh", "-c", "kill -9 $$"), ("meshctl-no-such-command",), (str(tmp_path),), ("echo a; echo b",)]
     answers = asked(*(Question(argv, 5.0) for argv in commands))
@@ -102,7 +155,7 @@ def test_no_command_stays_when_the_program_is_hung_up(tmp_path: Path) -> None:
         assert program.stdin
         program.stdin.write(script([question]))
         program.stdin.flush()
-        begun.read_text()
+        subprocess.run(["cat", begun], check=True, timeout=20)
         program.send_signal(signal.SIGHUP)
     subprocess.run(["flock", "--wait", "10", lock, "true"], check=True)
 

@@ -1,0 +1,29 @@
+# What the two most frequent queries would print, without starting them. Each gets a command's arguments, and returns
+# undef unless all is plain: then the command itself runs, and says what is wrong in its own words.
+
+# `cat -- FILE`
+sub file_content {
+    return if @_ != 3 || "@_[0, 1]" ne "cat --" || !-f $_[2];
+    open my $file, "<", $_[2] or return;
+    return to_the_end($file);
+}
+
+# `incus query PATH`: the same JSON, with other blanks and in the server's order. The client asks for /1.0 before each
+# request, and costs ten times as much. It may wait for long, so it is for a process of its own.
+sub incus_answer {
+    return if @_ != 3 || "@_[0, 1]" ne "incus query" || $_[2] !~ m{\A/1\.0[!-~]*\z};
+    my ($AF_UNIX, $SOCK_STREAM) = (1, 1);
+    my $address = pack "S Z108", $AF_UNIX, ($ENV{INCUS_DIR} // "/var/lib/incus") . "/unix.socket";
+    socket my $incus, $AF_UNIX, $SOCK_STREAM, 0 or return;
+    connect($incus, $address) && syswrite $incus, "GET $_[2] HTTP/1.0\r\nHost: incus\r\n\r\n" or return;
+    my $said = to_the_end($incus) // return;
+    my ($json) = $said =~ m<\AHTTP/\S+ 200 .*?\r\n\r\n\{"type":"sync",[^{\[]*"metadata":(.*)\}\n\z>s or return;
+    return $json eq "{}" || $json eq "null" ? "" : "$json\n";
+}
+
+sub to_the_end {
+    my ($text, $got) = ("", 1);
+    $got = sysread $_[0], $text, 1 << 16, length $text while $got;
+    return defined $got ? $text : undef;
+}
+
