@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import time
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -65,11 +66,12 @@ def test_three_hosts(name: str, tmp_path: Path) -> None:
 def edited(lab: Lab, topology: str, step: str) -> None:
     """The cluster follows its file, and nothing else is touched."""
     times = [time.monotonic()]
-    assert lab.call("plan", topology).returncode == 2
-    times.append(time.monotonic())
+    for _ in range(5):
+        assert lab.call("plan", topology).returncode == 2
+        times.append(time.monotonic())
     changed = {one["id"] for one in lab.bootstrap()["steps"] if one["changed"]}
-    times.append(time.monotonic())
-    print(f"{step}: planned in {times[1] - times[0]:.1f} s, applied in {times[2] - times[1]:.1f} s")
+    plans = " ".join(f"{end - begin:.2f}" for begin, end in pairwise(times))
+    print(f"{step}: planned in {plans} s, applied in {time.monotonic() - times[-1]:.1f} s")
     assert changed == {step}
 
 
