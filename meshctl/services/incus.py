@@ -98,11 +98,7 @@ async def read(host: Host, path: str, parse: Callable[[Any], T], *, timeout: flo
 
 def _loaded(output: str) -> Any:
     """With keys in the client's order, also where a batch has asked without it. An empty collection is no output."""
-    return (
-        json.loads(output, object_pairs_hook=lambda pairs: dict(sorted(pairs, key=itemgetter(0))))
-        if output.strip()
-        else []
-    )
+    return json.loads(output.strip() or "[]", object_pairs_hook=lambda pairs: dict(sorted(pairs, key=itemgetter(0))))
 
 
 async def change(
