@@ -6,6 +6,7 @@ What differs between any two runs is taken out by name below, each with its reas
 import json
 import re
 import subprocess
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -51,11 +52,14 @@ _UNCOMPARED = re.compile(
     # The package's empty databases, set aside by the role, by ovn-ctl on a host that lost power before, or by both.
     r"|^var/lib/ovn/ovn[ns]b_db\.db\.(standalone|backup)"
     r"|/\.meshctl-new\.\w+$"  # empty, where power was lost between moving the files and removing their folder
+    r"|^var/lib/meshctl-(prometheus|alertmanager|node)/."  # what they have seen
     r"|^run/.|^tmp/.|^var/tmp/."  # asked from inside
 )
 _MEASURED = "osd_mclock_max_capacity_iops"
 """What an OSD notes of its disk when it starts again, where the figure is a likely one."""
 _SHOWN = re.compile(r"^(etc|usr/local|root|home)/")
+_COPIED = re.compile(r"^usr/local/lib/meshctl/timers/program/(?!version)")
+"""meshctl and its libraries: too many lines, so their sizes are compared."""
 _LARGEST = 200_000
 
 _PASSING = {"ps", "sh", "timeout", "sshd-session", "sshd-auth", "sshd", "(sd-pam)", "systemctl", "sleep", "bash"}
@@ -88,8 +92,7 @@ def difference(wanted: EndState, seen: EndState) -> list[str]:
 
 
 def _minus(lines: Sequence[str], others: Sequence[str]) -> list[str]:
-    left = list(others)
-    return [line for line in lines if line not in left or left.remove(line)]  # type: ignore[func-returns-value]
+    return list((Counter(lines) - Counter(others)).elements())
 
 
 def _look(lab: str, name: str, *, leader: bool) -> str:
@@ -311,7 +314,9 @@ def _files(upper: Path) -> Iterator[str]:
         try:
             told = path.lstat()
             yield _without_chance(f"{name} {told.st_mode:o} {told.st_uid}:{told.st_gid}")
-            if path.is_file() and not path.is_symlink() and _SHOWN.match(name) and told.st_size < _LARGEST:
+            if _COPIED.match(name):
+                yield from [f"{name}: {told.st_size} bytes"] if path.is_file() else []
+            elif path.is_file() and not path.is_symlink() and _SHOWN.match(name) and told.st_size < _LARGEST:
                 text = _without_chance(path.read_text(errors="replace"))
                 yield from (f"{name}| {line}" for line in text.splitlines())
         except FileNotFoundError:  # it went while we looked
