@@ -165,8 +165,11 @@ _LEFT = {
     "/run/meshctl: changes",
     "/run/lock: meshctl-ceph-mon",
     "/run/lock: meshctl-osd-dev-sdb",
+    "/run: adduser",
+    "/run: meshctl-packages.lock",
+    "/run: meshctl-packages.read",
 }
-"""Of locks that count only while their holder lives (docs/operations/locking.md); gone after a reboot."""
+"""Of locks that count only while their holder lives (docs/operations/locking.md), and of apt; gone after a reboot."""
 
 
 def _run(text: str) -> list[str]:
@@ -272,8 +275,12 @@ def _tree(text: str) -> list[str]:
 
 
 def _keys(text: str) -> list[str]:
-    """A run that was killed at its very end leaves nothing for the next one to do, nor for the history of runs."""
-    return [key for key in json.loads(text) if not key.startswith(("config-history/", "meshctl/runs"))]
+    """A run that was killed at its very end leaves nothing for the next one to do, nor for the history of runs.
+
+    A healing agent notes the time whenever its host runs without Incus, as after a power loss.
+    """
+    past = re.compile(r"config-history/|meshctl/runs|meshctl/healing/[^/]+/alive$")
+    return [key for key in json.loads(text) if not past.match(key)]
 
 
 _TOLD: dict[str, Callable[[str], list[str]]] = {
