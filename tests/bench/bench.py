@@ -132,7 +132,7 @@ def table(samples: list[list[float]]) -> str:
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     machine = f"{os.cpu_count()} cores, {memory:.0f} GiB, Linux {'.'.join(platform.release().split('.')[:2])}"
     lines = [
-        f"{machine}; {len(samples)} runs.",
+        f"{machine}; runs: {len(samples)}.",
         "",
         "| figure | median | min | max | target |",
         "|---|---|---|---|---|",
