@@ -2,6 +2,7 @@
 # batch.py has the format, and shortcuts.pl stands before it. No module is used: the first would cost more than all the rest.
 
 my $PIPE_BUF = 4096;    # what a pipe that select calls writable takes without waiting
+my $LAST_READS = 256;   # of 64 KiB each: more than any pipe holds
 my $WNOHANG = 1;
 my $KILLED_AFTER = 2;   # seconds after TERM
 my $TIMED_OUT = 124;    # as coreutils' timeout says it
@@ -86,7 +87,10 @@ sub finish {
     my ($command, $status) = @_;
     for my $pipe (@{$command->{outputs}}) {
         my $descriptor = fileno $pipe->{handle};
-        collect($pipe) if $reading{$descriptor} && select(my $readable = bits($descriptor), undef, undef, 0) > 0;
+        for (1 .. $LAST_READS) {
+            $reading{$descriptor} && select(my $readable = bits($descriptor), undef, undef, 0) > 0 or last;
+            collect($pipe);
+        }
         delete $reading{$descriptor};
     }
     $status = $command->{late} ? $TIMED_OUT : $status & 127 ? 128 + ($status & 127) : $status >> 8;

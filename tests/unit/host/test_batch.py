@@ -135,6 +135,13 @@ def test_an_incus_that_hangs_holds_up_nobody() -> None:
     assert list(answers.items()) == [(0, Answer(0, b"in", b"")), (1, Answer(124, b"", b""))]
 
 
+def test_all_that_a_large_pipe_holds_at_the_end_arrives() -> None:
+    """Pipes hold 1 MiB where pages have 64 KiB, and where a program asks for it (F_SETPIPE_SZ)."""
+    write = "fcntl STDOUT, 1031, 1 << 20; syswrite STDOUT, 'x' x 1e6"
+    answers = asked(*[Question(("perl", "-e", write), 10.0)] * 8)
+    assert [len(answer.stdout) for answer in answers.values()] == [1_000_000] * 8
+
+
 def test_statuses_are_those_of_a_shell(tmp_path: Path) -> None:
     commands = [("sh", "-c", "kill -9 $$"), ("meshctl-no-such-command",), (str(tmp_path),), ("echo a; echo b",)]
     answers = asked(*(Question(argv, 5.0) for argv in commands))
