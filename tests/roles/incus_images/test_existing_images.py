@@ -50,8 +50,8 @@ async def test_images_and_settings_are_written_with_where_they_are_from():
     )
     assert list(omitted(found)) == [
         "the image by-hand",
-        "core.metrics_address of Incus",
         "acme.provider.environment of Incus",
+        "core.metrics_address of Incus",
         "core.proxy_https of Incus",
     ]
     assert "word" not in found.text + str(found.omitted)

@@ -18,7 +18,7 @@ async def test_what_was_made_is_written_and_nothing_is_to_be_done(topology, host
 incus:
   acls:
     admin: {egress: [{action: drop}]}
-    web: {ingress: [{action: allow, protocol: tcp, destination_port: 443}, {action: allow, source: admin}]}
+    web: {ingress: [{action: allow, destination_port: 443, protocol: tcp}, {action: allow, source: admin}]}
   zones:
     example.net: {records: {www: [A 203.0.113.50]}}
   networks:

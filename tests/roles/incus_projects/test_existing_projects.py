@@ -111,13 +111,13 @@ incus:
       networks: [overlay]
       limits: {disk: 5GiB}
       instance: {disk: 5GiB}
-      profiles: {default: {devices: {root: {type: disk, path: /, pool: local}, nic: {type: nic, network: overlay}}}}
+      profiles: {default: {devices: {nic: {network: overlay, type: nic}, root: {path: /, pool: local, type: disk}}}}
     counted:
       pools: {local: 1000000}
       networks: [overlay]
       limits: {disk: 1EiB}
       instance: {disk: 1000000}
-      profiles: {default: {devices: {root: {type: disk, path: /, pool: local}, nic: {type: nic, network: overlay}}}}
+      profiles: {default: {devices: {nic: {network: overlay, type: nic}, root: {path: /, pool: local, type: disk}}}}
   certificates:
     bob:
       certificate: |
