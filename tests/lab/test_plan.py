@@ -89,7 +89,7 @@ async def look(lab: Lab) -> tuple[Preview, dict[str, int]]:
 
 def planned(lab: Lab, *limits: str) -> dict[str, Any]:
     done = lab.call("--output", "json", "plan", lab.topology, *limits)
-    assert done.returncode in {0, 2}, done.stderr
+    assert done.returncode in {0, 2}, done.stderr + done.stdout
     report: dict[str, Any] = json.loads(done.stdout)
     assert done.returncode == (2 if report["changes"] else 0)
     return report
@@ -162,7 +162,8 @@ def test_what_others_added_stays(cluster: Lab) -> None:
 
 def test_a_sick_layer_is_said_when_there_is_nothing_to_change(cluster: Lab) -> None:
     """Only the gate sees it: OSPF runs as configured, and a host can't be pinged by its loopback."""
-    rule = "ip rule {} from 10.50.1.2 to 10.50.1.3 prohibit pref 7"
+    # Only pings: monitors and databases that lost each other would still be electing when the rule is gone.
+    rule = "ip rule {} from 10.50.1.2 to 10.50.1.3 ipproto icmp prohibit pref 7"
     cluster.ssh("node2", rule.format("add"))
     try:
         done = cluster.call("--output", "json", "plan", cluster.topology)
