@@ -7,7 +7,7 @@ import sys
 
 def main() -> None:
     """Run the command line and exit with its code."""
-    gc.set_threshold(20_000)  # of 700 new objects each: a hundred looks for garbage while nothing but modules is made
+    gc.set_threshold(200_000)  # of 700 new objects each: hundreds of looks for garbage while only modules are made
     from meshctl.cli.main import run  # noqa: PLC0415  (imports happen where they are needed)
 
     code = run(sys.argv[1:])

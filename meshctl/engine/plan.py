@@ -23,6 +23,7 @@ class Plan:
     def __init__(self, steps: Iterable[Step]) -> None:
         self.steps = {step.id: step for step in steps}
         self.graph: nx.DiGraph[str] = nx.DiGraph()
+        self._ancestors: dict[str, frozenset[str]] = {}
         self.graph.add_nodes_from(self.steps)
         self.graph.add_edges_from((need, step.id) for step in self.steps.values() for need in step.needs)
         if not nx.is_directed_acyclic_graph(self.graph):
@@ -33,9 +34,11 @@ class Plan:
         """The steps, each after all it needs; the same every time."""
         return [self.steps[step_id] for step_id in nx.lexicographical_topological_sort(self.graph)]
 
-    def ancestors(self, step_id: str) -> set[str]:
+    def ancestors(self, step_id: str) -> frozenset[str]:
         """All steps that must have succeeded before this one."""
-        return nx.ancestors(self.graph, step_id)
+        if step_id not in self._ancestors:
+            self._ancestors[step_id] = frozenset(nx.ancestors(self.graph, step_id))
+        return self._ancestors[step_id]
 
 
 def stacked(needs: Mapping[str, Iterable[str]]) -> dict[str, frozenset[str]]:

@@ -18,7 +18,7 @@ _COMMANDS = (SHOW_UNITS, tuple(filing.look(())))
 
 def merged(one: Question, other: Question) -> Question | None:
     """The question that asks both, None when there is none."""
-    if one.seconds != other.seconds or one.stdin or other.stdin:
+    if one.argv[:2] != other.argv[:2] or one.seconds != other.seconds or one.stdin or other.stdin:
         return None
     for command in _COMMANDS:
         things = _things(one, command), _things(other, command)

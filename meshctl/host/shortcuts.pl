@@ -1,10 +1,11 @@
 # What the two most frequent queries would print, without starting them. Each gets a command's arguments, and returns
 # undef unless all is plain: then the command itself runs, and says what is wrong in its own words.
 
-# `cat -- FILE`
+# `cat -- FILE`, `cat /FILE`
 sub file_content {
-    return if @_ != 3 || "@_[0, 1]" ne "cat --" || !-f $_[2];
-    open my $file, "<", $_[2] or return;
+    my $plain = @_ == 3 && $_[1] eq "--" && $_[2] ne "-" || @_ == 2 && $_[1] =~ m{\A/};
+    return if !$plain || $_[0] ne "cat" || !-f $_[-1];
+    open my $file, "<", $_[-1] or return;
     return to_the_end($file);
 }
 

@@ -28,20 +28,18 @@ now() {
     done
 }
 
+enabled() { set -- /etc/systemd/system/*.target.wants/"$1".service; [ -L "$1" ] || [ -e "$1" ]; }
+
 # What fills the packet filter at boot.
 boot() {
-    ls /etc/systemd/system/*.target.wants | grep -E '^(nftables|netfilter-persistent|ufw)[.]service$' | sort -u | while read -r unit; do
-        case $unit in
-        nftables*) echo "%% nft -f /etc/nftables.conf" ;;
-        netfilter*) echo "%% $tables-restore /etc/iptables/rules.v$version" ;;
-        ufw*) grep -qs '^ENABLED=yes' /etc/ufw/ufw.conf && echo "%% /usr/lib/ufw/ufw-init start quiet" ;;
-        esac
-    done
+    enabled netfilter-persistent && echo "%% $tables-restore /etc/iptables/rules.v$version"
+    enabled nftables && echo "%% nft -f /etc/nftables.conf"
+    enabled ufw && grep -qs '^ENABLED=yes' /etc/ufw/ufw.conf && echo "%% /usr/lib/ufw/ufw-init start quiet"
 }
 
 # firewalld keeps its rules in no file that could be loaded, but it says what becomes of a NIC.
 sleeping() {
-    ls /etc/systemd/system/*.target.wants | grep -q '^firewalld' && ! systemctl -q is-active firewalld.service || return
+    enabled firewalld && ! systemctl -q is-active firewalld.service || return
     shift
     for cable; do
         nic=${cable%%=*}

@@ -32,6 +32,8 @@ class Unit:
     """systemd has yet to read what is on the disk."""
     masked: bool = False
     """It is masked; it may still run until the next boot."""
+    disabled: bool = False
+    """It would have to be enabled. One that a generator or another unit starts is neither this nor `enabled`."""
 
     @property
     def active(self) -> bool:
@@ -113,4 +115,5 @@ def _unit(fields: dict[str, str]) -> Unit:
         enabled=fields.get("UnitFileState") == "enabled",
         stale=fields.get("NeedDaemonReload") == "yes",
         masked=fields.get("UnitFileState", "").startswith("masked"),
+        disabled=fields.get("UnitFileState") == "disabled",
     )

@@ -14,7 +14,7 @@ FOLDER = "/etc/ceph/meshctl-osd"
 
 _RECORDS = f"""
 for file in {FOLDER}/*.env; do
-    if [ -e "$file" ]; then . "$file"; echo "raw $(basename "$file" .env) $OSD_UUID"; fi
+    if [ -e "$file" ]; then . "$file"; name=${{file##*/}}; echo "raw ${{name%.env}} $OSD_UUID"; fi
 done
 for unit in /etc/systemd/system/*.wants/ceph-volume@lvm-*.service; do
     if [ -L "$unit" ]; then basename "$unit" .service | sed 's/.*@lvm-\\([0-9]*\\)-/lvm \\1 /'; fi

@@ -10,12 +10,14 @@ from meshctl.host.base import File, Files, Host, Result, text
 from meshctl.services.networkd import reload
 from meshctl.services.parsing import parse_output
 from meshctl.services.templates import environment
+from meshctl.services.units import units
 from meshctl.topology import Node
 
 from .parse import Link, unread, words
 from .renderer import Change, Renderer, Sight
 from .wanted import Device, options
 
+UNIT = "systemd-networkd.service"
 FOLDER = "/etc/systemd/network"
 PREFIX = "05-meshctl-"
 """networkd takes the first file that matches a NIC: this one comes before netplan's `10-netplan-…`."""
@@ -51,13 +53,10 @@ class Networkd(Renderer):
 
     async def look(self, node: Node, host: Host, links: Mapping[str, Link]) -> Sight:
         """Raises RefusedError when it doesn't run and there are files that would take effect with ours."""
-        state, enabled, all_files, times = await asyncio.gather(
-            host.query(["systemctl", "is-active", "systemd-networkd.service"], ok=None),
-            host.query(["systemctl", "is-enabled", "systemd-networkd.service"], ok=None),
-            host.query(["sh", "-c", _ALL]),
-            host.query(["sh", "-c", _TIMES, FOLDER, PREFIX]),
+        found, all_files, times = await asyncio.gather(
+            units(host, UNIT), host.query(["sh", "-c", _ALL]), host.query(["sh", "-c", _TIMES, FOLDER, PREFIX])
         )
-        running = state.stdout.strip() in {"active", "activating", "reloading"}
+        running = found[UNIT].state in {"active", "activating", "reloading"}
         foreign = [file for file in words(all_files.stdout) if not file.startswith(f"{FOLDER}/{PREFIX}")]
         if foreign and not running:
             raise RefusedError(
@@ -65,8 +64,7 @@ class Networkd(Renderer):
                 f"systemd-networkd does not run, and starting it would put {', '.join(foreign)} into effect",
                 advice=f"Start it yourself, or remove these files; {node.management_nic} must stay reachable.",
             )
-        # netplan's generator enables it in words of its own
-        return Sight(running, enabled.stdout.strip() != "disabled", _unread(host, times, links))
+        return Sight(running, not found[UNIT].disabled, _unread(host, times, links))
 
     async def late(self, node: Node, host: Host, links: Mapping[str, Link]) -> Sequence[str]:
         """By the times of our files and of networkd's own state of each device."""
@@ -75,7 +73,7 @@ class Networkd(Renderer):
 
     async def enable(self, host: Host) -> None:
         """It runs already."""
-        await host.run(["systemctl", "enable", "systemd-networkd.service"], reason="it would not start at boot")
+        await host.run(["systemctl", "enable", UNIT], reason="it would not start at boot")
 
     async def activate(self, host: Host, change: Change) -> None:
         """A reload configures the devices whose files changed; where only the kernel differs, it has to be told."""

@@ -24,6 +24,10 @@ TIMES = "sh -c stat *"
 HABITS = "sh -c systemctl -q is-active *"
 
 
+def networkd(state: str = "active", at_boot: str = "enabled") -> str:
+    return f"Id=systemd-networkd.service\nActiveState={state}\nUnitFileState={at_boot}\n"
+
+
 @dataclass
 class Kernel:
     """NICs with MTU, flags and addresses; networkd sets them from the topology when it is told to."""
@@ -67,7 +71,7 @@ def fresh(node: Node) -> Kernel:
         kernel.nics[nic] = {"up": False, "mtu": 1500, "addresses": set()}
     kernel.show()
     host.on("systemctl is-active systemd-networkd.service", "active\n")
-    host.on("systemctl is-enabled systemd-networkd.service", "enabled\n")
+    host.on("systemctl show *", networkd())
     host.on(OURS, status=2).on(ALL, "/etc/systemd/network/10-management.network\n").on(TIMES)
     host.on(HABITS, "networkd\n")
     host.on("networkctl re*", then=kernel.configure)
@@ -169,14 +173,14 @@ def _gone(kernel: Kernel, nic: str) -> Callable[[], None]:
 
 async def test_networkd_is_started_where_nothing_else_depends_on_it(mesh: Topology, kernels: dict[str, Kernel]) -> None:
     kernel = kernels["node1"]
-    kernel.host.on("systemctl is-active *", "inactive\n", status=3).on(ALL, "")
+    kernel.host.on("systemctl show *", networkd("inactive")).on(ALL, "")
     kernel.host.on("sh -c systemctl enable --now systemd-networkd.service *", then=kernel.configure)
     assert len((await apply(mesh, kernels)).ran) == 1
 
 
 async def test_networkd_is_not_started_over_files_it_never_used(mesh: Topology, kernels: dict[str, Kernel]) -> None:
     kernel = kernels["node1"]
-    kernel.host.on("systemctl is-active *", "inactive\n", status=3)
+    kernel.host.on("systemctl show *", networkd("inactive"))
     with pytest.raises(RefusedError, match=r"10-management\.network"):
         await apply(mesh, kernels)
     assert kernel.host.written == kernel.host.ran == []
@@ -184,7 +188,7 @@ async def test_networkd_is_not_started_over_files_it_never_used(mesh: Topology, 
 
 async def test_networkd_is_enabled(mesh: Topology, kernels: dict[str, Kernel]) -> None:
     await apply(mesh, kernels)
-    kernels["node1"].host.on("systemctl is-enabled *", "disabled\n", status=1).on("systemctl enable *")
+    kernels["node1"].host.on("systemctl show *", networkd(at_boot="disabled")).on("systemctl enable *")
     assert (await apply(mesh, kernels)).ran == ["systemctl enable systemd-networkd.service"]
 
 

@@ -77,12 +77,13 @@ def test_input_is_in_no_list_of_processes() -> None:
     assert b"hunter2" not in listing
 
 
-def test_files_are_read_as_cat_reads_them(tmp_path: Path) -> None:
+@pytest.mark.parametrize("cat", [("cat", "--"), ("cat",), ("cat", "-n")], ids=" ".join)
+def test_files_are_read_as_cat_reads_them(tmp_path: Path, cat: tuple[str, ...]) -> None:
     for name, content in {"empty": b"", "zero": b"0", "large": bytes(range(256)) * 1000}.items():
         (tmp_path / name).write_bytes(content)
     for path in (*tmp_path.iterdir(), tmp_path, tmp_path / "missing", Path("/proc/version"), Path("/proc/self/mem")):
-        real = subprocess.run(["cat", "--", path], capture_output=True, check=False)
-        assert asked(Question(("cat", "--", str(path)), 5.0))[0] == Answer(real.returncode, real.stdout, real.stderr)
+        real = subprocess.run([*cat, path], capture_output=True, check=False)
+        assert asked(Question((*cat, str(path)), 5.0))[0] == Answer(real.returncode, real.stdout, real.stderr)
 
 
 @pytest.fixture
