@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Literal, TypeVar
 from urllib.parse import quote
 
-from meshctl.errors import HostError, ParseError, RefusedError
+from meshctl.errors import CommandError, HostError, ParseError, RefusedError
 from meshctl.host.base import Host, Result
 from meshctl.services.confidential import holds_private
 from meshctl.services.parsing import parser
@@ -216,7 +216,18 @@ async def look(host: Host, wanted: Wanted) -> Resource | None:
     """The pool or network as it is now."""
     if wanted.collection == "storage-pools":
         return (await read(host, POOLS, pools)).get(wanted.name)
-    return (await read(host, NETWORKS, networks)).get(wanted.name)
+    return await network(host, wanted.name)
+
+
+async def network(host: Host, name: str) -> Resource | None:
+    """One that Incus manages. For the whole list it would look at every NIC of the host: ten times the work."""
+    path = f"/1.0/networks/{quote(name)}"
+    try:
+        return await read(host, path, lambda data: networks([data]).get(name))
+    except CommandError as error:
+        if "not found" in error.stderr.lower() and error.status == 1:
+            return None
+        raise
 
 
 async def make(host: Host, wanted: Wanted, seen: Resource | None) -> None:

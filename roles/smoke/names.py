@@ -17,8 +17,7 @@ async def servers(topology: Topology, host: Host) -> list[str]:
     """
     if topology.uplink is None:
         return []
-    networks = await incusapi.read(host, incusapi.NETWORKS, incusapi.networks)
-    uplink = networks.get(topology.incus.uplink)
+    uplink = await incusapi.network(host, topology.incus.uplink)
     if stated := uplink.config.get("dns.nameservers", "") if uplink else "":
         return [one.strip() for one in stated.split(",")]
     known = await nameservers.usable(host, topology)

@@ -58,10 +58,11 @@ class UplinkRole(Role):
         differing, unit = await asyncio.gather(host.differing(files), units(host, UNIT))
         if SCRIPT in differing and unit[UNIT].runs:
             await stop(host, UNIT, reason="another device or other rules take their place", disable=False)
-        if await host.put(files) or unit[UNIT].stale:
-            await host.run(["systemctl", "daemon-reload"], reason=f"{UNIT} is new")
-        if not unit[UNIT].enabled:
+        written = await host.put(files)
+        if not unit[UNIT].enabled:  # which has systemd read units again, too
             await host.run(["systemctl", "enable", UNIT], reason="the next boot would not make it")
+        elif written or unit[UNIT].stale:
+            await host.run(["systemctl", "daemon-reload"], reason=f"{UNIT} has changed")
         if reason := "; ".join(await _missing(host)):
             await start_units(host, UNIT, reason=reason, restart=True)
 

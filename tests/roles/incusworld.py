@@ -245,7 +245,9 @@ class World:
                 return {**pool, "status": "Pending" if pending else "Created"}
             case "/1.0/networks" if daemon.clustered:
                 return [*self.networks.values(), {"name": "eth3", "managed": False}]
-            case one if Path(one).parent == Path("/1.0/networks") and Path(one).name in self.networks:
+            case one if Path(one).parent == Path("/1.0/networks"):
+                if Path(one).name not in self.networks:
+                    raise Refused("Network not found")
                 return self.networks[Path(path).name]
             case "/1.0/instances" if daemon.clustered:
                 return [self._shown(one) for one in self.instances]

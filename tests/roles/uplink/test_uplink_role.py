@@ -75,7 +75,7 @@ async def test_first_and_second_run(mesh: Topology) -> None:
     host = Router()
     await apply(mesh, host)
     assert host.written == [UNIT_FILE, SCRIPT]
-    assert host.ran == ["systemctl daemon-reload", f"systemctl enable {UNIT}", f"systemctl restart {UNIT}"]
+    assert host.ran == [f"systemctl enable {UNIT}", f"systemctl restart {UNIT}"]
     host.forget()
     await apply(mesh, host)
     assert (host.ran, host.written) == ([], [])
@@ -86,7 +86,15 @@ async def test_killed_after_writing_the_files(mesh: Topology) -> None:
     host.files.update(UplinkRole(mesh).render(mesh.nodes[0]))
     host.on(SHOW, f"Id={UNIT}\nActiveState=inactive\nUnitFileState=disabled\nNeedDaemonReload=yes\n")
     await apply(mesh, host)
-    assert host.ran == ["systemctl daemon-reload", f"systemctl enable {UNIT}", f"systemctl restart {UNIT}"]
+    assert host.ran == [f"systemctl enable {UNIT}", f"systemctl restart {UNIT}"]
+
+
+async def test_a_changed_unit_is_read_again(mesh: Topology) -> None:
+    host = Router()
+    host.files.update(UplinkRole(mesh).render(mesh.nodes[0]))
+    host.on(SHOW, f"Id={UNIT}\nActiveState=inactive\nUnitFileState=enabled\nNeedDaemonReload=yes\n")
+    await apply(mesh, host)
+    assert host.ran == ["systemctl daemon-reload", f"systemctl restart {UNIT}"]
 
 
 async def test_what_somebody_removed_comes_back(mesh: Topology) -> None:
