@@ -7,6 +7,7 @@ from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services.ceph import FS_DUMP, OSD_DUMP, Command, survey, tell
+from meshctl.services.together import together
 from meshctl.topology import Node
 from meshctl.topology.cephpools import filesystem_pools
 
@@ -26,9 +27,8 @@ class CephFsRole(Role):
         """Start the metadata server; the first host makes the file systems as well."""
         if not self.topology.ceph.filesystems:
             return
-        if node == self.topology.nodes[0]:
-            await self._make(host)
-        await run_server(node, host)
+        first = node == self.topology.nodes[0]
+        await together(run_server(node, host), *([self._make(host)] if first else []))
 
     async def _make(self, host: Host) -> None:
         """Raises RefusedError for a file system that is on other pools."""
