@@ -146,7 +146,7 @@ async def _converge(job: Job, state: "StateFolder", log: "RunLog") -> "Report":
         cluster = Cluster(job.topology, hosts, state, wipe=job.wipe)
         await importing
         events: list[Event] = []
-        if report := await job.operation.look(cluster, events.append):
+        if report := await job.operation.look(replace(cluster, note=_note), events.append):
             await _tell(job, log, events)
             return report
         async with _locked(job, hosts, log) as lease, progress(job.options) as show:
@@ -196,3 +196,8 @@ def _show(job: Job, report: "Report", log: "RunLog") -> None:
     style = coloured(sys.stdout)
     text = summarize(report, again=job.again, log=str(log.files[-1]), style=style, verdicts=job.verdicts)
     click.echo(text, color=True)
+
+
+def _note(text: str) -> None:
+    """Before the run has begun."""
+    click.echo(f"note: {text}", err=True)

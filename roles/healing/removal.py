@@ -6,7 +6,8 @@ from meshctl.host.base import Host
 from meshctl.services import resident
 from meshctl.topology import Node
 
-from .role import FOLDER, UNIT
+from .returning import UNIT
+from .role import FOLDER
 
 
 async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:

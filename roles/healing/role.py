@@ -6,13 +6,12 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
 from meshctl.services import resident
-from meshctl.services.onhost import HEALING
 from meshctl.services.templates import environment
 from meshctl.topology import Node, endpoint
 
 from . import agent
+from .returning import UNIT, let_return, state
 
-UNIT = "meshctl-healing.service"
 FOLDER = "/usr/local/lib/meshctl/healing"
 JOURNAL = f"journalctl -u {UNIT}"
 
@@ -36,6 +35,11 @@ class HealingRole(Role):
         )
         return {resident.unit_file(UNIT): text(unit), **resident.program(agent, FOLDER)}
 
+    async def foresee(self, cluster: Cluster) -> None:
+        """Let a host that was lost take its instances back: Incus' gate would wait for what the run's lock prevents."""
+        if self.topology.heals:
+            await let_return(cluster)
+
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Start the agent, or take it away."""
         if not self.topology.heals:
@@ -50,12 +54,6 @@ class HealingRole(Role):
         """Every agent runs, and has read both Incus and Ceph."""
         said = await cluster.each(lambda _node, host: state(host)) if self.topology.heals else {}
         return [problem for name, told in said.items() for problem in problems(name, *told)]
-
-
-async def state(host: Host) -> tuple[str, str]:
-    """A word for how the host's agent finds it, and why. Empty where none runs."""
-    word, _, why = (await host.query(["cat", HEALING], ok=(0, 1))).stdout.strip().partition(" ")
-    return word, why
 
 
 def problems(host: str, word: str, why: str) -> list[Problem]:

@@ -188,3 +188,14 @@ def test_it_can_be_switched_off(lab, tmp_path):
     lab.ok("bootstrap", str(off), "--yes")
     lab.ssh("node2", "! systemctl is-active meshctl-healing && ! test -e /usr/local/lib/meshctl/healing")
     assert lab.report("bootstrap", str(off), "--yes")["changed"] == 0
+
+
+def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab):
+    lab.ssh("node1", "ceph config-key rm meshctl/healing/node3")  # or it flaps
+    lab.ssh("node1", "echo >>/etc/sysctl.d/90-meshctl.conf")  # with nothing to change it would take no lock
+    with without_power(lab, "node3"):
+        taken_over(lab, "node3")
+    done = lab.call("bootstrap", lab.topology, "--yes")
+    assert done.returncode == 0, done.stderr
+    assert "node3 was lost and is taking its instances back" in done.stderr
+    restored(lab, "node3")

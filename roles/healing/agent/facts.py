@@ -6,6 +6,9 @@ from typing import Any
 
 from meshctl.services.onhost import Daemons
 
+LOCKED = "a run of meshctl holds the lock"
+"""Why a host doesn't return yet."""
+
 KEYS = "meshctl/healing/"
 
 NORMAL, EVACUATED = 0, 2

@@ -10,7 +10,7 @@ from meshctl.services.onhost import HEALING, Daemons, operated
 
 from . import facts
 from .comeback import Comeback
-from .facts import KEYS, Member, Storage
+from .facts import KEYS, LOCKED, Member, Storage
 from .failover import Failover
 from .takeover import Takeover
 from .watch import Watch
@@ -106,7 +106,7 @@ class Agent:
         elif member and not out:
             self.state = ("watching", "")
         elif member and self._locked():
-            self.state = ("returning", "a run of meshctl holds the lock")
+            self.state = ("returning", LOCKED)
         elif member:
             self.state = self._comeback.restore(member, storage)
 

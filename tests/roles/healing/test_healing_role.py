@@ -1,11 +1,15 @@
 """The agent is installed where it can help, and `status` passes on what it says."""
 
+import json
 from dataclasses import replace
 
 import pytest
 
+from meshctl.roles.healing import returning
+from meshctl.roles.healing.agent.facts import LOCKED
 from meshctl.roles.healing.role import UNIT, HealingRole
 from meshctl.roles.healing.status import condition
+from meshctl.services.ceph import ASK
 from meshctl.services.onhost import HEALING
 from meshctl.topology.settings import Incus
 from tests.clusters import cluster_of
@@ -45,3 +49,28 @@ async def test_status_and_gate_agree(said, state, issues, problems):
     seen = await condition(cluster)
     assert (seen.state, [one.issue for one in seen.findings], len(seen.problems)) == (state, issues, problems)
     assert list(seen.problems) == await HealingRole(cluster.topology).verify(cluster)
+
+
+@pytest.mark.parametrize(
+    ("said", "out", "at_boot", "waits"),
+    [
+        ("", True, "enabled", True),
+        ("fenced disks are open", True, "enabled", True),
+        ("returning down: osd.2", True, "enabled", True),
+        ("starting", False, "enabled", False),  # evacuated by an operator, or not at all
+        ("", True, "", False),  # a new machine in its place
+        ("flapping it was lost 3 times", True, "enabled", False),
+        (f"returning {LOCKED}", True, "enabled", False),
+    ],
+)
+async def test_a_run_waits_for_a_host_that_returns_by_itself(monkeypatch, said, out, at_boot, waits):
+    monkeypatch.setattr(returning, "SECONDS", 0)  # and goes on when it doesn't
+    notes = []
+    cluster = replace(cluster_of(golden.topology("triangle")), note=notes.append)
+    record = [{"status": 0, "output": json.dumps({"out": out}), "error": ""}]
+    for host in cluster.hosts.values():
+        host.on(f"cat {HEALING}", "watching").on(f"{ASK} *meshctl/healing/node3*", json.dumps(record))
+    lost = cluster.hosts["node3"].on(f"cat {HEALING}", said)
+    lost.on("systemctl show *", f"Id={UNIT}\nActiveState=active\nUnitFileState={at_boot}\n")
+    await HealingRole(cluster.topology).foresee(cluster)
+    assert [note.split()[0] for note in notes] == ["node3"] * waits
