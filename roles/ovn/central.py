@@ -9,6 +9,7 @@ from typing import Any
 from meshctl.errors import CommandTimeout
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output
+from meshctl.services.removal import erase
 from meshctl.services.units import Unit, refuse_masked, start_units, units
 from meshctl.topology import Node, Topology
 
@@ -135,6 +136,11 @@ async def look(host: Host, topology: Topology, stores: Mapping[str, parse.Store]
     northd = next((arguments for arguments in running if "ovn-northd" in arguments), frozenset())
     asleep = tuple(unit for unit in UMBRELLAS if not seen[unit].enabled)
     return Seen(servers, Northd(seen[NORTHD], northd), seen[CONTROLLER].active, seen[FORWARDER].active, asleep)
+
+
+async def erase_drafts(host: Host, topology: Topology) -> None:
+    """No server ever reads one. After a loss of power ovn-ctl joins by itself, and the draft is never needed again."""
+    await erase(host, *(database.draft for database in databases(topology)), reason="left by an interrupted run")
 
 
 async def running_processes(host: Host, names: str) -> tuple[frozenset[str], ...]:

@@ -67,7 +67,9 @@ class Ovn(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Databases first, both at once; then northd and the controller: too early they fail and wait for seconds."""
         stores = self._stores.get(node.name) or await central.look_at_stores(host, self.topology)
-        seen, switch = await asyncio.gather(central.look(host, self.topology, stores), chassis.look(host))
+        seen, switch, _ = await asyncio.gather(
+            central.look(host, self.topology, stores), chassis.look(host), central.erase_drafts(host, self.topology)
+        )
         written = await host.put(self.render(node))
         if seen.asleep:
             await host.run(["systemctl", "enable", *seen.asleep], reason="OVN would not start at boot")

@@ -76,6 +76,7 @@ class OvnHost(FakeHost):
             "sh": self._shell,
             "ps": self._ps,
             "mv": self._move,
+            "rm": self._remove,
             "ovs-appctl": self._status,
             "ovsdb-client": self._query,
             "ovs-vsctl": self._switch,
@@ -118,6 +119,8 @@ class OvnHost(FakeHost):
         script, args = argv[1], argv[3:]
         if "head -c 13" in script:
             return self._store(args[0])
+        if args and all(path.endswith(".draft") for path in args):
+            return "".join(f"{path}\n" for path in args if path in self.drafts)
         if "ovsdb-tool" in script:
             kind, draft, *rest = args
             self.drafts[draft] = kind
@@ -146,6 +149,11 @@ class OvnHost(FakeHost):
         assert letter not in self.active, "a running server's file was replaced"
         del self.drafts[argv[-2]]
         self.stores[letter] = "clustered"
+        return ""
+
+    def _remove(self, argv: list[str]) -> str:
+        for path in argv[argv.index("--") + 1 :]:
+            del self.drafts[path]
         return ""
 
     def _ps(self, argv: list[str]) -> str:

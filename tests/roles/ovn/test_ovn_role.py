@@ -356,3 +356,14 @@ async def test_dead_daemons_are_problems_not_crashes(lab: Lab) -> None:
     lab.hosts["node3"].on("systemctl show *", northd.format("masked"))
     found = await Ovn(lab.mesh).verify(lab.cluster)
     assert "ovn-northd" not in {p.what for p in found if p.host == "node3"}, "an upgrade has masked it"
+
+
+async def test_a_draft_goes_when_the_host_has_joined_without_it(lab: Lab) -> None:
+    """It lost its power before the draft was in place, and ovn-ctl joined the cluster at boot."""
+    await lab.run()
+    lab.forget()
+    draft = "/var/lib/ovn/ovnnb_db.db.draft"
+    lab.hosts["node3"].drafts[draft] = "join-cluster"
+    await lab.run()
+    assert lab.changes == [f"node3: rm -rf --one-file-system -- {draft}"]
+    lab.assert_done()
