@@ -1,7 +1,6 @@
 """A host that was taken over returns by itself, but not while a run holds the lock: so a run lets it go first."""
 
 import json
-from contextlib import suppress
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, WaitError
@@ -31,8 +30,10 @@ async def let_return(cluster: Cluster) -> None:
     well = [cluster.hosts[name] for name, (word, _) in said.items() if word == "watching"]
     for name, told in said.items():
         if well and _on_its_way(*told):
-            with suppress(HostError, WaitError):
+            try:
                 await _wait(cluster, cluster.hosts[name], well[0])
+            except (HostError, WaitError) as error:
+                cluster.note(f"going on without the return of {name}: {error}")
 
 
 async def _wait(cluster: Cluster, host: Host, other: Host) -> None:
@@ -43,7 +44,7 @@ async def _wait(cluster: Cluster, host: Host, other: Host) -> None:
     async def still() -> str:
         return _on_its_way(*await state(host))
 
-    cluster.note(f"{host.name} was lost and is taking its instances back: waiting, {host.patience(SECONDS)} s at most")
+    cluster.note(f"{host.name} was lost and is taking its instances back ({host.patience(SECONDS)} s at most)")
     await host.until("the return of its instances", still, timeout=SECONDS, every=0.5)
 
 

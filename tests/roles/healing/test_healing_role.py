@@ -73,4 +73,4 @@ async def test_a_run_waits_for_a_host_that_returns_by_itself(monkeypatch, said, 
     lost = cluster.hosts["node3"].on(f"cat {HEALING}", said)
     lost.on("systemctl show *", f"Id={UNIT}\nActiveState=active\nUnitFileState={at_boot}\n")
     await HealingRole(cluster.topology).foresee(cluster)
-    assert [note.split()[0] for note in notes] == ["node3"] * waits
+    assert [note.partition("node3")[0] for note in notes] == ["", "going on without the return of "] * waits
