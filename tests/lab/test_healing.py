@@ -182,14 +182,6 @@ def test_after_a_loss_of_all_power_instances_start_where_they_were_in_their_orde
     wait_until_healthy(lab, 180)
 
 
-def test_it_can_be_switched_off(lab, tmp_path):
-    off = tmp_path / "off.yaml"
-    off.write_text(f"{Path(lab.topology).read_text()}\nincus: {{healing: off}}\n")
-    lab.ok("bootstrap", str(off), "--yes")
-    lab.ssh("node2", "! systemctl is-active meshctl-healing && ! test -e /usr/local/lib/meshctl/healing")
-    assert lab.report("bootstrap", str(off), "--yes")["changed"] == 0
-
-
 def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab):
     lab.ssh("node1", "ceph config-key rm meshctl/healing/node3")  # or it flaps
     lab.ssh("node1", "echo >>/etc/sysctl.d/90-meshctl.conf")  # with nothing to change it would take no lock
@@ -199,3 +191,11 @@ def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab):
     assert done.returncode == 0, done.stderr
     assert "node3 was lost and is taking its instances back" in done.stderr
     restored(lab, "node3")
+
+
+def test_it_can_be_switched_off(lab, tmp_path):
+    off = tmp_path / "off.yaml"
+    off.write_text(f"{Path(lab.topology).read_text()}\nincus: {{healing: off}}\n")
+    lab.ok("bootstrap", str(off), "--yes")
+    lab.ssh("node2", "! systemctl is-active meshctl-healing && ! test -e /usr/local/lib/meshctl/healing")
+    assert lab.report("bootstrap", str(off), "--yes")["changed"] == 0
