@@ -1,10 +1,8 @@
 """A cluster that the first release built, taken over by today's code while it works."""
 
-import io
 import json
 import subprocess
 import sys
-import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -25,8 +23,7 @@ def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The first release's source."""
     folder = tmp_path_factory.mktemp("released")
     archive = subprocess.run(["git", "archive", FIRST_RELEASE], cwd=ROOT, capture_output=True, check=True).stdout
-    with tarfile.open(fileobj=io.BytesIO(archive)) as source:
-        source.extractall(folder, filter="data")
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)  # Debian 12's tarfile has no filters
     return folder
 
 

@@ -262,7 +262,7 @@ async def add(box: Box, file: Path) -> None:
     box.boot.chmod(0o755)
     with tarfile.open(file) as tar:
         for name in ("vmlinuz", "initrd.img"):
-            tar.extract(name, box.boot, filter="data")
+            (box.boot / name).write_bytes(tar.extractfile(name).read())  # Debian 12's tarfile has no filters
             (box.boot / name).chmod(0o644)
     await run(["vagrant", "box", "add", "--force", "--name", NAME, str(file)], seconds=600)
 
