@@ -33,6 +33,7 @@ ELSEWHERE = (
     "vtysh",
     "meshctl.services.disks.facts",
     "meshctl.services.disks.label",
+    "meshctl.services.storagepools.parse",
 )
 """Modules with parsers beside the roles' `parse.py`."""
 
@@ -40,7 +41,11 @@ BESIDE = ("certify", "discover")
 """Packages beside the roles that have a `parse.py`; their captured output is in tests/unit."""
 
 NO_PARSER = {
-    *("ceph_config.parse.render_keyring", "ceph_osd.parse.memory_target", "incus_storage.parse.placeholder"),
+    *(
+        "ceph_config.parse.render_keyring",
+        "ceph_osd.parse.memory_target",
+        "meshctl.services.storagepools.parse.placeholder",
+    ),
     *("pki.parse.fault", "pki.parse.issuer_of", "pki.parse.holds", "pki.parse.in_common"),
     *("incus_network.nb.command", "incus_network.nb.connection"),
 }

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from meshctl.errors import CommandError, RefusedError
-from meshctl.roles.incus_storage import locks, parse
 from meshctl.roles.incus_storage.role import IncusStorageRole
 from meshctl.services import incus as incusapi
+from meshctl.services.storagepools import locks, parse
 from meshctl.topology import Topology
 from tests.roles import golden, incusworld
 from tests.roles.incusworld import IncusHost, KilledError, World

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from meshctl.errors import HostsError, MeshctlError, RefusedError
-from meshctl.roles.incus_storage import access, wanted
-from meshctl.roles.incus_storage.role import IncusStorageRole
+from meshctl.roles.incus_pools.role import IncusPoolsRole
 from meshctl.services import ceph
+from meshctl.services.storagepools import access, wanted
 from meshctl.topology import load
 from meshctl.topology.pools import PoolSection
 from tests.roles import golden, incusworld
@@ -50,11 +50,11 @@ def hosts(topology, incus):
 
 async def apply(topology, hosts, notes=None):
     cluster = incusworld.cluster(topology, hosts, [] if notes is None else notes)
-    await IncusStorageRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
+    await IncusPoolsRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
 
 
 async def verify(topology, hosts):
-    return [p.what for p in await IncusStorageRole(topology).verify(incusworld.cluster(topology, hosts, []))]
+    return [p.what for p in await IncusPoolsRole(topology).verify(incusworld.cluster(topology, hosts, []))]
 
 
 async def test_they_are_made_once_on_every_member(topology, hosts, incus):
@@ -140,7 +140,7 @@ def disk(path: str, head: bytes, signatures: str) -> str:
 
 
 async def foresee(topology, hosts):
-    await IncusStorageRole(topology).foresee(incusworld.cluster(topology, hosts, []))
+    await IncusPoolsRole(topology).foresee(incusworld.cluster(topology, hosts, []))
 
 
 async def test_disks_with_data_and_kernels_that_lack_something_are_refused_first(topology, hosts):

@@ -56,14 +56,3 @@ def _settings(host: str, pool: Wanted, there: Resource, command: str) -> list[Pr
         )
         for key, value in incusapi.differing(pool.config, there.config).items()
     ]
-
-
-def root(host: str, devices: Mapping[str, Mapping[str, str]]) -> list[Problem]:
-    """Any root disk in the default profile; a user's own will do."""
-    if any(device.get("type") == "disk" and device.get("path") == "/" for device in devices.values()):
-        return []
-    what = "the default profile has no root disk"
-    seen = ", ".join(devices) or "no device"
-    return [
-        Problem(host, what, "a disk with path=/", seen, "incus profile show default", "Run bootstrap: it adds one.")
-    ]

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
-from urllib.parse import quote
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.existing import Existing, Inventory, Omission, together
@@ -11,9 +10,9 @@ from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services import written
 from meshctl.services.incus import Resource
+from meshctl.services.storagepools import wanted
+from meshctl.services.storagepools.sources import members_own, source
 from meshctl.topology.pools import MEMBERS_OWN
-
-from . import wanted
 
 _PLACES = {"ceph": ("ceph.osd.pool_name", "source"), "cephfs": ("cephfs.path", "source")}
 _DRIVERS = ("dir", "btrfs", "lvm", "zfs")
@@ -21,9 +20,6 @@ _USUAL = {"ceph.osd.pg_num": "32", "ceph.cluster_name": "ceph", "cephfs.cluster_
 """What Incus itself takes."""
 _CHOSEN = MEMBERS_OWN | _USUAL.keys() | {key for keys in _PLACES.values() for key in keys}
 """Settings that a pool has where nobody states them."""
-_INCUS = "/var/lib/incus/"
-_INITIAL = "volatile.initial_source"
-"""The source as it was stated: Incus replaces a disk by its UUID, a volume group by its name."""
 
 
 async def existing(cluster: Cluster) -> Inventory:
@@ -65,20 +61,6 @@ async def _pool(host: Host, pool: Resource) -> Inventory:
     differing = _differing(thing, members.values())
     omitted = (*differing, *written.secrets(thing, config), *written.described(thing, pool.description))
     return Inventory({("incus", "storage", pool.name): section}, omitted)
-
-
-async def members_own(host: Host, pool: Resource) -> dict[str, Mapping[str, str]]:
-    """What each of them has for itself."""
-    names = sorted(pool.locations)
-    paths = (f"/1.0/storage-pools/{quote(pool.name)}?target={quote(name)}" for name in names)
-    configs = await asyncio.gather(*(incusapi.read(host, path, incusapi.config) for path in paths))
-    return dict(zip(names, configs, strict=True))
-
-
-def source(config: Mapping[str, str]) -> str:
-    """The disk or folder that was stated; "" for a place of Incus' own."""
-    place = config.get(_INITIAL) or config.get("source", "")
-    return "" if place.startswith(_INCUS) else place
 
 
 def _differing(thing: str, members: Collection[Mapping[str, str]]) -> Iterator[Omission]:

@@ -1,6 +1,6 @@
 """Pools on each host's own disk or folder: whether a host can have them, before anything is changed anywhere."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostsError, RefusedError
@@ -83,9 +83,3 @@ def _disks(topology: Topology, node: Node, new: Mapping[str, Wanted]) -> dict[st
     """The disks of pools that aren't there yet, with the pool's name."""
     found = {topology.incus.storage[name].disk(node.name): name for name in new}
     return {path: name for path, name in found.items() if path}
-
-
-def lines(pools: list[str]) -> Iterator[str]:
-    """What is said of pools that the topology no longer names."""
-    for name in pools:
-        yield f"the topology no longer names the storage pool {name}: it is left as it is, with its data"

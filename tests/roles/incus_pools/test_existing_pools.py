@@ -1,9 +1,9 @@
 """What Incus has of storage pools becomes a file that a bootstrap has nothing to do for."""
 
-from meshctl.roles.incus_storage.existing import EXISTING
+from meshctl.roles.incus_pools.existing import EXISTING
 from tests.roles import golden, incusworld
 from tests.roles.importing import imported, omitted
-from tests.roles.incus_storage.test_further_pools import POOLS, apply, hosts, incus, topology, verify
+from tests.roles.incus_pools.test_further_pools import POOLS, apply, hosts, incus, topology, verify
 
 __all__ = ["hosts", "incus", "topology"]
 CEPH = POOLS.partition("incus:")[0]
@@ -41,7 +41,7 @@ async def test_what_is_on_unknown_things_is_left_out(topology, hosts, incus):
         **pool,
     }
     incus.pools["far"] = {"name": "far", "driver": "truenas", "config": {}, **pool}
-    incus.pools["remote"]["config"]["volume.size"] = "20GiB"
+    incus.pools["remote"] = {"name": "remote", "driver": "ceph", "config": {"volume.size": "20GiB"}, **pool}
     incus.of_members["scratch", "node1"]["size"] = "5GiB"
     found = await imported(EXISTING, incusworld.cluster(topology, hosts, []), BEFORE.replace("ssd: {}", ""))
     assert found.added == ("incus.storage.scratch", "incus.storage.fast", "incus.storage.shared")

@@ -5,7 +5,7 @@ from meshctl.errors import HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services.incus import Resource, Wanted
 
-from . import existing, judge, wanted
+from . import judge, sources, wanted
 
 _OWN = "a place of Incus' own"
 
@@ -15,9 +15,9 @@ async def refuse(host: Host, cluster: Cluster, pool: Wanted, there: Resource) ->
     if pool.kind in {"ceph", "cephfs"}:
         moved = {host.name: (judge.place(there), wanted.place(pool))}
     else:
-        seen = await existing.members_own(host, there)
+        seen = await sources.members_own(host, there)
         moved = {
-            name: (existing.source(seen[name]), config.get("source", "")) for name, config in pool.per_member.items()
+            name: (sources.source(seen[name]), config.get("source", "")) for name, config in pool.per_member.items()
         }
     differ = [(name, *places) for name, places in moved.items() if places[0] != places[1]]
     others = [one for one in differ if not await _same(cluster.hosts[one[0]], *one[1:])]

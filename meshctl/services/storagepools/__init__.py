@@ -1,0 +1,1 @@
+"""Storage pools of Incus: as the topology wants them, made, and judged."""

@@ -1,0 +1,1 @@
+"""Storage of the Incus cluster: the pools of `incus.storage`."""

@@ -1,0 +1,46 @@
+"""The storage pools of `incus.storage`, on every member. The smoke test needs none of them, and runs meanwhile."""
+
+from typing import ClassVar
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.role import Problem, Role, Scope
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services.storagepools import judge, making, wanted
+from meshctl.topology import Node
+
+from . import local
+
+
+class IncusPoolsRole(Role):
+    """The pools beside the one that every cluster has."""
+
+    name: ClassVar[str] = "incus_pools"
+    summary: ClassVar[str] = "Incus' further storage pools, on every member"
+    needs: ClassVar[frozenset[str]] = frozenset({"incus_storage"})
+    scope: ClassVar[Scope] = Scope.CLUSTER
+
+    async def foresee(self, cluster: Cluster) -> None:
+        """Refuse pools that a host can't have, before the first change."""
+        await local.foresee(cluster, wanted.further(self.topology))
+
+    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        """Make the pools, one after the other as Incus does, and correct the settings that the topology states."""
+        del node
+        pools = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
+        for pool in wanted.further(self.topology):
+            there = pools.get(pool.name)
+            incusapi.refuse_other(host, pool, there)
+            await making.converge(host, cluster, pool, there)
+            if there and there.created_on(pool.per_member):
+                await incusapi.correct(host, pool, there)
+        for name in incusapi.undeclared(pools.values(), self.topology.incus.storage):
+            cluster.note(f"the topology no longer names the storage pool {name}: it is left as it is, with its data")
+
+    async def verify(self, cluster: Cluster) -> list[Problem]:
+        """Each pool is Created on all members, on the Ceph pool or CephFS stated, with the settings stated."""
+        host, further = cluster.leader, wanted.further(self.topology)
+        if not further:
+            return []
+        pools = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
+        return [problem for pool in further for problem in judge.pool(host.name, pool, pools)]
