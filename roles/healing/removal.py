@@ -6,8 +6,8 @@ from meshctl.host.base import Host
 from meshctl.services import resident
 from meshctl.topology import Node
 
-from .returning import UNIT
 from .role import FOLDER
+from .service import UNIT
 
 
 async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:

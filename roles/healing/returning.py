@@ -6,22 +6,14 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import ask
-from meshctl.services.onhost import HEALING
 from meshctl.services.parsing import parser
 from meshctl.services.units import units
 
 from .agent.facts import KEYS, LOCKED
-
-UNIT = "meshctl-healing.service"
+from .service import UNIT, state
 
 SECONDS = 150
 """For its daemons to start, the half minute that all must be well, and its instances to move."""
-
-
-async def state(host: Host) -> tuple[str, str]:
-    """A word for how the host's agent finds it, and why. Empty where none runs."""
-    word, _, why = (await host.query(["cat", HEALING], ok=(0, 1))).stdout.strip().partition(" ")
-    return word, why
 
 
 async def let_return(cluster: Cluster) -> None:

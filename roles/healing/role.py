@@ -10,7 +10,8 @@ from meshctl.services.templates import environment
 from meshctl.topology import Node, endpoint
 
 from . import agent
-from .returning import UNIT, let_return, state
+from .returning import let_return
+from .service import UNIT, state
 
 FOLDER = "/usr/local/lib/meshctl/healing"
 JOURNAL = f"journalctl -u {UNIT}"

@@ -16,8 +16,8 @@ from meshctl.contract.condition import (
 )
 from meshctl.topology import Topology
 
-from .returning import state
 from .role import JOURNAL, problems
+from .service import state
 
 FLAPPING = KnownIssue("flapping-host", "A host was lost three times within a day: it gets no instances back by itself.")
 FENCED = KnownIssue("fenced-host", "A host that was taken over still has disks on Ceph open: Ceph refuses its clients.")
