@@ -38,9 +38,9 @@ class CephFsRole(Role):
         for name, stated in self.topology.ceph.filesystems.items():
             metadata, data = filesystem_pools(self.topology, name)
             seen = there.get(name)
-            if seen is None:
-                new = {"prefix": "fs new", "fs_name": name, "metadata": metadata.name, "data": data.name}
-                await tell(host, [new], reason=f"there is no file system {name}")
+            if seen is None:  # not by `tell`: the command has a parameter `data`, which is a word of ceph-ask
+                argv = ["ceph", "--connect-timeout", host.patience(10), "fs", "new", name, metadata.name, data.name]
+                await host.run(argv, reason=f"there is no file system {name}")
             elif not {pools.get(metadata.name), pools.get(data.name)} <= seen.pools:
                 on = ", ".join(sorted(pool for pool, number in pools.items() if number in seen.pools))
                 raise RefusedError(

@@ -29,6 +29,9 @@ def cluster() -> Cluster:
         folder = f"/var/lib/ceph/mds/ceph-{host.name}"
         there = partial(host.on, f"test -s {folder}/keyring")
         there(status=1).on(f"sh -c * sh {folder} mds.{host.name} 10 mon *", then=there)
+    new = {"prefix": "fs new", "fs_name": "shared", "metadata": "cephfs.shared.meta", "data": "cephfs.shared.data"}
+    words = " ".join(list(new.values())[1:])
+    hosts[0].on(f"ceph --connect-timeout 10 fs new {words}", then=lambda: world.answer(new))
     return cluster_of(mesh(), hosts)
 
 
