@@ -2,7 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
+from contextlib import asynccontextmanager
 from typing import NoReturn
 
 from meshctl.errors import CommandTimeout, ConnectionLost, HostError
@@ -31,13 +32,26 @@ class ImpatientHost(ReadOnlyHost):
         ok: Collection[int] | None = (0,),
     ) -> Result:
         """Ask for as long as there is time left; see Host."""
+        async with self._in_time(argv, timeout) as limit:
+            return await super().query(argv, stdin=stdin, timeout=limit, ok=ok)
+
+    async def differing(self, files: Files) -> frozenset[str]:
+        """Compare for as long as there is time left; see Host."""
+        if not files:
+            return frozenset()
+        async with self._in_time(["stat", *files], QUERY_TIMEOUT):
+            return await super().differing(files)
+
+    @asynccontextmanager
+    async def _in_time(self, argv: Sequence[str], seconds: float) -> AsyncIterator[float]:
+        """Ends what is within at the deadline; gives the seconds that a command may take."""
         left = self._deadline - time.monotonic()
         if left <= MARGIN:
             raise CommandTimeout(self.name, argv, 0)
-        limit = min(timeout, left - MARGIN)
+        limit = min(seconds, left - MARGIN)
         try:
             async with asyncio.timeout(left):
-                return await super().query(argv, stdin=stdin, timeout=limit, ok=ok)
+                yield limit
         except TimeoutError:
             raise CommandTimeout(self.name, argv, limit) from None
         except ConnectionLost as error:

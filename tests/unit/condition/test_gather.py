@@ -15,7 +15,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, Part, State
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import CommandTimeout, ConnectError, ConnectionLost, HostError
-from meshctl.host.base import Host, Result
+from meshctl.host.base import Files, Host, Result, text
 from meshctl.host.clusterlock import Shown
 from meshctl.host.fake import FakeHost
 from meshctl.host.holder import Holder
@@ -40,6 +40,10 @@ class Mute(FakeHost):
     ) -> Result:
         await asyncio.sleep(3600)
         raise AssertionError("nobody waits for so long")
+
+    async def differing(self, files: Files) -> frozenset[str]:
+        await self.query(["stat", *files])
+        return frozenset()
 
 
 class Gone(FakeHost):
@@ -102,6 +106,13 @@ async def test_an_impatient_host_names_the_command() -> None:
         await host.query(["ip", "addr"])
     with pytest.raises(CommandTimeout, match="within 0 s"):
         await host.query(["ip", "addr"])
+
+
+async def test_comparing_files_ends_with_the_examination_too() -> None:
+    host = ImpatientHost(Mute("node1"), time.monotonic() + 0.3)
+    async with asyncio.timeout(30):
+        with pytest.raises(CommandTimeout, match="`stat /etc/hostname` did not finish"):
+            await host.differing({"/etc/hostname": text("node1\n")})
 
 
 async def test_nothing_can_be_changed() -> None:
