@@ -22,6 +22,9 @@ def says_so(path: str, content: bytes) -> bool:
 
 
 def same_but_for_comments(path: str, there: bytes, wanted: bytes) -> bool:
-    """Whether a file that meshctl wrote at `path` only has other comments than the one it would write now."""
-    ours = says_so(path, there) and says_so(path, wanted)
+    """Whether a file that meshctl wrote at `path` only has other comments than the one it would write now.
+
+    A file without the header has no comments: every line of it counts.
+    """
+    ours = says_so(path, there) and HEADER.encode() in wanted
     return ours and _COMMENTS.sub(b"", there) == _COMMENTS.sub(b"", wanted)

@@ -29,6 +29,7 @@ def test_what_an_earlier_version_wrote_is_the_same(path: str, there: str, wanted
         (CONF, NOW.replace("fsid = 1", "# fsid = 1"), NOW),
         (CONF, NOW.replace("fsid = 1", "fsid = 2"), NOW),
         ("/usr/local/lib/meshctl/x", SCRIPT.replace("/bin/sh", "/bin/bash"), SCRIPT),
+        ("/etc/motd.d/meshctl", "node1\n", "node1\n# ops is our channel\n"),  # no header: no comments
     ],
 )
 def test_another_setting_or_another_owner_is_a_difference(path: str, there: str, wanted: str) -> None:
