@@ -15,7 +15,7 @@ from .golden import topology
 FIRST = re.compile(f"(#!.*\n)?[#!] {re.escape(HEADER)}\n")
 ROLES = discover()
 BARE = {"/etc/hostname", "/etc/openvswitch/system-id.conf"}
-"""A name each, and no comment."""
+"""Files whose format has no comments."""
 
 
 def former(file: File) -> File:
@@ -28,6 +28,7 @@ def former(file: File) -> File:
 async def test_the_header_is_the_same_everywhere_and_another_one_no_change(name: str) -> None:
     for mesh in map(topology, ("triangle", "uplink", "bonded")):
         files = ROLES[name](mesh).render(mesh.nodes[0])
-        assert {path for path, file in files.items() if not FIRST.match(file.content.decode())} <= BARE
+        without = {path for path, file in files.items() if not FIRST.match(file.content.decode())}
+        assert without <= BARE, "begin it with HEADER; if its format has no comments, add it to BARE above"
         host = FakeHost(files={path: former(file) for path, file in files.items()})
         assert await host.put(files) == frozenset()
