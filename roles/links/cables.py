@@ -63,6 +63,12 @@ def check(node: Node, links: Mapping[str, Link], known: Mapping[str, str]) -> It
                 f"ip link show {port.nic}",
                 f"Is the cable in, and is {'the switch' if port.shared else port.peer} switched on?",
             )  # fmt: skip
+        elif link and link.tentative and not port.address:  # pings would be lost, and each be waited for
+            yield Problem(
+                node.name, f"{port.nic} can't use its link-local address (cable {_cable_name(node, port.nic)})",
+                "a confirmed address", "a tentative one", f"ip -6 addr show {port.nic}",
+                "That takes two seconds. `dadfailed` means that the other end has the same: are MAC addresses equal?",
+            )  # fmt: skip
 
 
 def _cable_name(node: Node, nic: str) -> str:

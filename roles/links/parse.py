@@ -26,6 +26,8 @@ class Link:
     mac: str = ""
     master: str = ""
     """The bond or bridge it is a member of."""
+    tentative: bool = False
+    """Its link-local addresses can't be used: the kernel is looking for duplicates, or has found one."""
 
 
 @parser
@@ -36,6 +38,7 @@ def links(text: str) -> dict[str, Link]:
 
 def _link(entry: Mapping[str, Any]) -> Link:
     addresses = [a for a in entry.get("addr_info", ()) if a.get("family") in {"inet", "inet6"}]
+    local = [a for a in addresses if a["family"] == "inet6" and a.get("scope") == "link"]
     return Link(
         name=entry["ifname"],
         index=int(entry["ifindex"]),
@@ -45,6 +48,7 @@ def _link(entry: Mapping[str, Any]) -> Link:
         addresses=frozenset(ip_interface(f"{a['local']}/{a['prefixlen']}") for a in addresses),
         mac=str(entry.get("address", "")),
         master=str(entry.get("master", "")),
+        tentative=bool(local) and all(a.get("tentative") for a in local),
     )
 
 
