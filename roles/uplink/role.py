@@ -59,9 +59,9 @@ class UplinkRole(Role):
         if SCRIPT in differing and unit[UNIT].runs:
             await stop(host, UNIT, reason="another device or other rules take their place", disable=False)
         written = await host.put(files)
-        if not unit[UNIT].enabled:  # which has systemd read units again, too
-            await host.run(["systemctl", "enable", UNIT], reason="the next boot would not make it")
-        elif written or unit[UNIT].stale:
+        if not unit[UNIT].enabled:  # with `--root` systemd doesn't read all its units again
+            await host.run(["systemctl", "--root=/", "enable", UNIT], reason="the next boot would not make it")
+        if (written or unit[UNIT].stale) and (await units(host, UNIT))[UNIT].stale:
             await host.run(["systemctl", "daemon-reload"], reason=f"{UNIT} has changed")
         if reason := "; ".join(await _missing(host)):
             await start_units(host, UNIT, reason=reason, restart=True)
