@@ -11,6 +11,7 @@ import re
 import subprocess
 import sys
 import time
+import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -28,7 +29,8 @@ KEY_FILES = (
     "find /etc/ovn/pki /etc/ceph /var/lib/ceph /var/lib/incus /etc/ssh -xdev -type f "
     r"\( -name '*.key' -o -name 'key.pem' -o -name '*keyring' -o -name 'ssh_host_*_key' \) 2>/dev/null"
 )
-PASSWORD = "zufrieden-mit-7-Birnen"  # noqa: S105  (what the search is to find)
+PASSWORD = f"zufrieden-{uuid.uuid4().hex}"
+"""What the search is to find; new each time, or every other checkout on this machine would have it."""
 LARGEST_KEY = 100_000
 NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
 
