@@ -158,7 +158,7 @@ def _roles(name: str, look: Look, rows: tuple[Chassis, ...] | None) -> list[str]
         f"{letter} leader" for letter, status in look.daemons.servers.items() if status and status.role == "leader"
     ]
     northd = ["active northd"] if look.daemons.northd == "active" else []
-    gateway = ["uplink gateway"] if any(row.gateway and row.name == name for row in rows or ()) else []
+    gateway = ["gateway chassis"] if any(row.gateway and row.name == name for row in rows or ()) else []
     return [*leads, *northd, *gateway]
 
 

@@ -19,7 +19,7 @@ def test_a_healthy_cluster() -> None:
     found = judge(MESH, healthy(), {})
     assert (found.state, found.findings, found.problems) == (State.HEALTHY, (), ())
     assert found.detail == "nb 3/3 voters, led by node1; sb 3/3 voters, led by node1; 3 chassis"
-    assert found.nodes["node1"].detail == "nb leader, sb leader, active northd, uplink gateway"
+    assert found.nodes["node1"].detail == "nb leader, sb leader, active northd, gateway chassis"
     assert [(one.alive, one.voters, one.leader) for one in found.quorums] == [
         (frozenset(NAMES), frozenset(NAMES), "node1")
     ] * 2
