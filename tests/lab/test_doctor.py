@@ -13,7 +13,6 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from meshctl.condition.gather import known_issues
 from meshctl.lab.names import paths
 from meshctl.pki.ca import Authority
 from meshctl.state import StateFolder
@@ -277,13 +276,3 @@ def test_half_joined_incus_member(cluster: Lab) -> None:
     until(cluster, lambda report: finds(report, "half-joined-incus-member", "node3", "node1 does not list it"))
     assert cluster.bootstrap()["ok"]
     until(cluster, lambda report: not report["issues"])  # Ceph still tells of the slow heartbeats of tests before
-
-
-def test_every_issue_is_made_here() -> None:
-    """But for those of test_recover.py (a single OSD), test_protocols.py (signed OSPF) and test_osds.py.
-
-    The lab's disks have no SMART that could announce a failure.
-    """
-    made = {issue.name for issue in ISSUES} | {"half-joined-incus-member", "certificate-expiring"}
-    made |= {"stalled-single-copy", "other-routing-key", "dead-disk", "failing-disk"}
-    assert made == known_issues().keys()

@@ -1,0 +1,16 @@
+"""Whoever adds a known issue makes it on a real cluster, too. The lab's long tests run seldom; this one always."""
+
+from pathlib import Path
+
+from meshctl.condition.gather import known_issues
+
+LAB = Path(__file__).parents[2] / "lab"
+ON_FAKES_ALONE = {
+    "failing-disk",  # the lab's disks have no SMART
+    "fenced-host",  # needs a host whose disks stay open although its agent has killed the instances
+}
+
+
+def test_every_known_issue_is_looked_for_in_the_lab():
+    tests = "".join(path.read_text() for path in LAB.glob("test_*.py"))
+    assert {name for name in known_issues() if f'"{name}"' not in tests} == ON_FAKES_ALONE
