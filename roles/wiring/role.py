@@ -96,5 +96,5 @@ def _unproven(cable: Cable) -> Problem:
     return Problem(
         cable.a.node, f"unknown whether {cable} is plugged in like that", "both ends know each other",
         "at least one of them has no recent packet of the other", f"ip neigh show dev {cable.a.nic}",
-        "Bootstrap finds out, by frames that need no address.", unproven=True,
+        "Bootstrap finds out, by frames that need no address; with --only, name wiring too.", unproven=True,
     )  # fmt: skip
