@@ -18,7 +18,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from meshctl.host.base import File, Files
-from meshctl.host.managed import says_so
+from meshctl.host.managed import has_header
 from meshctl.host.originals import keeping
 from meshctl.host.quoting import join
 
@@ -101,11 +101,8 @@ def differing(files: Files, seen: dict[str, Seen]) -> list[str]:
 
 def comparable(files: Files, seen: Mapping[str, Seen], paths: Iterable[str]) -> list[str]:
     """Those of the differing files that may differ in comments alone, which only their text can tell."""
-    return [
-        path
-        for path in paths
-        if path in seen and seen[path].belongs_like(files[path]) and says_so(path, files[path].content)
-    ]
+    there = (path for path in paths if path in seen and seen[path].belongs_like(files[path]))
+    return [path for path in there if has_header(files[path].content)]
 
 
 def staged(path: str, token: str) -> str:

@@ -21,10 +21,12 @@ def says_so(path: str, content: bytes) -> bool:
     return "meshctl" in path or _SAYS_SO.search(content) is not None
 
 
-def same_but_for_comments(path: str, there: bytes, wanted: bytes) -> bool:
-    """Whether a file that meshctl wrote at `path` only has other comments than the one it would write now.
+def has_header(content: bytes) -> bool:
+    """A file without it has no comments: every line of it counts."""
+    return HEADER.encode() in content
 
-    A file without the header has no comments: every line of it counts.
-    """
-    ours = says_so(path, there) and HEADER.encode() in wanted
+
+def same_but_for_comments(path: str, there: bytes, wanted: bytes) -> bool:
+    """Whether a file that meshctl wrote at `path` only has other comments than the one it would write now."""
+    ours = says_so(path, there) and has_header(wanted)
     return ours and _COMMENTS.sub(b"", there) == _COMMENTS.sub(b"", wanted)

@@ -15,9 +15,10 @@ from pathlib import Path
 from typing import Any, Literal, TypeVar
 from urllib.parse import quote
 
+from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError, ParseError, RefusedError
 from meshctl.host.base import Host, Result
-from meshctl.services.confidential import holds_private
+from meshctl.services.confidential import holds_private, told
 from meshctl.services.parsing import parser
 from meshctl.services.together import together
 
@@ -305,6 +306,16 @@ def differing(wanted: Mapping[str, str], seen: Mapping[str, str]) -> dict[str, s
 
 def _effective(key: str, value: str) -> str:
     return value or ("false" if key in _OFF else "")
+
+
+def wrong_settings(host: str, wanted: Wanted, seen: Resource, command: str) -> list[Problem]:
+    """For a gate: each setting that `correct` would change."""
+    advice = "Run bootstrap: it sets the key. To keep the other value, state it in the topology."
+    name = f"{wanted.word} {wanted.name}"
+    return [
+        Problem(host, f"{key} of {name} differs", told(key, value), told(key, seen.config.get(key)), command, advice)
+        for key, value in differing(wanted.config, seen.config).items()
+    ]
 
 
 async def correct(host: Host, wanted: Wanted, seen: Resource) -> None:

@@ -5,9 +5,7 @@ from dataclasses import dataclass
 
 from meshctl.contract.role import Problem
 from meshctl.host.base import Result
-from meshctl.services import incus as incusapi
-from meshctl.services.confidential import told
-from meshctl.services.incus import Resource, Wanted
+from meshctl.services.incus import Resource, Wanted, wrong_settings
 from meshctl.topology import Node, Topology
 
 from . import nb, wanted, ways
@@ -47,17 +45,7 @@ def network(host: str, network: Wanted, seen: Resource | None) -> list[Problem]:
         expected, found = f"Created on {_list(network.per_member)}", f"{seen.status} on {_list(seen.locations)}"
         advice = "Run bootstrap again: it recreates a broken network, and defines it where it is missing."
         return [Problem(host, f"network {network.name} is not everywhere", expected, found, command, advice)]
-    return [
-        Problem(
-            host,
-            f"{key} of network {network.name} differs",
-            told(key, value),
-            told(key, seen.config.get(key)),
-            command,
-            "Run bootstrap: it sets the key. To keep the other value, state it in the topology.",
-        )
-        for key, value in incusapi.differing(network.config, seen.config).items()
-    ]
+    return wrong_settings(host, network, seen, command)
 
 
 def nic(topology: Topology, host: str, devices: Mapping[str, Mapping[str, str]], name: str) -> list[Problem]:

@@ -3,9 +3,7 @@
 from collections.abc import Mapping
 
 from meshctl.contract.role import Problem
-from meshctl.services import incus as incusapi
-from meshctl.services.confidential import told
-from meshctl.services.incus import Resource, Wanted
+from meshctl.services.incus import Resource, Wanted, wrong_settings
 
 from . import wanted
 
@@ -23,7 +21,7 @@ def pool(host: str, pool: Wanted, pools: Mapping[str, Resource]) -> list[Problem
         return [Problem(host, f"storage pool {name} is not everywhere", f"Created on {names}", seen, command, _MADE)]
     if (there.kind, place(there)) != (pool.kind, wanted.place(pool)):
         return [_elsewhere(host, pool, there, command)]
-    return _settings(host, pool, there, command) if pool.once else []
+    return wrong_settings(host, pool, there, command) if pool.once else []
 
 
 def place(there: Resource) -> str:
@@ -42,17 +40,3 @@ def _elsewhere(host: str, pool: Wanted, there: Resource, command: str) -> Proble
 
 def _words(kind: str, place: str) -> str:
     return {"ceph": f"ceph, OSD pool {place or 'none'}", "cephfs": f"CephFS {place or 'none'}"}.get(kind, kind)
-
-
-def _settings(host: str, pool: Wanted, there: Resource, command: str) -> list[Problem]:
-    return [
-        Problem(
-            host,
-            f"{key} of storage pool {pool.name} differs",
-            told(key, value),
-            told(key, there.config.get(key)),
-            command,
-            "Run bootstrap: it sets the key. To keep the other value, state it in the topology.",
-        )
-        for key, value in incusapi.differing(pool.config, there.config).items()
-    ]
