@@ -34,7 +34,7 @@ def test_debian_12_becomes_a_cluster_and_stays_one(debian12: Lab) -> None:
 
 @pytest.mark.long
 def test_debian_12_is_maintained(debian12: Lab) -> None:
-    live(debian12, "Debian 12", all_rebooted, replaced, replaced_by_newer, again, all_rebooted)
+    live(debian12, "Debian 12", founded, all_rebooted, replaced, replaced_by_newer, again, all_rebooted)
 
 
 @pytest.mark.long
