@@ -26,33 +26,57 @@ sub answer {
     $writing{fileno STDOUT} = $answers;
 }
 
-# In a process of its own, with its three pipes. Others wait for the end of their input, so their pipes are closed.
-sub become {
-    my ($in, $out, $err, @argv) = @_;
-    setpgrp;
-    $SIG{TERM} = "DEFAULT";
-    close $_->{handle} for grep { $_ != $answers } values %writing;
-    open(STDIN, "<&", $in) && open(STDOUT, ">&", $out) && open(STDERR, ">&", $err) or exit 126;
-    if (defined(my $text = incus_answer(@argv))) {
-        print $text;
-        exit 0;
+# Without buffers: Perl flushes all of them at each fork and each exec.
+sub plain_pipe {
+    pipe(my $reader, my $writer) or die "pipe: $!\n";
+    binmode $_, ":pop" for $reader, $writer;
+    return $reader, $writer;
+}
+
+# A command with its three pipes; nothing for one that is answered without a process.
+sub prepare {
+    my ($number, $seconds, $input, @argv) = @_;
+    if (defined(my $text = file_content(@argv))) {
+        answer($number, 0, $text, "");
+        return;
     }
-    exec {$argv[0]} @argv;
+    my ($in, $to, $from_out, $out, $from_err, $err) = map { plain_pipe() } 1 .. 3;
+    my @outputs = map { $reading{fileno $_} = {handle => $_, text => ""} } $from_out, $from_err;
+    $writing{fileno $to} = {handle => $to, text => $input} if length $input;
+    return {number => $number, seconds => $seconds, argv => \@argv, ends => [$in, $out, $err], outputs => \@outputs};
+}
+
+# In a process of its own. Others wait for the end of their input: exec closes their pipes, and who does without it has to.
+sub become {
+    my ($ends, $argv) = @_;
+    setpgrp;
+    open(STDIN, "<&", $ends->[0]) && open(STDOUT, ">&", $ends->[1]) && open(STDERR, ">&", $ends->[2]) or exit 126;
+    if ($argv->[0] eq "incus") {
+        $SIG{TERM} = "DEFAULT";
+        close $_->{handle} for grep { $_ != $answers } values %writing;
+        if (defined(my $text = incus_answer(@$argv))) {
+            print $text;
+            exit 0;
+        }
+    }
+    exec {$argv->[0]} @$argv;
     my $missing = $! == 2;    # ENOENT; statuses and words are a shell's
-    print STDERR "$argv[0]: ", $missing ? "not found" : $!, "\n";
+    print STDERR "$argv->[0]: ", $missing ? "not found" : $!, "\n";
     exit($missing ? 127 : 126);
 }
 
+# Little happens between two forks: each page that is written to after one has to be copied.
 sub start {
-    my ($number, $seconds, $input, @argv) = @_;
-    my $text = file_content(@argv);
-    return answer($number, 0, $text, "") if defined $text;
-    pipe(my $in, my $to) && pipe(my $from_out, my $out) && pipe(my $from_err, my $err) or die "pipe: $!\n";
-    my $pid = fork // die "fork: $!\n";
-    become($in, $out, $err, @argv) if !$pid;
-    my @outputs = map { $reading{fileno $_} = {handle => $_, text => ""} } $from_out, $from_err;
-    $writing{fileno $to} = {handle => $to, text => $input} if length $input;
-    $running{$pid} = {number => $number, outputs => \@outputs, deadline => now() + $seconds + 0.01};
+    for my $command (@_) {
+        my $pid = fork // die "fork: $!\n";
+        become($command->{ends}, $command->{argv}) if !$pid;
+        $running{$pid} = $command;
+    }
+    my $now = now();
+    for my $command (@_) {
+        delete $command->{ends};
+        $command->{deadline} = $now + $command->{seconds} + 0.01;
+    }
 }
 
 sub bits {
@@ -116,7 +140,7 @@ my @questions = map {
     my ($seconds, @sizes) = split " ", scalar <DATA>;
     [$_ - 1, $seconds, map { take($_) } @sizes];
 } 1 .. <DATA>;
-start(@$_) for @questions;
+start(map { prepare(@$_) } @questions);
 while (!$stopped && (%running || length $answers->{text})) {
     transfer();
     $woken = 0;

@@ -22,7 +22,7 @@ PERL = ("perl", "-")
 """The command that reads a `script`. Debian and Ubuntu can't be without it."""
 
 LIMIT = 128
-"""Queries per batch: each takes three of the 1024 descriptors that a process has."""
+"""Queries per batch: each takes up to six of the 1024 descriptors that a process has."""
 
 TIMED_OUT = (124, 137)
 """coreutils' timeout: it ended the command by TERM, or had to use KILL. A command may also end so by itself."""
