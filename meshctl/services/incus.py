@@ -135,7 +135,12 @@ async def configure_members(host: Host, wanted: Mapping[str, Mapping[str, str]],
 
 async def pool_here(host: Host, pool: str) -> str:
     """A pool's status on this member alone; `Resource.status` is the whole cluster's."""
-    return await read(host, f"/1.0/storage-pools/{quote(pool)}?target={quote(host.name)}", _status)
+    return await status_on(host, "storage-pools", pool, host.name)
+
+
+async def status_on(host: Host, collection: Kind, name: str, member: str) -> str:
+    """The status of a pool or network on one member."""
+    return await read(host, f"/1.0/{collection}/{quote(name)}?target={quote(member)}", _status)
 
 
 @parser

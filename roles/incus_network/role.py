@@ -12,11 +12,12 @@ from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services import unavailable
 from meshctl.services.incus import Resource
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
 
-from . import bgp, declaring, gateways, judge, nb, wanted
+from . import bgp, declaring, further, gateways, judge, nb, wanted
 from .judge import Answers
 from .making import ensure
 
@@ -87,16 +88,19 @@ class IncusNetworkRole(Role):
             cluster.note(f"the default profile of Incus keeps its own {NIC} ({differs})")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Networks Created on all members; the router in OVN, all hosts as its gateways; the uplink answers."""
+        """Networks usable on all members; the router in OVN, all hosts as its gateways; the uplink answers."""
         host = cluster.leader
         listed = host.query(nb.command(host, self.topology), ok=None)
-        seen, listing, answers, unheard = await asyncio.gather(
-            _look(host), listed, cluster.each(self._gateway), bgp.problems(cluster)
+        named = (wanted.uplink(self.topology), wanted.overlay(self.topology), *further.networks(self.topology))
+        started = unavailable.problems(host, [one for one in named if one])
+        seen, listing, answers, unheard, unusable = await asyncio.gather(
+            _look(host), listed, cluster.each(self._gateway), bgp.problems(cluster), started
         )
         others = await declaring.problems(host, self.topology, seen.networks, listing)
         return [
             *judge.connection(self.topology, host.name, seen.config),
             *judge.networks(self.topology, host.name, seen.networks),
+            *unusable,
             *judge.nic(self.topology, host.name, seen.devices, NIC),
             *judge.router(self.topology, host.name, listing),
             *judge.uplink(self.topology, answers),

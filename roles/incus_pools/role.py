@@ -1,11 +1,13 @@
 """The storage pools of `incus.storage`, on every member. The smoke test needs none of them, and runs meanwhile."""
 
+import asyncio
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services import unavailable
 from meshctl.services.storagepools import judge, making, wanted
 from meshctl.topology import Node
 
@@ -38,9 +40,10 @@ class IncusPoolsRole(Role):
             cluster.note(f"the topology no longer names the storage pool {name}: it is left as it is, with its data")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Each pool is Created on all members, on the Ceph pool or CephFS stated, with the settings stated."""
+        """Each pool is usable on all members, on the Ceph pool or CephFS stated, with the settings stated."""
         host, further = cluster.leader, wanted.further(self.topology)
         if not further:
             return []
-        pools = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
-        return [problem for pool in further for problem in judge.pool(host.name, pool, pools)]
+        listed = incusapi.read(host, incusapi.POOLS, incusapi.pools)
+        pools, unusable = await asyncio.gather(listed, unavailable.problems(host, further))
+        return [*(problem for pool in further for problem in judge.pool(host.name, pool, pools)), *unusable]

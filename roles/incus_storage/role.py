@@ -8,6 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services import unavailable
 from meshctl.services.incus import Resource
 from meshctl.services.storagepools import judge, making, wanted
 from meshctl.topology import Node
@@ -41,10 +42,10 @@ class IncusStorageRole(Role):
             cluster.note(f"the default profile of Incus keeps its own root disk ({differs})")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """The pool is Created on all members, and on the Ceph pool stated; there is a root disk."""
-        host = cluster.leader
-        pools, devices = await _look(host)
-        return [*judge.pool(host.name, wanted.remote(self.topology), pools), *_root(host.name, devices)]
+        """The pool is Created and usable on all members, and on the Ceph pool stated; there is a root disk."""
+        host, remote = cluster.leader, wanted.remote(self.topology)
+        (pools, devices), unusable = await asyncio.gather(_look(host), unavailable.problems(host, [remote]))
+        return [*judge.pool(host.name, remote, pools), *unusable, *_root(host.name, devices)]
 
 
 async def _look(host: Host) -> tuple[dict[str, Resource], dict[str, dict[str, str]]]:

@@ -32,6 +32,16 @@ files.mkdir("/.snap/" + sys.argv[1], 0o755)
 print(files.read(handle, 0, 9).decode())
 """
 
+TOO_EARLY = """
+mount --bind /bin/false /usr/bin/rbd
+nft 'add table ip early; add chain ip early out { type filter hook output priority 0; }'
+nft add rule ip early out tcp dport 6641 tcp flags syn reject with tcp reset
+systemctl restart incus
+incus admin waitready
+nft delete table ip early
+umount /usr/bin/rbd
+"""
+
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
@@ -65,6 +75,16 @@ def test_everything_is_on_its_class_and_a_second_run_changes_nothing(lab: Lab) -
 @pytest.mark.parametrize("who", ["admin", "incus"])
 def test_files_are_shared(lab: Lab, who: str) -> None:
     assert lab.ssh("node2", f"timeout 60 python3 - {who} /{who}", given=MOUNT).strip() == "whole"
+
+
+def test_a_member_that_started_before_ceph_and_ovn_is_waited_for(lab: Lab) -> None:
+    """As after a power loss."""
+    lab.ssh("node2", "sh -e", given=TOO_EARLY)
+    done = lab.call("--output", "json", "verify", lab.topology)
+    found = {(one["host"], one["what"]) for one in json.loads(done.stdout)["problems"]}
+    assert found == {("node2", f"{what} is unavailable here") for what in ("storage pool remote", "network overlay")}
+    assert lab.bootstrap()["changed"] == 0
+    lab.ssh("node2", "incus storage volume create remote late && incus storage volume delete remote late")
 
 
 def test_a_moved_pool_is_planned_with_its_amount_and_moves(lab: Lab, tmp_path: Path) -> None:

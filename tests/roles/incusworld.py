@@ -92,6 +92,9 @@ class World:
     """Pools and networks that come out Errored once, and what the daemon says."""
     half_made_on: set[str] = field(default_factory=set)
     """Members that have not made their part of the pools, whatever the cluster calls these."""
+    unavailable: set[tuple[str, str]] = field(default_factory=set)
+    """Pools and networks that a member could not start: name and member."""
+    lists_warnings: bool = True
     sources: dict[str, str] = field(default_factory=dict)
     of_members: dict[tuple[str, str], Json] = field(default_factory=dict)
     """By pool or network and member: the settings that this one was made with there."""
@@ -217,8 +220,9 @@ class World:
             return ""
         data = self._get(host, url.path) if method == "GET" else self._change(method, url.path, url.query, body)
         if method == "GET" and "target" in url.query and "config" in data:
-            own = self.of_members.get((Path(url.path).name, parse_qs(url.query)["target"][0]), {})
-            data = {**data, "config": data["config"] | own}
+            there = Path(url.path).name, parse_qs(url.query)["target"][0]
+            data = {**data, "config": data["config"] | self.of_members.get(there, {})}
+            data |= {"status": "Unavailable"} if there in self.unavailable else {}
         return json.dumps(data) if data else ""  # the client prints nothing for nothing
 
     def _get(self, host: str, path: str) -> Json:  # noqa: C901, PLR0911, PLR0912  (one per path)
@@ -253,6 +257,10 @@ class World:
                 return [self._shown(one) for one in self.instances]
             case one if one.startswith(DECLARED) or one.endswith(INSIDE):
                 return list(self.declared.get(one, {}).values())
+            case "/1.0/warnings":
+                if not self.lists_warnings:
+                    raise Refused("Unknown entity ID")
+                return [self._warning(name, member) for name, member in self.unavailable]
             case "/1.0/operations":
                 return {}
             case "/1.0/profiles/default":
@@ -260,6 +268,10 @@ class World:
             case "/1.0/projects" if daemon.clustered:
                 return [{"name": name, "config": config} for name, config in self.projects.items()]
         return daemon.owned.get(path.removeprefix("/1.0/"), [])
+
+    def _warning(self, name: str, member: str) -> Json:
+        kind = "Storage pool" if name in self.pools else "Network"
+        return {"location": member, "type": f"{kind} unavailable", "status": "new"}
 
     def _server(self, host: str, daemon: Daemon) -> Json:
         environment = {

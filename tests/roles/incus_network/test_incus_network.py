@@ -327,6 +327,12 @@ async def test_a_users_network_of_that_name_is_refused(
     assert incus.networks["overlay"]["type"] == "bridge"
 
 
+async def test_a_network_that_a_member_could_not_start_is_named(triangle, hosts, incus) -> None:
+    await apply(triangle, hosts)
+    incus.unavailable = {("overlay", "node2")}
+    assert await verify(triangle, hosts) == ["network overlay is unavailable here"]
+
+
 async def test_a_users_nic_is_kept_and_told(triangle: Topology, hosts: dict[str, IncusHost], incus: World) -> None:
     incus.devices["eth0"] = {"type": "nic", "network": "lan", "name": "eth0"}
     notes: list[str] = []

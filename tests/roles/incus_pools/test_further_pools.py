@@ -201,3 +201,10 @@ async def test_another_name_of_the_same_disk_is_none(topology, hosts):
     lasting = {"driver": "btrfs", "source": "/dev/disk/by-id/ata-X"}
     await apply(stating(topology, scratch=lasting), hosts)
     assert incusworld.changes(hosts) == before
+
+
+async def test_one_that_a_member_could_not_start_is_named(topology, hosts, incus):
+    await apply(topology, hosts)
+    name = next(iter(topology.incus.storage))
+    incus.unavailable = {(name, "node3")}
+    assert await verify(topology, hosts) == [f"storage pool {name} is unavailable here"]

@@ -261,3 +261,13 @@ async def test_a_pool_of_old_gets_locks_first_on_its_images_then_for_new_ones(
 def test_an_owners_features_stay() -> None:
     assert locks.features({locks.KEY: "layering,object-map"}) == "layering,object-map,exclusive-lock"
     assert locks.features({locks.KEY: "exclusive-lock, layering"}) == "exclusive-lock,layering"
+
+
+@pytest.mark.parametrize("listed", [True, False])
+async def test_a_member_that_could_not_start_the_pool_is_named(triangle, hosts, incus, listed) -> None:
+    """Also where Incus can't list its warnings; and what is the owner's is none of the gate's business."""
+    await apply(triangle, hosts)
+    incus.unavailable = {("remote", "node2"), ("theirs", "node3")}
+    incus.lists_warnings = listed
+    (problem,) = await IncusStorageRole(triangle).verify(incusworld.cluster(triangle, hosts, []))
+    assert (problem.host, problem.what, problem.final) == ("node2", "storage pool remote is unavailable here", False)
