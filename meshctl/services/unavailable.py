@@ -1,4 +1,4 @@
-"""Pools and networks that a member's Incus could not start, as when it came up before Ceph or OVN after a power loss.
+"""Pools and networks that a member's Incus could not start, as when it came up before Ceph or a NIC after a power loss.
 
 The cluster calls them Created all the same, and instances that need them don't start there. Incus (6.0 and 7) tries
 again every minute. Until it succeeds it keeps a warning, which names the member but not the pool or network.

@@ -33,13 +33,12 @@ print(files.read(handle, 0, 9).decode())
 """
 
 TOO_EARLY = """
-mount --bind /bin/false /usr/bin/rbd
-nft 'add table ip early; add chain ip early out { type filter hook output priority 0; }'
-nft add rule ip early out tcp dport 6641 tcp flags syn reject with tcp reset
+mount --bind /dev/null /etc/ceph/ceph.conf
+ip link set eth3 down name late
 systemctl restart incus
 incus admin waitready
-nft delete table ip early
-umount /usr/bin/rbd
+ip link set late name eth3 up
+umount /etc/ceph/ceph.conf
 """
 
 
@@ -77,12 +76,13 @@ def test_files_are_shared(lab: Lab, who: str) -> None:
     assert lab.ssh("node2", f"timeout 60 python3 - {who} /{who}", given=MOUNT).strip() == "whole"
 
 
-def test_a_member_that_started_before_ceph_and_ovn_is_waited_for(lab: Lab) -> None:
+def test_a_member_that_started_before_ceph_and_its_uplink_is_waited_for(lab: Lab) -> None:
     """As after a power loss."""
     lab.ssh("node2", "sh -e", given=TOO_EARLY)
     done = lab.call("--output", "json", "verify", lab.topology)
     found = {(one["host"], one["what"]) for one in json.loads(done.stdout)["problems"]}
-    assert found == {("node2", f"{what} is unavailable here") for what in ("storage pool remote", "network overlay")}
+    late = ("storage pool remote", "network UPLINK", "network overlay")
+    assert found == {("node2", f"{what} is unavailable here") for what in late}
     assert lab.bootstrap()["changed"] == 0
     lab.ssh("node2", "incus storage volume create remote late && incus storage volume delete remote late")
 
