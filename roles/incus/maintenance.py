@@ -1,5 +1,7 @@
 """Incus in maintenance: instances move away or stop as configured, then the daemon hands over."""
 
+import asyncio
+
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import RESTORE_TIMEOUT, STOP_TIMEOUT, Maintenance, any_other_host
 from meshctl.contract.membership import despite_errors
@@ -7,7 +9,8 @@ from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import Host
 from meshctl.services import fencing
 from meshctl.services import incus as incusapi
-from meshctl.services.units import units
+from meshctl.services.unavailable import UNAVAILABLE
+from meshctl.services.units import start_units, units
 from meshctl.topology import Node
 
 from . import evacuation, sql
@@ -55,6 +58,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     other = any_other_host(node, cluster)
     await host.until("Incus", lambda: silent(host), timeout=RESTORE_TIMEOUT)
     if await evacuation.state(node, host) in evacuation.AWAY:
+        await _start_pools(host)
         await fencing.end_healing(node, other)
         # It may still be offline for the others, which then refuse to move its instances back.
         heard = despite_errors(lambda: _unheard(host, node))
@@ -66,6 +70,16 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
         return "" if seen == "Online" else f"{node.name} is {seen}"
 
     await other.until(f"the member {node.name}", away, timeout=RESTORE_TIMEOUT)
+
+
+async def _start_pools(host: Host) -> None:
+    """Restart an Incus that came up before Ceph served: for a minute it would refuse its instances."""
+    pools = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
+    on_ceph = [name for name, pool in pools.items() if pool.kind in {"ceph", "cephfs"}]
+    if UNAVAILABLE in await asyncio.gather(*(incusapi.pool_here(host, name) for name in on_ceph)):
+        reason = "Incus started before Ceph served, and can't use its pools"
+        await start_units(host, "incus.service", reason=reason, restart=True, timeout=RESTORE_TIMEOUT)
+        await host.until("Incus", lambda: silent(host), timeout=RESTORE_TIMEOUT)
 
 
 async def _unheard(host: Host, node: Node) -> str:

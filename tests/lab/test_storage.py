@@ -87,6 +87,16 @@ def test_a_member_that_started_before_ceph_and_its_uplink_is_waited_for(lab: Lab
     lab.ssh("node2", "incus storage volume create remote late && incus storage volume delete remote late")
 
 
+def test_an_evacuated_member_that_started_before_ceph_is_restarted(lab: Lab) -> None:
+    """As after a reboot during which the monitors elect a leader for long."""
+    lab.ssh("node2", "incus cluster evacuate -q --force node2")
+    lab.ssh("node2", "sh -e", given=TOO_EARLY)
+    before = lab.ssh("node2", "systemctl show -P MainPID incus")
+    lab.ok("restore", lab.topology, "node2", "--yes")
+    assert lab.ssh("node2", "systemctl show -P MainPID incus") != before
+    lab.ok("verify", lab.topology)
+
+
 def test_a_moved_pool_is_planned_with_its_amount_and_moves(lab: Lab, tmp_path: Path) -> None:
     lab.ssh("node1", "rados -p hdd bench 2 write --no-cleanup")
     later = tmp_path / "later.yaml"

@@ -31,6 +31,8 @@ class Member(MaintenanceHost):
     """So many times yet all look Offline."""
     unheard: int = 0
     """So many times yet this one's heartbeat is old."""
+    pool: str = "Created"
+    """Its status on this member."""
     instances: dict[str, str] = field(default_factory=dict)
     """Running ones and where they are; the same for all hosts."""
     moving: list[str] = field(default_factory=list)
@@ -47,6 +49,9 @@ class Member(MaintenanceHost):
         if words[:2] == ["incus", "cluster"]:
             self._move(words[2], words[-1])
             return Result(tuple(words), 0, "", "")
+        if words == ["systemctl", "restart", "incus.service"]:
+            self.pool = "Created"
+            return Result(tuple(words), 0, "", "")
         if words[:2] == ["systemctl", "stop"] and "incus.service" in words:
             assert self.name not in self.instances.values(), "it would stop them"
         return super()._answer(argv, ok)
@@ -57,6 +62,9 @@ class Member(MaintenanceHost):
                 return {}
             self.instances[self.moving.pop()] = "node1"
             return {"running": [{"description": "Evacuating cluster member", "location": "node3"}]}
+        if "/storage-pools" in path:
+            pool = {"name": "remote", "driver": "ceph", "locations": [], "config": {}, "used_by": []}
+            return {"status": self.pool} if "target" in path else [{**pool, "status": "Created"}]
         if "/instances" in path:
             return [{"location": location, "status": "Running"} for location in self.instances.values()]
         return [self._entry(name) for name in self.status]
@@ -113,6 +121,13 @@ async def test_what_stopped_comes_back(hosts: list[Member], mesh: Cluster) -> No
     assert set(hosts[2].units.values()) == {"active"}
     await maintenance.restore(NODE3, hosts[2], mesh)
     assert hosts[2].ran == [start, RESTORE]
+
+
+async def test_incus_that_started_before_ceph_is_restarted_first(hosts: list[Member], mesh: Cluster) -> None:
+    await maintenance.drain(NODE3, hosts[2], mesh)
+    hosts[2].pool = "Unavailable"
+    await maintenance.restore(NODE3, hosts[2], mesh)
+    assert hosts[2].ran[-2:] == ["systemctl restart incus.service", RESTORE]
 
 
 async def test_instances_wait_until_the_cluster_has_heard_of_their_host(hosts: list[Member], mesh: Cluster) -> None:
