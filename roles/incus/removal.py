@@ -8,7 +8,7 @@ from meshctl.services.parsing import parse_output, parser
 from meshctl.services.removal import STOPPING, erase, present, stop
 from meshctl.topology import Node, endpoint
 
-from . import late, strays
+from . import early, late, strays
 from .census import HOME
 
 UNITS = ("incus.socket", "incus-user.socket", "incus-user.service", "incus-startup.service", "incus.service")
@@ -51,7 +51,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Shut instances down, stop Incus, and remove its data. Raises HostError when instances keep running."""
     del node
     reason = "the cluster is being destroyed"
-    await stop(host, strays.UNIT, late.UNIT, reason=reason)  # also where Incus has left the cluster already
+    await stop(host, strays.UNIT, early.UNIT, late.UNIT, reason=reason)  # also where Incus has left already
     if not await _ours(host, cluster):
         return
     if (await host.query(_RUNNING, ok=(0, 1))).stdout:

@@ -14,12 +14,12 @@ from meshctl.services.together import together
 from meshctl.services.units import start_units, units
 from meshctl.topology import Node, Topology
 
-from . import api, census, joining, judge, late, own, strays
+from . import api, census, early, joining, judge, late, own, strays
 from .census import SERVICE, STARTUP, Census, State
 from .sockets import Api, closed_address
 
 DROP_INS = {f"/etc/systemd/system/{unit}.d/meshctl.conf": f"{unit}.conf.j2" for unit in (SERVICE, STARTUP)}
-BESIDE = (strays.UNIT, late.UNIT)
+BESIDE = (strays.UNIT, early.UNIT, late.UNIT)
 
 
 class IncusRole(Role):
@@ -39,10 +39,10 @@ class IncusRole(Role):
         self._census = Census(None, {}, {}, frozenset())
 
     def render(self, node: Node) -> Files:
-        """The changes to Incus' units, the same on every host, and two services beside it."""
+        """The changes to Incus' units, the same on every host, and the services beside it."""
         env = environment(__package__)
         drop_ins = {path: text(env.get_template(template).render()) for path, template in DROP_INS.items()}
-        return {**drop_ins, **strays.files(node), **late.files()}
+        return {**drop_ins, **strays.files(node), **early.files(self.topology), **late.files()}
 
     async def foresee(self, cluster: Cluster) -> None:
         """Refuse a host that can't join because of pools and networks that meshctl didn't make."""

@@ -97,6 +97,26 @@ def test_an_evacuated_member_that_started_before_ceph_is_restarted(lab: Lab) -> 
     lab.ok("verify", lab.topology)
 
 
+def rebooted_while_ceph_is_silent(lab: Lab) -> None:
+    lab.ssh("node1", "ceph osd pause")
+    for change in ("power-off", "power-on"):
+        lab.ok("lab", change, lab.topology, "node2")
+
+
+def test_at_boot_incus_waits_for_ceph(lab: Lab) -> None:
+    rebooted_while_ceph_is_silent(lab)
+    lab.ssh("node1", "sleep 30; ceph osd unpause")
+    lab.ssh("node2", "incus admin waitready && incus storage volume create remote soon")
+    lab.ssh("node2", "incus storage volume delete remote soon")
+
+
+def test_but_not_for_ever(lab: Lab) -> None:
+    rebooted_while_ceph_is_silent(lab)
+    lab.ssh("node2", "timeout 200 incus admin waitready && incus storage volume create local anyhow")
+    lab.ssh("node2", "incus storage volume delete local anyhow && ceph osd unpause")
+    lab.ok("verify", lab.topology, "--wait", "180")
+
+
 def test_a_moved_pool_is_planned_with_its_amount_and_moves(lab: Lab, tmp_path: Path) -> None:
     lab.ssh("node1", "rados -p hdd bench 2 write --no-cleanup")
     later = tmp_path / "later.yaml"

@@ -265,6 +265,8 @@ class World:
                 return {}
             case "/1.0/profiles/default":
                 return {"devices": self.devices}
+            case "/1.0/projects/default":
+                return {"used_by": [*(f"/1.0/networks/{name}" for name in self.networks), "/1.0/network-acls/web"]}
             case "/1.0/projects" if daemon.clustered:
                 return [{"name": name, "config": config} for name, config in self.projects.items()]
         return daemon.owned.get(path.removeprefix("/1.0/"), [])
@@ -472,7 +474,7 @@ class IncusHost(FakeHost):
 
     def _incus(self, argv: Sequence[str], stdin: bytes, seconds: float, ok: Collection[int] | None) -> Result | None:
         if tuple(argv[:2]) == ("systemctl", "show") and argv[-1] in {strays.UNIT, late.UNIT}:
-            shown = (f"Id={unit}\nActiveState=active\nUnitFileState={self.beside}\n" for unit in argv[-2:])
+            shown = (f"Id={unit}\nActiveState=active\nUnitFileState={self.beside}\n" for unit in argv[-3:])
             return Result(tuple(argv), 0, "\n".join(shown), "")
         try:
             output = self.world.command(self.name, argv, stdin)

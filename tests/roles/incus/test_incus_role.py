@@ -196,7 +196,7 @@ async def test_systemd_reads_the_changed_unit_also_after_a_run_that_was_killed(
     assert hosts["node2"].files.keys() >= DROP_INS.keys()
 
 
-async def test_systemd_reads_its_units_once_for_both_new_services(triangle, hosts):
+async def test_systemd_reads_its_units_once_for_all_new_services(triangle, hosts):
     await bootstrap(triangle, hosts)
     host = hosts["node2"].on("systemctl enable *").on("systemctl restart *")
     host.files.clear()
@@ -204,7 +204,7 @@ async def test_systemd_reads_its_units_once_for_both_new_services(triangle, host
     host.beside = "disabled"
     await bootstrap(triangle, hosts)
     assert host.ran == [
-        "systemctl enable meshctl-strays.service meshctl-incus-api.service",
+        "systemctl enable meshctl-strays.service meshctl-ceph-wait.service meshctl-incus-api.service",
         "systemctl restart meshctl-strays.service",
     ]
 

@@ -1,0 +1,18 @@
+"""The service that keeps Incus from starting too early at boot: before Ceph serves."""
+
+from meshctl.host.base import Files, text
+from meshctl.services.storagepools.wanted import CLIENT
+from meshctl.services.templates import environment
+from meshctl.topology import Topology
+
+from .census import HOME
+
+UNIT = "meshctl-ceph-wait.service"
+
+
+def files(topology: Topology) -> Files:
+    """Its unit, the same on every host."""
+    unit = environment(__package__).get_template(f"{UNIT}.j2")
+    folder = f"{HOME}/storage-pools/{topology.incus.remote_pool}"
+    rendered = unit.render(folder=folder, user=CLIENT, pool=topology.ceph.pool, in_instances=bool(topology.vm_disks))
+    return {f"/etc/systemd/system/{UNIT}": text(rendered)}
