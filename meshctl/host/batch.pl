@@ -1,11 +1,16 @@
 # Runs the commands that follow this program on standard input, all at once, and sends each answer when it is whole.
-# batch.py has the format, and shortcuts.pl stands before it. No module is used: the first would cost more than all the rest.
+# batch.py has the format, and the shortcuts stand before it. No module is used: the first would cost more than all the rest.
 
 my $PIPE_BUF = 4096;    # what a pipe that select calls writable takes without waiting
 my $LAST_READS = 256;   # of 64 KiB each: more than any pipe holds
 my $WNOHANG = 1;
 my $KILLED_AFTER = 2;   # seconds after TERM
 my $TIMED_OUT = 124;    # as coreutils' timeout says it
+my %ASKING = (    # shortcuts that wait for a daemon
+    incus => \&incus_answer,
+    systemctl => \&unit_states,
+    "/usr/local/lib/meshctl/ceph-ask" => \&daemon_answer,
+);
 
 my (%running, %reading, %writing, $stopped, $woken);    # commands by process, pipes by descriptor
 my $answers = {handle => \*STDOUT, text => ""};
@@ -51,10 +56,10 @@ sub become {
     my ($ends, $argv) = @_;
     setpgrp;
     open(STDIN, "<&", $ends->[0]) && open(STDOUT, ">&", $ends->[1]) && open(STDERR, ">&", $ends->[2]) or exit 126;
-    if ($argv->[0] eq "incus") {
+    if (my $shortcut = $ASKING{$argv->[0]}) {
         $SIG{TERM} = "DEFAULT";
         close $_->{handle} for grep { $_ != $answers } values %writing;
-        if (defined(my $text = incus_answer(@$argv))) {
+        if (defined(my $text = $shortcut->(@$argv))) {
             print $text;
             exit 0;
         }

@@ -1,3 +1,4 @@
+import json
 import os
 import signal
 import socket
@@ -12,7 +13,9 @@ from hypothesis import strategies as st
 
 from meshctl.host import filing
 from meshctl.host.batch import LIMIT, PERL, Answer, FramingError, Question, Reader, script
+from meshctl.host.fake import FakeHost
 from meshctl.host.merging import LONGEST, SHOW_UNITS, merged
+from meshctl.services import ceph
 
 
 def sent(number: int, answer: Answer) -> bytes:
@@ -134,6 +137,45 @@ def test_incus_is_read_without_its_client_where_all_is_plain(
 def test_an_incus_that_hangs_holds_up_nobody() -> None:
     answers = asked(Question(("cat",), 10.0, b"in"), Question(("incus", "query", "/1.0"), 2.0))
     assert list(answers.items()) == [(0, Answer(0, b"in", b"")), (1, Answer(124, b"", b""))]
+
+
+async def asked_of_a_monitor(path: Path) -> Question:
+    host = FakeHost("node1").on("*", json.dumps([{"status": 0, "output": "", "error": ""}]))
+    seen = []
+    real = host.query
+    host.query = lambda argv, **more: seen.append(tuple(argv)) or real(argv, **more)
+    await ceph.ask(host, {"prefix": "mon_status", "to": str(path)})
+    return Question(seen[0], 10.0)
+
+
+def answer_once(server: socket.socket, answer: bytes) -> bytes:
+    with server.accept()[0] as client:
+        request = client.recv(4096)
+        client.sendall(answer)
+    return request
+
+
+@pytest.mark.parametrize(
+    ("text", "missing", "plain"), [('{"a": "\\"b\\""}\n', 0, True), ("{}", 1, False), ('"é"', 0, False), ("", 0, False)]
+)
+async def test_a_monitor_is_asked_without_python_where_all_is_plain(
+    tmp_path: Path, incus: socket.socket, text: str, missing: int, *, plain: bool
+) -> None:
+    question = await asked_of_a_monitor(tmp_path / "unix.socket")
+    with ThreadPoolExecutor() as pool:
+        request = pool.submit(answer_once, incus, (len(text.encode()) + missing).to_bytes(4) + text.encode())
+        (answer,) = asked(question).values()
+    assert request.result() == b'{"format": "json", "prefix": "mon_status"}\0'
+    if plain:
+        assert ceph.parse("node1", (), answer.stdout.decode()) == [ceph.Answer(0, text, "")]
+    else:
+        assert answer.stderr == f"{ceph.ASK}: not found\n".encode()
+
+
+@pytest.mark.usefixtures("incus")
+async def test_a_monitor_that_hangs_is_left_to_the_program_that_says_so(tmp_path: Path) -> None:
+    (answer,) = asked(await asked_of_a_monitor(tmp_path / "unix.socket")).values()
+    assert answer.stderr == f"{ceph.ASK}: not found\n".encode()
 
 
 def test_all_that_a_large_pipe_holds_at_the_end_arrives() -> None:
