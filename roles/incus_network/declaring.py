@@ -31,9 +31,11 @@ async def converge(host: Host, cluster: Cluster, networks: Mapping[str, Resource
 
 async def _look(host: Host, named: Sequence[Declared], inner: Sequence[Declared], networks: Iterable[str]) -> Seen:
     """What is in a zone or network can be asked for only where that is there."""
-    first = await declared.look(host, named)
-    there = {*first, *(f"/1.0/networks/{name}" for name in networks)}
-    second = await declared.look(host, [one for one in inner if one.within in there])
+    there = {f"/1.0/networks/{name}" for name in networks}
+    first, of_networks = await asyncio.gather(
+        declared.look(host, named), declared.look(host, [one for one in inner if one.within in there])
+    )
+    second = {**of_networks, **await declared.look(host, [one for one in inner if one.within in first])}
     return {**first, **{path: further.canonical(one) if "backends" in one else one for path, one in second.items()}}
 
 

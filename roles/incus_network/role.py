@@ -17,7 +17,7 @@ from meshctl.services.incus import Resource
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
 
-from . import bgp, declaring, further, gateways, judge, nb, wanted
+from . import bgp, declaring, further, gateways, judge, managed, nb, wanted
 from .judge import Answers
 from .making import ensure
 
@@ -119,7 +119,7 @@ class IncusNetworkRole(Role):
 async def _look(host: Host) -> _Seen:
     config, networks, devices = await asyncio.gather(
         incusapi.read(host, "/1.0", incusapi.config),
-        incusapi.read(host, incusapi.NETWORKS, incusapi.networks),
+        managed.networks(host),
         incusapi.read(host, incusapi.DEFAULT_PROFILE, incusapi.devices),
     )
     return _Seen(config, networks, devices)
