@@ -34,7 +34,8 @@ def asking(topology: Topology) -> tuple[str, ...]:
     bgp = topology.uplink.bgp if topology.uplink else None
     providers = bgp.providers.values() if bgp else ()
     told = (_ADVERTISED[one.version].format(one) for provider in providers for one in provider.addresses)
-    return vtysh.asking("show bgp summary json", *(("show vrrp json",) if bgp and bgp.vrrp else ()), *told)
+    gateway = [("vrrpd", "show vrrp json")] if bgp and bgp.vrrp else []
+    return vtysh.asking_daemons(*(("bgpd", show) for show in ("show bgp summary json", *told)), *gateway)
 
 
 def vrrp_device(vrid: int) -> str:

@@ -2,6 +2,7 @@
 
 import json
 import re
+from pathlib import Path
 from typing import Any
 
 from meshctl.services.parsing import parser
@@ -15,8 +16,9 @@ STARTING = 75
 _ASK = (
     "systemctl is-active --quiet frr.service || exit; "
     f"! pgrep --ns $$ --nslist pid -f '[w]atchfrr.sh' >/dev/null || exit {STARTING}; "
-    'exec vtysh "$@"'
+    'VTYSH_HISTFILE=/dev/null exec vtysh "$@"'
 )
+_DIRECTLY = Path(__file__).with_name("vty.pl").read_text()
 
 
 def asking(*shows: str) -> tuple[str, ...]:
@@ -26,6 +28,14 @@ def asking(*shows: str) -> tuple[str, ...]:
     asks it anything meanwhile, and zebra then leaves routes without their source permanently.
     """
     return ("sh", "-c", _ASK, "vtysh", *(word for show in shows for word in ("-c", show)))
+
+
+def asking_daemons(*questions: tuple[str, str]) -> tuple[str, ...]:
+    """The command that puts each question to its daemon (`("bgpd", "show bgp summary json")`), without vtysh.
+
+    mgmtd hears nothing of it, so it may be asked while FRR starts. A daemon that doesn't run leaves no answer.
+    """
+    return ("perl", "-e", _DIRECTLY, *(word for question in questions for word in question))
 
 
 @parser
