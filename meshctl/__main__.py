@@ -7,7 +7,7 @@ import sys
 
 def main() -> None:
     """Run the command line and exit with its code."""
-    gc.set_threshold(200_000)  # of 700 new objects each: hundreds of looks for garbage while only modules are made
+    gc.set_threshold(400_000)  # a plan makes 210,000 objects, nearly all of modules, and one look at them takes 0.1 s
     from meshctl.cli.main import run  # noqa: PLC0415  (imports happen where they are needed)
 
     code = run(sys.argv[1:])

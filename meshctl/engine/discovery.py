@@ -77,7 +77,7 @@ def _role_in(module: ModuleType) -> type[Role]:
     classes = [
         value
         for value in vars(module).values()
-        if isinstance(value, type) and issubclass(value, Role) and value.__module__ == module.__name__
+        if isinstance(value, type) and value.__module__ == module.__name__ and issubclass(value, Role)
     ]
     if len(classes) != 1:
         names = ", ".join(c.__name__ for c in classes) or "none"

@@ -57,10 +57,11 @@ CONFIG_DUMP: Command = {"prefix": "config dump"}
 FOUNDING_NOTE: Command = {"prefix": "config-key get", "key": FOUNDING_KEY}
 MIN_SIZE_NOTE: Command = {"prefix": "config-key get", "key": MIN_SIZE_KEY}
 HANDOVER: Command = {"prefix": "config-key get", "key": HANDOVER_KEY}
+INCUS_CAPS: Command = {"prefix": "auth get", "entity": "client.incus", "keep": ["caps"]}
 
 SURVEY = (
     *(STATUS, HEALTH, MGR_STAT, MGR_DUMP, OSD_DUMP, OSD_TREE, RULES, FS_DUMP, CONFIG_DUMP),
-    *(FOUNDING_NOTE, MIN_SIZE_NOTE, HANDOVER),
+    *(FOUNDING_NOTE, MIN_SIZE_NOTE, HANDOVER, INCUS_CAPS),
 )
 """What `survey` asks."""
 

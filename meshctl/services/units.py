@@ -50,8 +50,10 @@ async def units(host: Host, *names: str) -> dict[str, Unit]:
     """The units of these names; of a pattern (`ceph-osd@*`) those that are loaded."""
     argv = [*SHOW_UNITS, *names]
     found = parse_output(host.name, argv, parse, (await host.query(argv)).stdout)
-    own = {name: unit for name, unit in found.items() if any(fnmatchcase(name, asked) for asked in names)}
-    return {name: Unit(name) for name in names if "*" not in name} | own
+    matching = {
+        name: unit for asked in names if "*" in asked for name, unit in found.items() if fnmatchcase(name, asked)
+    }
+    return {name: found.get(name, Unit(name)) for name in names if "*" not in name} | matching
 
 
 async def unread(host: Host, unit: str, *paths: str) -> list[str]:

@@ -12,7 +12,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Host
-from meshctl.services.ceph import Command, ask, tell
+from meshctl.services.ceph import INCUS_CAPS, Command, ask, survey, tell
 from meshctl.services.movement import Receivers, link_rate, told
 from meshctl.topology import Node, Topology
 from meshctl.topology.cephpools import Pool, disks, pools
@@ -152,7 +152,7 @@ class CephPoolRole(Role):
 
 async def _admit_incus(topology: Topology, host: Host, theirs: Collection[str]) -> None:
     """Let Incus use pools that were not there when its key was made. Pools that others made are theirs to open."""
-    (told_,) = await ask(host, {"prefix": "auth get", "entity": users.INCUS, "keep": ["caps"]})
+    (told_,) = await survey(host, INCUS_CAPS)
     seen, wanted = told_.read(parse.caps), users.incus(topology, theirs)
     if users.missing(wanted, seen):
         caps = [word for pair in users.together(wanted, seen).items() for word in pair]
