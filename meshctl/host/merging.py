@@ -10,10 +10,13 @@ from meshctl.host.batch import Question
 SHOW_UNITS = ("systemctl", "show", "--all", "-p", "Id,ActiveState,UnitFileState,NeedDaemonReload,Job", "--")
 """Followed by the names of units."""
 
+SHOW_STATES = ("systemctl", "show", "--all", "-p", "Id,ActiveState,UnitFileState,Job", "--")
+"""The same without NeedDaemonReload, for which systemd searches all folders that may have a drop-in."""
+
 LONGEST = 50_000
 """Characters of a merged command; Linux takes 128 KiB of arguments at least (execve(2))."""
 
-_COMMANDS = (SHOW_UNITS, tuple(filing.look(())))
+_COMMANDS = (SHOW_UNITS, SHOW_STATES, tuple(filing.look(())))
 
 
 def merged(one: Question, other: Question) -> Question | None:

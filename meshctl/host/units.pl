@@ -1,45 +1,51 @@
-# What `systemctl show` would print of units (merging.py), as in shortcuts.pl. It has systemd tell some hundred properties of
-# each unit, whichever it prints. This asks on the same socket for those that all kinds of units have.
+# What `systemctl show` would print of units (merging.py), as in shortcuts.pl. Whichever properties it prints, it has systemd
+# find out some hundred of each unit. This asks on the same socket for those that are wanted.
 # Messages: "Message Protocol" in the D-Bus specification. Methods: org.freedesktop.systemd1(5).
 
 my $SYSTEMD = "org.freedesktop.systemd1";
-my $OBJECT = "/org/freedesktop/systemd1";
-my $PROPERTIES = "Id,ActiveState,UnitFileState,NeedDaemonReload,Job";
 
 sub unit_states {
     my @names = splice @_, 6;
-    return if "@_" ne "systemctl show --all -p $PROPERTIES --" || !@names;
-    return if grep { !/\A[\w.:@-]+(?:\*|\.(?:service|socket|target|timer))\z/a } @names;    # others it would rewrite
+    my ($wanted) = "@_" =~ /\Asystemctl show --all -p ([\w,]+) --\z/ or return;
+    return if !@names || grep { !/\A[\w.:@-]+(?:\*|\.(?:service|socket|target|timer))\z/a } @names;    # others it rewrites
     my $bus = connected("/run/systemd/private") // return;
     syswrite($bus, "\0AUTH EXTERNAL 30\r\nBEGIN\r\n") && <$bus> =~ /\AOK / or return;    # 30: the user "0"
-    my @shown = eval { map { unit_state($bus, $_) } map { unit_objects($bus, $_) } @names };
+    my @shown = eval { map { unit_state($bus, $_, split /,/, $wanted) } units($bus, @names) };
     return $@ ? undef : join "\n", @shown;
 }
 
-# Of a pattern, the units that are loaded.
-sub unit_objects {
-    my ($bus, $name) = @_;
-    return "$OBJECT/unit/" . $name =~ s/([^A-Za-z0-9])/sprintf "_%02x", ord $1/ger if $name !~ /\*/;
-    my $patterns = pack "V V/a*", 0, pack "V/a* x", $name;
-    return bus_call($bus, $OBJECT, "$SYSTEMD.Manager", "ListUnitsByPatterns", "asas", $patterns) =~ m{\0($OBJECT/unit/\w+)\0}g;
+# Of a pattern, those that are loaded.
+sub units {
+    my $bus = shift;
+    my @patterns = grep { /\*/ } @_;
+    my @named = listed($bus, "ListUnitsByNames", "as", texts(grep { !/\*/ } @_));
+    return @named, @patterns ? listed($bus, "ListUnitsByPatterns", "asas", texts() . texts(@patterns)) : ();
+}
+
+sub texts { pack "V/a*", pack "(x!4 V/a* x)*", @_ }
+
+sub listed {
+    my ($bus, @request) = @_;
+    my $answer = bus_call($bus, "/org/freedesktop/systemd1", "$SYSTEMD.Manager", @request);
+    my @fields = unpack "x8 (x!8 (x!4 V/a x)7 x!4 V (x!4 V/a x)2)*", $answer;
+    my @units;
+    while (my ($id, undef, undef, $state, undef, undef, $object, $job) = splice @fields, 0, 10) {
+        push @units, {Id => $id, ActiveState => $state, Job => $job || "", object => $object};
+    }
+    return @units;
 }
 
 sub unit_state {
-    my ($bus, $object) = @_;
-    my $all = bus_call($bus, $object, "org.freedesktop.DBus.Properties", "GetAll", "s", pack "V/a* x", "$SYSTEMD.Unit");
-    return join "", map { "$_\n" } (
-        (map { "$_=" . property($all, $_, "s", "x!4 V/a") } qw(Id ActiveState UnitFileState)),
-        "Job=" . (property($all, "Job", "(uo)", "x!8 V") || ""),
-        "NeedDaemonReload=" . (property($all, "NeedDaemonReload", "b", "x!4 V") ? "yes" : "no"),
-    );
+    my ($bus, $unit, @wanted) = @_;
+    return join "", map { "$_=" . ($unit->{$_} // property($bus, $unit->{object}, $_)) . "\n" } @wanted;
 }
 
-# No text can be taken for a name with its type: texts have no zero bytes.
 sub property {
-    my ($all, $name, $type, $layout) = @_;
-    my $key = pack "V/a* x C/a* x", $name, $type;
-    (my $at = index $all, $key) >= 0 or die;
-    return scalar unpack "x" . ($at + length $key) . " $layout", $all;
+    my ($bus, $object, $name) = @_;
+    my $asked = pack "(x!4 V/a* x)2", "$SYSTEMD.Unit", $name;
+    my $answer = bus_call($bus, $object, "org.freedesktop.DBus.Properties", "Get", "ss", $asked);
+    my ($type, $number, $rest) = unpack "C/a x x!4 V a*", $answer;
+    return $type eq "s" ? substr $rest, 0, $number : $type eq "b" ? ($number ? "yes" : "no") : die;
 }
 
 # The body of the answer. Signals, which systemd sends to everybody here, are passed over.

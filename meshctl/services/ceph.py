@@ -213,7 +213,7 @@ def _check(host: Host, commands: Sequence[Command], answers: Sequence[Answer], o
 
 async def keep_running(host: Host, service: str, *pulled_in_by: str) -> None:
     """Start a service now and at every boot, with the units that pull it in."""
-    await start(host, await units(host, service, *pulled_in_by), service)
+    await start(host, await units(host, service, *pulled_in_by, files=False), service)
 
 
 async def start(host: Host, seen: Mapping[str, Unit], service: str) -> None:

@@ -6,7 +6,7 @@ from fnmatch import fnmatchcase
 
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import RUN_TIMEOUT, Host
-from meshctl.host.merging import SHOW_UNITS
+from meshctl.host.merging import SHOW_STATES, SHOW_UNITS
 from meshctl.services.parsing import parse_output, parser
 
 # $1: a unit, $2…: files. The time when it began to start, before it read anything; empty or n/a if it never did.
@@ -46,9 +46,12 @@ class Unit:
         return self.state in {"active", "activating"}
 
 
-async def units(host: Host, *names: str) -> dict[str, Unit]:
-    """The units of these names; of a pattern (`ceph-osd@*`) those that are loaded."""
-    argv = [*SHOW_UNITS, *names]
+async def units(host: Host, *names: str, files: bool = True) -> dict[str, Unit]:
+    """The units of these names; of a pattern (`ceph-osd@*`) those that are loaded.
+
+    Without `files` none is `stale`: systemd doesn't look at them, which is most of its work for an answer.
+    """
+    argv = [*(SHOW_UNITS if files else SHOW_STATES), *names]
     found = parse_output(host.name, argv, parse, (await host.query(argv)).stdout)
     matching = {
         name: unit for asked in names if "*" in asked for name, unit in found.items() if fnmatchcase(name, asked)

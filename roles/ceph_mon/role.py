@@ -53,7 +53,7 @@ class CephMonRole(Role):
         listening, that proposal may get lost, and the election ends only with its deadline (5 s).
         """
         first, service = node == self.topology.nodes[0], f"ceph-mon@{node.name}.service"
-        seen = await units(host, _RACER, service, "ceph-mon.target", "ceph.target")
+        seen = await units(host, _RACER, service, "ceph-mon.target", "ceph.target", files=False)
         await _stop_racer(host, seen.pop(_RACER))
         if first and not seen[service].runs:
             await self._others(cluster)

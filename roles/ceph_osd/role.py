@@ -164,7 +164,8 @@ class CephOsdRole(Role):
         if not self._disks:
             await self._look(cluster)
         (dump, tree), daemons = await asyncio.gather(
-            survey(cluster.leader, OSD_DUMP, OSD_TREE), cluster.each(lambda _node, host: units(host, "ceph-osd@*"))
+            survey(cluster.leader, OSD_DUMP, OSD_TREE),
+            cluster.each(lambda _node, host: units(host, "ceph-osd@*", files=False)),
         )
         running = {name for found in daemons.values() for name, unit in found.items() if unit.active}
         osds, crush = really_up(dump.read(osds_by_uuid), running), tree.read(buckets)

@@ -21,7 +21,7 @@ async def converge(host: Host, label: Label) -> None:
     if not label.lvm:
         await keep_running(host, service, f"meshctl-osd@{label.osd}.service", *targets)
         return
-    seen = await units(host, service, f"ceph-volume@lvm-{label.osd}-{label.uuid}.service", *targets)
+    seen = await units(host, service, f"ceph-volume@lvm-{label.osd}-{label.uuid}.service", *targets, files=False)
     daemon = seen.pop(service)
     if idle := [name for name, unit in seen.items() if not unit.enabled]:
         await host.run(["systemctl", "enable", "--", *idle], reason="Ceph would not start at boot")
@@ -41,7 +41,7 @@ async def resume(host: Host, osds: Iterable[int]) -> None:
 
 async def _resume(host: Host, osd: int) -> None:
     service, prefix = f"ceph-osd@{osd}.service", f"ceph-volume@lvm-{osd}-"
-    seen = await units(host, f"{prefix}*", service)
+    seen = await units(host, f"{prefix}*", service, files=False)
     if seen[service].runs:
         return
     reason = f"{service} is {seen[service].state}"

@@ -27,7 +27,7 @@ class CephStandbyRole(Role):
         A host that joined later needs its key registered.
         """
         service = f"ceph-mgr@{node.name}.service"
-        if not (await units(host, service))[service].active:
+        if not (await units(host, service, files=False))[service].active:
             await _admit(node, host)
         await keep_running(host, service, "ceph-mgr.target", "ceph.target")
 

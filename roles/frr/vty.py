@@ -64,7 +64,7 @@ async def observe(host: Host, routes: Iterable[Sequence[str]], asking: Sequence[
     that the protocols found.
     """
     found, running, saved, daemons_file, left, tables = await asyncio.gather(
-        units(host, UNIT, offering.UNIT),
+        units(host, UNIT, offering.UNIT, files=False),
         host.query(asking, ok=None),
         host.read(CONF),
         host.read(DAEMONS),

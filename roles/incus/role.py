@@ -60,7 +60,7 @@ class IncusRole(Role):
 
     async def _adapt_unit(self, node: Node, host: Host, found: Census) -> None:
         changed = await host.put(self.render(node))
-        seen = await units(host, *BESIDE)
+        seen = await units(host, *BESIDE, files=False)
         if idle := [unit for unit in BESIDE if not seen[unit].enabled]:  # which has systemd read all units again, too
             await host.run(["systemctl", "enable", *idle], reason="the next boot would not start them")
         elif changed or node.name in found.unread:

@@ -54,7 +54,9 @@ class Networkd(Renderer):
     async def look(self, node: Node, host: Host, links: Mapping[str, Link]) -> Sight:
         """Raises RefusedError when it doesn't run and there are files that would take effect with ours."""
         found, all_files, times = await asyncio.gather(
-            units(host, UNIT), host.query(["sh", "-c", _ALL]), host.query(["sh", "-c", _TIMES, FOLDER, PREFIX])
+            units(host, UNIT, files=False),
+            host.query(["sh", "-c", _ALL]),
+            host.query(["sh", "-c", _TIMES, FOLDER, PREFIX]),
         )
         running = found[UNIT].state in {"active", "activating", "reloading"}
         foreign = [file for file in words(all_files.stdout) if not file.startswith(f"{FOLDER}/{PREFIX}")]

@@ -116,13 +116,14 @@ async def _look_at_store(host: Host, database: Database) -> parse.Store:
 async def look(host: Host, topology: Topology, stores: Mapping[str, parse.Store]) -> Seen:
     """Everything else, in one round trip."""
     both = databases(topology)
-    seen, running, targets, statuses = await asyncio.gather(
-        units(host, *(database.unit for database in both), NORTHD, CONTROLLER, FORWARDER, *UMBRELLAS),
+    seen, own, running, targets, statuses = await asyncio.gather(
+        units(host, *(database.unit for database in both), CONTROLLER, FORWARDER, *UMBRELLAS, files=False),
+        units(host, NORTHD),
         running_processes(host, "ovsdb-server,ovn-northd"),
         asyncio.gather(*(_targets(host, database) for database in both)),
         asyncio.gather(*(heard(host, database) for database in both)),
     )
-    refuse_masked(host, [unit for name, unit in seen.items() if name != NORTHD])
+    refuse_masked(host, seen.values())
     servers = {
         database.letter: Server(
             stores[database.letter],
@@ -135,7 +136,7 @@ async def look(host: Host, topology: Topology, stores: Mapping[str, parse.Store]
     }
     northd = next((arguments for arguments in running if "ovn-northd" in arguments), frozenset())
     asleep = tuple(unit for unit in UMBRELLAS if not seen[unit].enabled)
-    return Seen(servers, Northd(seen[NORTHD], northd), seen[CONTROLLER].active, seen[FORWARDER].active, asleep)
+    return Seen(servers, Northd(own[NORTHD], northd), seen[CONTROLLER].active, seen[FORWARDER].active, asleep)
 
 
 async def erase_drafts(host: Host, topology: Topology) -> None:

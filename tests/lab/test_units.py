@@ -1,9 +1,12 @@
 """Units are read without systemctl, and look as they do through it."""
 
+import shlex
+from dataclasses import replace
+
 import pytest
 
 from meshctl.host.batch import PERL, Answer, Question, Reader, script
-from meshctl.host.merging import SHOW_UNITS
+from meshctl.host.merging import SHOW_STATES, SHOW_UNITS
 from meshctl.services.units import Unit, parse
 from tests.lab.conftest import Lab
 
@@ -21,10 +24,10 @@ echo >>odd@.service
 GONE = "systemctl stop 'odd*'; rm /run/systemd/system/odd*; systemctl reset-failed 'odd*'; systemctl daemon-reload"
 
 
-def in_a_batch(lab: Lab, *names: str, path: str = "$PATH") -> Answer:
+def without_systemctl(lab: Lab, *argv: str) -> Answer:
     answers: dict[int, Answer] = {}
-    asked = script([Question((*SHOW_UNITS, *names), 60)])
-    Reader(answers.__setitem__).feed(lab.ssh("node1", f"PATH={path} /usr/bin/{' '.join(PERL)}", given=asked).encode())
+    asked = script([Question(argv, 60)])
+    Reader(answers.__setitem__).feed(lab.ssh("node1", f"PATH=/none /usr/bin/{' '.join(PERL)}", given=asked).encode())
     return answers[0]
 
 
@@ -40,8 +43,10 @@ def test_units_of_all_kinds(empty_lab: Lab) -> None:
     ]
     empty_lab.ssh("node1", "sh -e", given=ODD)
     try:
-        real = parse(empty_lab.ssh("node1", *SHOW_UNITS, *(f"'{name}'" for name in names)))
-        assert parse(in_a_batch(empty_lab, *names, path="/none").stdout.decode()) == real
+        real = parse(empty_lab.ssh("node1", shlex.join([*SHOW_UNITS, *names])))
+        assert parse(without_systemctl(empty_lab, *SHOW_UNITS, *names).stdout.decode()) == real
+        states = parse(without_systemctl(empty_lab, *SHOW_STATES, *names).stdout.decode())
+        assert states == {name: replace(unit, stale=False) for name, unit in real.items()}
     finally:
         empty_lab.ssh("node1", GONE)
     assert real["odd@slow.service"] == Unit("odd@slow.service", "activating", stale=True)
@@ -51,4 +56,4 @@ def test_units_of_all_kinds(empty_lab: Lab) -> None:
 
 @pytest.mark.parametrize("name", ["ssh", "odd@.service", "a b.service"])
 def test_what_is_not_plain_is_left_to_systemctl(empty_lab: Lab, name: str) -> None:
-    assert in_a_batch(empty_lab, name, path="/none").stderr == b"systemctl: not found\n"
+    assert without_systemctl(empty_lab, *SHOW_UNITS, name).stderr == b"systemctl: not found\n"

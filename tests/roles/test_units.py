@@ -27,6 +27,13 @@ async def test_units_that_others_asked_for_in_the_same_command_are_left_out() ->
     assert list(await units(host, "ovn-northd.service")) == ["ovn-northd.service"]
 
 
+@pytest.mark.parametrize("files", [True, False])
+async def test_systemd_looks_at_files_only_where_that_is_wanted(*, files: bool) -> None:
+    host = FakeHost().on("systemctl show *", SHOWN)
+    assert (await units(host, "ovn-northd.service", files=files))["ovn-northd.service"].active
+    assert ("NeedDaemonReload" in host.queried[0]) is files
+
+
 def test_a_unit_that_is_about_to_run() -> None:
     found = parse("Id=x.service\nActiveState=activating\nUnitFileState=disabled\nNeedDaemonReload=yes\n")
     assert (found["x.service"].runs, found["x.service"].active, found["x.service"].stale) == (True, False, True)
