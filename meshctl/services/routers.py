@@ -1,5 +1,6 @@
 """What frr, uplink and incus_network share where the hosts are routers of the uplink."""
 
+from meshctl.host.base import Host, Result
 from meshctl.services import vtysh
 from meshctl.topology import Topology
 
@@ -29,13 +30,13 @@ _ADVERTISED = {
 }
 
 
-def asking(topology: Topology) -> tuple[str, ...]:
-    """What asks FRR for sessions, what it announces, and VRRP: the same for whoever wants a part of it."""
+async def ask(topology: Topology, host: Host) -> Result:
+    """Ask FRR for sessions, what it announces, and VRRP: the same for whoever wants a part of it."""
     bgp = topology.uplink.bgp if topology.uplink else None
     providers = bgp.providers.values() if bgp else ()
     told = (_ADVERTISED[one.version].format(one) for provider in providers for one in provider.addresses)
     gateway = [("vrrpd", "show vrrp json")] if bgp and bgp.vrrp else []
-    return vtysh.asking_daemons(*(("bgpd", show) for show in ("show bgp summary json", *told)), *gateway)
+    return await vtysh.ask_daemons(host, *(("bgpd", show) for show in ("show bgp summary json", *told)), *gateway)
 
 
 def vrrp_device(vrid: int) -> str:

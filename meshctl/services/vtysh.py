@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 from typing import Any
 
+from meshctl.host.base import Host, Result
 from meshctl.services.parsing import parser
 
 _OPENING = re.compile(r"^[\[{]", re.MULTILINE)
@@ -18,7 +19,7 @@ _ASK = (
     f"! pgrep --ns $$ --nslist pid -f '[w]atchfrr.sh' >/dev/null || exit {STARTING}; "
     'VTYSH_HISTFILE=/dev/null exec vtysh "$@"'
 )
-_DIRECTLY = Path(__file__).with_name("vty.pl").read_text()
+DIRECTLY = Path(__file__).with_name("vty.pl").read_bytes()
 
 
 def asking(*shows: str) -> tuple[str, ...]:
@@ -30,12 +31,13 @@ def asking(*shows: str) -> tuple[str, ...]:
     return ("sh", "-c", _ASK, "vtysh", *(word for show in shows for word in ("-c", show)))
 
 
-def asking_daemons(*questions: tuple[str, str]) -> tuple[str, ...]:
-    """The command that puts each question to its daemon (`("bgpd", "show bgp summary json")`), without vtysh.
+async def ask_daemons(host: Host, *questions: tuple[str, str]) -> Result:
+    """Put each question to its daemon (`("bgpd", "show bgp summary json")`), without vtysh.
 
     mgmtd hears nothing of it, so it may be asked while FRR starts. A daemon that doesn't run leaves no answer.
     """
-    return ("perl", "-e", _DIRECTLY, *(word for question in questions for word in question))
+    argv = ["perl", "-", *(word for question in questions for word in question)]
+    return await host.query(argv, stdin=DIRECTLY, ok=None)
 
 
 @parser

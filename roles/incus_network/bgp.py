@@ -53,14 +53,13 @@ async def problems(cluster: Cluster) -> list[Problem]:
     """FRR hears Incus on every host."""
     if cluster.topology.uplink is None or cluster.topology.uplink.bgp is None:
         return []
-    asking = routers.asking(cluster.topology)
-    found = await cluster.each(lambda _node, host: _session(host, asking))
+    found = await cluster.each(lambda _node, host: _session(cluster.topology, host))
     return [problem for name, state in found.items() for problem in _unheard(name, state)]
 
 
-async def _session(host: Host, asking: Sequence[str]) -> str:
-    told = await host.query(asking, ok=None)
-    sessions = parse_output(host.name, asking, vtysh.sessions, told.stdout)
+async def _session(topology: Topology, host: Host) -> str:
+    told = await routers.ask(topology, host)
+    sessions = parse_output(host.name, told.argv, vtysh.sessions, told.stdout)
     return sessions.get(routers.FRR, "bgpd does not answer")
 
 

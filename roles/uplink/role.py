@@ -75,14 +75,13 @@ class UplinkRole(Role):
 
     async def look(self, _node: Node, host: Host) -> Look:
         """What one host says."""
-        asking = routers.asking(self.topology)
         told, routes, missing = await asyncio.gather(
-            host.query(asking, ok=None), host.query(ROUTES, ok=None), _missing(host)
+            routers.ask(self.topology, host), host.query(ROUTES, ok=None), _missing(host)
         )
         return Look(
-            parse_output(host.name, asking, vtysh.sessions, told.stdout),
-            parse_output(host.name, asking, parse.announced, told.stdout),
-            parse_output(host.name, asking, parse.vrrp, told.stdout),
+            parse_output(host.name, told.argv, vtysh.sessions, told.stdout),
+            parse_output(host.name, told.argv, parse.announced, told.stdout),
+            parse_output(host.name, told.argv, parse.vrrp, told.stdout),
             parse_output(host.name, ROUTES, parse.ways_out, routes.stdout),
             missing,
         )

@@ -18,13 +18,13 @@ def daemon(server: socket.socket) -> None:
 
 
 def test_whole_answers_of_the_daemons_that_run(tmp_path: Path) -> None:
-    asking = vtysh.asking_daemons(("bgpd", "long"), ("vrrpd", "none"), ("bgpd", "cut"), ("bgpd", "short"))
-    argv = [word.replace("/run/frr", str(tmp_path)) for word in asking]
+    argv = ["perl", "-", "bgpd", "long", "vrrpd", "none", "bgpd", "cut", "bgpd", "short"]
+    program = vtysh.DIRECTLY.replace(b"/run/frr", bytes(tmp_path))
     with socket.socket(socket.AF_UNIX) as server, ThreadPoolExecutor() as pool:
         server.bind(str(tmp_path / "bgpd.vty"))
         server.listen()
         server.settimeout(20)
         served = pool.submit(daemon, server)
-        told = subprocess.run(argv, capture_output=True, check=True, timeout=20).stdout
+        told = subprocess.run(argv, input=program, capture_output=True, check=True, timeout=20).stdout
         served.result()
     assert told == LONG + b"\n[]\n"

@@ -23,7 +23,9 @@ def mesh() -> Topology:
 
 
 def cluster(mesh: Topology) -> Cluster:
-    hosts = {node.name: FakeHost(node.name).on("perl -e *", SUMMARY).on("incus config set *") for node in mesh.nodes}
+    hosts = {
+        node.name: FakeHost(node.name).on("perl - bgpd *", SUMMARY).on("incus config set *") for node in mesh.nodes
+    }
     return cluster_of(mesh, hosts)
 
 
@@ -75,7 +77,7 @@ async def test_frr_has_to_hear_incus_on_every_host(mesh: Topology) -> None:
     assert await bgp.problems(incus) == []
     deaf = incus.hosts["node3"]
     assert isinstance(deaf, FakeHost)
-    deaf.on("perl -e *", SUMMARY.replace("Established", "Active"))
+    deaf.on("perl - bgpd *", SUMMARY.replace("Established", "Active"))
     (problem,) = await bgp.problems(incus)
     assert (problem.host, problem.seen) == ("node3", "Active")
 

@@ -39,7 +39,7 @@ class Router(FakeHost):
         self.on(f"systemctl --root=/ enable {UNIT}")
         self.on(f"systemctl restart {UNIT}", then=self.up)
         self.on("sh -c for p*")
-        self.on("perl -e *", ANSWERS if name == "node1" else ANSWERS.replace('"Master"', '"Backup"'))
+        self.on("perl - bgpd *", ANSWERS if name == "node1" else ANSWERS.replace('"Master"', '"Backup"'))
         self.on("ip -j -4 route show table 179 default", WAYS)
 
     def up(self) -> None:
@@ -148,10 +148,10 @@ async def test_a_session_by_ipv6_is_one_of_its_own() -> None:
     six = {"ipv6Unicast": {"peers": {f"2001:db8:7::{n}": {"state": vtysh.ESTABLISHED} for n in (2, 3)}}}
     advertised = {"advertisedRoutes": {"2001:db8:8:1::/64": {}}}
     for host in hosts.values():
-        host.on("perl -e *", host.answers["perl -e *"].stdout + json.dumps(six) + "\n" + json.dumps(advertised))
+        host.on("perl - bgpd *", host.answers["perl - bgpd *"].stdout + json.dumps(six) + "\n" + json.dumps(advertised))
     assert await problems(mesh, hosts) == []
     advertised["advertisedRoutes"] = {"2001:db8:9::/64": {}}
-    hosts["node2"].on("perl -e *", hosts["node2"].answers["perl -e *"].stdout + "\n" + json.dumps(advertised))
+    hosts["node2"].on("perl - bgpd *", hosts["node2"].answers["perl - bgpd *"].stdout + "\n" + json.dumps(advertised))
     assert [what for _, what, _ in await problems(mesh, hosts)] == [
         "prefixes are announced to the provider that aren't yours"
     ]
@@ -175,11 +175,11 @@ async def test_healthy(mesh: Topology) -> None:
 @pytest.mark.parametrize(
     ("spoil", "what", "seen"),
     [
-        (lambda host: host.on("perl -e *", ANSWERS.replace('"state":"Established"', '"state":"Connect"')),
+        (lambda host: host.on("perl - bgpd *", ANSWERS.replace('"state":"Established"', '"state":"Connect"')),
          "no BGP session with provider1", "Connect"),
-        (lambda host: host.on("perl -e *", status=3), "no BGP session with provider1", "bgpd does not answer"),
+        (lambda host: host.on("perl - bgpd *", status=3), "no BGP session with provider1", "bgpd does not answer"),
         (lambda host: host.on("ip -j -4 route *", "", status=2), "no default route through provider1", "none"),
-        (lambda host: host.on("perl -e *", ANSWERS.replace("198.51.100.0/25", "10.50.9.1/32")),
+        (lambda host: host.on("perl - bgpd *", ANSWERS.replace("198.51.100.0/25", "10.50.9.1/32")),
          "prefixes are announced to the provider that aren't yours", "10.50.9.1/32"),
         (lambda host: host.on(f"{SCRIPT} check", "no rule 32790  lookup 179\n"),
          "no rule 32790  lookup 179", "no rule 32790  lookup 179"),
@@ -193,10 +193,10 @@ async def test_faults(mesh: Topology, spoil: Callable[[Router], object], what: s
 
 async def test_one_host_has_the_gateway(mesh: Topology) -> None:
     hosts = routers(mesh)
-    hosts["node2"].on("perl -e *", ANSWERS)
+    hosts["node2"].on("perl - bgpd *", ANSWERS)
     seen = "node1 Master, node2 Master, node3 Backup"
     assert await problems(mesh, hosts) == [("node1", "the uplink's gateway is held by several hosts", seen)]
-    hosts["node2"].on("perl -e *", ANSWERS.replace('"Master"', '"Initialize"'))
+    hosts["node2"].on("perl - bgpd *", ANSWERS.replace('"Master"', '"Initialize"'))
     seen = "node1 Master, node2 Initialize, node3 Backup"
     assert await problems(mesh, hosts) == [("node2", "the uplink's gateway is not held as it should", seen)]
 
