@@ -13,7 +13,7 @@ from meshctl.services.unavailable import UNAVAILABLE
 from meshctl.services.units import start_units, units
 from meshctl.topology import Node
 
-from . import evacuation, sql
+from . import evacuation, sql, tunnels
 
 UNITS = ("incus-startup.service", "incus.socket", "incus-user.socket", "incus.service")
 
@@ -58,12 +58,15 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     other = any_other_host(node, cluster)
     await host.until("Incus", lambda: silent(host), timeout=RESTORE_TIMEOUT)
     if await evacuation.state(node, host) in evacuation.AWAY:
+        await tunnels.watch(host, cluster.topology)
         await _start_pools(host)
         await fencing.end_healing(node, other)
         # It may still be offline for the others, which then refuse to move its instances back.
         heard = despite_errors(lambda: _unheard(host, node))
         await host.until(f"{node.name}'s heartbeat in Incus' database", heard, timeout=STOP_TIMEOUT)
+        await tunnels.come_up(host, cluster.topology)
     await evacuation.restore(node, host)
+    await tunnels.forget(host)
 
     async def away() -> str:
         seen = await evacuation.state(node, other)

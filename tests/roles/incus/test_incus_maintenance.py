@@ -10,7 +10,7 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import WaitError
 from meshctl.host.base import Result
-from meshctl.roles.incus import maintenance
+from meshctl.roles.incus import maintenance, tunnels
 from tests.clusters import cluster_of
 from tests.roles import golden
 from tests.roles.maintenancehost import MaintenanceHost
@@ -37,6 +37,10 @@ class Member(MaintenanceHost):
     """Running ones and where they are; the same for all hosts."""
     moving: list[str] = field(default_factory=list)
     """Instances that an operation still moves: one is gone each time somebody asks for operations."""
+    group: bool = False
+    """Whether OVN has meshctl's gateway group."""
+    sessions: list[str] = field(default_factory=list)
+    """What BFD says of one tunnel before it is up at both ends."""
 
     def _answer(self, argv: Sequence[str], ok: Collection[int] | None) -> Result:
         words = list(argv)
@@ -46,6 +50,8 @@ class Member(MaintenanceHost):
             self.unheard -= self.unheard > 0
             heard = [name for name in self.status if name != self.name or not self.unheard]
             return Result(tuple(words), 0, json.dumps({"rows": [[name] for name in heard]}), "")
+        if words[0] in {"ovn-nbctl", "ovs-vsctl"}:
+            return Result(tuple(words), 0, self._ovn(words), "")
         if words[:2] == ["incus", "cluster"]:
             self._move(words[2], words[-1])
             return Result(tuple(words), 0, "", "")
@@ -55,6 +61,19 @@ class Member(MaintenanceHost):
         if words[:2] == ["systemctl", "stop"] and "incus.service" in words:
             assert self.name not in self.instances.values(), "it would stop them"
         return super()._answer(argv, ok)
+
+    def _ovn(self, words: list[str]) -> str:
+        if tuple(words) == tunnels.SESSIONS:
+            up = "remote_state=up state=up"
+            return f"{up}\n\n{self.sessions.pop() if self.sessions else up}\n" * self.group
+        assert not ("create" in words and self.group), "constraint violation"
+        self.group = "create" in words or (self.group and "destroy" not in words)
+        return tunnels.NAME * self.group
+
+    @property
+    def changed(self) -> list[str]:
+        """What was run, but for OVN."""
+        return [command for command in self.ran if not command.startswith("ovn-nbctl")]
 
     def _query(self, path: str) -> object:
         if "/operations" in path:
@@ -117,17 +136,41 @@ async def test_what_stopped_comes_back(hosts: list[Member], mesh: Cluster) -> No
     hosts[2].ran.clear()
     await maintenance.restore(NODE3, hosts[2], mesh)
     start = "systemctl start incus.socket incus-user.socket incus-startup.service incus.service"
-    assert hosts[2].ran == [start, RESTORE]
+    assert hosts[2].changed == [start, RESTORE]
     assert set(hosts[2].units.values()) == {"active"}
+    hosts[2].ran.clear()
     await maintenance.restore(NODE3, hosts[2], mesh)
-    assert hosts[2].ran == [start, RESTORE]
+    assert hosts[2].ran == []
+
+
+async def test_a_member_is_a_gateway_again_when_both_ends_trust_its_tunnels(hosts: list[Member], mesh: Cluster) -> None:
+    hosts[0].status["node3"] = "Evacuated"
+    hosts[2].sessions = ["remote_state=init state=up", "remote_state=up state=init", ""]
+    await maintenance.restore(NODE3, hosts[2], mesh)
+    assert hosts[2].sessions == []
+    assert hosts[2].ran.index(RESTORE) == 1
+    assert not hosts[2].group
+
+
+async def test_a_tunnel_that_stays_down_keeps_no_instance_away(hosts: list[Member], mesh: Cluster) -> None:
+    hosts[0].status["node3"] = "Evacuated"
+    hosts[2].sessions = ["remote_state=down state=down"] * 10**5
+    await maintenance.restore(NODE3, hosts[2], mesh)
+    assert hosts[2].changed == [RESTORE]
+
+
+@pytest.mark.parametrize("status", ["Evacuated", "Online"])
+async def test_the_gateway_group_of_an_interrupted_run_goes(hosts: list[Member], mesh: Cluster, status: str) -> None:
+    hosts[0].status["node3"], hosts[2].group = status, True
+    await maintenance.restore(NODE3, hosts[2], mesh)
+    assert not hosts[2].group
 
 
 async def test_incus_that_started_before_ceph_is_restarted_first(hosts: list[Member], mesh: Cluster) -> None:
     await maintenance.drain(NODE3, hosts[2], mesh)
     hosts[2].pool = "Unavailable"
     await maintenance.restore(NODE3, hosts[2], mesh)
-    assert hosts[2].ran[-2:] == ["systemctl restart incus.service", RESTORE]
+    assert hosts[2].changed[-2:] == ["systemctl restart incus.service", RESTORE]
 
 
 async def test_instances_wait_until_the_cluster_has_heard_of_their_host(hosts: list[Member], mesh: Cluster) -> None:
@@ -135,7 +178,7 @@ async def test_instances_wait_until_the_cluster_has_heard_of_their_host(hosts: l
     await maintenance.drain(NODE3, hosts[2], mesh)
     hosts[2].unheard = 3
     await maintenance.restore(NODE3, hosts[2], mesh)
-    assert hosts[2].ran[-1] == RESTORE
+    assert hosts[2].changed[-1] == RESTORE
 
 
 async def test_instances_move_although_all_members_look_offline_at_first(hosts: list[Member], mesh: Cluster) -> None:
@@ -181,5 +224,5 @@ async def test_a_state_that_a_dead_daemon_left_behind_is_undone(
 ) -> None:
     hosts[0].status["node3"] = status
     await maintenance.restore(NODE3, hosts[2], mesh)
-    assert hosts[2].ran == commands
+    assert hosts[2].changed == commands
     assert hosts[0].status["node3"] == "Online"
