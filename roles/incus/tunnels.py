@@ -14,7 +14,7 @@ from meshctl.topology import Topology
 NAME = "meshctl-restore"
 """Of the group, and of the switch and port without which northd would ignore it."""
 
-SESSIONS = ("ovs-vsctl", "--timeout=5", "--bare", "--columns=bfd_status", "find", "Interface", "type=geneve")
+SESSIONS = ("ovs-vsctl", "--bare", "--columns=bfd_status", "find", "Interface", "type=geneve")
 
 COME_UP = 4.0
 """Seconds; a session that is not up sends once a second."""
