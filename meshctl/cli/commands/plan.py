@@ -2,6 +2,7 @@
 """`plan`: what a bootstrap would change, as diffs, commands and services. Changes nothing."""
 
 import sys
+from collections.abc import Awaitable
 from contextlib import suppress
 from dataclasses import replace
 from importlib import import_module
@@ -19,7 +20,7 @@ from meshctl.cli.view.output import coloured, emit_json
 if TYPE_CHECKING:
     from meshctl.contract.cluster import Cluster
     from meshctl.engine.limits import Limits
-    from meshctl.engine.preview import Preview
+    from meshctl.engine.preview import Preview, Previewer
     from meshctl.topology import Topology
 
 
@@ -60,30 +61,28 @@ async def _preview(
     state = options.state(topology)
     importing = asyncio.create_task(asyncio.to_thread(_import_all))
     async with connected(topology, options, state, accept_new=False) as hosts:
-        await importing
-        return await previewed(Cluster(topology, hosts, state, wipe=wipe), limits)
+        return await previewed(Cluster(topology, hosts, state, wipe=wipe), limits, importing)
 
 
 def _import_all() -> None:
-    """Roles and engine, while hosts take the logins."""
-    from meshctl.engine.discovery import discover
-
-    discover()
+    """Roles and engine, while hosts take the logins and the first questions."""
+    import_module("meshctl.engine.ahead")
+    import_module("meshctl.engine.discovery").discover()
     import_module("meshctl.engine.preview")
 
 
-async def previewed(cluster: "Cluster", limits: "Limits") -> "Preview":
+async def previewed(cluster: "Cluster", limits: "Limits", importing: Awaitable[None] | None = None) -> "Preview":
     """What a bootstrap of this cluster would change; asks each host nothing twice.
 
     Where a gate doesn't pass it looks again, for as long as `verify` does.
     """
+    previews = [await _look(cluster, limits, importing)]
+    if not previews[-1].passing:
+        return previews[-1]
+
     from meshctl.engine.steps import LOOKED_AT
     from meshctl.errors import WaitError
     from meshctl.host.wait import until
-
-    previews = [await _look(cluster, limits)]
-    if not previews[-1].passing:
-        return previews[-1]
 
     async def look() -> str:
         previews.append(await _look(cluster, limits))
@@ -94,15 +93,24 @@ async def previewed(cluster: "Cluster", limits: "Limits") -> "Preview":
     return previews[-1]
 
 
-async def _look(cluster: "Cluster", limits: "Limits") -> "Preview":
+async def _look(cluster: "Cluster", limits: "Limits", importing: Awaitable[None] | None = None) -> "Preview":
+    from meshctl.engine.ahead import asking_ahead
+    from meshctl.host.views import remembering
+
+    async with remembering(cluster.hosts) as hosts:
+        if importing:
+            with asking_ahead(cluster.topology, hosts):
+                await importing
+        return await _previewer(replace(cluster, hosts=hosts), limits).run()
+
+
+def _previewer(cluster: "Cluster", limits: "Limits") -> "Previewer":
     from meshctl.engine.discovery import discover
     from meshctl.engine.plan import bootstrap_plan
     from meshctl.engine.preview import Previewer
-    from meshctl.host.views import remembering
 
-    plan = bootstrap_plan(cluster.topology, [role(cluster.topology) for role in discover().values()], limits)
-    async with remembering(cluster.hosts) as hosts:
-        return await Previewer(plan, replace(cluster, hosts=hosts)).run()
+    roles = [role(cluster.topology) for role in discover().values()]
+    return Previewer(bootstrap_plan(cluster.topology, roles, limits), cluster)
 
 
 def _show(preview: "Preview", options: Options) -> None:
