@@ -216,13 +216,13 @@ async def keep_running(host: Host, service: str, *pulled_in_by: str) -> None:
     await start(host, await units(host, service, *pulled_in_by, files=False), service)
 
 
-async def start(host: Host, seen: Mapping[str, Unit], service: str) -> None:
-    """Start `service` if it doesn't run, and enable all that was `seen` for the next boot."""
-    unit = seen[service]
+async def start(host: Host, seen: Mapping[str, Unit], *services: str) -> None:
+    """Start those `services` that don't run, and enable all that was `seen` for the next boot."""
+    stopped = [name for name in services if not seen[name].runs]
     idle = [name for name, other in seen.items() if not other.enabled]
     if idle:
         # For a unit that doesn't run, `--root=/` makes the same links without reloading all of systemd (0.15 s of CPU).
-        offline = [] if unit.runs else ["--root=/"]
+        offline = ["--root=/"] if len(stopped) == len(services) else []
         await host.run(["systemctl", *offline, "enable", "--", *idle], reason="Ceph would not start at boot")
-    if not unit.runs:
-        await start_units(host, service, reason=f"{service} is {unit.state}")
+    if stopped:
+        await start_units(host, *stopped, reason=", ".join(f"{name} is {seen[name].state}" for name in stopped))

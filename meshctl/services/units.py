@@ -89,9 +89,10 @@ async def start_units(
     tried = await host.run(argv, reason=reason, timeout=timeout, ok=(0, 1))
     if tried.ok:
         return
-    last = ["journalctl", "-q", "-n", "3", "-o", "cat", *(f"_SYSTEMD_UNIT={name}" for name in names)]
+    failed = [name for name in names if name in tried.stderr] or names
+    last = ["journalctl", "-q", "-n", "3", "-o", "cat", *(f"_SYSTEMD_UNIT={name}" for name in failed)]
     said = await host.query(last, ok=None)
-    advice = f"journalctl -u {' -u '.join(names)} on that host shows more."
+    advice = f"journalctl -u {' -u '.join(failed)} on that host shows more."
     raise CommandError(host.name, argv, tried.status, said.stdout.strip() or tried.stderr, advice=advice)
 
 

@@ -156,7 +156,7 @@ class CephOsdRole(Role):
         raw = {f"{FOLDER}/{label.osd}.env": text(f"OSD_UUID={label.uuid}\n") for label in found if not label.lvm}
         if raw:
             await host.put({**self.render(node), **raw})
-        await together(*(starting.converge(host, label) for label in found))
+        await starting.converge(host, found)
         await classes.prefer(host, node.disks, self._disks[node.name], self._places)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:

@@ -4,24 +4,33 @@ One in LVM is started by `ceph-volume@`, once its volumes are there and open. We
 its three starts before that, and stay down: an encrypted one has no key until the monitors have a quorum.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from meshctl.host.base import Host
-from meshctl.services.ceph import keep_running
+from meshctl.services.ceph import start
 from meshctl.services.disks import Label
 from meshctl.services.together import together
 from meshctl.services.units import start_units, units
 
+_TARGETS = ("ceph-osd.target", "ceph.target")
 
-async def converge(host: Host, label: Label) -> None:
-    """Have the OSD of a disk run, now and after every boot."""
-    if label.osd is None:
-        return
-    service, targets = f"ceph-osd@{label.osd}.service", ("ceph-osd.target", "ceph.target")
-    if not label.lvm:
-        await keep_running(host, service, f"meshctl-osd@{label.osd}.service", *targets)
-        return
-    seen = await units(host, service, f"ceph-volume@lvm-{label.osd}-{label.uuid}.service", *targets, files=False)
+
+async def converge(host: Host, labels: Iterable[Label]) -> None:
+    """Have the OSDs of a host's disks run, now and after every boot."""
+    numbered = [label for label in labels if label.osd is not None]
+    raw = [label for label in numbered if not label.lvm]
+    await together(_converge_raw(host, raw), *(_converge_lvm(host, label) for label in numbered if label.lvm))
+
+
+async def _converge_raw(host: Host, labels: Sequence[Label]) -> None:
+    if services := [f"ceph-osd@{label.osd}.service" for label in labels]:
+        activations = [f"meshctl-osd@{label.osd}.service" for label in labels]
+        await start(host, await units(host, *services, *activations, *_TARGETS, files=False), *services)
+
+
+async def _converge_lvm(host: Host, label: Label) -> None:
+    service = f"ceph-osd@{label.osd}.service"
+    seen = await units(host, service, f"ceph-volume@lvm-{label.osd}-{label.uuid}.service", *_TARGETS, files=False)
     daemon = seen.pop(service)
     if idle := [name for name, unit in seen.items() if not unit.enabled]:
         await host.run(["systemctl", "enable", "--", *idle], reason="Ceph would not start at boot")

@@ -96,6 +96,14 @@ async def test_a_service_that_fails_is_quoted() -> None:
         await start_units(host, "a.service", reason="new code", restart=True)
 
 
+async def test_of_several_services_the_one_that_fails_is_quoted() -> None:
+    host = FakeHost().on("systemctl start *", status=1, stderr="Job for a@11.service failed.")
+    host.on("systemctl reset-failed *").on("journalctl -q -n 3 -o cat _SYSTEMD_UNIT=a@11.service", "no such file\n")
+    with pytest.raises(CommandError, match="no such file") as caught:
+        await start_units(host, "a@1.service", "a@11.service", reason="stopped")
+    assert caught.value.advice == "journalctl -u a@11.service on that host shows more."
+
+
 class Local(FakeHost):
     """Runs queries here, with the programs in `folder` before others."""
 

@@ -193,6 +193,7 @@ async def test_several_disks_of_a_host_at_once(mesh: Topology, hosts: list[DiskH
     other = replace(mesh, nodes=(replace(mesh.nodes[0], disks=disks), *mesh.nodes[1:]))
     role = await bootstrap(cluster_of(other, hosts))
     assert len(hosts[0].world.osds) == 5
+    assert hosts[0].ran[-1] == "systemctl start ceph-osd@0.service ceph-osd@1.service ceph-osd@2.service"
     assert hosts[0].world.config["osd/host:node1", "osd_memory_target"] == str(2 << 30)
     assert await role.verify(cluster_of(other, hosts)) == []
 
