@@ -46,14 +46,15 @@ def settled(lab: Lab) -> None:
     assert lab.bootstrap()["changed"] == 0
 
 
-@pytest.mark.parametrize("name", ["colo", "small-pcs"])
+@pytest.mark.parametrize("name", ["triangle", "colo", "small-pcs"])
 def test_three_hosts(name: str, tmp_path: Path) -> None:
     text, file = (EXAMPLES / f"{name}.yaml").read_text(), tmp_path / "lab.yaml"
     for lab in running_lab(f"ex{os.getpid()}", topology=adapted(text, file)):
         for provider in ("provider1", "provider2") if name == "colo" else ():
             lab.ssh(provider, NAME_SERVER, given=Path(name_server.__file__).read_text())
+        began = time.monotonic()
         first = lab.bootstrap()
-        print(f"{name}: {first['wall_s']:.1f} s")
+        print(f"{name}: {time.monotonic() - began:.1f} s, its steps {first['wall_s']:.1f} s")
         assert first["ok"], first["problems"]
         assert name != "colo" or "can't look up names" not in str(first)
         settled(lab)
