@@ -22,6 +22,8 @@ class Status:
     checks: Mapping[str, str]
     pgs: Mapping[str, int]
     pg_count: int
+    pool_count: int = 0
+    """Those whose placement groups are counted. A pool that is two seconds old may not be among them."""
 
     @property
     def standing(self) -> Mapping[str, str]:
@@ -38,6 +40,11 @@ class Status:
             states = [f"{self.pg_count - clean} not reported"]
         return ", ".join(states) or ("" if self.pg_count else "there are none")
 
+    @property
+    def new(self) -> bool:
+        """Whether some placement groups are being made."""
+        return any(state.startswith(("unknown", "creating")) for state in self.pgs)
+
 
 @parser
 def status(output: str) -> Status:
@@ -52,6 +59,7 @@ def status(output: str) -> Status:
         },
         pgs={state["state_name"]: state["count"] for state in told["pgmap"]["pgs_by_state"]},
         pg_count=told["pgmap"]["num_pgs"],
+        pool_count=told["pgmap"]["num_pools"],
     )
 
 
@@ -71,6 +79,12 @@ def founding(note: str) -> list[tuple[str, str]]:
 def ghosts(osd_dump: str) -> list[int]:
     """OSDs in `ceph osd dump` that were registered and never came up."""
     return [osd["osd"] for osd in json.loads(osd_dump)["osds"] if "new" in osd["state"] and not osd["up"]]
+
+
+@parser
+def pool_count(osd_dump: str) -> int:
+    """How many pools there are."""
+    return len(json.loads(osd_dump)["pools"])
 
 
 @parser

@@ -1,5 +1,6 @@
 """All of Ceph works: every placement group active+clean, HEALTH_OK, nothing left that only its creation needed."""
 
+import time
 from collections.abc import Sequence
 from typing import ClassVar
 
@@ -21,9 +22,9 @@ from meshctl.services.ceph import (
     tell,
 )
 from meshctl.services.together import together
-from meshctl.topology import Node
+from meshctl.topology import Node, Topology
 
-from . import parse
+from . import parse, reports
 from .checks import PASSING
 
 _ENOENT = -2
@@ -45,6 +46,10 @@ class CephHealthRole(Role):
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_mgr", "ceph_osd", "ceph_pool"})
     scope: ClassVar[Scope] = Scope.CLUSTER
     poll: ClassVar[float] = 0.1
+
+    def __init__(self, topology: Topology) -> None:
+        super().__init__(topology)
+        self._hurried = -reports.PAUSE
 
     def further_needs(self) -> frozenset[str]:
         """Metadata servers: a file system without one is a fault. And OSDs in virtual machines."""
@@ -85,10 +90,14 @@ class CephHealthRole(Role):
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Every placement group is active+clean, and health is HEALTH_OK but for warnings about the past."""
         leader = cluster.leader
-        (told,) = await survey(leader, STATUS)
+        told, dump = await survey(leader, STATUS, OSD_DUMP)
         status = told.read(parse.status)
+        unheard = "a new pool's are not reported" if status.pool_count < dump.read(parse.pool_count) else ""
+        if (unheard or status.new) and not status.standing and time.monotonic() >= self._hurried + reports.PAUSE:
+            await reports.hurry(cluster)
+            self._hurried = time.monotonic()
         problems = []
-        if self.topology.osd_count and (seen := status.unclean):
+        if self.topology.osd_count and (seen := status.unclean or unheard):
             what, expected = "placement groups are not active+clean", f"{status.pg_count} {parse.CLEAN}"
             advice = "ceph osd tree shows which OSDs are down; while Ceph copies, waiting is enough (ceph -w)"
             problems.append(Problem(leader.name, what, expected, seen, "ceph pg dump_stuck", advice))

@@ -141,7 +141,27 @@ async def test_heartbeats_that_were_slow_hold_nobody_up(cluster: Cluster, host: 
 
 
 async def test_a_cluster_without_osds_has_no_placement_groups(mesh: Topology, host: CephHost) -> None:
-    host.world.status = {**HEALTHY, "pgmap": {"pgs_by_state": [], "num_pgs": 0}}
+    host.world.status = {**HEALTHY, "pgmap": {"pgs_by_state": [], "num_pgs": 0, "num_pools": 0}}
     diskless = replace(mesh, nodes=tuple(replace(node, disks=()) for node in mesh.nodes))
     assert await CephHealthRole(diskless).verify(cluster_of(diskless, [host])) == []
     assert len(await CephHealthRole(mesh).verify(cluster_of(mesh, [host]))) == 1
+
+
+@pytest.mark.parametrize(("status", "asked"), [(HEALTHY, 1), (DEGRADED, 0)], ids=["new pool", "a host is missing"])
+async def test_osds_are_asked_for_their_reports_where_only_these_are_missing(
+    cluster: Cluster, host: CephHost, status: dict[str, Any], asked: int
+) -> None:
+    host.world.add_osd(0)
+    host.world.hosts[0] = "node1"
+    pgs = {"num_pools": 1, "num_pgs": 32, "pgs_by_state": [{"state_name": "unknown", "count": 32}]}
+    host.world.status = {**status, "pgmap": pgs}
+    role = CephHealthRole(cluster.topology)
+    for _look in range(2):
+        assert (await role.verify(cluster))[0].seen == "32 unknown"
+    assert sum('"flush_pg_stats", "to": "/run/ceph/ceph-osd.0.asok"' in line for line in host.queried) == asked
+
+
+async def test_a_pool_that_the_manager_has_yet_to_hear_of_is_not_proved(cluster: Cluster, host: CephHost) -> None:
+    host.world.pools = {name: {"size": 3, "min_size": 2} for name in (".mgr", "incus", "new")}
+    (problem,) = await CephHealthRole(cluster.topology).verify(cluster)
+    assert problem.seen == "a new pool's are not reported"

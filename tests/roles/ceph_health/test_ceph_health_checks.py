@@ -11,7 +11,7 @@ from tests.clusters import cluster_of
 from tests.roles import golden
 from tests.roles.cephworld import CephHost, World
 
-CLEAN = {"pgs_by_state": [{"state_name": "active+clean", "count": 33}], "num_pgs": 33}
+CLEAN = {"pgs_by_state": [{"state_name": "active+clean", "count": 33}], "num_pgs": 33, "num_pools": 2}
 
 
 def status(**muted: bool) -> dict[str, Any]:

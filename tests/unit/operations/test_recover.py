@@ -273,7 +273,10 @@ class Lost(World):
 
     def on_status(self, _: dict[str, Any]) -> dict[str, Any]:
         states = [{"state_name": "active+clean", "count": 33}]
-        return {"health": {"status": "HEALTH_OK", "checks": {}}, "pgmap": {"pgs_by_state": states, "num_pgs": 33}}
+        return {
+            "health": {"status": "HEALTH_OK", "checks": {}},
+            "pgmap": {"pgs_by_state": states, "num_pools": 9, "num_pgs": 33},
+        }
 
 
 async def test_each_database_is_founded_anew_once(roles: list[Role]) -> None:
