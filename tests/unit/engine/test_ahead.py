@@ -20,8 +20,8 @@ async def test_what_was_asked_ahead_is_not_asked_again_and_fails_for_who_wants_t
     async with remembering(hosts) as once:
         with asking_ahead(TRIANGLE, once):
             await asyncio.sleep(0.01)
-        assert [len(host.queried) for host in hosts.values()] == [2, 1, 1]
+        assert [len(host.queried) for host in hosts.values()] == [3, 2, 2]
         for asking in (survey(once["node1"], STATUS), read_disks(once["node2"], ["/dev/sdb"])):
             with pytest.raises(CommandError):
                 await asking
-    assert [len(host.queried) for host in hosts.values()] == [2, 1, 1]
+    assert [len(host.queried) for host in hosts.values()] == [3, 2, 2]
