@@ -14,13 +14,16 @@ from meshctl.services.ceph import (
     MIN_SIZE_KEY,
     MIN_SIZE_NOTE,
     OSD_DUMP,
+    OSD_TREE,
     STATUS,
+    Answer,
     Command,
     Setting,
     purge_new,
     survey,
     tell,
 )
+from meshctl.services.osdmap import buckets
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
@@ -62,11 +65,12 @@ class CephHealthRole(Role):
         That includes OSDs that an interrupted run registered and never made; later ones may be an operator's. Pools
         that `recover` has let serve from one copy get their `min_size` back.
         """
-        await self._strict(host)
-        leftovers = await _leftovers(host)
-        if leftovers is None:
+        lowered, founding = await survey(host, MIN_SIZE_NOTE, FOUNDING_NOTE, ok=(0, _ENOENT))
+        if lowered.status != _ENOENT:
+            await self._strict(host, lowered)
+        if founding.status == _ENOENT:
             return
-        settings, ghosts = leftovers
+        settings, ghosts = await _leftovers(host, founding)
         await host.until("clean placement groups", lambda: _unclean(host), timeout=self.gate_timeout(), every=0.1)
         if ghosts:  # first: nothing would tell of their folders once they are purged
             await together(*(_remove_folders(member, ghosts) for member in cluster.hosts.values()))
@@ -74,10 +78,7 @@ class CephHealthRole(Role):
         purges = [purge_new(ghost) for ghost in ghosts]
         await tell(host, [*settings, *purges], [forget], reason="the cluster is complete")
 
-    async def _strict(self, host: Host) -> None:
-        (note,) = await survey(host, MIN_SIZE_NOTE, ok=(0, _ENOENT))
-        if note.status == _ENOENT:
-            return
+    async def _strict(self, host: Host, note: Answer) -> None:
         await host.until("clean placement groups", lambda: _unclean(host), timeout=COPIES, every=0.5)
         pools = note.read(parse.min_sizes)
         wanted: list[Command] = [
@@ -90,11 +91,11 @@ class CephHealthRole(Role):
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Every placement group is active+clean, and health is HEALTH_OK but for warnings about the past."""
         leader = cluster.leader
-        told, dump = await survey(leader, STATUS, OSD_DUMP)
+        told, dump, tree = await survey(leader, STATUS, OSD_DUMP, OSD_TREE)
         status = told.read(parse.status)
         unheard = "a new pool's are not reported" if status.pool_count < dump.read(parse.pool_count) else ""
         if (unheard or status.new) and not status.standing and time.monotonic() >= self._hurried + reports.PAUSE:
-            await reports.hurry(cluster)
+            await reports.hurry(cluster, tree.read(buckets))
             self._hurried = time.monotonic()
         problems = []
         if self.topology.osd_count and (seen := status.unclean or unheard):
@@ -113,11 +114,9 @@ class CephHealthRole(Role):
         return problems
 
 
-async def _leftovers(host: Host) -> tuple[list[Command], list[int]] | None:
-    """What removes these settings, and OSDs that were registered and never made; None when the cluster is complete."""
-    note, config, osds = await survey(host, FOUNDING_NOTE, CONFIG_DUMP, OSD_DUMP, ok=(0, _ENOENT))
-    if note.status == _ENOENT:
-        return None
+async def _leftovers(host: Host, note: Answer) -> tuple[list[Command], list[int]]:
+    """What removes the settings in this note, and OSDs that were registered and never made."""
+    config, osds = await survey(host, CONFIG_DUMP, OSD_DUMP)
     present = config.read(parse.present)
     settings = [Setting(who, name, "") for who, name in note.read(parse.founding) if (who, name) in present]
     return [setting.remove for setting in settings], osds.read(parse.ghosts)
