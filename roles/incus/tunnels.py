@@ -11,9 +11,6 @@ from meshctl.errors import WaitError
 from meshctl.host.base import Host
 from meshctl.topology import Topology
 
-NAME = "meshctl-restore"
-"""Of the group, and of the switch and port without which northd would ignore it."""
-
 SESSIONS = ("ovs-vsctl", "--bare", "--columns=bfd_status", "find", "Interface", "type=geneve")
 
 COME_UP = 4.0
@@ -23,13 +20,13 @@ COME_UP = 4.0
 async def watch(host: Host, topology: Topology) -> None:
     """Have all hosts start their sessions with each other."""
     await forget(host)
-    argv = _nbctl(host)
+    argv, name = _nbctl(host), _name(host)
     for number, node in enumerate(topology.nodes):
         argv += ["--", f"--id=@c{number}", "create", "HA_Chassis", f'chassis_name="{node.name}"', f"priority={number}"]
     members = ",".join(f"@c{number}" for number in range(len(topology.nodes)))
-    argv += ["--", "--id=@group", "create", "HA_Chassis_Group", f"name={NAME}", f"ha_chassis={members}"]
-    argv += ["--", "ls-add", NAME, "--", "lsp-add", NAME, NAME]
-    argv += ["--", "set", "Logical_Switch_Port", NAME, "type=external", "ha_chassis_group=@group"]
+    argv += ["--", "--id=@group", "create", "HA_Chassis_Group", f"name={name}", f"ha_chassis={members}"]
+    argv += ["--", "ls-add", name, "--", "lsp-add", name, name]
+    argv += ["--", "set", "Logical_Switch_Port", name, "type=external", "ha_chassis_group=@group"]
     await host.run(argv, reason="BFD is up on its tunnels before it is a gateway again")
 
 
@@ -47,10 +44,16 @@ async def come_up(host: Host, topology: Topology) -> None:
 
 async def forget(host: Host) -> None:
     """Remove the group, also that of an interrupted run. It can't go in one transaction with its port."""
-    found = await host.query([*_nbctl(host), "--bare", "--columns=name", "find", "HA_Chassis_Group", f"name={NAME}"])
+    name = _name(host)
+    found = await host.query([*_nbctl(host), "--bare", "--columns=name", "find", "HA_Chassis_Group", f"name={name}"])
     if found.stdout.strip():
-        for words in (("ls-del", NAME), ("destroy", "HA_Chassis_Group", NAME)):
-            await host.run([*_nbctl(host), "--if-exists", *words], reason=f"{NAME} was for a restoration only")
+        for words in (("ls-del", name), ("destroy", "HA_Chassis_Group", name)):
+            await host.run([*_nbctl(host), "--if-exists", *words], reason=f"{name} was for a restoration only")
+
+
+def _name(host: Host) -> str:
+    """Of the group, and of the switch and port without which northd would ignore it. Hosts may be restored together."""
+    return f"meshctl-restore-{host.name}"
 
 
 def _nbctl(host: Host) -> list[str]:

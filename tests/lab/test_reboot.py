@@ -93,6 +93,7 @@ def test_evacuate_and_restore(cluster: Lab) -> None:
     assert not any(word in left for word in ("ceph-osd", "ceph-mon", "ceph-mgr", "ovn-", "incus.service")), left
     assert host_flags(cluster) == {}, "noout would outlive the run"
     cluster.ok("restore", cluster.topology, "node2", "--yes")
+    assert "meshctl-restore" not in cluster.ssh("node2", "ovn-nbctl", "--no-leader-only", "list", "HA_Chassis_Group")
     again = cluster.report("restore", cluster.topology, "node2", "--yes")
     assert again["changed"] == 0
 

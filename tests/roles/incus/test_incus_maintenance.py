@@ -68,7 +68,7 @@ class Member(MaintenanceHost):
             return f"{up}\n\n{self.sessions.pop() if self.sessions else up}\n" * self.group
         assert not ("create" in words and self.group), "constraint violation"
         self.group = "create" in words or (self.group and "destroy" not in words)
-        return tunnels.NAME * self.group
+        return f"meshctl-restore-{self.name}" * self.group
 
     @property
     def changed(self) -> list[str]:
