@@ -22,8 +22,6 @@ class Status:
     checks: Mapping[str, str]
     pgs: Mapping[str, int]
     pg_count: int
-    pool_count: int = 0
-    """Those whose placement groups are counted. A pool that is two seconds old may not be among them."""
 
     @property
     def standing(self) -> Mapping[str, str]:
@@ -59,7 +57,6 @@ def status(output: str) -> Status:
         },
         pgs={state["state_name"]: state["count"] for state in told["pgmap"]["pgs_by_state"]},
         pg_count=told["pgmap"]["num_pgs"],
-        pool_count=told["pgmap"]["num_pools"],
     )
 
 
@@ -79,6 +76,12 @@ def founding(note: str) -> list[tuple[str, str]]:
 def ghosts(osd_dump: str) -> list[int]:
     """OSDs in `ceph osd dump` that were registered and never came up."""
     return [osd["osd"] for osd in json.loads(osd_dump)["osds"] if "new" in osd["state"] and not osd["up"]]
+
+
+@parser
+def reported_pools(output: str) -> int:
+    """How many pools `ceph status` counts placement groups of. One that is two seconds old may not be among them."""
+    return int(json.loads(output)["pgmap"]["num_pools"])
 
 
 @parser

@@ -93,7 +93,8 @@ class CephHealthRole(Role):
         leader = cluster.leader
         told, dump, tree = await survey(leader, STATUS, OSD_DUMP, OSD_TREE)
         status = told.read(parse.status)
-        unheard = "a new pool's are not reported" if status.pool_count < dump.read(parse.pool_count) else ""
+        behind = told.read(parse.reported_pools) < dump.read(parse.pool_count)
+        unheard = "a new pool's are not reported" if behind else ""
         if (unheard or status.new) and not status.standing and time.monotonic() >= self._hurried + reports.PAUSE:
             await reports.hurry(cluster, tree.read(buckets))
             self._hurried = time.monotonic()
