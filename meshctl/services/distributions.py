@@ -9,6 +9,19 @@ SIGNED_OSPF = (9, 1)
 """The first FRR with `ip ospf authentication key-chain`."""
 
 
+MACHINES = (
+    "gdisk",  # moves the partition table of an image to the end of a larger disk
+    "genisoimage",  # writes the drives for cloud-init and the agent
+    "ovmf",  # the UEFI firmware
+    "qemu-block-extra",  # disks on Ceph
+    "qemu-system-modules-spice",  # Incus 6.0 starts every virtual machine with -spice
+    "qemu-utils",  # unpacks images
+    "swtpm",  # emulates a TPM
+    "swtpm-tools",  # Incus 7 provisions a TPM's certificates with it
+)
+"""The packages that Incus needs for virtual machines. The distribution only recommends or suggests most of them."""
+
+
 @dataclass(frozen=True, slots=True)
 class Repository:
     """An apt repository that the distribution doesn't come with.
@@ -51,6 +64,8 @@ class Distribution:
     repositories: tuple[Repository, ...] = ()
     newer: Repository | None = None
     """Where a newer Incus can be had, for those who ask for it (`upgrade --backports`)."""
+    machines: tuple[str, ...] = MACHINES
+    """The packages for virtual machines, which `incus.virtual_machines: false` leaves out."""
 
 
 _HOST = ("chrony", "ethtool", "iproute2", "iputils-ping", "nftables", "openssl", "procps", "python3")
@@ -68,13 +83,13 @@ _INSTANCES = (
     *("acl", "attr", "busybox-static", "ca-certificates", "dnsmasq-base", "rsync", "squashfs-tools", "uidmap"),
     "xz-utils",
 )
+TOOLS = ("iperf3", "tcpdump")
+"""`certify` measures throughput with the first, and advice about the uplink uses the second."""
 GATEWAY = ("radosgw",)
 """For hosts of clusters with object storage."""
 MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager")
 """For hosts of clusters that look at themselves."""
 ZABBIX = ("zabbix-agent2",)
-MACHINES = ("ovmf", "qemu-utils")
-"""For hosts of clusters with OSDs in virtual machines: firmware, and what images are unpacked with."""
 POOLS = {"btrfs": ("btrfs-progs",), "lvm": ("lvm2", "thin-provisioning-tools")}
 """What Incus calls for storage pools of a driver. OpenZFS isn't in every distribution: its owner installs it."""
 
@@ -95,6 +110,9 @@ _ZABBLY = Repository(
     fingerprint="4EFC590696CB15B87C73A3AD82CC8797C838DCFD",
 )
 
+_BESIDE_ZABBLY = ("gdisk", "genisoimage", "qemu-block-extra", "qemu-utils")
+"""Zabbly's Incus brings its own QEMU, firmware and swtpm. The guard of live migrations needs `qemu-img` for Ceph."""
+
 # Incus, and what its virtual machines need newer than Debian 12 has it.
 _BACKPORTS = Repository(
     name="meshctl-backports",
@@ -108,8 +126,8 @@ SUPPORTED = (
     Distribution("debian", "13", "trixie", "Debian 13", (10, 3), _ALL, newer=_BACKPORTS),
     Distribution("debian", "12", "bookworm", "Debian 12", (8, 4), _OLD_CEPH, (_BACKPORTS,)),
     Distribution("ubuntu", "26.04", "resolute", "Ubuntu 26.04 LTS", (10, 5), _ALL),
-    Distribution("ubuntu", "24.04", "noble", "Ubuntu 24.04 LTS", (8, 4), _ALL, (_ZABBLY,)),
-    Distribution("ubuntu", "22.04", "jammy", "Ubuntu 22.04 LTS", (8, 1), _ALL, (_ZABBLY,)),
+    Distribution("ubuntu", "24.04", "noble", "Ubuntu 24.04 LTS", (8, 4), _ALL, (_ZABBLY,), machines=_BESIDE_ZABBLY),
+    Distribution("ubuntu", "22.04", "jammy", "Ubuntu 22.04 LTS", (8, 1), _ALL, (_ZABBLY,), machines=_BESIDE_ZABBLY),
 )
 
 

@@ -41,14 +41,22 @@ def wanted(topology: Topology, release: Distribution) -> tuple[str, ...]:
     drivers = {pool.kind for pool in topology.incus.storage.values()}
     tools = {package for driver in drivers for package in distributions.POOLS.get(driver, ())}
     gateway = distributions.GATEWAY if topology.ceph.gateway else ()
-    machines = distributions.MACHINES if topology.vm_disks else ()
-    return tuple(sorted({*release.packages, *topology.packages.extra, *tools, *gateway, *machines}))
+    machines = release.machines if topology.incus.virtual_machines else ()
+    return tuple(
+        sorted({*release.packages, *topology.packages.extra, *tools, *gateway, *machines, *distributions.TOOLS})
+    )
+
+
+def essential(packages: Sequence[str], topology: Topology) -> list[str]:
+    """Leave out the tools and the packages for virtual machines: a cluster of an earlier version works without them."""
+    optional = {*distributions.TOOLS, *(() if topology.vm_disks else distributions.MACHINES)}
+    return [package for package in packages if package in topology.packages.extra or package not in optional]
 
 
 def of_layer(layer: str, packages: Sequence[str], topology: Topology) -> list[str]:
     """Those that a layer brings. Where the operator does, `system` asks for all, so that one run names them."""
     if not topology.packages.install:
-        return list(packages) if layer == distributions.FIRST else []
+        return essential(packages, topology) if layer == distributions.FIRST else []
     return [package for package in packages if distributions.layer(package) == layer]
 
 
@@ -113,9 +121,10 @@ class Packages(Role):
             await install(host, cluster, release, lacking)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """All are installed."""
+        """All essential ones are installed."""
         found = await cluster.each(lambda _node, host: self._look(host))
-        return [problem for node in cluster.topology.nodes for problem in problems(node, found[node.name][1])]
+        lacking = {name: essential(absent, self.topology) for name, (_, absent) in found.items()}
+        return [problem for node in cluster.topology.nodes for problem in problems(node, lacking[node.name])]
 
     async def _look(self, host: Host) -> tuple[Distribution, list[str]]:
         system, listing = await asyncio.gather(host.query(OS_RELEASE), host.query(query(self.topology), ok=(0, 1)))

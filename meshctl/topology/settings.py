@@ -3,7 +3,7 @@
 
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Interface
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
@@ -17,11 +17,13 @@ from meshctl.topology.storage import Ceph
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
 from meshctl.topology.values import (
     MOST_ENTRIES,
+    SIZED,
     Address,
     AgeRecipient,
     EitherNetwork,
     ImageAlias,
     ImageName,
+    InstanceName,
     Interface4,
     Interface6,
     LocalPath,
@@ -141,6 +143,21 @@ class Incus(Section):
         None,
         description="Instances on Ceph of a host that is lost start on the others (docs/operations/healing.md); "
         "default: with three hosts or more, unless data has one copy or OSDs are in virtual machines.",
+    )
+    virtual_machines: bool = Field(
+        True,
+        description="Hosts get the packages for virtual machines, new ones can migrate live, and the smoke test starts "
+        "one (docs/virtual-machines.md). false: containers only; packages that are installed stay.",
+    )
+    reserved_memory: Annotated[int, Field(ge=0), SIZED] | None = Field(
+        None,
+        description="Memory of each host that instances may not count on, `6GiB`; default: 1.5 GiB, the memory targets "
+        "of its OSDs, 1 GiB with CephFS and 256 MiB with object storage.",
+    )
+    keep_apart: list[Annotated[list[InstanceName], Field(min_length=2, max_length=MOST_ENTRIES)]] = Field(
+        default_factory=list,
+        max_length=MOST_ENTRIES,
+        description="Groups of instances that do not share a host while another one can take them: `[[ns1, ns2]]`.",
     )
     remote_pool: Name = Field("remote", description="Storage pool on Ceph.")
     local_pool: Name = Field("local", description="Storage pool on each host's own disk (dir).")

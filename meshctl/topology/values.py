@@ -77,6 +77,11 @@ ProjectName = Annotated[
     StringConstraints(pattern=r"^[A-Za-z][A-Za-z0-9-]{0,62}$"),
     _like("a project's name like shop (a letter, then letters, digits and -; 63 at most)"),
 ]
+InstanceName = Annotated[
+    str,
+    StringConstraints(pattern=r"^([A-Za-z0-9][A-Za-z0-9.-]{0,62}/)?[A-Za-z0-9][A-Za-z0-9-]{0,62}$"),
+    _like("an instance like ns1, or shop/db for one of the project shop"),
+]
 Url = Annotated[
     str,
     StringConstraints(pattern=r"^https?://[A-Za-z0-9._:\[\]-]{1,255}(/[A-Za-z0-9._~/-]*)?$"),

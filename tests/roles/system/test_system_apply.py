@@ -24,7 +24,7 @@ from tests.roles import golden
 DEBIAN = 'PRETTY_NAME="Debian GNU/Linux 13 (trixie)"\nID=debian\nVERSION_ID="13"\n'
 STOCK_HOSTS = "127.0.0.1\tlocalhost\n127.0.1.1\tnode1\n"
 RESOLVED = "10.50.1.1 STREAM node1\n10.50.1.1 DGRAM\n10.50.1.2 STREAM node2\n10.50.1.3 STREAM node3\n"
-ALL = sorted({package for d in distributions.SUPPORTED for package in d.packages})
+ALL = sorted({package for d in distributions.SUPPORTED for package in (*d.packages, *d.machines, *distributions.TOOLS)})
 
 
 def listing(*, without: tuple[str, ...] = ()) -> str:
