@@ -17,7 +17,7 @@ READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyprojec
 PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 nftables apt-utils busybox-static \
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
 
-.PHONY: help setup packages images demo test test-long fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-failover bench-soak lock clean \
+.PHONY: help setup packages images demo test test-long fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-drain bench-failover bench-soak lock clean \
 	vagrant-packages vagrant-box test-vagrant test-ordinary
 
 help: ## This list
@@ -71,14 +71,20 @@ Pull a cable out, see every gate still pass or say what is wrong, and put it bac
   $(BIN)/meshctl lab cut $(TOPOLOGY) node1 node2
   $(BIN)/meshctl --lab verify $(TOPOLOGY)
   $(BIN)/meshctl lab heal $(TOPOLOGY) node1 node2
-Bootstrap again (nothing changes), and take it all down:
+Bootstrap again (nothing changes), and take it all down when you are done:
   $(BIN)/meshctl --lab bootstrap $(TOPOLOGY) --yes
   $(BIN)/meshctl lab down $(TOPOLOGY)
+Start a virtual machine (its CPU is emulated), watch it boot, and move it while it runs:
+  $(BIN)/meshctl lab ssh $(TOPOLOGY) node1                     then, in that shell:
+    incus image import /srv/guest.tar.gz --alias guest
+    incus launch guest vm1 --vm -c security.secureboot=false --target node1
+    incus console vm1                                          leave with Ctrl-a q
+    incus move vm1 --target node2
 endef
 export LOOK_AROUND
 
 images: setup ## The images of the lab's hosts, once; `lab up` makes those that are missing (root)
-	@$(BIN)/python -c 'import asyncio; from meshctl.lab.image import build; \
+	@$(BIN)/python -c 'import asyncio; from meshctl.lab.image import build, guest; asyncio.run(guest.ensure(print)); \
 	    [asyncio.run(build.ensure(name, print, release)) for name, release in \
 	        (("full", "trixie"), ("bare", "trixie"), ("full", "bookworm"))]'
 
@@ -142,6 +148,9 @@ bench: setup ## Measure, and write the first table of docs/benchmarks.md (root)
 
 bench-failover: setup ## Traffic lost to each kind of cut, for docs/benchmarks.md (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/failover.py
+
+bench-drain: setup ## Draining a host by meshctl and by Incus, in turns, for docs/benchmarks.md (root)
+	PYTHONPATH=. $(BIN)/python tests/bench/drain.py
 
 bench-soak: setup ## Fast BFD for ten minutes with every core busy; fails when a session goes down (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/soak.py

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from meshctl.lab import capabilities, plan, releases, requirements, sockets
 from meshctl.lab.errors import LabError
 from meshctl.lab.hosts import cgroups, disks, machines, seed
-from meshctl.lab.image import build
+from meshctl.lab.image import build, guest
 from meshctl.lab.locks import locked
 from meshctl.lab.names import NETNS, LabPaths, check_lab_name, host_namespace, lab_lock, namespaces_of, paths
 from meshctl.lab.network import wiring
@@ -65,6 +65,7 @@ async def up(
     if image_name == "full" and topology.monitoring:
         image_name = "monitored"
     images = {one: await build.ensure(image_name, progress, one) for one in dict.fromkeys(chosen.values())}
+    await guest.ensure(progress)
     image = (image_name, next(iter(images.values())))
     shim = not capabilities.kernel_has_ovs()
     wanted = plan.from_topology(topology, lab_name, image, userspace_ovs=shim, disk_size=disk_size)

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from meshctl.lab.image import guest
 from meshctl.lab.image.build import image_path
 from meshctl.lab.image.recipe import recipe
 from meshctl.lab.image.rootfiles import RootFiles
@@ -156,7 +157,7 @@ class Machine:
         if not image.is_dir():
             raise MachineError(f"the lab's image {recipe('full').hash} is missing: run `make images`")
         (root / image.relative_to("/")).parent.mkdir(parents=True)
-        _run(["cp", "-a", str(image), str(root / image.relative_to("/"))])
+        _run(["cp", "-a", str(image), str(guest.path()), str(root / image.parent.relative_to("/"))])
 
     def start(self, *units: str) -> None:
         """Boot from the disk as it was built, with these units as well, until all are started."""

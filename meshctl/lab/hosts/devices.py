@@ -25,7 +25,8 @@ _ALLOW_MULTI = 2  # the host's own systemd has programs for its units: all of th
 
 _BLOCK = 1
 _LOOP = 7
-_MISC, _MAPPER = 10, 236
+_MISC = 10
+_KVM, _MAPPER, _VHOST_VSOCK = 232, 236, 241
 
 # (opcode, destination, source, jump, number): see kernel, bpf/standardization/instruction-set.rst. The context is
 # struct bpf_cgroup_dev_ctx: kind and access, major, minor.
@@ -36,9 +37,11 @@ _RULES = (
     (0x61, 4, 1, 8, 0),  # r4 = minor
     (0xB7, 0, 0, 0, 1),  # r0 = allowed
     (0x55, 2, 0, 2, _BLOCK),  # a character device: go to its rules
-    (0x15, 3, 0, 4, _LOOP),  # a loop device: done
-    (0x05, 0, 0, 2, 0),  # another disk: refuse
-    (0x55, 3, 0, 2, _MISC),  # no device of the kind "misc": done
+    (0x15, 3, 0, 6, _LOOP),  # a loop device: done
+    (0x05, 0, 0, 4, 0),  # another disk: refuse
+    (0x55, 3, 0, 4, _MISC),  # no device of the kind "misc": done
+    (0x15, 4, 0, 2, _KVM),  # the machine's KVM: refuse
+    (0x15, 4, 0, 1, _VHOST_VSOCK),  # the machine's vsock for guests: refuse
     (0x55, 4, 0, 1, _MAPPER),  # not the device mapper: done
     (0xB7, 0, 0, 0, 0),  # r0 = refused
     (0x95, 0, 0, 0, 0),  # exit
@@ -46,7 +49,7 @@ _RULES = (
 
 
 def confine(cgroup: Path) -> None:
-    """Let the processes in the cgroup, and all below it, use no other disks than loop devices, and no device mapper."""
+    """Deny the cgroup and all below it every disk but loop devices, the device mapper, KVM and vhost-vsock."""
     program = _load()
     folder = os.open(cgroup, os.O_RDONLY | os.O_DIRECTORY)
     try:

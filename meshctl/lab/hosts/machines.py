@@ -10,6 +10,7 @@ from pathlib import Path
 import meshctl
 from meshctl.lab.errors import LabError
 from meshctl.lab.hosts import cgroups
+from meshctl.lab.image import guest
 from meshctl.lab.locks import holder
 from meshctl.lab.names import HostPaths, host_namespace, machine_name, paths
 from meshctl.lab.plan import HostPlan, LabPlan
@@ -47,6 +48,7 @@ def _nspawn(lab: LabPlan, host: HostPlan, at: HostPaths, devices: dict[str, str]
     binds = ["/dev/net/tun", "/dev/fuse", *devices.values()]
     argv += [f"--bind={device}" for device in binds if Path(device).exists()]
     argv += [f"--property=DeviceAllow={device} rwm" for device in devices.values()]
+    argv += [f"--bind-ro={guest.path()}:{guest.ON_HOSTS}"] if guest.path().is_file() else []
     repo = lab.image_of(host) / "repo"
     return [*argv, f"--bind-ro={repo}:/srv/repo"] if repo.is_dir() else argv
 

@@ -3,7 +3,7 @@
 
 import asyncio
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -16,7 +16,7 @@ from meshctl.lab.proc import run
 from meshctl.lab.releases import RELEASES, Release, preference
 
 IMAGES = Path("/var/cache/meshctl/images")
-_BUILD_SECONDS = 1800
+BUILD_SECONDS = 1800
 
 # As apt in the new root, but with this machine's programs; leaves the packages in the root's apt cache.
 _DOWNLOAD = 'APT_CONFIG="$MMDEBSTRAP_APT_CONFIG" apt-get -q -y --download-only --no-install-recommends install '
@@ -43,7 +43,7 @@ async def ensure(name: str, progress: Progress, release: str = RELEASE) -> Path:
     final = image_path(name, release)
     if final.is_dir():
         return final
-    async with locked(IMAGES / f"{wanted.hash}.lock", f"building the {name} image", _BUILD_SECONDS):
+    async with locked(IMAGES / f"{wanted.hash}.lock", f"building the {name} image", BUILD_SECONDS):
         if not final.is_dir():
             title = RELEASES[release].title
             progress(f"building the {name} image of {title}, once ({len(wanted.packages)} packages and what they need)")
@@ -81,20 +81,25 @@ def _remove(building: Path) -> None:
 
 async def _bootstrap(wanted: Recipe, root: Path) -> None:
     release = RELEASES[wanted.release]
-    sources = await mirror.sources(release.codename)
     with TemporaryDirectory(prefix="meshctl-image-") as scratch:
-        listed, options = Path(scratch, "sources.list"), Path(scratch, "apt.conf")
-        listed.write_text(sources)
-        options.write_text(await mirror.proxy_options())
-        argv = ["mmdebstrap", "--mode=root", "--variant=apt", f"--include={','.join(wanted.packages)}"]
-        argv += [f"--aptopt={options}"] if options.stat().st_size else []
+        argv = ["--variant=apt", f"--include={','.join(wanted.packages)}"]
         argv += [_backports(release, Path(scratch, "preference"))] if release.backports else []
         for together in (" ".join(wanted.offered), *wanted.alternatives):
             argv += [f"--customize-hook={_DOWNLOAD}{together}"] if together else []
         argv += ["--skip=cleanup/apt/cache"] if wanted.offered else []
         argv += ['--customize-hook=chroot "$1" systemctl enable ' + " ".join(wanted.enabled)]
         argv += [f"--customize-hook={_DIVERT.replace('FILE', f'/{name}')}" for name in wanted.diverted]
-        await run([*argv, release.codename, str(root), *([str(listed)] if sources else [])], seconds=_BUILD_SECONDS)
+        await mmdebstrap(release.codename, str(root), argv, Path(scratch))
+
+
+async def mmdebstrap(codename: str, target: str, options: Sequence[str], scratch: Path) -> None:
+    """Install a release of Debian from this machine's mirrors. `scratch` is a directory for apt's settings."""
+    listed, settings = scratch / "sources.list", scratch / "apt.conf"
+    listed.write_text(await mirror.sources(codename))
+    settings.write_text(await mirror.proxy_options())
+    proxy = [f"--aptopt={settings}"] if settings.stat().st_size else []
+    sources = [str(listed)] if listed.stat().st_size else []
+    await run(["mmdebstrap", "--mode=root", *proxy, *options, codename, target, *sources], seconds=BUILD_SECONDS)
 
 
 def _backports(release: Release, file: Path) -> str:
@@ -133,4 +138,4 @@ def _finish(wanted: Recipe, root: Path) -> None:
         (root / "etc/systemd/system" / unit).unlink(missing_ok=True)
         (root / "etc/systemd/system" / unit).symlink_to("/dev/null")
     for name, text in wanted.files.items():
-        files.write(name, text, 0o755 if name in wanted.diverted else 0o440 if "/sudoers.d/" in name else 0o644)
+        files.write(name, text, 0o755 if text.startswith("#!") else 0o440 if "/sudoers.d/" in name else 0o644)

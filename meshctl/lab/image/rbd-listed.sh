@@ -1,6 +1,6 @@
 #!/bin/bash
-# `rbd` for Incus 7, which unmaps only what the kernel's driver lists in /sys/devices/rbd: the lab's own rbd (rbd.sh), and
-# that list of what it has mapped.
+# The lab's own rbd (rbd.sh), with the list of mapped images that the kernel's driver keeps in /sys/devices/rbd. Incus finds
+# the disks of virtual machines there, and Incus 7 unmaps only what is listed.
 listed=/sys/devices/rbd
 
 # sysfs takes no new folders: a copy of its devices does, with everything in its place.
@@ -13,18 +13,24 @@ make_list() {
     mkdir "$copy/rbd" && mount --rbind "$copy" /sys/devices
 }
 
+# Incus reads the list while other images are mapped, so entries that stay are not touched, and a new one appears whole.
 list() {
-    local path image device
-    rm -rf "${listed:?}"/*
+    local path image device entry=$listed/.new
+    local -A mapped
     for path in /run/rbd/*/device; do
         [[ -s $path ]] || continue
         image=${path%/device} image=${image##*/} device=$(<"$path")
-        device=$listed/${device#/dev/rbd}
-        mkdir "$device"
-        echo "${image%%\%*}" >"$device/pool"
+        device=$listed/${device#/dev/rbd} mapped[$device]=1
+        [[ $path -nt $device ]] || continue
+        rm -rf "$device" "$entry" && mkdir "$entry"
+        echo "${image%%\%*}" >"$entry/pool"
         image=${image#*%} && [[ $image = *@* ]] || image+=@-
-        echo "${image%@*}" >"$device/name"
-        echo "${image#*@}" >"$device/current_snap"
+        echo "${image%@*}" >"$entry/name"
+        echo "${image#*@}" >"$entry/current_snap"
+        mv "$entry" "$device"
+    done
+    for device in "$listed"/[0-9]*; do
+        [[ ${mapped[$device]} || ! -d $device ]] || { mv "$device" "$entry" && rm -rf "$entry"; }
     done
 }
 

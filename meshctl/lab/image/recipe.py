@@ -8,7 +8,7 @@ from pathlib import Path
 
 from meshctl.lab.errors import LabError
 from meshctl.lab.releases import NEWEST, RELEASES
-from meshctl.services.distributions import MONITORING, ZABBIX
+from meshctl.services.distributions import MACHINES, MONITORING, ZABBIX
 
 RELEASE = NEWEST
 
@@ -26,10 +26,8 @@ STACK = (
     *("python3", "python3-bcrypt", "python3-cherrypy3", "python3-dateutil", "python3-openssl"),
     *("python3-prettytable", "python3-requests", "python3-yaml"),
     *("incus", "incus-client", "dnsmasq-base", "btrfs-progs"),
+    *MACHINES,  # the lab's own `rbd` (rbd.sh) uses two of them, qemu-utils and qemu-block-extra
 )
-
-# What the lab's own `rbd` (rbd.sh) shows images with.
-_RBD = ("qemu-block-extra", "qemu-utils")
 
 # What else keeps a host's links. The two last exclude each other.
 NETWORKS = ("netplan.io", "ifupdown", "ifupdown2")
@@ -54,7 +52,10 @@ ExecStartPre=/bin/sh -c 'mountpoint -q /run/whole/sys && exit; mkdir -p /run/who
     mount -o remount,rw,nosuid,nodev,noexec /run/whole/sys'
 """
 
-_PROGRAM = "usr/bin/rbd"
+RUNS_VMS = platform.machine() == "x86_64"
+"""Whether the hosts of this machine's labs run virtual machines. The stand-ins below exist for x86_64 only."""
+
+_RBD, _QEMU, _WITHOUT_VSOCK = "usr/bin/rbd", "usr/bin/qemu-system-x86_64", "usr/lib/lab/without-vsock"
 
 # What only a lab's host must know: its disks are loop devices, and the machine's own disk may be rather full.
 _FILES = {
@@ -78,15 +79,20 @@ _FILES = {
     "etc/systemd/journald.conf.d/50-lab.conf": "[Journal]\nStorage=persistent\nSystemMaxUse=200M\n",
     # Hosts load no modules. RBD images can be mapped without one, and Open vSwitch's is there, or isn't needed.
     "etc/modprobe.d/50-lab.conf": "install rbd /bin/true\ninstall openvswitch /bin/true\n",
-    _PROGRAM: Path(__file__).with_name("rbd.sh").read_text(),
+    _RBD: Path(__file__).with_name("rbd-listed.sh").read_text(),
+    "usr/lib/lab/rbd": Path(__file__).with_name("rbd.sh").read_text(),
 }
 
-
-_LISTED = {
-    "usr/lib/lab/rbd": _FILES[_PROGRAM],
-    _PROGRAM: Path(__file__).with_name("rbd-listed.sh").read_text(),
+# Incus insists on KVM and vsock. It gets empty files in place of their devices, and QEMU emulates the CPU.
+_VM_FILES = {
+    _QEMU: Path(__file__).with_name("emulated_qemu.py").read_text(),
+    _WITHOUT_VSOCK: Path(__file__).with_name("without_vsock.py").read_text(),
+    "etc/systemd/system/incus.service.d/52-lab.conf": (
+        f"[Service]\nExecStart=\nExecStart=/{_WITHOUT_VSOCK} /usr/libexec/incus/startup\n"
+    ),
+    "etc/tmpfiles.d/50-lab-vm.conf": "f /dev/kvm\nf /dev/vsock\nf /dev/vhost-vsock\n",
+    "etc/modprobe.d/51-lab.conf": "install vhost_vsock /bin/true\n",
 }
-"""For Incus 7."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,8 +106,8 @@ class Recipe:
     """Offered as well; no two of them need to fit together."""
     enabled: tuple[str, ...] = ("systemd-networkd.service", "ssh.service")
     masked: tuple[str, ...] = _MASKED
-    files: dict[str, str] = field(default_factory=lambda: dict(_FILES))
-    diverted: tuple[str, ...] = (_PROGRAM,)
+    files: dict[str, str] = field(default_factory=lambda: _FILES | (_VM_FILES if RUNS_VMS else {}))
+    diverted: tuple[str, ...] = (_RBD, _QEMU) if RUNS_VMS else (_RBD,)
     """Programs among the files. Those that packages bring under the same name are called NAME.real."""
     release: str = RELEASE
     """A key of `meshctl.lab.releases.RELEASES`."""
@@ -120,11 +126,9 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     `monitored`: as `full`, with the packages for `monitoring` in such a repository.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
-    files = _FILES | (_LISTED if RELEASES[release].incus == "7.0" else {})
     if name in {"full", "monitored"}:
         offered = (*MONITORING, *ZABBIX) if name == "monitored" else ()
-        return Recipe(name, tuple(sorted({*_HOST, *stack, *_RBD})), offered, release=release, files=files)
+        return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, release=release)
     if name == "bare":
-        packages = tuple(sorted({*_HOST, *_RBD}))
-        return Recipe("bare", packages, offered=stack, alternatives=NETWORKS, release=release, files=files)
+        return Recipe("bare", _HOST, offered=stack, alternatives=NETWORKS, release=release)
     raise LabError(f"there is no lab image called {name!r}", advice="Use --image full or --image bare.")
