@@ -30,7 +30,7 @@ sub ask {
 
 $SIG{PIPE} = "IGNORE";
 my $answer = ask($method, $path, do { local $/; <DATA> } // "");
-if (my ($operation) = $answer =~ m{"operation":"(/[^"]+)"}) {
+if (my ($operation) = $answer =~ m{"operation":"(/[^"?]+)}) {    # a forwarded one ends in ?project=NAME
     my $end = ask("GET", "$operation/wait", "");
     fail($1) if $end =~ /"may_cancel":\w+,"err":"((?:[^"\\]|\\.)+)"/;
 }
