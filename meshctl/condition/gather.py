@@ -35,7 +35,7 @@ Ability = Callable[[Cluster], Awaitable[Condition | None]]
 PATIENCE = 5.0
 """Seconds for all answers together; only a daemon that hangs takes more than one."""
 
-ORDER = ("links", "frr", "uplink", "time", "ovn", "ceph_mon", "ceph_health", "incus", "pki", "system")
+ORDER = ("links", "frr", "uplink", "time", "ovn", "ceph_mon", "ceph_health", "incus", "instances", "pki", "system")
 """From the cables upwards; layers that aren't in it come last."""
 
 
@@ -68,7 +68,12 @@ class Examination:
     def findings(self) -> tuple[Finding, ...]:
         """Known issues. What a run sets on purpose is none while a run is active."""
         found = (finding for condition in self.conditions.values() for finding in condition.findings)
-        return tuple(finding for finding in found if not (finding.leftover and self.locks))
+        return tuple(finding for finding in found if not (finding.advisory or (finding.leftover and self.locks)))
+
+    @property
+    def advisories(self) -> tuple[Finding, ...]:
+        """Known issues with which the cluster is healthy."""
+        return tuple(one for condition in self.conditions.values() for one in condition.findings if one.advisory)
 
     @property
     def underway(self) -> tuple[Finding, ...]:

@@ -5,7 +5,7 @@ an empty answer means yes. Maintenance asks the same question before it drains a
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import combinations
 
@@ -29,6 +29,8 @@ class Facts:
     placement: tuple[PlacementGroup, ...] = ()
     unknown: Mapping[str, str] = field(default_factory=dict)
     """By layer: why it can't say what it survives."""
+    lacks: tuple[Callable[[Collection[str]], str], ...] = ()
+    """Each says which memory is missing without some hosts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +38,7 @@ class Reason:
     """Why something may not fail."""
 
     about: str
-    """A quorum's name, "Ceph's data", "the mesh", or a layer that doesn't answer."""
+    """A quorum's name, "Ceph's data", "the mesh", "memory", or a layer that doesn't answer."""
     text: str
 
     def __str__(self) -> str:
@@ -53,14 +55,16 @@ def stakes(topology: Topology, up: Collection[str], conditions: Mapping[str, Con
         tuple(quorum for condition in conditions.values() for quorum in condition.quorums),
         tuple(group for condition in conditions.values() for group in condition.placement),
         {layer: condition.unknown for layer, condition in conditions.items() if condition.unknown},
+        tuple(condition.lacks for condition in conditions.values() if condition.lacks),
     )
 
 
 def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
     """Why these hosts may not fail, all of them together; nothing means that the cluster continues without them.
 
-    "Goes on" means: every quorum keeps its majority, every placement group keeps serving and keeps a whole copy, and
-    the remaining hosts reach each other. What isn't known counts as a reason. Leaders are none: they move.
+    "Goes on" means: every quorum keeps its majority, every placement group keeps serving and keeps a whole copy, the
+    remaining hosts reach each other, and they have the memory for the instances that move. What isn't known counts as a
+    reason. Leaders are none: they move.
     """
     gone = frozenset(nodes)
     return [
@@ -68,6 +72,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
         *(reason for quorum in facts.quorums if (reason := _quorum(quorum, gone))),
         *_placement(facts.placement, gone),
         *_links(facts, gone, frozenset()),
+        *(Reason("memory", text) for lacks in facts.lacks if (text := lacks(gone))),
     ]
 
 

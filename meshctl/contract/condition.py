@@ -57,6 +57,8 @@ class Finding:
     """A run sets it on purpose and undoes it: an issue only when no run is active."""
     remedy: str = ""
     """The one command of meshctl that fixes it, where there is one: `status` has room for no more."""
+    advisory: bool = False
+    """It is worth knowing, but the cluster is healthy with it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +67,12 @@ class KnownIssue:
 
     name: str
     summary: str
+    advisory: bool = False
+    """The cluster is healthy with it, and no alert is sent."""
+
+    def on(self, host: str, evidence: str, fix: str, command: str = "") -> Finding:
+        """Return a finding of this issue."""
+        return Finding(self.name, host, evidence, fix, command, advisory=self.advisory)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +132,8 @@ class Condition:
     """Where clients are answered, by the layer that they use."""
     unknown: str = ""
     """Why the layer can't say how many failures it survives; empty when it can."""
+    lacks: Callable[[Collection[str]], str] | None = None
+    """Says which memory the other hosts lack for the instances of these hosts, or returns an empty text."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

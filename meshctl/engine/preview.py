@@ -58,6 +58,8 @@ class Preview:
     """Step ids with what they found; a bootstrap would stop there."""
     notes: tuple[str, ...] = ()
     """What roles leave as it is although the topology says otherwise, or nothing at all; and what will hurt later."""
+    margin: tuple[str, str] | None = None
+    """The failure margin before and after the changes, where it differs."""
 
     @property
     def passing(self) -> str:

@@ -64,7 +64,10 @@ def restores(roles: Sequence[Role], node: Node) -> list[Step]:
 
 
 def leftovers(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
-    """On all hosts at once, undo what interrupted runs and earlier evacuations left, usually nothing; every gate."""
+    """On all hosts at once, undo what interrupted runs and earlier evacuations left, usually nothing; every gate.
+
+    Instances stay where they are: `returns` brings them back at the end of the run.
+    """
 
     async def undo(node: Node, host: Host, cluster: Cluster) -> None:
         for layer in layers(roles, Maintenance):
@@ -74,10 +77,23 @@ def leftovers(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
     return in_turn((on(node, "leftovers", undo) for node in nodes), healthy(roles, name="leftovers", poll=0.3))
 
 
+def returns(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
+    """Bring back the instances that are still away from their hosts, one host after the other."""
+
+    async def bring_back(node: Node, host: Host, cluster: Cluster) -> None:
+        for layer in layers(roles, Maintenance):
+            if layer.offers.bring_back:
+                await layer.offers.bring_back(node, host, cluster)
+
+    return in_turn(*(on(node, "returns", bring_back, shown="instances return") for node in nodes))
+
+
 def _restored(layer: Layer[Maintenance]) -> OnHost:
     async def restore(node: Node, host: Host, cluster: Cluster) -> None:
         if layer.offers.restore:
             await layer.offers.restore(node, host, cluster)
+        if layer.offers.bring_back:
+            await layer.offers.bring_back(node, host, cluster)
         await passes(layer.role, cluster)
 
     return restore

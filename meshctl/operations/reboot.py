@@ -6,13 +6,15 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from meshctl.contract.cluster import Cluster
+from meshctl.contract.maintenance import Move
 from meshctl.contract.role import Role
 from meshctl.engine.events import Report, Step
 from meshctl.engine.steps import in_turn, on
 from meshctl.host.base import Host
 from meshctl.operations import power
+from meshctl.operations.forecast import forecast
 from meshctl.operations.gates import healthy
-from meshctl.operations.maintenance import drains, leftovers, restores, sets_maintenance, survives
+from meshctl.operations.maintenance import drains, leftovers, restores, returns, sets_maintenance, survives
 from meshctl.operations.operation import Operation, Part, Parts, Session
 from meshctl.operations.window import Window
 from meshctl.topology import Node
@@ -42,29 +44,48 @@ class RebootHosts(Operation):
     rebooted: dict[str, float] = field(default_factory=dict)
     """Seconds that each host took, from the first question to the last gate."""
 
-    async def run(self, session: Session) -> Report:
-        """Choose the hosts, undo what earlier runs left, and reboot one after the other."""
+    async def foresee(self, cluster: Cluster) -> list[Move]:
+        """Choose the hosts, and return what will happen to the instances.
+
+        Hosts whose instances are away go first, so that an interrupted run continues without moving them back.
+        """
+        await self._choose(cluster)
+        if not self.nodes:
+            return []
+        begun = {move.target for move in await forecast(cluster, [], cluster.topology.nodes)}
+        self.nodes = sorted(self.nodes, key=lambda node: node.name not in begun)
+        return await forecast(cluster, self.nodes, cluster.topology.nodes)
+
+    async def _choose(self, cluster: Cluster) -> None:
         if self.if_needed:
-            self.reasons = await power.hosts_needing_reboot(session.cluster)
+            self.reasons = await power.hosts_needing_reboot(cluster)
             self.nodes = [node for node in self.nodes if node.name in self.reasons]
+
+    async def run(self, session: Session) -> Report:
+        """Look again, now that the hosts are locked, undo what earlier runs left, and reboot one after the other."""
+        await self._choose(session.cluster)
+        roles, nodes = session.roles, session.cluster.topology.nodes
 
         async def reboot(node: Node, host: Host, _cluster: Cluster) -> None:
             if session.lease:
                 await power.reboot(host, session.machines[node.name], session.lease)
 
-        each = {node.name: steps(session.roles, node, on(node, "reboot", reboot)) for node in self.nodes}
-        report = await self.one_by_one(session, leftovers(session.roles, session.cluster.topology.nodes), each)
+        each = {node.name: steps(roles, node, on(node, "reboot", reboot)) for node in self.nodes}
+        last = returns(roles, [node for node in nodes if node not in self.nodes])
+        report = await self.one_by_one(session, leftovers(roles, nodes), each, last)
         return replace(report, notes=(*report.notes, *self._notes()))
 
-    async def one_by_one(self, session: Session, first: Part, each: Mapping[str, Part]) -> Report:
+    async def one_by_one(self, session: Session, first: Part, each: Mapping[str, Part], last: Part = ()) -> Report:
         """As far as it goes. Without a host to reboot, and outside the window, nothing is changed."""
-        parts = Parts(session, (first, *each.values()))
+        parts = Parts(session, (first, *each.values(), *([last] if last else [])))
         if each and self._may_start(parts) and await parts.one(first):
             for name, part in each.items():
                 started = time.monotonic()
                 if not self._may_start(parts) or not await parts.one(part):
                     break
                 self.rebooted[name] = time.monotonic() - started
+            else:
+                await parts.each([last] if last else [])
         return parts.end()
 
     def _may_start(self, parts: Parts) -> bool:

@@ -14,11 +14,11 @@ from meshctl.contract.role import Role
 from meshctl.contract.upgrade import Upgrade
 from meshctl.engine.abilities import layers
 from meshctl.engine.events import Report, Step
-from meshctl.engine.steps import on
+from meshctl.engine.steps import in_turn, on
 from meshctl.errors import CommandError, UsageError
 from meshctl.host.base import Host
 from meshctl.operations import power, reboot
-from meshctl.operations.maintenance import leftovers
+from meshctl.operations.maintenance import leftovers, returns
 from meshctl.operations.operation import Operation, Parts, Session
 from meshctl.operations.release_checks import Outlook, Outlooks, blockers, notes, previous, strangers, target
 from meshctl.operations.upgrade import as_json, carriers, finalizing, refuse
@@ -45,7 +45,7 @@ class UpgradeRelease(Operation):
         first = [] if any(one.standing.begun for one in self.outlooks.values()) else leftovers(roles, nodes)
         fetching = [on(node, "fetch", self._fetch) for node in going]
         each = [self._steps(session, node, last=node is going[-1]) for node in going]
-        last = finalizing(roles, nodes[0])
+        last = in_turn(returns(roles, nodes), finalizing(roles, nodes[0]))
 
         parts = Parts(session, [part for part in (first, fetching, *each, last) if part])
         report = await parts.run()

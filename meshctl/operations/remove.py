@@ -109,9 +109,13 @@ class RemoveHost(Operation):
 
 
 def leaving(roles: Sequence[Role], node: Node) -> list[Step]:
-    """Data and instances leave, all layers at once; the host serves meanwhile."""
-    found = layers(roles, Membership)
-    return [of_layer(layer.name, "leave", node, layer.offers.leave) for layer in found if layer.offers.leave]
+    """Instances and data leave, each layer after those that work on it; the host serves meanwhile."""
+    able = [layer for layer in reversed(layers(roles, Membership)) if layer.offers.leave]
+    return [
+        of_layer(one.name, "leave", node, one.offers.leave, [other.name for other in able if one.name in other.below])
+        for one in able
+        if one.offers.leave
+    ]
 
 
 def clearing(roles: Sequence[Role], node: Node) -> list[Step]:

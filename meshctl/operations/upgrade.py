@@ -21,7 +21,7 @@ from meshctl.engine.steps import for_cluster, in_turn, on, when
 from meshctl.host.base import Host
 from meshctl.operations import reboot
 from meshctl.operations.gates import healthy, passes
-from meshctl.operations.maintenance import leftovers
+from meshctl.operations.maintenance import leftovers, returns
 from meshctl.operations.operation import Operation, Part, Parts, Session
 from meshctl.operations.versions import Offers, UpgradeRefusedError, blockers, unread, upgrades, wanted
 from meshctl.services import apt
@@ -48,7 +48,7 @@ class UpgradeCluster(Operation):
         # After an interrupted run, members may wait for each other, and no gate passes before their versions are equal.
         first = (new, at_once, old, one_by_one) if _begun(roles, self.offers) else (old, new, at_once, one_by_one)
         drained = {node.name: reboot.steps(roles, node, on(node, "restart", restart_carriers(roles))) for node in nodes}
-        last = finalizing(roles, nodes[0])
+        last = in_turn(returns(roles, nodes), finalizing(roles, nodes[0]))
 
         before = self.before(nodes)
         parts = Parts(session, [part for part in (before, *first, *drained.values(), last) if part])

@@ -8,10 +8,12 @@ would hand the lock over, and ask for it back. So the whole address is blocklist
 
 import errno
 import json
+from functools import partial
 
 from meshctl.errors import CommandError, HostError, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import OSD_DUMP, Command, ask, tell
+from meshctl.services.instances import cephfs
 from meshctl.services.parsing import parse_output, parser
 from meshctl.topology import Node, endpoint
 
@@ -59,7 +61,20 @@ async def fence(node: Node, other: Host) -> None:
     """Blocklist the host: no OSD accepts its requests. `other` has a quorum."""
     wanted = {**_blocklist("add", node), "expire": FENCED_FOR}
     await _insist(other, _record("rm", node), f"{node.name} must not lift its fence by itself")
+    await _ban_cephfs_clients(node, other)
     await _insist(other, wanted, f"{node.name} may only be cut off, and must not write to what others take over")
+
+
+async def _ban_cephfs_clients(node: Node, other: Host) -> None:
+    """A metadata server that does not answer is skipped: without a majority of hosts none may be active."""
+    address = endpoint(node.loopback, 0).removesuffix(":0")
+    (servers,) = await ask(other, cephfs.SERVERS)
+    for argv in servers.read(lambda output: cephfs.session_commands(json.loads(output), address)):
+        told = await other.query(["timeout", other.patience(cephfs.SECONDS), *argv], ok=None)
+        for ban in (
+            parse_output(other.name, argv, partial(cephfs.bans, address=address), told.stdout) if told.ok else ()
+        ):
+            await _insist(other, ban, f"a CephFS client of {node.name} may still hold old writes")
 
 
 async def end_healing(node: Node, other: Host) -> None:

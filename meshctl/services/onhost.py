@@ -34,15 +34,24 @@ def operated() -> bool:
         return False
 
 
+def incus_runs() -> bool:
+    """Return whether systemd has started Incus. Connecting to its socket would start a daemon that somebody stopped."""
+    return Path("/run/systemd/units/invocation:incus.service").is_symlink()
+
+
 class Daemons:
     """`slow` stretches every deadline."""
 
     def __init__(self, slow: float) -> None:
         self._slow = slow
 
+    def stretched(self, seconds: float) -> float:
+        """Return how long a deadline is on these hosts."""
+        return seconds * self._slow
+
     def request(self, method: str, path: str, body: object = None, seconds: float = ANSWER) -> bytes:
-        """What Incus answers. Its socket would start a daemon that somebody has stopped."""
-        if not Path("/run/systemd/units/invocation:incus.service").is_symlink():
+        """Return the body of Incus' answer."""
+        if not incus_runs():
             raise OSError("incus.service doesn't run")
         with closing(http.client.HTTPConnection("incus")) as link:
             link.sock = socket.socket(socket.AF_UNIX)
@@ -63,6 +72,22 @@ class Daemons:
         if failed:
             raise OSError(f"Incus: {failed}")
         return told["metadata"]
+
+    def begin(self, method: str, path: str, body: object, seconds: float) -> str:
+        """Send a request that starts an operation, and return the operation's id."""
+        told = json.loads(self.request(method, path, body, seconds))
+        if told.get("error"):
+            raise OSError(f"Incus: {told['error']}")
+        return str(told["metadata"]["id"])
+
+    def wait(self, operation: str, seconds: int) -> Any:
+        """Wait for an operation at most so long, and return it. Its status is Running when it has not ended."""
+        path = f"/1.0/operations/{operation}"
+        self.request("GET", f"{path}/wait?timeout={seconds}", seconds=seconds + 60)  # 6.0 reports a timeout as an error
+        seen = self.incus("GET", path, seconds=60)
+        if seen["err"]:
+            raise OSError(f"Incus: {seen['err']}")
+        return seen
 
     def sql(self, *statements: str) -> list[list[Any]]:
         """The rows of each, as `incus admin sql global` gets them: the API hides what offline members have."""

@@ -15,10 +15,13 @@ def unit_file(unit: str) -> str:
     return f"/etc/systemd/system/{unit}"
 
 
-def program(package: ModuleType, folder: str) -> Files:
-    """A package and `onhost` under their own names, for `python3 -S -m …` in that folder of a host."""
-    place = package.__name__.replace(".", "/")
-    sources = {f"{place}/{one.name}": one for one in sorted(Path(*package.__path__).glob("[a-z]*.py"))}
+def program(package: ModuleType, folder: str, *shared: ModuleType) -> Files:
+    """A package, those it shares with others and `onhost`, for `python3 -S -m …` in that directory of a host."""
+    sources = {
+        f"{each.__name__.replace('.', '/')}/{one.name}": one
+        for each in (package, *shared)
+        for one in sorted(Path(*each.__path__).glob("[a-z]*.py"))
+    }
     sources["meshctl/services/onhost.py"] = Path(__file__).with_name("onhost.py")
     return {f"{folder}/{name}": text(f"# {HEADER}\n{one.read_text()}") for name, one in sources.items()}
 

@@ -6,12 +6,6 @@ from dataclasses import dataclass, field
 from meshctl.services.osdmap import Osd
 from meshctl.services.parsing import parser
 
-_MIB = 1 << 20
-
-ADVISED = 2048 * _MIB
-"""Below this an OSD is likely to be very slow
-(https://docs.ceph.com/en/reef/start/hardware-recommendations/#memory)."""
-
 
 @dataclass(frozen=True, slots=True)
 class Known:
@@ -63,17 +57,6 @@ def memory(meminfo: str) -> int:
         if line.startswith("MemTotal:"):
             return int(line.split()[1]) * 1024
     raise ValueError("no MemTotal")
-
-
-def memory_target(total: int, osds_on_host: int) -> int:
-    """A fifth of the host's memory shared by its OSDs, in whole 128 MiB: the kernel's own share varies a little.
-
-    ADVISED where a third of the memory has room for that, and never less than Ceph's minimum of 896 MiB
-    (osd_memory_target in `ceph config help`).
-    """
-    step, share = 128 * _MIB, total // osds_on_host
-    least = ADVISED if share // 3 >= ADVISED else 7 * step
-    return max(least, share // 5 // step * step)
 
 
 @parser

@@ -22,6 +22,7 @@ from meshctl.services.ceph import (
     tell,
 )
 from meshctl.services.disks import DiskFacts, Verdict, empty, read_disks
+from meshctl.services.instances.capacity import ADVISED_OSD_MEMORY, osd_memory_target
 from meshctl.services.osdmap import addresses, buckets, destroyed, homes, osds_by_uuid, strays
 from meshctl.services.parsing import parse_output
 from meshctl.services.templates import environment
@@ -128,7 +129,7 @@ class CephOsdRole(Role):
                 self._judge(node, disk)
             disks.refuse_moved(node.name, found, self._known)
         for name, target in self._targets().items():
-            if target < parse.ADVISED:
+            if target < ADVISED_OSD_MEMORY:
                 size = f"{target / 2**30:.1f} GiB of memory for each OSD"
                 cluster.note(f"{name}: {size}; Ceph advises 2 or more, and may be very slow with less")
         self._strays = await strays(leader, where, self._crush)
@@ -281,7 +282,7 @@ class CephOsdRole(Role):
 
     def _targets(self) -> dict[str, int]:
         stated, nodes = self.topology.ceph.osd_memory_target, [node for node in self.topology.nodes if node.disks]
-        return {n.name: stated or parse.memory_target(self._memory[n.name], n.osd_count) for n in nodes}
+        return {n.name: stated or osd_memory_target(self._memory[n.name], n.osd_count) for n in nodes}
 
     async def _gather_in(self, host: Host) -> None:
         """Move OSDs back that CRUSH has below a host which doesn't exist, and remove that host."""

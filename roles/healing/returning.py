@@ -36,8 +36,8 @@ async def _wait(cluster: Cluster, host: Host, other: Host) -> None:
     async def still() -> str:
         return _on_its_way(*await state(host))
 
-    cluster.note(f"{host.name} was lost and is taking its instances back ({host.patience(SECONDS)} s at most)")
-    await host.until("the return of its instances", still, timeout=SECONDS, every=0.5)
+    cluster.note(f"{host.name} was lost and is returning ({host.patience(SECONDS)} s at most)")
+    await host.until("its return", still, timeout=SECONDS, every=0.5)
 
 
 def _on_its_way(word: str, why: str) -> str:

@@ -5,7 +5,7 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
-from meshctl.services import resident
+from meshctl.services import instances, resident
 from meshctl.services.templates import environment
 from meshctl.topology import Node, endpoint
 
@@ -34,7 +34,7 @@ class HealingRole(Role):
         unit = template.render(
             name=node.name, address=address, ovn=self.topology.ovn, slow=f"{self.topology.timeouts.stretched(1):g}"
         )
-        return {resident.unit_file(UNIT): text(unit), **resident.program(agent, FOLDER)}
+        return {resident.unit_file(UNIT): text(unit), **resident.program(agent, FOLDER, instances)}
 
     async def foresee(self, cluster: Cluster) -> None:
         """Let a host that was lost take its instances back: Incus' gate would wait for what the run's lock prevents."""
@@ -47,7 +47,7 @@ class HealingRole(Role):
             await resident.retire(host, UNIT, FOLDER, reason="healing is off")
         elif await resident.keep_running(host, UNIT, self.render(node)) and node == self.topology.nodes[0]:
             cluster.note(
-                "when a host is lost, its instances on Ceph start on the others, and return with it; "
+                "when a host is lost, its instances on Ceph start on the others; "
                 "`incus: {healing: false}` switches that off"
             )
 

@@ -52,7 +52,7 @@ async def converge(topology: Topology, node: Node, host: Host, seed: Host, seen:
         await host.run(argv, reason=f"clients reach Incus at {seen.stated or 'no address'}")
     moves_away = covers(seen.stated, members) and not covers(clients, members)
     if moves_away or not seen.answers(members):
-        await _restart(node, host, seed)
+        await restart(node, host, seed, "Incus opens an address for members only when it starts")
 
 
 def _as_wanted(topology: Topology, seen: Api, clients: str) -> bool:
@@ -61,9 +61,9 @@ def _as_wanted(topology: Topology, seen: Api, clients: str) -> bool:
     return seen.stated == clients or by_hand
 
 
-async def _restart(node: Node, host: Host, seed: Host) -> None:
-    reason = "Incus opens an address for members only when it starts; instances keep running"
-    await start_units(host, SERVICE, reason=reason, restart=True)
+async def restart(node: Node, host: Host, seed: Host, reason: str) -> None:
+    """Restart a member's daemon, and wait until the cluster has it online again."""
+    await start_units(host, SERVICE, reason=f"{reason}; instances keep running", restart=True)
     back = despite_errors(lambda: joining.not_settled(seed, host, node.name))
     await host.until(f"{node.name} in the cluster", back, timeout=RESTART)
 

@@ -82,6 +82,8 @@ class Census:
     """Hosts whose systemd has yet to read a change to Incus' units."""
     apis: Mapping[str, Api] = field(default_factory=dict)
     """Where those that answer have their API."""
+    without_vms: frozenset[str] = frozenset()
+    """Hosts whose Incus answers, and runs no virtual machines."""
 
 
 async def take(cluster: Cluster) -> Census:
@@ -103,7 +105,8 @@ async def take(cluster: Cluster) -> Census:
     disabled = {name: _disabled(look.units) for name, look in looks.items()}
     stated = {name: canonical(look.server.config.get(STATED, "")) for name, look in looks.items() if look.server}
     apis = {name: Api(address, looks[name].sockets) for name, address in stated.items()}
-    return Census(seed, states, disabled, unread, apis)
+    without_vms = frozenset(name for name, look in looks.items() if look.server and not look.server.runs_vms)
+    return Census(seed, states, disabled, unread, apis, without_vms)
 
 
 def _refuse_versions(looks: Mapping[str, Look], seed: str | None) -> None:

@@ -1,4 +1,4 @@
-"""Incus in maintenance: instances move away or stop as configured, then the daemon hands over."""
+"""Incus in maintenance: the member is marked as evacuated, then the daemon hands over."""
 
 import asyncio
 
@@ -48,7 +48,7 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
 
 
 async def restore(node: Node, host: Host, cluster: Cluster) -> None:
-    """Start the daemon, and bring the instances back."""
+    """Start the daemon, and put the member back into service."""
     enabled = await host.query(["systemctl", "is-enabled", *UNITS[:3]], ok=None)
     wanted = [unit for unit, word in zip(UNITS, enabled.stdout.split(), strict=False) if word == "enabled"]
     active = await host.query(["systemctl", "is-active", *wanted, "incus.service"], ok=None)

@@ -15,6 +15,8 @@ from meshctl.errors import CommandError, HostError, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services import fencing
 from meshctl.services import incus as incusapi
+from meshctl.services.incus_database import execute
+from meshctl.services.instances import marks
 from meshctl.services.parsing import parse_output, parser
 from meshctl.topology import Node
 
@@ -89,20 +91,20 @@ async def remove_member(node: Node, host: Host, cluster: Cluster) -> None:
 
 
 async def leave(node: Node, host: Host, cluster: Cluster) -> None:
-    """Evacuate the member, and let it leave when it is empty. RefusedError names what stays."""
+    """Let the member leave when the role instances has emptied it. RefusedError names what stays."""
     del host
     other = any_other_host(node, cluster)
     await other.until("Incus' database", lambda: silent(other), timeout=FAILURE_DETECTION)
     if node.name not in await incusapi.read(other, incusapi.MEMBERS, incusapi.members):
         return
-    await evacuation.evacuate(node, other)
     if staying := [f"{one.name} ({one.project})" for one in await _instances(other) if one.member == node.name]:
         raise RefusedError(
             node.name,
             f"instances stay there: {', '.join(staying)}",
             advice="Their `cluster.evacuate` says so, or they can't move. Move or delete them, then run it again; "
-            "`meshctl restore` undoes the evacuation.",
+            "`meshctl restore` brings the others back.",
         )
+    await evacuation.evacuate(node, other)
     argv = ["incus", "cluster", "remove", "-q", node.name]
     await other.run(argv, reason=f"removing {node.name} from the cluster", timeout=MOVE)
 
@@ -136,6 +138,9 @@ async def _save(node: Node, other: Host, cluster: Cluster) -> None:
     targets = await _online(other) if saved else []
     if saved and not targets:
         raise HostError(other.name, "no member of Incus is online to take instances over", advice="incus cluster list")
+    if saved:
+        reason = f"their files were on {node.name}, and Incus moves no instance that has a backup record"
+        await execute(other, marks.delete_backup_records(node.name), reason=reason)
     for one, target in zip(saved, cycle(targets), strict=False):
         await _take_over(one, other, dict.fromkeys([target, *targets]))
     ran = {(one.project, one.name) for one in everywhere if one.running and one.survives(remote)}

@@ -21,6 +21,7 @@ class Server:
     version: str = ""
     extensions: int = 0
     """How many extensions its API has: members must have the same number."""
+    runs_vms: bool = False
 
     @property
     def joined_before(self) -> bool:
@@ -48,6 +49,7 @@ def server(data: Any) -> Server:
         config=dict(data["config"]),
         version=environment["server_version"],
         extensions=len(data["api_extensions"]),
+        runs_vms="qemu" in environment.get("driver", ""),
     )
 
 

@@ -14,7 +14,7 @@ from meshctl.services.together import together
 from meshctl.services.units import start_units, units
 from meshctl.topology import Node, Topology
 
-from . import api, census, early, joining, judge, late, own, strays
+from . import api, census, early, firmware, joining, judge, late, own, strays
 from .census import SERVICE, STARTUP, Census, State
 from .sockets import Api, closed_address
 
@@ -79,6 +79,8 @@ class IncusRole(Role):
         self._seed = self._seed or node.name
         if there:
             await api.converge(self.topology, node, host, seed or host, there)
+        if self.topology.incus.virtual_machines and node.name in found.without_vms:
+            await firmware.converge(node, host, seed or host)
         if self._seed == node.name:
             await joining.wait_longer(self.topology, host)
             await self._make_pool(host, cluster)

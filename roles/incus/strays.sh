@@ -67,9 +67,27 @@ machines() {
     done
 }
 
+# Processes with a file or their directory on a volume on Ceph: swtpm, which outlives its QEMU, or a shell. They would keep
+# the kernel's client, which Ceph has banned, and every later mapping would fail. Reading the links touches no volume.
+holders() {
+    local device place kind
+    while read -r device place kind _; do
+        [[ $place = /var/lib/incus/* && ($device = /dev/rbd* || $kind = ceph) ]] || continue
+        find /proc/[0-9]*/{cwd,fd} -maxdepth 1 \( -lname "$place" -o -lname "$place/*" \) 2>/dev/null
+    done </proc/mounts | cut -d/ -f3 | sort -u | grep -vx "$(systemctl show -P MainPID incus.service)"
+}
+
+# A CephFS that was unmounted lazily keeps its client, with the writes that it has buffered, until they are aborted.
+detached_cephfs() {
+    local clients mounted
+    clients=$(find /sys/class/bdi -name 'ceph-*' | wc -l)
+    mounted=$(awk '/ - ceph / { print $3 }' /proc/1/mountinfo | sort -u | wc -l)
+    ((clients <= mounted)) || echo CephFS
+}
+
 # Fails while anything is left: the kernel closes a disk only when Ceph has answered what was on its way.
 on_ceph() {
-    local name pid device place kind left
+    local name pid device place kind left force
     set -o pipefail
     # It may be starting instances, and counts their mounts. Without a quorum it doesn't stop in an orderly way.
     systemctl kill --kill-who=main --signal=STOP incus.service 2>/dev/null
@@ -82,9 +100,11 @@ on_ceph() {
     done
     machines | xargs -r kill -KILL
     wait
+    holders | xargs -r kill -KILL 2>/dev/null
     while read -r device place kind _; do
         [[ $place = /var/lib/incus/* && ($device = /dev/rbd* || $kind = ceph) ]] || continue
-        timeout -s KILL 5 umount --lazy --no-canonicalize "$place" >/dev/null 2>&1 &
+        [[ $kind = ceph ]] && force=--force || force=
+        timeout -s KILL 5 umount --lazy $force --no-canonicalize "$place" >/dev/null 2>&1 &
     done < <(tac /proc/mounts)
     wait
     mapped | xargs -rn1 -P16 timeout -s KILL 20 rbd device unmap -o force >/dev/null 2>&1
@@ -92,7 +112,7 @@ on_ceph() {
     find "$cgroups"/lxc.payload.* -maxdepth 0 2>/dev/null | while read -r place; do
         ! grep -qs "populated 0" "$place/cgroup.events" || find "$place" -depth -type d -exec rmdir {} \;
     done
-    left=$(mapped && machines) || return
+    left=$(mapped && machines && detached_cephfs) || return
     [[ -z $left ]] || { echo "disks on Ceph are still open:" $left >&2 && return 1; }
 }
 

@@ -7,6 +7,7 @@ from typing import Any
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.existing import Existing, Inventory, Omission, Path, together
+from meshctl.host.managed import HEADER
 from meshctl.services import incus as incusapi
 from meshctl.services import written
 from meshctl.services.confidential import secret
@@ -68,7 +69,7 @@ def _settings(topology: Topology, config: Mapping[str, str]) -> Iterator[Invento
     usual = {"cluster.offline_threshold": str(timers(topology).incus_offline)}
     others = (*_OF_OTHERS, "core.bgp_") if topology.uplink and topology.uplink.bgp else _OF_OTHERS
     for key, value in written.own(config).items():
-        if key in topology.incus.config or usual.get(key) == value or key.startswith(others):
+        if key in topology.incus.config or usual.get(key) == value or key.startswith(others) or HEADER in value:
             continue
         if secret(key, value):
             yield Inventory(omitted=tuple(written.secrets("Incus", {key: value})))

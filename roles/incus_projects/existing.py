@@ -10,6 +10,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.existing import NO_KEY, SECRET, Existing, Inventory, Omission, Path, together
 from meshctl.services import written
 from meshctl.services.declared import Declared
+from meshctl.services.virtualization import STATEFUL
 from meshctl.topology import Topology
 from meshctl.topology.projects import CertificateSection, ProjectSection
 
@@ -89,7 +90,7 @@ def _own_profiles(topology: Topology, there: Look) -> Iterator[Inventory]:
     incus = topology.incus
     root = {"type": "disk", "path": "/", "pool": incus.remote_pool}
     nic = {"type": "nic", "name": wanted.NIC, "network": incus.network}
-    made = {"config": {}, "devices": {wanted.ROOT: root, wanted.NIC: nic}}
+    made = {"config": {STATEFUL: "true"}, "devices": {wanted.ROOT: root, wanted.NIC: nic}}
     for (project, name), one in there.profiles.items():
         if project == wanted.DEFAULT and name not in incus.profiles:
             found = _profile(("incus", "profiles", name), one, made if name == wanted.DEFAULT else _EMPTY)

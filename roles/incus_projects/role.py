@@ -13,6 +13,7 @@ from meshctl.services import declared
 from meshctl.services import incus as incusapi
 from meshctl.services.confidential import told
 from meshctl.services.declared import Declared, Seen
+from meshctl.services.virtualization import STATEFUL
 from meshctl.topology import Node, Topology
 from meshctl.topology.projects import ProjectSection
 
@@ -105,6 +106,8 @@ async def _converge(host: Host, project: Declared, topology: Topology, there: Lo
     present, section = there.projects.get(project.name), topology.incus.projects[project.name]
     profile = there.profiles.get((project.name, wanted.DEFAULT)) or {"config": {}, "devices": {}}
     after = wanted.default_profile(section, profile)
+    if present is None and topology.incus.virtual_machines:
+        after["config"] = {STATEFUL: "true", **after["config"]}
     if present is None or section.uplinks:
         await declared.converge(host, [project], seen)
         await own.converge(host, topology, project.name, new=present is None)

@@ -8,7 +8,7 @@ import yaml
 
 from meshctl.host.base import File, Files, text
 from meshctl.host.managed import HEADER
-from meshctl.services import deadman, resident, tls
+from meshctl.services import deadman, instances, resident, tls
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology, endpoint
 from meshctl.topology.model import Port
@@ -87,7 +87,7 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
     command = [f"/usr/bin/python3 -BS -m {program.__name__}.server settings.json {SECRETS}"]
     return {
         **_unit("exporter", "Metrics of links, FRR, OVN, Ceph and Incus", command, f"WorkingDirectory={folder}"),
-        **resident.program(program, folder),
+        **resident.program(program, folder, instances),
         f"{folder}/settings.json": text(f"{json.dumps(settings, indent=1)}\n", mode=0o600),  # a topic is a password
     }
 

@@ -10,6 +10,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import ParseError
 from meshctl.host.base import Host
+from meshctl.services import virtualization
 from meshctl.services.disks import read_disks
 from meshctl.services.fsid import common
 from meshctl.services.reached import REACHED
@@ -34,14 +35,17 @@ class Preflight(Role):
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """All that is wrong with all hosts. Every problem is final: waiting doesn't fix a host."""
-        looked, rules, passed = await asyncio.gather(
+        looked, rules, passed, machines = await asyncio.gather(
             cluster.each(lambda node, host: self._look(node, host, cluster.wiped(node))),
             cluster.each(lambda node, host: passage.look(self.topology, node, host)),
             cluster.each(virtual.look),
+            self._machine_notes(cluster),
         )
         facts = {name: host for name, (host, _) in looked.items()}
         offsets = {name: offset for name, (_, offset) in looked.items()}
         for note in _joined([*self._notes(facts, offsets), *passage.notes(self.topology, rules, facts)]):
+            cluster.note(note)
+        for note in machines:
             cluster.note(note)
         return [
             *self._problems(facts, cluster),
@@ -51,6 +55,15 @@ class Preflight(Role):
             *clocks.check(offsets),
             *(await lan.problems(cluster, facts)),
         ]
+
+    async def _machine_notes(self, cluster: Cluster) -> list[str]:
+        """Hosts without KVM still run containers, so this is no problem."""
+        if not self.topology.incus.virtual_machines:
+            return []
+        found = await cluster.each(lambda _node, host: virtualization.look(host))
+        unable = ((name, one.without_kvm) for name, one in found.items() if one.without_kvm)
+        notes = _joined((name, f"it runs containers, but no virtual machines: {why}") for name, why in unable)
+        return [*notes, *filter(None, [virtualization.vendors_differ(found)])]
 
     async def _look(self, node: Node, host: Host, wiped: Sequence[str]) -> tuple[HostFacts, clocks.Offset]:
         """Its disks are asked for as Ceph's roles do it, which then share the answer."""

@@ -9,9 +9,10 @@ from meshctl.errors import CommandError, HostError, ParseError, RefusedError, Wa
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.overlay import mtu
+from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
-from . import names, parse
+from . import machine, names, parse
 from .plan import ALIAS, FEATURES, HEADERS, MARK, PROJECT, UPLINK_MTU, gateways, image, instance
 
 _HERE = Path(__file__).parent
@@ -45,9 +46,10 @@ _CAN_MAP = "test -d /sys/module/rbd || modprobe -n -q rbd"
 
 
 class Instances:
-    """The test of one run."""
+    """The test of one run. With a `route` it includes a virtual machine."""
 
-    def __init__(self, topology: Topology, cluster: Cluster) -> None:
+    def __init__(self, topology: Topology, cluster: Cluster, route: machine.Route | None = None) -> None:
+        self._route = route
         self._topology = topology
         self._cluster = cluster
         self._lead = cluster.leader
@@ -67,7 +69,8 @@ class Instances:
 
     async def remove(self, reason: str = "the smoke test is over") -> None:
         """Delete the instances, all at once because each takes its time to stop, then the project with all the rest."""
-        await self._cluster.each(lambda node, host: self._discard(node, host, reason))
+        containers = self._cluster.each(lambda node, host: self._discard(node, host, reason))
+        await together(containers, *([machine.discard(self._lead, reason)] if self._route else []))
         # It asks for confirmation, and has no flag for it.
         argv = ["incus", "project", "delete", "--force", PROJECT]
         await self._lead.run(argv, stdin=b"yes\n", reason=reason, timeout=LAUNCH)
@@ -77,10 +80,15 @@ class Instances:
         await host.run(argv, reason=reason, timeout=LAUNCH, ok=None)
 
     async def run(self) -> None:
-        """Make the instances, and let each ping all others and the uplink's gateway, and look up a name."""
+        """Test the containers, and beside them the virtual machine."""
         pool, servers, _ = await asyncio.gather(
             self._pool(), names.servers(self._topology, self._lead), self._prepare()
         )
+        beside = [machine.check(self._cluster, self._route, pool)] if self._route else []
+        await together(self._containers(pool, servers), *beside)
+
+    async def _containers(self, pool: str, servers: list[str]) -> None:
+        """Create the containers, and let each ping all others and the uplink's gateway, and look up a name."""
         await self._launch_all(pool)
         addresses = await self._addresses()
         targets = [f"{one}/{self._payload(one)}" for one in (*addresses, *gateways(self._topology))]

@@ -9,6 +9,9 @@ from meshctl.topology import Topology, Uplink
 RECORD = "user.meshctl.smoke"
 """A key of Incus' server configuration, replicated to all members."""
 
+VM_RECORD = f"{RECORD}.vm"
+"""The same for the virtual machine, followed by the hosts on which it ran."""
+
 PROJECT = "meshctl-smoke"
 MARK = "user.meshctl"
 """On the project: what has it is the test's own, and may be deleted."""

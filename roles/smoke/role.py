@@ -1,5 +1,6 @@
 """The last gate: instances on every host reach each other, the uplink's gateway, and Ceph."""
 
+import asyncio
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
@@ -9,9 +10,9 @@ from meshctl.services import incus as incusapi
 from meshctl.services.together import together
 from meshctl.topology import Node
 
-from . import ceph, parse
+from . import ceph, machine, parse
 from .instances import Instances
-from .plan import RECORD, digest
+from .plan import RECORD, VM_RECORD, digest
 
 
 class SmokeRole(Role):
@@ -19,7 +20,7 @@ class SmokeRole(Role):
 
     name: ClassVar[str] = "smoke"
     summary: ClassVar[str] = "an instance on every host reaches the others at full MTU, the uplink and Ceph"
-    needs: ClassVar[frozenset[str]] = frozenset({"incus_storage", "incus_network"})
+    needs: ClassVar[frozenset[str]] = frozenset({"incus_storage", "incus_network", "instances"})
     scope: ClassVar[Scope] = Scope.CLUSTER
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
@@ -30,17 +31,21 @@ class SmokeRole(Role):
         """
         del node
         wanted = digest(self.topology)
-        seen = await incusapi.read(host, "/1.0", parse.record)
-        if seen == wanted and not cluster.changed():
+        config, route = await asyncio.gather(incusapi.read(host, "/1.0", incusapi.config), machine.route(cluster))
+        records = {RECORD: wanted, **({VM_RECORD: f"{wanted} {route}"} if route else {})}
+        if records.items() <= config.items() and not cluster.changed():
             return
-        if seen:  # else a test that is killed now, or fails, would count as passed, and its instances would stay
-            await incusapi.change(host, "PATCH", "/1.0", {"config": {RECORD: ""}}, reason="the smoke test is repeated")
-        test = Instances(self.topology, cluster)
+        if config.get(VM_RECORD) == records.get(VM_RECORD) and not _changes_machines(cluster):
+            route = None
+        # Else a test that is killed now, or fails, would count as passed, and its instances would stay.
+        if void := {key: "" for key in (RECORD, *([VM_RECORD] if route else [])) if key in config}:
+            await incusapi.change(host, "PATCH", "/1.0", {"config": void}, reason="the smoke test is repeated")
+        test = Instances(self.topology, cluster, route)
         await test.remove_leftovers()
         await together(test.run(), ceph.check(self.topology, cluster))
         await test.remove()
         await incusapi.change(
-            host, "PATCH", "/1.0", {"config": {RECORD: wanted}}, reason="the smoke test passed for this configuration"
+            host, "PATCH", "/1.0", {"config": records}, reason="the smoke test passed for this configuration"
         )
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
@@ -52,3 +57,8 @@ class SmokeRole(Role):
         what = "the smoke test has not passed for this configuration"
         advice = "`meshctl bootstrap` runs it."
         return [Problem(host.name, what, wanted, seen or "no record", f"incus config get {RECORD}", advice, final=True)]
+
+
+def _changes_machines(cluster: Cluster) -> bool:
+    """A virtual machine takes long to test, so that is repeated only after changes to Incus or its packages."""
+    return any(step.partition("@")[0] in {"incus", "incus_packages"} for step in cluster.changed())

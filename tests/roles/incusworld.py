@@ -19,6 +19,7 @@ from meshctl.roles.incus.role import IncusRole
 from meshctl.services import ceph
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
+from tests.roles.incusdaemons import IncusDaemons
 
 Json = Any
 FINGERPRINT = "5f29"
@@ -116,6 +117,8 @@ class World:
     """Addresses that no host has itself."""
     unheard: set[str] = field(default_factory=set)
     """Members without a heartbeat; a status that isn't Offline may hide it."""
+    drivers: dict[str, str] = field(default_factory=dict)
+    """The instance drivers of hosts that have more than lxc."""
     killed_before: str = ""
     """A command that starts like this is never run: the controller is killed."""
 
@@ -124,6 +127,8 @@ class World:
         match list(argv):
             case [ceph.ASK, _, '{"format": "json", "prefix": "osd dump"}']:
                 return _answer(json.dumps({"blocklist": dict.fromkeys(self.fenced, "later")}))
+            case [ceph.ASK, _, '{"format": "json", "prefix": "fs dump"}']:
+                return _answer('{"filesystems": []}')
             case [ceph.ASK, _, change] if '"blocklistop": "rm"' in change:
                 self.fenced.remove(json.loads(change)[0]["addr"])
                 return _answer("")
@@ -191,10 +196,8 @@ class World:
                 if any(one["location"] == name for one in self.instances):
                     raise Refused("Node still has instances")
                 del self.members[name]
-            case ["evacuate", "-q", "--force", name]:
+            case ["evacuate", "-q", "--force", "--action=stop", name]:
                 self.status[name] = "Evacuated"
-                for one in self.instances:
-                    one["location"] = next(iter(self.members)) if one["location"] == name else one["location"]
             case _:
                 raise Refused(f"not in this world: {words}")
         return ""
@@ -280,6 +283,7 @@ class World:
             "server_name": host if daemon.clustered else "localhost",
             "server_clustered": bool(daemon.clustered),
             "server_version": daemon.version,
+            "driver": self.drivers.get(host, "lxc"),
             "certificate_fingerprint": FINGERPRINT if daemon.clustered == "ours" else f"other-{host}",
         }
         config = daemon.config | (self.config if daemon.clustered else {})
@@ -476,6 +480,8 @@ class IncusHost(FakeHost):
         if tuple(argv[:2]) == ("systemctl", "show") and argv[-1] in {strays.UNIT, late.UNIT}:
             shown = (f"Id={unit}\nActiveState=active\nUnitFileState={self.beside}\n" for unit in argv[-3:])
             return Result(tuple(argv), 0, "\n".join(shown), "")
+        if argv[-1] == "/internal/sql":
+            return Result(tuple(argv), 0, IncusDaemons().internal_sql(argv[-2]), "")
         try:
             output = self.world.command(self.name, argv, stdin)
         except TimeoutError:
@@ -495,6 +501,7 @@ def world(topology: Topology) -> World:
 def hosts(topology: Topology, incus: World) -> dict[str, IncusHost]:
     """A host for every node; its units run, as meshctl wants them, and there are no leftovers on its disk."""
     answers = {"test *": Answer(status=1), "systemctl show *": Answer(UNITS)}
+    answers |= {"sh -c *cpuinfo*": Answer("vendor=GenuineIntel\n"), "sh -c *ovmf.list*": Answer()}
     role = IncusRole(topology)
     return {
         node.name: IncusHost(node.name, answers=dict(answers), files=dict(role.render(node)), world=incus)

@@ -15,7 +15,9 @@ NODE = golden.topology("triangle").nodes[2]
 
 
 def failing_once(number):
-    first, later = (json.dumps([{"status": -status, "output": "", "error": ""}]) for status in (number, 0))
+    first, later = (
+        json.dumps([{"status": -status, "output": '{"filesystems": []}', "error": ""}]) for status in (number, 0)
+    )
     host = FakeHost("node1")
     return host.on("*", first, then=lambda: host.on("*", later))
 

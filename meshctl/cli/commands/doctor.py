@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from meshctl.condition.gather import Examination
     from meshctl.condition.margin import Reason
     from meshctl.condition.prognosis import Prognosis
+    from meshctl.contract.condition import Finding
 
 
 @click.command(short_help="Why the cluster is as it is, who may fail, and what to do.")
@@ -53,9 +54,10 @@ def lines(found: "Examination", expected: "Prognosis", *, style: Style, columns:
         yield from _verdict(name, reasons, style, columns, _carried(found, name))
     for name, reasons in expected.cables.items():
         yield from _verdict(f"cable {name}", reasons, style, columns, "")
-    for finding in found.findings:
+    for finding in (*found.findings, *found.advisories):
         yield ""
-        yield style(f"{finding.issue}", "red") + f" on {finding.host}"
+        title = style(f"note: {finding.issue}", "yellow") if finding.advisory else style(finding.issue, "red")
+        yield f"{title} on {finding.host}"
         for label, text in (("seen", finding.evidence), ("shown by", finding.command), ("fix", finding.fix)):
             yield from hanging(f"  {label + ':':<10}", text, columns)
     yield from _complaints(found, style, columns)
@@ -110,10 +112,8 @@ def as_json(found: "Examination", expected: "Prognosis") -> dict[str, Any]:
             "cables": {name: _answer(reasons) for name, reasons in expected.cables.items()},
         },
         "unreachable": [{"host": name, "what": error.message} for name, error in found.unreachable.items()],
-        "issues": [
-            {"issue": f.issue, "host": f.host, "evidence": f.evidence, "command": f.command, "fix": f.fix}
-            for f in found.findings
-        ],
+        "issues": [_issue(finding) for finding in found.findings],
+        "notes": [_issue(finding) for finding in found.advisories],
         "diseases": [  # the same by its former keys
             {"disease": f.issue, "host": f.host, "evidence": f.evidence, "command": f.command, "cure": f.fix}
             for f in found.findings
@@ -125,6 +125,10 @@ def as_json(found: "Examination", expected: "Prognosis") -> dict[str, Any]:
 
 
 _PROBLEM = ("host", "what", "expected", "seen", "command", "advice")
+
+
+def _issue(finding: "Finding") -> dict[str, str]:
+    return {key: getattr(finding, key) for key in ("issue", "host", "evidence", "command", "fix")}
 
 
 def _answer(reasons: "Sequence[Reason]") -> dict[str, Any]:

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from meshctl.cli.options import Options, named, node_argument, topology_argument
-from meshctl.cli.prompt.consent import ask, yes_option
+from meshctl.cli.prompt.consent import yes_option
 from meshctl.cli.virtual import refuse_vm_disks
 
 
@@ -18,21 +18,24 @@ from meshctl.cli.virtual import refuse_vm_disks
 def evacuate(options: Options, topology: Path, node: str, *, yes: bool) -> int:
     """Move instances and leaders away from a host, stop its OSDs and daemons in order, and route around it.
 
-    Refuses (exit code 6) unless the cluster survives its maintenance. `meshctl restore` undoes it, before or after the
-    host was switched off. When the host stays away for more than ten minutes, Ceph recreates its data on other hosts.
+    First shows what will happen to each instance. Refuses (exit code 6) unless the cluster survives the maintenance and
+    the other hosts have the memory. `meshctl restore` undoes it, before or after the host was switched off.
+
+    When the host stays away for more than ten minutes, Ceph recreates its data on other hosts.
     """
     from meshctl.cli import converge
+    from meshctl.cli.prompt.moves import announcement
     from meshctl.engine.discovery import roles_of
     from meshctl.operations.evacuate import evacuation
+    from meshctl.operations.forecast import Announced, forecast
     from meshctl.operations.operation import Steps
     from meshctl.topology import load
 
     loaded = load(topology)
     refuse_vm_disks(loaded, "evacuate")
     chosen = named(loaded, node)
-    if not yes:
-        ask(options, loaded, f"Evacuate {node} of")
-    steps = Steps(evacuation(roles_of(loaded), chosen))
+    announce = announcement(options, loaded, f"Evacuate {node} of", yes=yes)
+    steps = Announced(Steps(evacuation(roles_of(loaded), chosen)), lambda seen: forecast(seen, [chosen], []), announce)
     verdicts = (f"{node} is evacuated and can be switched off", f"{node} is not evacuated")
     return converge.run(converge.Job("evacuate", loaded, options, steps, f" {node}", verdicts))
 
@@ -48,15 +51,16 @@ def restore(options: Options, topology: Path, node: str, *, yes: bool) -> int:
     Undoes whatever an evacuation or an interrupted reboot has left, and changes nothing where nothing is left.
     """
     from meshctl.cli import converge
+    from meshctl.cli.prompt.moves import announcement
     from meshctl.engine.discovery import roles_of
     from meshctl.operations.evacuate import restoration
+    from meshctl.operations.forecast import Announced, forecast
     from meshctl.operations.operation import Steps
     from meshctl.topology import load
 
     loaded = load(topology)
     refuse_vm_disks(loaded, "restore")
     chosen = named(loaded, node)
-    if not yes:
-        ask(options, loaded, f"Restore {node} of")
-    steps = Steps(restoration(roles_of(loaded), chosen))
+    announce = announcement(options, loaded, f"Restore {node} of", yes=yes)
+    steps = Announced(Steps(restoration(roles_of(loaded), chosen)), lambda seen: forecast(seen, [], [chosen]), announce)
     return converge.run(converge.Job("restore", loaded, options, steps, f" {node}"))

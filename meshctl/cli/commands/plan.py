@@ -61,7 +61,21 @@ async def _preview(
     state = options.state(topology)
     importing = asyncio.create_task(asyncio.to_thread(_import_all))
     async with connected(topology, options, state, accept_new=False) as hosts:
-        return await previewed(Cluster(topology, hosts, state, wipe=wipe), limits, importing)
+        cluster = Cluster(topology, hosts, state, wipe=wipe)
+        preview = await previewed(cluster, limits, importing)
+        return await _with_margin(preview, cluster) if preview.changes else preview
+
+
+async def _with_margin(preview: "Preview", cluster: "Cluster") -> "Preview":
+    """Add the failure margin where the changes alter it. Hosts that are no cluster yet have none to compare with."""
+    from meshctl.condition.designed import before_and_after
+    from meshctl.errors import MeshctlError
+    from meshctl.services.ceph import CONF
+
+    try:
+        return replace(preview, margin=await before_and_after(cluster)) if await cluster.leader.read(CONF) else preview
+    except MeshctlError as error:
+        return replace(preview, notes=(*preview.notes, f"the present failure margin is not known: {error}"))
 
 
 def _import_all() -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from meshctl.cli.options import Options, chosen, topology_argument
-from meshctl.cli.prompt.consent import ask, yes_option
+from meshctl.cli.prompt.consent import yes_option
 from meshctl.cli.virtual import refuse_vm_disks
 
 
@@ -29,10 +29,13 @@ def reboot(
 ) -> int:
     """Evacuate each host in turn, reboot it, prove every layer, undo the evacuation, and only then go to the next.
 
-    First undoes what an interrupted run or an evacuation has left. Refuses (exit code 6) to reboot a host that the
-    cluster can't do without. `--nodes a,b` works, too.
+    First shows what will happen to each instance. An interrupted run is continued with the host that it had begun.
+    Refuses (exit code 6) to reboot a host that the cluster can't do without, or whose instances do not fit on the
+    others. `--nodes a,b` works, too.
     """
     from meshctl.cli import converge
+    from meshctl.cli.prompt.moves import AND_BACK, announcement
+    from meshctl.operations.forecast import Announced
     from meshctl.operations.reboot import RebootHosts
     from meshctl.operations.window import Window
     from meshctl.topology import load
@@ -41,9 +44,10 @@ def reboot(
     refuse_vm_disks(loaded, "reboot")
     wanted = chosen(loaded, [name for names in nodes for name in names.split(",")])
     operation = RebootHosts(wanted, Window.parse(window) if window else None, if_needed=if_needed)
-    if not yes:
-        which = ", ".join(node.name for node in wanted)
-        ask(options, loaded, f"Reboot {which}{' where needed' if if_needed else ''}, one by one, of")
+    question = f"Reboot {', '.join(node.name for node in wanted)}{' where needed' if if_needed else ''}, one by one, of"
+    announced = Announced(
+        operation, operation.foresee, announcement(options, loaded, question, yes=yes, remark=AND_BACK)
+    )
     words = [*(f" --nodes {name}" for name in nodes), *([" --if-needed"] if if_needed else [])]
     words += [f" --window {window}"] if window else []
-    return converge.run(converge.Job("reboot", loaded, options, operation, "".join(words)))
+    return converge.run(converge.Job("reboot", loaded, options, announced, "".join(words)))

@@ -118,10 +118,21 @@ def _remarks(found: "Examination", columns: int | None, doctor: str) -> Iterator
     for finding in found.findings:
         remedy = f". {finding.remedy}" if finding.remedy else ""
         yield from hanging(f"  {finding.issue}: ", f"{finding.host}: {finding.evidence}{remedy}", columns)
+    yield from _notes(found, columns)
     if any(part.detail == TOO_SLOW for one in found.conditions.values() for part in one.nodes.values()):
         yield from hanging("  ", "Hosts or daemons are slow or hang: --timeout 30 waits longer for them.", columns)
     if found.state != "healthy":
         yield from hanging("  What to do: ", doctor, columns)
+
+
+def _notes(found: "Examination", columns: int | None) -> Iterator[str]:
+    """One line for each kind of note, so that the screen stays short; `doctor` lists them all."""
+    for issue in dict.fromkeys(one.issue for one in found.advisories):
+        first, *others = (one for one in found.advisories if one.issue == issue)
+        hosts = ", ".join(one.host for one in (first, *others) if one.evidence == first.evidence)
+        more = sum(one.evidence != first.evidence for one in others)
+        text = f"{hosts}: {first.evidence}" + (f" (and {more} more)" if more else "")
+        yield from hanging("  note: ", f"{issue}: {text}", columns)
 
 
 def as_json(found: "Examination") -> dict[str, Any]:
@@ -137,6 +148,7 @@ def as_json(found: "Examination") -> dict[str, Any]:
         ],
         "under_way": [{"host": one.host, "what": one.evidence} for one in found.underway],
         "issues": [{"issue": one.issue, "host": one.host, "evidence": one.evidence} for one in found.findings],
+        "notes": [{"issue": one.issue, "host": one.host, "evidence": one.evidence} for one in found.advisories],
         "access": found.entrance.as_json() if found.entrance else None,
         "diseases": [{"disease": one.issue, "host": one.host, "evidence": one.evidence} for one in found.findings],
     }

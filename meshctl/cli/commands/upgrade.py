@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING
 import click
 
 from meshctl.cli.options import Options, topology_argument
-from meshctl.cli.prompt.consent import ask, must_ask, yes_option
+from meshctl.cli.prompt.consent import must_ask, yes_option
 from meshctl.cli.view.output import columns, counted, emit_json
 from meshctl.cli.virtual import refuse_vm_disks
 
 if TYPE_CHECKING:
+    from meshctl.operations.operation import Operation
     from meshctl.operations.upgrade import UpgradeCluster
     from meshctl.operations.versions import Offers
     from meshctl.services.distributions import Distribution
@@ -55,6 +56,7 @@ def upgrade(options: Options, topology: Path, *, release: str | None, backports:
         return _to_release(options, loaded, release, dry_run=dry_run, yes=yes)
     if backports and options.lab is not None:
         asyncio.run(_mirrored(options.lab_name(loaded), None))
+    question = "Upgrade"
     if dry_run or must_ask(options, yes=yes):
         offers, steps = asyncio.run(_look(options, loaded, operation))
         if dry_run and options.json:
@@ -63,9 +65,21 @@ def upgrade(options: Options, topology: Path, *, release: str | None, backports:
         click.echo("\n".join(show(offers, steps)), err=not dry_run)
         if dry_run:
             return 0
-        ask(options, loaded, "Upgrade" if steps else "Undo what interrupted runs and evacuations have left on")
-    words = " --backports" if backports else ""
-    return converge.run(converge.Job("upgrade", loaded, options, operation, words, verdicts=VERDICTS))
+        question = question if steps else "Undo what interrupted runs and evacuations have left on"
+    announced = _announced(options, loaded, operation, question, yes=yes)
+    return converge.run(converge.Job("upgrade", loaded, options, announced, " --backports" * backports, VERDICTS))
+
+
+def _announced(
+    options: Options, topology: "Topology", operation: "Operation", question: str, *, yes: bool
+) -> "Operation":
+    """Add the table of moves. It lists every host, although not every upgrade drains each."""
+    from meshctl.cli.prompt.moves import AND_BACK, announcement
+    from meshctl.operations.forecast import Announced, forecast
+
+    remark = f"This applies to the hosts that the upgrade has to drain.\n{AND_BACK}"
+    announce = announcement(options, topology, question, yes=yes, remark=remark, certain=False)
+    return Announced(operation, lambda cluster: forecast(cluster, topology.nodes, topology.nodes), announce)
 
 
 async def _look(options: Options, topology: "Topology", operation: "UpgradeCluster") -> "tuple[Offers, list[str]]":
@@ -97,6 +111,7 @@ def _to_release(options: Options, topology: "Topology", release: str, *, dry_run
         async with converge.looking(options, topology) as cluster:
             operation.outlooks = await survey(roles, cluster, operation.release)
 
+    question = f"Upgrade to {operation.release.title} all hosts of"
     if dry_run or must_ask(options, yes=yes):
         asyncio.run(look())
         steps = runbook(roles, topology.nodes, operation.outlooks, operation.release)
@@ -107,9 +122,10 @@ def _to_release(options: Options, topology: "Topology", release: str, *, dry_run
         click.echo("\n".join([*show_steps(steps), *told]), err=not dry_run)
         if dry_run:
             return 0
-        ask(options, topology, f"Upgrade to {operation.release.title} all hosts of" if steps else "End the upgrade of")
+        question = question if steps else "End the upgrade of"
+    announced = _announced(options, topology, operation, question, yes=yes)
     return converge.run(
-        converge.Job("upgrade", topology, options, operation, f" --release {release}", verdicts=RELEASE_VERDICTS)
+        converge.Job("upgrade", topology, options, announced, f" --release {release}", RELEASE_VERDICTS)
     )
 
 

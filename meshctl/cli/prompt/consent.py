@@ -44,11 +44,9 @@ async def agree(options: Options, topology: "Topology", preview: "Preview", more
 
     `more` is the command that shows every change.
     """
-    from meshctl.cli.prompt.asking import typed_line
     from meshctl.cli.prompt.wiping import destroyed
     from meshctl.cli.view.diffs import overview
     from meshctl.cli.view.output import coloured, one_line
-    from meshctl.errors import UsageError
 
     style = coloured(sys.stderr)
     names = [node.name for node in topology.nodes]
@@ -56,7 +54,15 @@ async def agree(options: Options, topology: "Topology", preview: "Preview", more
         click.echo(line, err=True, color=True)
     for line in destroyed(preview):
         click.echo(style(one_line(line), "red"), err=True, color=True)
-    click.echo(f"\n{_question(options, topology, 'Bootstrap')} [y/N]: ", err=True, nl=False)
+    await confirm(options, topology, "Bootstrap")
+
+
+async def confirm(options: Options, topology: "Topology", what: str) -> None:
+    """Ask one question while the connections stay alive. Raises UsageError when the answer is no."""
+    from meshctl.cli.prompt.asking import typed_line
+    from meshctl.errors import UsageError
+
+    click.echo(f"\n{_question(options, topology, what)} [y/N]: ", err=True, nl=False)
     typed = await typed_line()
     if not typed:  # Ctrl-D
         raise click.Abort

@@ -29,6 +29,7 @@ def as_json(preview: Preview) -> dict[str, Any]:
             for step, p in preview.problems
         ],
         "notes": list(preview.notes),
+        "margin": dict(zip(("before", "after"), preview.margin, strict=True)) if preview.margin else None,
         "summary": {"hosts": len({change.host for change in preview.changes}), "changes": len(preview.changes)},
     }
 
@@ -56,6 +57,9 @@ def lines(preview: Preview, *, style: Style, whole: bool = False) -> Iterator[st
             if text := getattr(problem, name):
                 yield f"  {name + ':':<9} {one_line(text)}"
     yield from (f"note: {one_line(note)}" for note in preview.notes)
+    if preview.margin:
+        yield style("The failure margin changes:", "yellow")
+        yield columns([("before:", preview.margin[0]), ("after:", preview.margin[1])])
     yield _summary(preview)
 
 

@@ -22,6 +22,7 @@ def as_json(report: Report) -> dict[str, Any]:
             *([_problem("", _from_error(report.stopped))] if report.stopped else []),
             *(_problem(result.step.id, problem) for result in report.results for problem in result.problems),
         ],
+        "notes": list(report.notes),
     }
 
 
@@ -36,6 +37,7 @@ def not_started(errors: Iterable[MeshctlError]) -> dict[str, Any]:
         "controller": {"cpu_s": 0.0, "max_rss_mb": 0.0},
         "steps": [],
         "problems": [_problem("", _from_error(error)) for error in errors],
+        "notes": [],
     }
 
 

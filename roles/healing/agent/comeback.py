@@ -1,13 +1,16 @@
-"""This host is cut off, or was: end what has its disks on Ceph, leave the fence, and take the instances back."""
+"""This host is cut off, or was: end what has its disks on Ceph, leave the fence, and return into service."""
 
 import logging
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 
+from meshctl.services.instances import marks, mobility, moving, placement
+from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.services.onhost import Daemons
 
 from . import facts
 from .facts import NORMAL, Member, Record, Storage, blocklist
-from .instances import inventory
 from .watch import Watch
 
 STRAYS = "/usr/local/lib/meshctl/strays"
@@ -21,8 +24,8 @@ _log = logging.getLogger(__name__)
 class Comeback:
     """What an agent does for its own host."""
 
-    def __init__(self, daemons: Daemons, watch: Watch, address: str) -> None:
-        self._daemons, self._watch, self._address = daemons, watch, address
+    def __init__(self, daemons: Daemons, watch: Watch, address: str, locked: Callable[[], bool]) -> None:
+        self._daemons, self._watch, self._address, self._locked = daemons, watch, address, locked
         self._failures: list[str] = []
         self.releasing = False
         """Disks may refuse to be closed until Ceph answers again."""
@@ -63,24 +66,47 @@ class Comeback:
             return "returning", self._failures[-1] if self._failures else "all layers are well, but not for long yet"
         if member.state != NORMAL:
             self._daemons.ceph(replace(record, starting=()).keeping(member.name))
-            self._take_back(member)
+            self._resume(member)
+        self._start_waiting(member.name)
+        self._take_back_machines(member.name)
         self._daemons.ceph(Record(losses=() if record.flaps else record.losses).keeping(member.name))
-        _log.warning("%s is restored, and has its instances again", member.name)
+        _log.warning("%s is restored; instances that cannot move live stay where they are", member.name)
         return "watching", ""
 
-    def _take_back(self, member: Member) -> None:
-        """Incus leaves an instance stopped whose move has failed, also at the next attempt."""
-        running = [one for one in inventory(self._daemons).instances if one.ran]
+    def _resume(self, member: Member) -> None:
+        """Put the member back into service, without starting or moving an instance."""
         try:
+            moving.prove_mapping(self._daemons)
+            self._daemons.sql(*marks.claim(member.name))
             self._daemons.incus("POST", f"/1.0/cluster/members/{member.name}/state", {"action": "restore"})
         except OSError as failure:
             self._failures.append(str(failure))
-            for one in (one for one in running if one.config.get("volatile.evacuate.origin") == member.name):
-                try:
-                    one.start(self._daemons)
-                except OSError as error:
-                    _log.warning("%s does not start again: %s", one, error)
             raise
+
+    def _start_waiting(self, name: str) -> None:
+        """Start the instances that could not be taken over. One that fails is marked, so that `doctor` names it."""
+        for one in moving.read_inventory(self._daemons).on(name):
+            try:
+                if one.config.get(marks.START) == marks.PENDING:
+                    moving.start_or_mark(self._daemons, one)
+            except OSError as error:
+                _log.warning("%s does not start again: %s", one, error)
+
+    def _take_back_machines(self, name: str) -> None:
+        """Move back what can move live. Every other instance would have a second outage, so it stays where it runs."""
+        tried: set[int] = set()
+        while not self._locked():
+            found = moving.read_inventory(self._daemons)
+            one = next((one for one in found.instances if one.id not in tried and _returns(one, found, name)), None)
+            if one is None:
+                return
+            tried.add(one.id)
+            try:
+                moving.move(self._daemons, one, name, live=True)
+            except OSError as error:
+                _log.warning("%s stays on %s, because its live migration failed: %s", one, one.member, error)
+                with suppress(OSError):  # its host's Incus may be restarting to cancel the migration
+                    moving.start(self._daemons, one)
 
     def _fault(self, member: Member, storage: Storage) -> str:
         if not member.online:
@@ -95,3 +121,11 @@ class Comeback:
         if self._daemons.run("ovn-appctl", "-T5", "-t", "ovn-controller", "connection-status").strip() != "connected":
             return "ovn-controller has no southbound database"
         return ""
+
+
+def _returns(one: Instance, found: Inventory, name: str) -> bool:
+    if not (one.running and one.origin == name and name in placement.candidates(one, found)):
+        return False
+    stays = one.backup or mobility.bound_because(one, found) or mobility.restarts_because(one, found)
+    welcome = placement.fits(one, found, name) and not found.neighbours_to_avoid(one, name)
+    return welcome and not stays and placement.same_vendor(found, one.member, name)

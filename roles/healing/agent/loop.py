@@ -31,7 +31,7 @@ class Agent:
         self, name: str, address: str, daemons: Daemons, watch: Watch, locked: Callable[[], bool], *, ovn: Sequence[str]
     ) -> None:
         self._name, self._address, self._daemons, self._watch, self._locked = name, address, daemons, watch, locked
-        self._takeover, self._comeback = Takeover(daemons, watch), Comeback(daemons, watch, address)
+        self._takeover, self._comeback = Takeover(daemons, watch), Comeback(daemons, watch, address, locked)
         self._failover = Failover(daemons, ovn)
         self._peers: list[str] = []
         self.state = ("starting", "")
@@ -57,7 +57,7 @@ class Agent:
         stale = self._watch.running() - began > self._watch.stretched(STALE)
         if serving[:1] != [self._name] or self._locked() or stale:
             return False
-        return any(self._takeover.step(one, members, storage) for one in members.values() if not one.serves)
+        return any(self._takeover.step(one, storage) for one in members.values() if not one.serves)
 
     def _down(self, member: Member, storage: Storage) -> bool:
         """Known some seconds before it counts as lost."""

@@ -4,13 +4,13 @@ Every look does the next step, as Ceph and Incus show it, so any agent continues
 """
 
 import logging
-from collections.abc import Mapping
 from dataclasses import replace
 
+from meshctl.services.instances import cephfs, marks, mobility, moving, placement
+from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.services.onhost import Daemons
 
 from .facts import DAY, EVACUATED, NORMAL, Member, Record, Storage, blocklist
-from .instances import START, Instance, Inventory, inventory
 from .watch import Watch
 
 SILENCE = 30
@@ -34,20 +34,21 @@ class Takeover:
         """Members that were online at some look."""
         self._not_before: dict[int, float] = {}
 
-    def step(self, member: Member, members: Mapping[str, Member], storage: Storage) -> bool:
+    def step(self, member: Member, storage: Storage) -> bool:
         """Whether anything was done."""
         record = storage.record(member.name)
         lost = self._lost(member, storage) and (record.out or member.state == NORMAL)
         if not lost and not record.starting:
             return False
-        found = inventory(self._daemons)
-        if lost and (ran := found.movable(member.name)) and not self._is_out(member, storage):
+        found = moving.read_inventory(self._daemons)
+        ran = [one for one in found.on(member.name) if mobility.heals(one, found)]
+        if lost and ran and not self._is_out(member, storage):
             self._put_out(member, record, ran)
             return True
-        for one in found.instances:
+        for one in placement.in_order(found.instances):
             due = one.id in record.starting and self._watch.running() >= self._not_before.get(one.id, 0)
             if due and (one.member != member.name or (lost and self._is_out(member, storage))):
-                self._revive(one, member, record, found, [name for name in members if members[name].serves])
+                self._revive(one, member, record, found)
                 return True
         return False
 
@@ -72,14 +73,23 @@ class Takeover:
         starting = tuple({*record.starting, *(one.id for one in ran)})
         self._daemons.ceph(Record(out=True, losses=losses, starting=starting).keeping(member.name))
         self._daemons.sql(f"UPDATE nodes SET state = {EVACUATED:d} WHERE id = {member.id:d}")  # noqa: S608  (numbers)
+        self._ban_cephfs_clients(member)
         self._daemons.ceph(blocklist("add", member.address))
 
-    def _revive(self, one: Instance, member: Member, record: Record, found: Inventory, serving: list[str]) -> None:
+    def _ban_cephfs_clients(self, member: Member) -> None:
+        for argv in cephfs.session_commands(self._daemons.ceph(cephfs.SERVERS)[0], member.address):
+            try:
+                for ban in cephfs.bans(self._daemons.run(*argv, seconds=cephfs.SECONDS), member.address):
+                    self._daemons.ceph(ban)
+            except (OSError, ValueError) as error:
+                _log.warning("the CephFS clients of %s are not banned one by one: %s", member.name, error)
+
+    def _revive(self, one: Instance, member: Member, record: Record, found: Inventory) -> None:
         """One that fails holds up no other."""
         try:
             if one.member == member.name:
-                self._move(one, member, found.targets(one, serving))
-            one.start(self._daemons)
+                self._move(one, found)
+            moving.start_or_mark(self._daemons, one)
         except OSError as error:
             _log.warning("%s of %s does not start elsewhere: %s", one, member.name, error)
             self._not_before[one.id] = self._watch.running() + PAUSE
@@ -90,18 +100,12 @@ class Takeover:
         self._not_before |= {number: max(delayed, self._not_before.get(number, 0)) for number in left}
         self._daemons.ceph(replace(record, starting=left).keeping(member.name))
 
-    def _move(self, one: Instance, member: Member, targets: list[str]) -> None:
-        """To the first that its project may use, with the note by which Incus brings it back."""
-        self._daemons.sql(
-            "INSERT OR IGNORE INTO instances_config (instance_id, key, value) "  # noqa: S608  (numbers)
-            f"SELECT {one.id:d}, 'volatile.evacuate.origin', name FROM nodes WHERE id = {member.id:d}"
-        )
-        for target in targets:
-            try:
-                self._daemons.incus("POST", one.path(target=target), {"migration": True, "live": False}, START)
-            except OSError as error:
-                if "isn't allowed to use this cluster member" not in str(error):
-                    raise
-            else:
-                return
-        raise OSError("no host of its cluster group is online")
+    def _move(self, one: Instance, found: Inventory) -> None:
+        """Move an instance to the best host that has the memory, and record where it belongs."""
+        if reason := placement.not_healed_because(one, found):
+            raise OSError(reason)
+        target = next(name for name in placement.candidates(one, found) if placement.fits(one, found, name))
+        for other in found.neighbours_to_avoid(one, target):
+            _log.warning("%s has to share %s with %s, although the topology keeps them apart", one, target, other)
+        self._daemons.sql(marks.note_origin(one.id, one.member))
+        self._daemons.incus("POST", one.path(target=target), {"migration": True, "live": False}, moving.START)

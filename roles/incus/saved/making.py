@@ -10,6 +10,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, HostsError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.virtualization import STATEFUL
 
 from .catalog import Item
 from .volumes import OSD_POOL, SECONDS, Image
@@ -111,6 +112,8 @@ def _request(item: Item, members: Collection[str]) -> tuple[str, str, dict[str, 
         for key, value in (body.get("config") or {}).items()
         if item.kind == "volume" or not key.startswith("volatile.") or key.endswith((".hwaddr", ".base_image"))
     }
+    if item.body.get("type") == "virtual-machine" and STATEFUL not in item.body.get("expanded_config", config):
+        config[STATEFUL] = "false"  # this cluster's default profile may have it, and it forbids some devices
     body["config"] = config | ({UNFINISHED: "true"} if item.images else {})
     if (item.kind, item.name) == ("profile", "default"):  # which every project has
         return "PUT", item.url(item.path), body

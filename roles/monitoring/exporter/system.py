@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from meshctl.services.instances import marks, moving, placement
 from meshctl.services.onhost import HEALING, Daemons, operated
 
 from .sample import Settings, sample
@@ -22,6 +23,17 @@ def incus(settings: Settings, daemons: Daemons) -> Iterator[str]:
     for name, (state, count) in {settings["host"]: ("pending", 0), **rows}.items():
         yield sample("incus_member", 1, host=name, state=state)
         yield sample("incus_instances", count, host=name)
+
+
+def instances(_settings: Settings, daemons: Daemons) -> Iterator[str]:
+    """Report the memory that would be missing without each host, and the instances that were not started again."""
+    found = moving.read_inventory(daemons)
+    for name in found.members if placement.could_lose_a_host(found) else ():
+        yield sample("memory_missing_bytes", placement.shortfall(found, [name]).missing, host=name)
+    stranded = [one for one in placement.stranded(found) if placement.not_healed_because(one, found)]
+    failed = [one for one in found.instances if one.config.get(marks.START) == marks.FAILED and not one.running]
+    for one in (*stranded, *failed):
+        yield sample("instance_not_started", 1, name=one)
 
 
 def own(settings: Settings, _daemons: Daemons) -> Iterator[str]:

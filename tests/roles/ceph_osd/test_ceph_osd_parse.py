@@ -8,6 +8,7 @@ from meshctl.errors import HostError, RefusedError
 from meshctl.roles.ceph_osd import disks, parse
 from meshctl.services.disks import DiskFacts
 from meshctl.services.disks.facts import disks as disks_of
+from meshctl.services.instances.capacity import osd_memory_target
 from meshctl.services.osdmap import Osd, osds_by_uuid
 from tests.roles.cephworld import UUID
 from tests.roles.disklook import FINISHED, label, told, volume
@@ -48,7 +49,7 @@ def test_device_classes_and_memory_targets_of_a_real_cluster() -> None:
 def test_memory_target_is_a_fifth_in_steps_and_what_ceph_advises_where_there_is_room(
     total: int, osds: int, target: int
 ) -> None:
-    assert parse.memory_target(total, osds) == target
+    assert osd_memory_target(total, osds) == target
 
 
 def test_memory_of_a_host() -> None:

@@ -1,28 +1,25 @@
 """Who is taken over, in which order of steps, and when a host may write again."""
 
 import json
-import sqlite3
-from pathlib import Path
-from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
 from meshctl.roles.healing.agent.facts import KEYS, Record
-from meshctl.roles.healing.agent.instances import inventory
 from meshctl.roles.healing.agent.loop import EVERY, Agent
 from meshctl.roles.healing.agent.watch import Watch
+from meshctl.services.instances import mobility, moving, placement
+from tests.roles.incusdaemons import IncusDaemons
 
 FENCE = "10.50.1.3:0/0"
 
 
-class World:
+class World(IncusDaemons):
     """The daemons of three hosts; `web` and `db` run on node3."""
 
     def __init__(self):
-        self.database = sqlite3.connect(":memory:")
-        self.database.executescript(Path(__file__).with_name("incus.sql").read_text())
-        self.now, self.keys, self.blocklist, self.done = 1e6, {}, set(), []
-        self.osd_up, self.locked, self.neighbours, self.failing = True, False, True, set()
+        super().__init__()
+        self.now, self.keys, self.blocklist, self.servers = 1e6, {}, set(), {}
+        self.osd_up, self.locked, self.neighbours = True, False, True
 
     def agent(self, number):
         watch = Watch(1)
@@ -42,28 +39,8 @@ class World:
 
     def node3(self, *, up):
         self.osd_up = up
+        self.running -= set() if up else set(self.on("node3"))
         self.database.execute("UPDATE nodes SET heartbeat = ? WHERE id = 3", ["2999-01-01" if up else "2000-01-01"])
-
-    def does(self, what, *, change=True):
-        if what in self.failing:
-            raise OSError(what)
-        self.done += [what] * change
-
-    def sql(self, *statements):
-        self.does("sql", change=False)
-        return [self.database.execute(one).fetchall() for one in statements]
-
-    def incus(self, method, path, body=None, seconds=0):
-        name, target = urlsplit(path).path.split("/")[3], parse_qs(urlsplit(path).query).get("target")
-        if target:
-            self.does(f"{name} to {target[0]}")
-            self.database.execute("UPDATE instances SET node_id = ? WHERE name = ?", [target[0][-1], name])
-        elif method == "PUT":
-            self.does(f"start {name}")
-        elif method == "POST":
-            self.does(body["action"])
-            self.sql("UPDATE nodes SET state = 0")
-        return {"status": "Stopped"}
 
     def ceph(self, *commands):
         self.does("ceph", change=False)
@@ -71,12 +48,15 @@ class World:
             self.keys |= {one["key"]: one["val"]} if "val" in one else {}
             if "addr" in one:
                 self.does(f"blocklist {one['blocklistop']}")
-                self.blocklist = {one["addr"]} if one["blocklistop"] == "add" else set()
+                self.blocklist = (self.blocklist - {one["addr"]}) | (
+                    {one["addr"]} if one["blocklistop"] == "add" else set()
+                )
         osd = {"osd": 2, "up": self.osd_up, "in": 1, "public_addr": "10.50.1.3:6800/1"}
         told = {
             "osd dump": {"osds": [osd], "blocklist": self.blocklist},
             "config-key dump": dict(self.keys),
             "status": {"quorum_names": ["node3"], "pgmap": {"pgs_by_state": [{"state_name": "active+clean"}]}},
+            "fs dump": {"filesystems": [{"mdsmap": {"info": self.servers}}]},
             "mon dump": {"mons": [{"name": "node3"}]},
         }
         return [told.get(one["prefix"]) for one in commands]
@@ -87,7 +67,9 @@ class World:
         self.ran = (*self.ran, " ".join(argv))
         if "--on-ceph" in argv:
             self.does("release")
-        return "connected"
+        if argv[:2] == ("ceph", "tell"):
+            return json.dumps([{"entity": {"addr": {"addr": f"10.50.1.{n}:0", "nonce": 77}}} for n in (2, 3)])
+        return super().run(*argv) or "connected"
 
     def reaches(self, _address):
         return self.neighbours
@@ -173,7 +155,10 @@ def test_what_needs_its_host_stays(world, device, mode, moves):
     world.database.execute("INSERT INTO instances_devices VALUES (1, 1, ?, ?)", device[:2])
     world.database.execute("INSERT INTO instances_devices_config VALUES (1, ?, ?)", device[2:])
     world.database.execute("INSERT INTO profiles_config VALUES (1, 'cluster.evacuate', ?)", [mode])
-    assert ("db" in [one.name for one in inventory(world).movable("node3")]) is moves
+    if device[0] == "root":
+        world.sql("INSERT INTO instances_devices_config VALUES (1, 'path', '/')")
+    found = moving.read_inventory(world)
+    assert ("db" in [one.name for one in found.instances if mobility.heals(one, found)]) is moves
 
 
 def test_an_instance_stays_in_its_group(world):
@@ -191,13 +176,74 @@ def test_the_fence_stays_while_a_disk_is_open_and_instances_wait_for_the_osds(re
     assert (own.state, returned.done) == (("returning", "down: osd.2"), ["release", "blocklist rm"])
     returned.osd_up = True
     returned.passes(60, own, *returned.others)
-    assert (own.state[0], returned.done[2:]) == ("watching", ["restore"])
+    assert (own.state[0], returned.done[2:]) == ("watching", ["map", "restore"])
 
 
-def test_a_restoration_that_fails_leaves_instances_running_and_is_tried_ever_more_rarely(returned):
+def test_a_restoration_that_fails_is_tried_ever_more_rarely(returned):
     returned.failing = {"restore"}
     returned.passes(1800, own := returned.agent(3))
-    assert (own.state, returned.done[2:]) == (("returning", "restore"), ["start web", "start db"] * 3)
+    assert (own.state, returned.done[2:]) == (("returning", "restore"), ["map"] * 3)
+
+
+def test_a_host_that_cannot_map_an_image_gets_no_instances(returned):
+    returned.failing = {"map"}
+    returned.passes(600, own := returned.agent(3))
+    assert (own.state, returned.done[2:]) == (("returning", "map"), [])
+
+
+def test_only_what_moves_live_returns_and_what_had_to_stay_starts(world):
+    world.add("vm", "node3", vm=True, running=False, config={"volatile.last_state.power": "RUNNING"})
+    world.add(
+        "pinned", "node3", running=False, config={"cluster.evacuate": "stop", "volatile.last_state.power": "RUNNING"}
+    )
+    world.passes(60, *world.others)
+    world.done.clear()
+    world.node3(up=True)
+    world.passes(90, world.agent(3))
+    assert world.done[2:] == ["map", "restore", "start pinned", "vm live to node3"]
+    assert sorted(one.name for one in moving.read_inventory(world).instances if one.origin == "node3") == ["db", "web"]
+
+
+def test_instances_start_by_priority_until_the_memory_is_full(world):
+    world.memory(node1=4, node2=3)
+    world.configure("web", {"limits.memory": "4GiB"})
+    world.configure("db", {"limits.memory": "4GiB"})
+    world.passes(600, *world.others)
+    assert world.done == TAKEN[:3]
+    found = moving.read_inventory(world)
+    (left,) = placement.stranded(found)
+    assert (
+        placement.not_healed_because(left, found)
+        == "it needs 4.0 GiB of memory, and no host has more than 3.0 GiB free"
+    )
+    world.memory(node2=4)
+    world.passes(60, *world.others)
+    assert world.done == TAKEN
+
+
+def test_instances_that_the_topology_keeps_apart_start_on_different_hosts(world):
+    world.memory(node1=64, node2=2)
+    world.keep_apart("db", "web")
+    world.passes(60, *world.others)
+    assert world.done == TAKEN
+
+
+def test_an_instance_with_a_backup_record_holds_up_no_other_and_the_advice_frees_it(world):
+    world.sql("INSERT INTO instances_backups VALUES (2, 'web/backup0')")
+    world.passes(60, *world.others)
+    assert world.done == ["blocklist add", "db to node1", "start db"]
+    found = moving.read_inventory(world)
+    world.sql(placement.not_healed_because(*placement.stranded(found), found).split("'")[1])
+    world.passes(60, *world.others)
+    assert world.done[3:] == ["web to node2", "start web"]
+
+
+def test_cephfs_clients_stay_banned_when_the_fence_is_lifted(world):
+    world.servers = {"gid_1": {"name": "node1", "addr": "10.50.1.1:6801/5"}}
+    world.passes(60, *world.others)
+    world.node3(up=True)
+    world.passes(60, world.agent(3))
+    assert world.blocklist == {"10.50.1.3:0/77"}
 
 
 def test_a_host_that_an_operator_has_fenced_stays_so(returned):

@@ -13,11 +13,12 @@ from meshctl.host.base import Result
 from meshctl.roles.incus import maintenance, tunnels
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.roles.incusdaemons import IncusDaemons
 from tests.roles.maintenancehost import MaintenanceHost
 
 TRIANGLE = golden.topology("triangle")
 NODE3 = TRIANGLE.nodes[2]
-EVACUATE = "incus cluster evacuate -q --force node3"
+EVACUATE = "incus cluster evacuate -q --force --action=stop node3"
 RESTORE = "incus cluster restore -q --force node3"
 
 
@@ -27,6 +28,7 @@ class Member(MaintenanceHost):
 
     status: dict[str, str] = field(default_factory=dict)
     ceph: dict = field(default_factory=lambda: {"config-key get": OSError(errno.ENOENT, "no such key")})
+    daemons: IncusDaemons = field(default_factory=IncusDaemons)
     late: int = 0
     """So many times yet all look Offline."""
     unheard: int = 0
@@ -45,7 +47,9 @@ class Member(MaintenanceHost):
     def _answer(self, argv: Sequence[str], ok: Collection[int] | None) -> Result:
         words = list(argv)
         if words[:2] == ["incus", "query"]:
-            return Result(tuple(words), 0, json.dumps(self._query(words[-1])), "")
+            sql = words[-1] == "/internal/sql"
+            said = self.daemons.internal_sql(words[-2]) if sql else json.dumps(self._query(words[-1]))
+            return Result(tuple(words), 0, said, "")
         if tuple(words) == maintenance.FRESH:
             self.unheard -= self.unheard > 0
             heard = [name for name in self.status if name != self.name or not self.unheard]
@@ -72,8 +76,8 @@ class Member(MaintenanceHost):
 
     @property
     def changed(self) -> list[str]:
-        """What was run, but for OVN."""
-        return [command for command in self.ran if not command.startswith("ovn-nbctl")]
+        """What was run, but for OVN and the marks on instances."""
+        return [command for command in self.ran if not command.startswith(("ovn-nbctl", "incus query"))]
 
     def _query(self, path: str) -> object:
         if "/operations" in path:
@@ -84,8 +88,6 @@ class Member(MaintenanceHost):
         if "/storage-pools" in path:
             pool = {"name": "remote", "driver": "ceph", "locations": [], "config": {}, "used_by": []}
             return {"status": self.pool} if "target" in path else [{**pool, "status": "Created"}]
-        if "/instances" in path:
-            return [{"location": location, "status": "Running"} for location in self.instances.values()]
         return [self._entry(name) for name in self.status]
 
     def _move(self, verb: str, name: str) -> None:
@@ -148,7 +150,7 @@ async def test_a_member_is_a_gateway_again_when_both_ends_trust_its_tunnels(host
     hosts[2].sessions = ["remote_state=init state=up", "remote_state=up state=init", ""]
     await maintenance.restore(NODE3, hosts[2], mesh)
     assert hosts[2].sessions == []
-    assert hosts[2].ran.index(RESTORE) == 1
+    assert hosts[2].ran.index(RESTORE) == 2
     assert not hosts[2].group
 
 
@@ -207,15 +209,14 @@ async def test_a_daemon_that_still_moves_instances_goes_on(hosts: list[Member], 
 
 @pytest.mark.parametrize(
     ("status", "commands"),
-    [("Evacuated", [RESTORE, EVACUATE]), ("Evacuating", [RESTORE, EVACUATE]), ("Restoring", [EVACUATE])],
+    [("Evacuated", []), ("Evacuating", [RESTORE, EVACUATE]), ("Restoring", [EVACUATE])],
 )
-async def test_what_a_dead_daemon_left_behind_moves_too(
+async def test_an_evacuation_that_a_dead_daemon_left_behind_is_completed(
     hosts: list[Member], mesh: Cluster, status: str, commands: list[str]
 ) -> None:
     hosts[0].status["node3"] = status
-    hosts[0].instances.update(a="node3")
     await maintenance.drain(NODE3, hosts[2], mesh)
-    assert hosts[0].ran == commands
+    assert hosts[0].changed == commands
 
 
 @pytest.mark.parametrize(("status", "commands"), [("Evacuating", [RESTORE]), ("Restoring", [EVACUATE, RESTORE])])

@@ -1,5 +1,6 @@
 """A member of Incus that was permanently lost."""
 
+import json
 from dataclasses import replace
 from typing import Any
 
@@ -17,7 +18,7 @@ from tests.roles.membershiphost import Nobody
 TRIANGLE = golden.topology("triangle")
 NODE3 = TRIANGLE.nodes[2]
 BAN = "*/ceph-ask *"
-TOLD = '[{"status": 0, "output": "", "error": ""}]'
+TOLD = json.dumps([{"status": 0, "output": '{"filesystems": []}', "error": ""}])
 
 
 def instance(name: str, pool: str, *, at: str = "node3", power: str = "RUNNING", status: str = "Error") -> Any:
@@ -164,6 +165,8 @@ async def test_a_member_that_lives_is_left_alone(incus: World, status: str) -> N
 
 async def test_a_member_that_lives_is_evacuated_and_leaves(incus: World) -> None:
     incus.status["node3"] = "Online"
+    for one in incus.instances:  # as the role instances has moved them
+        one["location"] = "node1"
     there, mesh = cluster(incus)
     for _ in range(2):
         await membership.leave(NODE3, there, mesh)

@@ -35,7 +35,7 @@ async def test_second_run_changes_nothing(triangle: Topology, hosts: dict[str, I
         host.queried.clear()
     await bootstrap(triangle, hosts)
     assert incusworld.changes(hosts) == before
-    assert [len(host.queried) for host in hosts.values()] == [8, 5, 5]
+    assert [len(host.queried) for host in hosts.values()] == [10, 7, 7]
 
 
 @pytest.mark.parametrize("used", [False, True])
@@ -266,3 +266,11 @@ def test_values_of_a_member() -> None:
     preseed = json.loads(joining.joining(topology, topology.nodes[1], "T", values))["cluster"]
     assert preseed["server_address"] == "10.50.1.2:8443"
     assert preseed["member_config"] == [{"entity": "network", "name": "UPLINK", "key": "parent", "value": "eth3"}]
+
+
+@pytest.mark.parametrize(("support", "restarts"), [("kvm firmware", 1), ("firmware", 0), ("kvm", 0)])
+async def test_an_incus_that_is_older_than_the_firmware_restarts(triangle, hosts, support, restarts):
+    await bootstrap(triangle, hosts)
+    hosts["node2"].on("sh -c *cpuinfo*", support).on("sh -c *ovmf.list*", "/var/lib/dpkg/info/ovmf.list\n")
+    await bootstrap(triangle, hosts)
+    assert [host.ran.count("systemctl restart incus.service") for host in hosts.values()] == [0, restarts, 0]

@@ -12,11 +12,12 @@ import pytest
 from meshctl.condition.gather import known_issues
 from meshctl.errors import RefusedError
 from meshctl.roles.healing import agent
+from meshctl.roles.instances import guard
 from meshctl.roles.monitoring import exporter, files, rules
 from meshctl.roles.monitoring.exporter.network import adjacent
 from meshctl.roles.monitoring.exporter.server import Exporter
 from meshctl.roles.monitoring.role import MonitoringRole
-from meshctl.services import resident
+from meshctl.services import instances, resident
 from meshctl.topology.monitoring import Mail, Monitoring
 from tests.clusters import cluster_of
 from tests.inbox import Inbox
@@ -39,7 +40,8 @@ def serving(channels, token):
 
 def test_every_known_issue_has_an_alert_and_every_alert_its_labels():
     alerts = rules.alerts(monitored("triangle"))
-    assert known_issues().keys() <= {*alerts, *(name for one in alerts.values() for name in one.get("covers", ()))}
+    alerting = {name for name, issue in known_issues().items() if not issue.advisory}
+    assert alerting <= {*alerts, *(name for one in alerts.values() for name in one.get("covers", ()))}
     for one in alerts.values():
         assert all(label in one["summary"] for label in re.findall(r"<\w+>", one["risk"] + one["fix"]))
 
@@ -52,9 +54,11 @@ def test_three_hosts_watch(name, counts):
     assert [len(files.services(mesh, node)) for node in mesh.nodes] == counts
 
 
-@pytest.mark.parametrize(("package", "module"), [(agent, "loop"), (exporter, "server")])
+@pytest.mark.parametrize(
+    ("package", "module"), [(agent, "loop"), (exporter, "server"), (guard, "loop"), (guard, "mover")]
+)
 def test_what_runs_on_hosts_needs_nothing_but_its_files(package, module, tmp_path):
-    for path, file in resident.program(package, str(tmp_path)).items():
+    for path, file in resident.program(package, str(tmp_path), instances).items():
         Path(path).parent.mkdir(parents=True, exist_ok=True)
         Path(path).write_bytes(file.content)
     argv = [sys.executable, "-ES", "-c", f"import {package.__name__}.{module} as it; print(it.__file__)"]

@@ -391,9 +391,12 @@ def test_slow_connection_excuses_an_offset() -> None:
     assert list(clocks.check(offsets)) == []
 
 
+CPU, KVM = "sh -c *cpuinfo*", "vendor=GenuineIntel\nvmx\nkvm\n"
+
+
 async def look(mesh: Topology, outputs: list[str]) -> tuple[list[Problem], list[str], list[FakeHost]]:
     fakes = [
-        FakeHost(n.name).on("sh -s -- 10.*").on(WAYS, status=1).on("sh -s", out).on(DISK, out)
+        FakeHost(n.name).on("sh -s -- 10.*").on(WAYS, status=1).on(CPU, KVM).on("sh -s", out).on(DISK, out)
         for n, out in zip(mesh.nodes, outputs, strict=True)
     ]
     notes: list[str] = []
@@ -409,7 +412,7 @@ async def test_all_findings_of_all_hosts_come_at_once(mesh: Topology) -> None:
     assert {("node1", f"{disk} is in use".format(8.6)), ("node2", f"{disk} is not empty".format(0.1))} <= found
     assert ("node2", "172.31.0.12 is another node's address") in found
     assert ("node3", "the same machine-id as node1") in found
-    assert all(len(fake.queried) == 4 for fake in fakes), "the facts, the disks, the packet filter, rules for routes"
+    assert all(len(fake.queried) == 5 for fake in fakes), "facts, disks, packet filter, rules for routes, KVM"
     assert any(note.startswith("node1, node2, node3: ") for note in notes)
 
 
@@ -417,11 +420,22 @@ async def test_a_packet_filter_is_refused_before_anything_changes(mesh: Topology
     dropped = "now\nlost OSPF eth1\tinet filter input policy drop\nowner /etc/nftables.conf\n"
     fakes = [FakeHost(n.name).on("sh -s -- /dev/sdb", data("empty")).on("sh -s -- 10.*", dropped) for n in mesh.nodes]
     for fake in fakes:
-        fake.on(WAYS, status=1).on("sh -s", data("empty"))
+        fake.on(WAYS, status=1).on(CPU, KVM).on("sh -s", data("empty"))
     cluster = cluster_of(mesh, {fake.name: ReadOnlyHost(fake) for fake in fakes})
     found = [p for p in await Preflight(mesh, clock=lambda: 0.0).verify(cluster) if "packet filter" in p.what]
     assert [(p.host, p.final) for p in found] == [("node1", True), ("node2", True), ("node3", True)]
     assert found[0].seen == "dropped by inet filter input policy drop (/etc/nftables.conf)"
+
+
+async def test_a_host_without_kvm_and_another_cpu_vendor_are_notes(mesh: Topology) -> None:
+    problems, _, fakes = await look(mesh, [data("empty")] * 3)
+    fakes[0].on(CPU, "vendor=GenuineIntel\n")
+    fakes[1].on(CPU, "vendor=AuthenticAMD\nsvm\nkvm\n")
+    notes: list[str] = []
+    found = await Preflight(mesh, clock=lambda: 0.0).verify(cluster_of(mesh, fakes, note=notes.append))
+    assert [one.what for one in found] == [one.what for one in problems]
+    assert notes[-2].startswith("node1: it runs containers, but no virtual machines: its CPU offers no virtualization")
+    assert "AuthenticAMD (node2) and GenuineIntel (node3)" in notes[-1]
 
 
 async def test_facts_that_can_not_be_read(mesh: Topology) -> None:
@@ -481,7 +495,7 @@ async def test_users_are_looked_for_only_on_disks_that_are_to_be_wiped(mesh: Top
     fakes = [FakeHost(n.name).on("sh -s -- /dev/sdb", outputs.get(n.name, data("empty"))) for n in mesh.nodes[1:]]
     first = FakeHost("node1").on(DISK, outputs["node1"])
     for host in (first, *fakes):
-        host.on("sh -s", text).on("sh -s -- 10.*").on(WAYS, status=1)
+        host.on("sh -s", text).on("sh -s -- 10.*").on(WAYS, status=1).on(CPU, KVM)
     hosts = {host.name: ReadOnlyHost(host) for host in (first, *fakes)}
     cluster = cluster_of(mesh, hosts, wipe=frozenset({("node1", "/dev/sdb")}))
     problems = await Preflight(mesh, clock=lambda: 0.0).verify(cluster)

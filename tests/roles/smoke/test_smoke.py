@@ -444,3 +444,44 @@ async def test_other_data_from_ceph(triangle: Topology, hosts: dict[str, IncusHo
     hosts["node3"].on("sh -c *rbd*export*", "badbad  -\n")
     with pytest.raises(HostError, match="Ceph gave back other data than node1 wrote"):
         await apply(triangle, hosts)
+
+
+# The virtual machine
+
+
+@pytest.fixture
+def able(incus, hosts):
+    """Hosts that run virtual machines and can map RBD images."""
+    incus.drivers = dict.fromkeys(NODES, "lxc | qemu")
+    for host in hosts.values():
+        host.on("sh -c test -d /sys/module/rbd*").on("incus console *", "BdsDxe: No bootable option").on("incus move *")
+        host.on("incus list *", "RUNNING\n").on("pgrep *")
+    return hosts
+
+
+def moves(hosts):
+    return [
+        (name, line.split()[-1]) for name, host in hosts.items() for line in host.ran if line.startswith("incus move")
+    ]
+
+
+async def test_a_virtual_machine_moves_live_once_and_again_only_after_changes_to_incus(triangle, able):
+    await apply(triangle, able)
+    await apply(triangle, able, changed=("frr@node1",))
+    assert moves(able) == [("node3", "node2")]
+    await apply(triangle, able, changed=("incus_packages@node1",))
+    assert len(moves(able)) == 2
+
+
+async def test_a_cluster_that_passed_without_virtual_machines_is_tested_with_one(triangle, incus, able):
+    incus.config[plan.RECORD] = plan.digest(triangle)
+    able["node2"].on("sh -c *cpuinfo*", "vendor=AuthenticAMD\n")
+    await apply(triangle, able)
+    assert moves(able) == [("node3", "node1")]
+
+
+async def test_a_virtual_machine_that_did_not_arrive_live_fails_the_test(triangle, able):
+    able["node2"].on("pgrep *", status=1)
+    with pytest.raises(HostError, match="did not arrive by live migration"):
+        await apply(triangle, able)
+    assert await verify(triangle, able) != []

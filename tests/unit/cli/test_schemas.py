@@ -32,9 +32,10 @@ REPORT = {
     "steps": [STEP],
     "problems": [PROBLEM],
 }
+SHARED = {"run-1.json", "moves-1.json"}
 
 
-@pytest.mark.parametrize("file", sorted(path.name for path in FOLDER.iterdir() if path.name != "run-1.json"))
+@pytest.mark.parametrize("file", sorted(path.name for path in FOLDER.iterdir() if path.name not in SHARED))
 def test_each_is_valid_and_names_itself(file: str) -> None:
     command = file.removesuffix("-1.json")
     validator(f"meshctl/{command}/1").is_valid({})  # resolves its references

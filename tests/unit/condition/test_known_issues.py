@@ -7,6 +7,7 @@ from meshctl.condition.gather import known_issues
 LAB = Path(__file__).parents[2] / "lab"
 ON_FAKES_ALONE = {
     "failing-disk",  # the lab's disks have no SMART
+    "mixed-cpu-vendors",  # the lab's hosts share one CPU
     "fenced-host",  # needs a host whose disks stay open although its agent has killed the instances
 }
 

@@ -19,10 +19,14 @@ EVERYTHING = {"frr": ["OSPF and BFD"], "ceph_osd": ["/dev/sdb: an OSD"]}
 SILENT = ConnectError(NODE.name, "silent")
 
 
-def test_data_and_instances_leave_first_and_together():
+def test_instances_leave_before_their_member_and_the_data():
     steps = remove.leaving(ROLES, NODE)
-    assert {step.id for step in steps} == {f"ceph_osd.leave@{NODE.name}", f"incus.leave@{NODE.name}"}
-    assert not any(step.needs for step in steps)
+    instances, incus, osds = (f"{layer}.leave@{NODE.name}" for layer in ("instances", "incus", "ceph_osd"))
+    assert {step.id: set(step.needs) for step in steps} == {
+        instances: set(),
+        incus: {instances},
+        osds: {instances, incus},
+    }
 
 
 @pytest.fixture
@@ -38,8 +42,10 @@ def parts():
 def test_the_name_is_removed_after_the_machine(parts):
     order = [step.split("@")[0] for step in ids(parts({})[1][0])]
     assert order[0] == "old-host-down"
-    purges = [f"{role}.purge-from" for role in ("ceph_mgr", "ceph_osd", "ceph_fs", "incus", "ceph_gateway")]
-    assert order[-5:] == purges
+    purges = [
+        f"{role}.purge-from" for role in ("ceph_mgr", "ceph_osd", "ceph_fs", "incus", "ceph_gateway", "instances")
+    ]
+    assert order[-6:] == purges
     assert order.index("incus_network.remove-from") < order.index("ceph_mgr.purge-from")
 
 
@@ -48,7 +54,7 @@ def test_what_a_host_holds_decides_what_is_done(parts):
     first, last = [f"may-leave@{name}"], [f"old-host-down@{name}", "preflight.verify"]
     clearing = ids(remove.clearing(ROLES, NODE))[0]
     for held, missing, between in (
-        (EVERYTHING, None, [f"ceph_osd.leave@{name}", f"survives@{name}", clearing]),
+        (EVERYTHING, None, [f"instances.leave@{name}", f"survives@{name}", clearing]),
         ({"links": ["an address"]}, None, [clearing]),
         ({}, None, []),
         ({}, SILENT, []),

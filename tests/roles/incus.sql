@@ -1,8 +1,14 @@
--- The columns of Incus' global database that the agent reads.
+-- The columns of Incus' global database that meshctl reads.
 CREATE TABLE config (key, value);
 CREATE TABLE nodes (id INTEGER, name, address, state, heartbeat);
 CREATE TABLE projects (id, name);
-CREATE TABLE instances (id, name, project_id, node_id INTEGER);
+CREATE TABLE nodes_config (node_id, key, value, UNIQUE (node_id, key));
+CREATE TABLE projects_config (project_id, key, value);
+CREATE TABLE instances (id, name, project_id, node_id INTEGER, type DEFAULT 0, ephemeral DEFAULT 0);
+CREATE TABLE instances_backups (instance_id, name);
+CREATE TABLE instances_snapshots (id, instance_id);
+CREATE TABLE instances_snapshots_config (instance_snapshot_id, key, value, UNIQUE (instance_snapshot_id, key));
+CREATE TABLE storage_pools_config (storage_pool_id, key, value);
 CREATE TABLE instances_config (instance_id, key, value, UNIQUE (instance_id, key));
 CREATE TABLE instances_profiles (instance_id, profile_id, apply_order);
 CREATE TABLE instances_devices (id, instance_id, name, type);
@@ -16,12 +22,13 @@ CREATE TABLE nodes_cluster_groups (node_id, group_id);
 
 INSERT INTO nodes SELECT column1, 'node' || column1, '10.50.1.' || column1 || ':8443', 0, '2999-01-01' FROM (VALUES (1), (2), (3));
 INSERT INTO projects VALUES (1, 'default');
-INSERT INTO instances VALUES (1, 'db', 1, 3), (2, 'web', 1, 3);
+INSERT INTO instances (id, name, project_id, node_id) VALUES (1, 'db', 1, 3), (2, 'web', 1, 3);
 INSERT INTO instances_config SELECT id, 'volatile.last_state.power', 'RUNNING' FROM instances;
 INSERT INTO instances_config VALUES (2, 'boot.autostart.priority', '5');
 INSERT INTO instances_profiles SELECT id, 1, 1 FROM instances;
 INSERT INTO profiles_devices VALUES (1, 1, 'root', 2), (2, 1, 'eth0', 1);
 INSERT INTO profiles_devices_config VALUES (1, 'pool', 'remote'), (1, 'path', '/'), (2, 'network', 'overlay');
 INSERT INTO storage_pools VALUES ('remote', 'ceph'), ('local', 'dir');
+INSERT INTO storage_pools_config VALUES (1, 'ceph.osd.pool_name', 'incus'), (1, 'ceph.user.name', 'incus');
 INSERT INTO cluster_groups VALUES (1, 'fast');
 INSERT INTO nodes_cluster_groups VALUES (2, 1), (3, 1);

@@ -1,0 +1,32 @@
+"""The table that says what maintenance will do with each instance."""
+
+from collections.abc import Iterator, Sequence
+
+from meshctl.cli.examining import hanging
+from meshctl.contract.maintenance import Move
+from meshctl.services.instances.capacity import shown
+
+_HEADING = ("instance", "on", "what happens")
+_ROOM_FOR_REASONS = 24
+
+
+def lines(moves: Sequence[Move], columns: int | None) -> Iterator[str]:
+    """Yield the table. Reasons wrap in their own column, or go below their row where the terminal is too narrow."""
+    rows = {move: (move.instance, move.host, _what(move)) for move in moves}
+    widths = [max(map(len, column)) for column in zip(_HEADING, *rows.values(), strict=True)]
+    for cells, why in ((_HEADING, "why"), *((rows[move], _why(move)) for move in moves)):
+        label = "  " + "".join(f"{cell.ljust(width)}  " for cell, width in zip(cells, widths, strict=True))
+        if columns and columns - len(label) < _ROOM_FOR_REASONS:
+            yield label.rstrip()
+            yield from hanging("      ", why, columns) if cells is not _HEADING else ()
+        else:
+            yield from hanging(label, why, columns)
+
+
+def _what(move: Move) -> str:
+    return move.what if move.size is None else f"{move.what} ({shown(move.size)})"
+
+
+def _why(move: Move) -> str:
+    shared = f"; no host without {', '.join(move.neighbours)} can take it" if move.neighbours else ""
+    return move.reason + shared

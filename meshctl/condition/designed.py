@@ -1,0 +1,78 @@
+"""The failure margin that a topology gives while all hosts and cables work, before and after a bootstrap."""
+
+import asyncio
+import errno
+import json
+from dataclasses import replace
+from itertools import combinations
+
+from meshctl.condition.margin import Facts, cable_may_fail, may_fail
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import Quorum
+from meshctl.host.base import Host
+from meshctl.services import ceph
+from meshctl.services.incus_database import read_inventory
+from meshctl.services.instances import placement
+from meshctl.services.instances.capacity import Capacity, shown
+from meshctl.services.instances.inventory import Inventory, Member
+from meshctl.services.parsing import parse_output
+from meshctl.services.reservation import reservation
+from meshctl.topology import Node, Topology, cephpools, loads
+
+_MEMORY = ("grep", "MemTotal:", "/proc/meminfo")
+
+
+async def before_and_after(cluster: Cluster) -> tuple[str, str] | None:
+    """Return both margins when they differ. Raises MeshctlError where there is no working cluster to compare with."""
+    (kept,) = await ceph.survey(cluster.leader, ceph.HANDOVER, ok=(0, -errno.ENOENT))
+    if kept.status:
+        return None
+    old = loads(kept.read(lambda output: str(json.loads(output)["topology"])), cluster.topology.source)
+    found, totals = await asyncio.gather(read_inventory(cluster.leader), cluster.each(_memory))
+    for removed in (node.name for node in old.nodes if node.name not in found.members):
+        old = old.without(removed)
+    before, after = (margin(one, _as_designed(one, found, totals)) for one in (old, cluster.topology))
+    return None if before == after else (before, after)
+
+
+async def _memory(_node: Node, host: Host) -> int:
+    return parse_output(
+        host.name, _MEMORY, lambda text: int(text.split()[1]) * 1024, (await host.query(_MEMORY)).stdout
+    )
+
+
+def _as_designed(topology: Topology, found: Inventory, totals: dict[str, int]) -> Inventory:
+    """Return the inventory with the topology's hosts, all in service and with the topology's reservations."""
+    members = {}
+    for node in topology.nodes:
+        member = found.members.get(node.name, Member(node.name))
+        known = member.capacity or Capacity(totals.get(node.name, 0), 0)
+        capacity = replace(known, reserved=reservation(topology, node).of(known.total))
+        members[node.name] = replace(member, online=True, in_service=True, capacity=capacity)
+    return replace(found, members=members)
+
+
+def margin(topology: Topology, found: Inventory) -> str:
+    """Describe how many hosts and cables may fail, and how much memory is missing."""
+    names = frozenset(node.name for node in topology.nodes)
+    facts = Facts(topology, names, quorums=(Quorum("the voters", names, names),))
+    missing = max(placement.shortfall(found, [name]).missing for name in names)
+    hosts = 0
+    while hosts < _spare_copies(topology) and not any(
+        may_fail(facts, *some) or placement.shortfall(found, some).missing for some in combinations(names, hosts + 1)
+    ):
+        hosts += 1
+    cables = sum(not cable_may_fail(facts, index) for index in range(len(topology.cables)))
+    parts = [{0: "no host may fail", 1: "any one host may fail"}.get(hosts, f"any {hosts} hosts may fail")]
+    parts += [f"{cables} of {len(topology.cables)} cables may fail"] if topology.cables else []
+    parts += [f"up to {shown(missing)} of memory is missing when a host is lost"] if missing else []
+    return ", ".join(parts)
+
+
+def _spare_copies(topology: Topology) -> int:
+    """Return how many hosts every pool can lose and still accept writes. Copies by disk may all be on one host."""
+    spare = []
+    for pool in cephpools.pools(topology):
+        size = cephpools.replicas(topology, pool)
+        spare.append(0 if pool.stated.failure_domain == "osd" else size - (pool.stated.min_size or size - size // 2))
+    return min(spare)

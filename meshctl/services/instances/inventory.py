@@ -1,0 +1,219 @@
+"""All members and instances with their profiles, read from Incus' database: its API hides those of offline members."""
+
+import json
+import shlex
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from . import capacity, marks
+from .capacity import GIB, MIB, Capacity
+
+APART = "user.meshctl.apart"
+"""The key of Incus' configuration that holds `incus.keep_apart`, as a JSON list of lists of PROJECT/NAME."""
+
+VM_MEMORY = GIB
+"""The memory that Incus gives a virtual machine without `limits.memory`."""
+CONTAINER_MEMORY = 64 * MIB
+"""The least that is counted for a container without `limits.memory`."""
+
+NONE, NIC, DISK, TPM = 0, 1, 2, 10
+"""Types of devices (internal/server/db/cluster/devices.go)."""
+
+_TRUE = frozenset({"true", "1", "yes", "on"})
+
+_CONFIG = """SELECT instance_id, key, value FROM (
+SELECT instance_id, key, value, apply_order FROM instances_profiles JOIN profiles_config USING (profile_id)
+UNION ALL SELECT instance_id, key, value, 1000000 FROM instances_config)
+WHERE key LIKE 'boot.%' OR key LIKE '%cluster.%' OR key LIKE 'user.meshctl%' OR key LIKE 'volatile.%.host_name'
+OR key LIKE 'volatile.%last_state.%' OR key LIKE 'volatile.%.hwaddr'
+OR key IN ('volatile.evacuate.origin', 'volatile.uuid', 'limits.memory', 'migration.stateful')
+ORDER BY apply_order"""
+_DEVICES = """SELECT instance_id, name, type, apply_order, COALESCE(key, ''), COALESCE(value, '') FROM (
+SELECT instance_id, name, type, key, value, apply_order FROM instances_profiles
+JOIN profiles_devices d USING (profile_id)
+LEFT JOIN profiles_devices_config ON profile_device_id = d.id AND key IN ('pool', 'network', 'source', 'path')
+UNION ALL SELECT instance_id, name, type, key, value, 1000000 FROM instances_devices d
+LEFT JOIN instances_devices_config ON instance_device_id = d.id AND key IN ('pool', 'network', 'source', 'path'))
+ORDER BY apply_order"""
+_INSTANCES = """SELECT i.id, i.name, p.name, n.name, i.type, i.ephemeral,
+COALESCE((SELECT MIN(name) FROM instances_backups WHERE instance_id = i.id), '') FROM instances i
+JOIN projects p ON p.id = i.project_id JOIN nodes n ON n.id = i.node_id ORDER BY i.name"""
+_MEMBERS = f"""SELECT name, state = 0, strftime('%s', 'now') - strftime('%s', heartbeat) <
+COALESCE((SELECT CAST(value AS INTEGER) FROM config WHERE key = 'cluster.offline_threshold'), 20),
+COALESCE((SELECT value FROM nodes_config WHERE node_id = nodes.id AND key = '{capacity.KEY}'), ''),
+COALESCE((SELECT value FROM nodes_config WHERE node_id = nodes.id AND key = 'scheduler.instance'), 'all'),
+COALESCE((SELECT group_concat(g.name) FROM nodes_cluster_groups JOIN cluster_groups g ON g.id = group_id
+WHERE node_id = nodes.id), '') FROM nodes WHERE state != 1 ORDER BY id"""  # noqa: S608  (a constant)
+_SETTINGS = f"""SELECT 'pool', name, driver FROM storage_pools
+UNION ALL SELECT 'project', p.name, c.value FROM projects p JOIN projects_config c ON c.project_id = p.id
+WHERE c.key = 'restricted.cluster.groups' AND c.value != ''
+AND p.id IN (SELECT project_id FROM projects_config WHERE key = 'restricted' AND value = 'true')
+UNION ALL SELECT 'config', key, value FROM config WHERE key = '{APART}'"""  # noqa: S608  (a constant)
+
+STATEMENTS = (_CONFIG, _DEVICES, _INSTANCES, _MEMBERS, _SETTINGS)
+"""The statements whose results `inventory` takes."""
+
+
+@dataclass
+class Device:
+    """A device of an instance, with the settings that say what it is connected to."""
+
+    kind: int
+    settings: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass
+class Instance:
+    """A container or a virtual machine. `config` has only the keys that placement and moves depend on."""
+
+    id: int
+    name: str
+    project: str
+    member: str
+    is_vm: bool = False
+    ephemeral: bool = False
+    backup: str = ""
+    """One of its backup records, as INSTANCE/NAME. Incus does not move an instance that has one."""
+    config: dict[str, str] = field(default_factory=dict)
+    devices: dict[str, Device] = field(default_factory=dict)
+    running: bool = False
+    """Whether it was running when its host last reported."""
+    memory: int = 0
+    """The bytes that it needs when it runs."""
+
+    def __str__(self) -> str:
+        return self.name if self.project == "default" else f"{self.project}/{self.name}"
+
+    @property
+    def directory(self) -> str:
+        """The name of its directory, its volume and its cgroup."""
+        return self.name if self.project == "default" else f"{self.project}_{self.name}"
+
+    @property
+    def origin(self) -> str:
+        """The member that it was taken from and returns to, or an empty text."""
+        return self.config.get(marks.INCUS_ORIGIN) or self.config.get(marks.ORIGIN, "")
+
+    @property
+    def should_run(self) -> bool:
+        """Whether it runs, or was stopped by a run that has yet to start it again."""
+        return self.running or self.config.get(marks.START) == marks.PENDING
+
+    @property
+    def root_pool(self) -> str:
+        """The storage pool of its root disk."""
+        disks = (one.settings for one in self.devices.values() if one.kind == DISK)
+        return next((one.get("pool", "") for one in disks if one.get("path") == "/"), "")
+
+    def path(self, what: str = "", **query: str) -> str:
+        """Return its address in the API."""
+        return f"/1.0/instances/{quote(self.name)}{what}?{urlencode({'project': self.project, **query})}"
+
+    def command(self, verb: str, *arguments: str) -> str:
+        """Return an `incus` command about this instance, for advice."""
+        project = [] if self.project == "default" else ["--project", self.project]
+        return shlex.join(["incus", *verb.split(), self.name, *arguments, *project])
+
+    def number(self, key: str, default: int = 0) -> int:
+        """Return a numeric setting."""
+        return int(self.config.get(key) or default)
+
+    def enabled(self, key: str) -> bool:
+        """Return a boolean setting that is off by default."""
+        return self.config.get(key, "").lower() in _TRUE
+
+
+@dataclass
+class Member:
+    """A server of the cluster."""
+
+    name: str
+    in_service: bool = True
+    """False while it is evacuated, by an operator or by healing."""
+    online: bool = True
+    capacity: Capacity | None = None
+    """None until the host has published it."""
+    scheduler: str = "all"
+    groups: frozenset[str] = frozenset()
+
+    @property
+    def serves(self) -> bool:
+        """Whether instances may start there."""
+        return self.online and self.in_service
+
+
+@dataclass
+class Inventory:
+    """The instances in the order in which they start, and all that decides where they may run."""
+
+    instances: list[Instance]
+    members: dict[str, Member]
+    drivers: Mapping[str, str] = field(default_factory=dict)
+    """The driver of each storage pool."""
+    allowed_groups: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """For each project that is restricted to cluster groups, these groups."""
+    apart: Sequence[Collection[str]] = ()
+    """Groups of instances, as PROJECT/NAME, that should not share a host."""
+
+    def on(self, member: str) -> list[Instance]:
+        """Return the instances that are located on a member."""
+        return [one for one in self.instances if one.member == member]
+
+    def on_ceph(self, pool: str) -> bool:
+        """Return whether every member reaches the same volumes in this pool."""
+        return self.drivers.get(pool) in {"ceph", "cephfs"}
+
+    def neighbours_to_avoid(self, one: Instance, member: str) -> list[Instance]:
+        """Return the instances that run on a member and should not share it with this one."""
+        names = {name for group in self.apart if f"{one.project}/{one.name}" in group for name in group}
+        others = (other for other in self.on(member) if other.id != one.id and other.should_run) if names else ()
+        return [other for other in others if f"{other.project}/{other.name}" in names]
+
+
+def inventory(results: Sequence[Sequence[Any]]) -> Inventory:
+    """Build the inventory from the rows of STATEMENTS."""
+    config, devices, listed, servers, settings = results
+    found = {row[0]: Instance(row[0], row[1], row[2], row[3], bool(row[4]), bool(row[5]), row[6]) for row in listed}
+    for number, key, value in config:
+        if number in found:
+            found[number].config[key] = value
+    _apply_devices(found, devices)
+    members = {row[0]: _member(*row) for row in servers}
+    for one in found.values():
+        one.running = one.config.get(marks.POWER) == "RUNNING"
+        one.memory = _memory(one, members)
+    return Inventory(
+        sorted(found.values(), key=lambda one: -one.number("boot.autostart.priority")),
+        members,
+        {name: value for kind, name, value in settings if kind == "pool"},
+        {name: _names(value) for kind, name, value in settings if kind == "project"},
+        next((json.loads(value) for kind, _, value in settings if kind == "config"), ()),
+    )
+
+
+def _apply_devices(instances: Mapping[int, Instance], rows: Sequence[Any]) -> None:
+    """A device replaces the whole device of that name from an earlier profile."""
+    layers: dict[tuple[int, str, int], Device] = {}
+    for number, name, kind, order, key, value in rows:
+        if number in instances:
+            device = instances[number].devices[name] = layers.setdefault((number, name, order), Device(kind))
+            device.settings[key] = value
+
+
+def _member(name: str, in_service: int, online: int, published: str, scheduler: str, groups: str) -> Member:  # noqa: PLR0917  (the columns)
+    return Member(name, bool(in_service), bool(online), capacity.published(published), scheduler, _names(groups))
+
+
+def _names(listed: str) -> frozenset[str]:
+    return frozenset(name.strip() for name in listed.split(",")) - {""}
+
+
+def _memory(one: Instance, members: Mapping[str, Member]) -> int:
+    """An instance counts with its limit. A container without one counts with what it uses, or used on a lost host."""
+    host = members[one.member].capacity if one.member in members else None
+    if limit := capacity.limit_in_bytes(one.config.get("limits.memory", ""), host.total if host else 0):
+        return limit
+    used = [member.capacity.used.get(one.directory, 0) for member in members.values() if member.capacity]
+    return VM_MEMORY if one.is_vm else max([CONTAINER_MEMORY, *used])

@@ -1,0 +1,60 @@
+"""Whether an instance can leave its host, and whether it can do so while it runs. Pure."""
+
+from .inventory import DISK, NIC, NONE, TPM, Device, Instance, Inventory
+
+STOP_MODES = frozenset({"stop", "stateful-stop", "force-stop"})
+"""The values of `cluster.evacuate` with which an instance stays on its host."""
+
+_GENERATED = frozenset({"cloud-init:config", "agent:config"})
+
+
+def mode(one: Instance) -> str:
+    """Return the instance's `cluster.evacuate`."""
+    return one.config.get("cluster.evacuate") or "auto"
+
+
+def bound_because(one: Instance, found: Inventory) -> str:
+    """Return why an instance belongs to its host, by the rules of Incus' own evacuation, or an empty text."""
+    if mode(one) in STOP_MODES:
+        return f"it has cluster.evacuate={mode(one)}"
+    if one.ephemeral:
+        return "it is ephemeral, so Incus deletes it when it stops"
+    bound = [name for name, device in one.devices.items() if not _portable(device, found)]
+    return f"its device {bound[0]} belongs to this host" if bound and mode(one) == "auto" else ""
+
+
+def _portable(device: Device, found: Inventory) -> bool:
+    settings = device.settings
+    if device.kind == DISK:
+        return (
+            settings.get("path") == "/"
+            or found.on_ceph(settings.get("pool", ""))
+            or settings.get("source") in _GENERATED
+        )
+    return "network" in settings if device.kind == NIC else device.kind in {NONE, TPM}
+
+
+def backup_obstacle(one: Instance) -> str:
+    """Return the sentence about a backup record that prevents a move, with its remedy, or an empty text."""
+    if not one.backup:
+        return ""
+    path = one.path(f"/backups/{one.backup.partition('/')[2]}")
+    return f"Incus moves no instance that has a backup record; `incus query -X DELETE '{path}'` deletes the backup"
+
+
+def heals(one: Instance, found: Inventory) -> bool:
+    """Return whether healing starts the instance elsewhere. Nothing can be copied from a lost host."""
+    pools = [device.settings["pool"] for device in one.devices.values() if "pool" in device.settings]
+    return one.running and all(map(found.on_ceph, pools)) and not bound_because(one, found)
+
+
+def restarts_because(one: Instance, found: Inventory) -> str:
+    """Return why an instance has to stop for a move, or an empty text."""
+    if not one.is_vm:
+        return "it is a container"
+    if mode(one) == "migrate":
+        return "it has cluster.evacuate=migrate"
+    if not one.enabled("migration.stateful"):
+        return "migration.stateful is off"
+    asked = mode(one) == "live-migrate"
+    return "" if asked or found.on_ceph(one.root_pool) else f"its disk is on the local pool {one.root_pool}"

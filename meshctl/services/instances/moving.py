@@ -1,0 +1,136 @@
+"""Stop, move and start one instance through the Incus of this host. Whatever fails raises OSError."""
+
+import re
+import time
+from collections.abc import Iterator
+from typing import Any
+
+from meshctl.services.onhost import Daemons
+
+from . import marks, mobility
+from .inventory import STATEMENTS, Instance, Inventory, inventory
+
+SHUTDOWN = {False: 120, True: 300}
+"""Seconds for a container and for a virtual machine to shut down, unless it has `boot.host_shutdown_timeout`."""
+START = 300
+"""Seconds for an instance to start, or to be killed."""
+STALLED = 600
+"""Seconds without progress after which a move of a stopped instance is cancelled."""
+LIVE = 4 * 3600
+"""Seconds after which a live migration is given up. Incus 6.0 reports no progress for it; the guard watches that."""
+
+MIGRATING = "Migrating instance"
+"""The description of a move's operations on its source."""
+_OPERATIONS = "/1.0/operations?recursion=1&all-projects=true"
+_WAIT = 20
+
+_CEPH_POOL = """SELECT p.value, u.value FROM storage_pools_config p JOIN storage_pools_config u USING (storage_pool_id)
+WHERE p.key = 'ceph.osd.pool_name' AND u.key = 'ceph.user.name' ORDER BY storage_pool_id LIMIT 1"""
+
+
+def read_inventory(daemons: Daemons) -> Inventory:
+    """Read all members and instances."""
+    return inventory(daemons.sql(*STATEMENTS))
+
+
+def operations(daemons: Daemons) -> list[dict[str, Any]]:
+    """Return the operations of all members that run, or have ended within the last seconds."""
+    return [one for listed in (daemons.incus("GET", _OPERATIONS, seconds=_WAIT) or {}).values() for one in listed]
+
+
+def concerning(one: Instance, listed: list[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+    """Yield those of the operations that are about this instance."""
+    address = one.path().removesuffix("?project=default")
+    return (operation for operation in listed if address in (operation["resources"] or {}).get("instances", ()))
+
+
+def brief(error: str) -> str:
+    """Return an error of Incus on one line, without the command line of QEMU or LXC that it may quote."""
+    return " ".join(re.sub(r"Failed to run: \S*(?:incusd )?fork\w+ .*?: ", "", error.removeprefix("Incus: ")).split())
+
+
+def shutdown_seconds(one: Instance) -> int:
+    """Return how long the guest may take to shut down."""
+    return one.number("boot.host_shutdown_timeout", SHUTDOWN[one.is_vm])
+
+
+def is_stopped(daemons: Daemons, one: Instance) -> bool:
+    """Ask the instance's host whether it is stopped."""
+    return bool(daemons.incus("GET", one.path(), seconds=START)["status"] == "Stopped")
+
+
+def stop(daemons: Daemons, one: Instance) -> bool:
+    """Stop a running instance as its `cluster.evacuate` says, and mark it to be started again.
+
+    Return whether it had to be killed because it did not shut down in time.
+    """
+    if is_stopped(daemons, one):
+        return False
+    daemons.sql(marks.set_key(one.id, marks.START, marks.PENDING))
+    mode, seconds = mobility.mode(one), shutdown_seconds(one)
+    request = {"action": "stop", "timeout": seconds, "force": mode == "force-stop", "stateful": mode == "stateful-stop"}
+    try:
+        daemons.incus("PUT", one.path("/state"), request, seconds + (LIVE if request["stateful"] else START))
+    except OSError:
+        if is_stopped(daemons, one):
+            return False
+        daemons.incus("PUT", one.path("/state"), {"action": "stop", "force": True}, START)
+        return True
+    return False
+
+
+def start(daemons: Daemons, one: Instance) -> None:
+    """Start an instance where it is, unless it runs, and remove the mark that it has to be started."""
+    seen = daemons.incus("GET", one.path(), seconds=START)
+    if seen["status"] == "Stopped":
+        daemons.incus("PUT", one.path("/state"), {"action": "start", "stateful": bool(seen.get("stateful"))}, START)
+    daemons.sql(marks.set_key(one.id, marks.POWER, "RUNNING"), marks.unset_keys(one.id, marks.START))
+
+
+def start_or_mark(daemons: Daemons, one: Instance) -> None:
+    """Start an instance. When that fails, mark it so that `doctor` names it, and raise the error."""
+    try:
+        start(daemons, one)
+    except OSError:
+        daemons.sql(marks.set_key(one.id, marks.POWER, "STOPPED"), marks.set_key(one.id, marks.START, marks.FAILED))
+        raise
+
+
+def move(daemons: Daemons, one: Instance, target: str, *, live: bool) -> None:
+    """Move an instance, and record where it came from. An instance that arrives at its origin loses that record."""
+    daemons.sql(marks.note_origin(one.id, one.member))
+    origin = one.origin or one.member
+    operation = daemons.begin("POST", one.path(target=target), {"migration": True, "live": live}, START)
+    _follow(daemons, one, operation, LIVE if live else STALLED)
+    one.member, one.config[marks.INCUS_ORIGIN] = target, origin
+    forget_origin_at_home(daemons, one)
+
+
+def forget_origin_at_home(daemons: Daemons, one: Instance) -> None:
+    """Remove the record of its origin from an instance that is there."""
+    if one.origin in {"", one.member}:
+        daemons.sql(marks.unset_keys(one.id, marks.INCUS_ORIGIN, marks.ORIGIN))
+
+
+def _follow(daemons: Daemons, one: Instance, operation: str, patience: float) -> None:
+    """Wait for a move. Its deadline restarts whenever Incus reports progress."""
+    progress, since = None, time.monotonic()
+    while (seen := daemons.wait(operation, seconds=_WAIT))["status"] == "Running":
+        if seen["metadata"] != progress:
+            progress, since = seen["metadata"], time.monotonic()
+        if time.monotonic() - since > daemons.stretched(patience):
+            for transfer in concerning(one, operations(daemons)):
+                if transfer["description"] == MIGRATING and transfer["may_cancel"]:
+                    daemons.incus("DELETE", f"/1.0/operations/{transfer['id']}", seconds=_WAIT)
+            raise OSError(f"the move made no progress for {daemons.stretched(patience):g} s and was cancelled")
+
+
+def prove_mapping(daemons: Daemons) -> None:
+    """Map and unmap the image with which Incus marks its pool on Ceph.
+
+    All mappings of a host share one client of the kernel. When Ceph has banned that client, every mapping fails until
+    the host is rebooted, and no instance on Ceph can start there.
+    """
+    for pool, user in daemons.sql(_CEPH_POOL)[0]:
+        device = daemons.run("rbd", "--id", user, "map", "--read-only", f"{pool}/incus_{pool}").strip()
+        daemons.run("rbd", "unmap", device)

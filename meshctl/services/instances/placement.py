@@ -1,0 +1,120 @@
+"""Which host an instance should run on, and whether the other hosts have the memory when some are lost. Pure."""
+
+from collections.abc import Collection
+from copy import deepcopy
+from dataclasses import dataclass
+
+from . import mobility
+from .capacity import shown
+from .inventory import Instance, Inventory, Member
+
+_UNKNOWN = 1 << 60
+"""The memory assumed for a host that has published none: nothing is refused for lack of knowledge."""
+
+
+def free_memory(found: Inventory, member: str) -> int:
+    """Return the bytes that a member has left for further instances. It is negative when it is overcommitted."""
+    capacity = found.members[member].capacity
+    return (capacity.available if capacity else _UNKNOWN) - sum(
+        one.memory for one in found.on(member) if one.should_run
+    )
+
+
+def candidates(one: Instance, found: Inventory) -> list[str]:
+    """Return the other members that may run the instance, the best first, whether they have the memory or not.
+
+    Members without an instance that it should avoid come first, then its origin, then those with most free memory.
+    """
+    members = [other for other in found.members.values() if other.name != one.member and _may_run(one, other, found)]
+
+    def rank(name: str) -> tuple[int, bool, int]:
+        return len(found.neighbours_to_avoid(one, name)), name != one.origin, -free_memory(found, name)
+
+    return sorted((member.name for member in members), key=rank)
+
+
+def _may_run(one: Instance, member: Member, found: Inventory) -> bool:
+    group, allowed = one.config.get("volatile.cluster.group"), found.allowed_groups.get(one.project)
+    scheduled = member.name == one.origin or member.scheduler == "all" or (member.scheduler == "group" and bool(group))
+    able = not one.is_vm or member.capacity is None or member.capacity.runs_vms
+    in_groups = (not group or group in member.groups) and (allowed is None or bool(allowed & member.groups))
+    return member.serves and scheduled and able and in_groups
+
+
+def fits(one: Instance, found: Inventory, member: str) -> bool:
+    """Return whether a member has the memory for the instance. One that stays stopped needs none."""
+    return not one.should_run or one.memory <= free_memory(found, member)
+
+
+def same_vendor(found: Inventory, source: str, target: str) -> bool:
+    """Return whether two hosts have CPUs of one vendor, as far as that is known."""
+    capacities = (found.members[name].capacity for name in (source, target))
+    return len({one.vendor for one in capacities if one}) <= 1
+
+
+def in_order(instances: Collection[Instance]) -> list[Instance]:
+    """Sort instances for placement: by `boot.autostart.priority`, then the largest first, which packs best."""
+    return sorted(instances, key=lambda one: (-one.number("boot.autostart.priority"), -one.memory))
+
+
+@dataclass(frozen=True)
+class Shortfall:
+    """The memory that the remaining hosts lack, and the instances for which they lack it."""
+
+    missing: int = 0
+    instances: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return f"the other hosts lack {shown(self.missing)} of memory for {', '.join(self.instances)}"
+
+
+def could_lose_a_host(found: Inventory) -> bool:
+    """Return whether all members serve, and are enough for a majority without one of them."""
+    return len(found.members) > 2 and all(member.serves for member in found.members.values())  # noqa: PLR2004
+
+
+def shortfall(found: Inventory, lost: Collection[str]) -> Shortfall:
+    """Place the instances of these hosts as healing would, and return what does not fit. `found` is not changed."""
+    after = deepcopy(found)
+    leaving = [name for name in lost if name in after.members and after.members[name].serves]
+    for name in leaving:
+        after.members[name].online = False
+    healed = in_order([one for name in leaving for one in after.on(name) if mobility.heals(one, after)])
+    left = [one for one in healed if not _place(one, after) and candidates(one, after)]
+    return Shortfall(sum(overcommit(one, after, candidates(one, after)) for one in left), tuple(map(str, left)))
+
+
+def _place(one: Instance, found: Inventory) -> bool:
+    target = next((name for name in candidates(one, found) if fits(one, found, name)), "")
+    one.member = target or one.member
+    return bool(target)
+
+
+def overcommit(one: Instance, found: Inventory, members: Collection[str]) -> int:
+    """Assign an instance to the member with most free memory although it does not fit, and return the bytes missing."""
+    target = max(members, key=lambda name: free_memory(found, name))
+    missing = one.memory - max(0, free_memory(found, target))
+    one.member = target
+    return missing
+
+
+def not_healed_because(one: Instance, found: Inventory) -> str:
+    """Return why an instance of a lost host cannot start elsewhere now, or an empty text when nothing is known."""
+    if one.backup:
+        delete = f"DELETE FROM instances_backups WHERE instance_id = {one.id:d}"  # noqa: S608  (a number)
+        return (
+            f"Incus moves no instance that has a backup record; `incus admin sql global '{delete}'` deletes the record"
+        )
+    members = candidates(one, found)
+    if not members:
+        return "no other host that is online may run it"
+    if not any(fits(one, found, name) for name in members):
+        most = max(0, *(free_memory(found, name) for name in members))
+        return f"it needs {shown(one.memory)} of memory, and no host has more than {shown(most)} free"
+    return ""
+
+
+def stranded(found: Inventory) -> list[Instance]:
+    """Return the instances that healing should have started elsewhere and that are still on a lost host."""
+    lost = [member.name for member in found.members.values() if not member.online and not member.in_service]
+    return [one for name in lost for one in found.on(name) if mobility.heals(one, found)]

@@ -1,0 +1,17 @@
+"""The memory that a host keeps for the system and the cluster's daemons, and that instances may not count on."""
+
+from meshctl.services.instances.capacity import GIB, MIB, Reservation
+from meshctl.topology import Node, Topology
+
+SYSTEM = 1536 * MIB
+"""The memory of the system, FRR, OVN, Incus, and Ceph's monitor and manager. Idle, they use 1150 MiB."""
+METADATA_SERVER, GATEWAY = GIB, 256 * MIB
+
+
+def reservation(topology: Topology, node: Node) -> Reservation:
+    """Return a host's reservation. An OSD in a virtual machine counts as an instance instead."""
+    if topology.incus.reserved_memory is not None:
+        return Reservation(topology.incus.reserved_memory)
+    ceph, osds = topology.ceph, sum(disk.osds for disk in node.disks)
+    fixed = SYSTEM + METADATA_SERVER * bool(ceph.filesystems) + GATEWAY * bool(ceph.gateway)
+    return Reservation(fixed + osds * ceph.osd_memory_target) if ceph.osd_memory_target else Reservation(fixed, osds)

@@ -1,0 +1,75 @@
+"""Whether a host can run virtual machines, and between which hosts they can migrate live."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from meshctl.host.base import Host
+from meshctl.services.parsing import parse_output, parser
+
+STATEFUL = "migration.stateful"
+"""The setting without which a virtual machine cannot migrate live."""
+
+FIRMWARE = ("/usr/share/OVMF", "/usr/share/AAVMF", "/opt/incus/share/qemu")
+"""The directories in which the distributions and Zabbly install UEFI firmware."""
+
+_LOOK = r"""
+awk -F '[ \t]*: *' '/^$/ { exit } $1 == "vendor_id" || $1 == "CPU implementer" { print "vendor=" $2 }
+    $1 == "flags" { print $2 }' /proc/cpuinfo | tr ' ' '\n' | grep -xE 'vendor=.*|vmx|svm|hypervisor'
+[ ! -e /dev/kvm ] || echo kvm
+for directory; do [ ! -d "$directory" ] || echo firmware; done
+"""
+LOOK = ("sh", "-c", _LOOK, "sh", *FIRMWARE)
+
+
+@dataclass(frozen=True, slots=True)
+class Support:
+    """What a host has for virtual machines."""
+
+    vendor: str = ""
+    extensions: bool = False
+    """Whether its CPU offers VT-x or AMD-V."""
+    nested: bool = False
+    """Whether the host is a virtual machine itself."""
+    kvm: bool = False
+    firmware: bool = False
+
+    @property
+    def without_kvm(self) -> str:
+        """Why the host has no KVM, with the remedy; an empty text when it has."""
+        if self.kvm:
+            return ""
+        if self.nested and not self.extensions:
+            return "it is a virtual machine without nested virtualization; enable that on its hypervisor"
+        if not self.extensions:
+            return "its CPU offers no virtualization; enable VT-x or AMD-V (SVM) in the firmware"
+        return "it has no /dev/kvm; `journalctl -k -g kvm` says whether the firmware has disabled virtualization"
+
+
+async def look(host: Host) -> Support:
+    """Ask a host. It needs none of the cluster's packages."""
+    return parse_output(host.name, LOOK, support, (await host.query(LOOK)).stdout)
+
+
+@parser
+def support(output: str) -> Support:
+    """Parse the words that LOOK prints."""
+    words = set(output.split())
+    vendor = next((word.removeprefix("vendor=") for word in words if word.startswith("vendor=")), "")
+    return Support(vendor, bool(words & {"vmx", "svm"}), "hypervisor" in words, "kvm" in words, "firmware" in words)
+
+
+@parser
+def incus_runs_vms(server: Any) -> bool:
+    """Parse `/1.0`: whether Incus found all that virtual machines need when it started."""
+    return "qemu" in server["environment"]["driver"]
+
+
+def vendors_differ(found: Mapping[str, Support]) -> str:
+    """Return the sentence that names hosts between which no live migration works, or an empty text."""
+    hosts: dict[str, list[str]] = {}
+    for name, one in found.items():
+        if one.kvm:
+            hosts.setdefault(one.vendor, []).append(name)
+    listed = " and ".join(f"{vendor} ({', '.join(names)})" for vendor, names in hosts.items())
+    return f"virtual machines cannot migrate live between the CPUs of {listed}" if len(hosts) > 1 else ""

@@ -1,0 +1,22 @@
+"""Restart an Incus that started before the packages for virtual machines were installed: it looks only once."""
+
+import asyncio
+
+from meshctl.host.base import Host
+from meshctl.services import virtualization
+from meshctl.services.distributions import MACHINES
+from meshctl.services.units import unread
+from meshctl.topology import Node
+
+from . import api
+from .census import SERVICE
+
+# dpkg writes a package's list of files when it installs the package.
+_INSTALLED = tuple(f"/var/lib/dpkg/info/{package}.list" for package in MACHINES)
+
+
+async def converge(node: Node, host: Host, seed: Host) -> None:
+    """For a member whose Incus runs no virtual machines: restart it where that changes something."""
+    support, newer = await asyncio.gather(virtualization.look(host), unread(host, SERVICE, "/dev/kvm", *_INSTALLED))
+    if support.kvm and support.firmware and newer:
+        await api.restart(node, host, seed, "Incus looks for QEMU's firmware only when it starts")

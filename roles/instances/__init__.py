@@ -1,0 +1,1 @@
+"""Where instances run, and how they move: placement by memory, live migration, evacuation."""

@@ -1,0 +1,81 @@
+"""The guard, `meshctl-instances.service`: it publishes the host's capacity and watches over live migrations.
+
+Arguments: the member's name, `timeouts.slow`, and the two numbers of its memory reservation.
+"""
+
+import logging
+import os
+import select
+import subprocess
+import sys
+import time
+
+from meshctl.services.instances.capacity import Reservation
+from meshctl.services.instances.moving import MIGRATING
+from meshctl.services.onhost import Daemons, incus_runs
+
+from . import publishing, volumes
+from .migrations import Migrations
+
+EVERY = 0.5
+"""Seconds between two looks at the volumes."""
+PUBLISH = 30
+"""Seconds between two measurements of the capacity."""
+RETRY = 2
+
+_MONITOR = ("incus", "monitor", "--all-projects", "--type=operation", "--format=json")
+
+_log = logging.getLogger(__name__)
+
+
+class Events:
+    """Incus' announcements of operations. The guard must act within a fraction of a second when a move begins."""
+
+    def __init__(self) -> None:
+        self._monitor: subprocess.Popen[bytes] | None = None
+
+    def wait(self, seconds: float, *, listening: bool) -> bool:
+        """Wait so long, or until a migration is announced. Return whether one was, or may have been missed."""
+        if self._monitor and (self._monitor.poll() is not None or not listening):
+            self._monitor.kill()
+            self._monitor.communicate(timeout=10)
+            self._monitor = None
+        if self._monitor and self._monitor.stdout:
+            return _announces(self._monitor.stdout.fileno(), time.monotonic() + seconds)
+        if listening and incus_runs():
+            self._monitor = subprocess.Popen(_MONITOR, stdout=subprocess.PIPE)
+        time.sleep(seconds)
+        return listening
+
+
+def _announces(stream: int, deadline: float) -> bool:
+    while select.select([stream], [], [], max(0, deadline - time.monotonic()))[0]:
+        text = os.read(stream, 1 << 20)
+        if not text or MIGRATING.encode() in text:
+            return True
+    return False
+
+
+def main() -> None:
+    """Run until the service is stopped. Each new error is logged once."""
+    logging.basicConfig(format="%(message)s")
+    name, slow, fixed, osds = sys.argv[1:]
+    daemons, reservation = Daemons(float(slow)), Reservation(int(fixed), int(osds))
+    migrations, events, due, alerted, last = Migrations(name, daemons), Events(), 0.0, True, ""
+    while True:
+        mounted = volumes.mounted()
+        try:
+            migrations.look(mounted, alerted=alerted)
+            alerted = False
+            if time.monotonic() >= due:
+                due = time.monotonic() + RETRY
+                publishing.publish(daemons, name, reservation)
+                due, last = time.monotonic() + PUBLISH, ""
+        except OSError as error:
+            if str(error) != last:
+                _log.warning("%s", last := str(error))
+        alerted = events.wait(seconds=EVERY, listening=bool(mounted)) or alerted
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,52 @@
+# ruff: noqa: S608  (values enter the statements in hexadecimal)
+"""Publish this host's capacity in Incus' database, and keep it current."""
+
+import re
+from pathlib import Path
+
+from meshctl.services.instances import capacity, marks
+from meshctl.services.instances.capacity import Capacity, Reservation
+from meshctl.services.instances.inventory import CONTAINER_MEMORY
+from meshctl.services.instances.marks import literal
+from meshctl.services.onhost import Daemons
+
+_CGROUPS = Path("/sys/fs/cgroup")
+_STEP = 128 * capacity.MIB
+"""Use is rounded up to this, so that the database is written only when something has changed noticeably."""
+
+# An instance that did not start and was then started by its owner needs no mention any more.
+_STARTED = f"""instances_config WHERE key = '{marks.START}' AND value = '{marks.FAILED}'
+AND instance_id IN (SELECT instance_id FROM instances_config WHERE key = '{marks.POWER}' AND value = 'RUNNING')"""
+
+
+def measure(reservation: Reservation, *, runs_vms: bool) -> Capacity:
+    """Return this host's capacity as it is now."""
+    total = int(Path("/proc/meminfo").read_text().split()[1]) * 1024
+    vendor = re.search(r"^(?:vendor_id|CPU implementer)\s*: *(\S+)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return Capacity(total, reservation.of(total), runs_vms, vendor[1] if vendor else "", containers_use(_CGROUPS))
+
+
+def containers_use(cgroups: Path) -> dict[str, int]:
+    """Return the memory of each running container that the kernel cannot reclaim, where it is worth counting."""
+    used = {}
+    for file in cgroups.glob("lxc.payload.*/memory.stat"):
+        values = dict(line.split() for line in file.read_text().splitlines())
+        size = sum(int(values.get(key, 0)) for key in ("anon", "shmem", "slab_unreclaimable"))
+        if size > CONTAINER_MEMORY:
+            used[file.parent.name.removeprefix("lxc.payload.")] = -(-size // _STEP) * _STEP
+    return used
+
+
+def publish(daemons: Daemons, name: str, reservation: Reservation) -> None:
+    """Write the capacity of the member `name` unless the database has it already."""
+    drivers = daemons.incus("GET", "/1.0", seconds=60)["environment"]["driver"]
+    now, node = measure(reservation, runs_vms="qemu" in drivers), f"SELECT id FROM nodes WHERE name = {literal(name)}"
+    stored, started = daemons.sql(
+        f"SELECT value FROM nodes_config WHERE node_id = ({node}) AND key = '{capacity.KEY}'",
+        f"SELECT instance_id FROM {_STARTED}",
+    )
+    if not stored or stored[0][0] != str(now):
+        values = f"SELECT id, '{capacity.KEY}', {literal(str(now))} FROM ({node})"
+        daemons.sql(f"INSERT OR REPLACE INTO nodes_config (node_id, key, value) {values}")
+    if started:
+        daemons.sql(f"DELETE FROM {_STARTED}")

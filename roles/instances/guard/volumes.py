@@ -1,0 +1,124 @@
+"""The configuration volumes of the virtual machines that run on this host with their disks on Ceph.
+
+Such a volume is a small ext4 file system with UEFI variables, TPM state and the agent's files. During a live migration
+Incus mounts it read-write on both hosts, and the target rewrites files in it. It stays consistent only if the source
+has written everything before, and writes nothing afterwards.
+"""
+
+import ctypes
+import os
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from meshctl.services.onhost import Daemons
+
+STATE = Path("/run/meshctl-instances")
+"""The guard's directory. It has a file with the state of each volume, and the copies made for migrations."""
+
+READY, MOVING = "ready", "moving"
+"""The first word of a state file. After READY follows why the last migration failed, if it did."""
+
+_MOUNT = re.compile(
+    r"^(/dev/rbd\d+) (/var/lib/incus/storage-pools/[^/ ]+/virtual-machines/([^/ ]+)) ext4 ", re.MULTILINE
+)
+_FREEZE = 'fsfreeze -u "$1" 2>/dev/null; fsfreeze -f "$1" && fsfreeze -u "$1"'  # a killed guard may have left it frozen
+# The shell's directory stays the one that the mount covers, or uncovers. A newer file of swtpm is not replaced.
+_DIVERT = 'cd "$1" && mount -t tmpfs -o mode=700 tmpfs "$1" && cp -au ./. "$1"'
+_RESTORE = 'cd "$1" && umount -l "$1" && find . -name "*.permall" -exec cp -pub -t "$1" {} +'
+_LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+@dataclass(frozen=True)
+class Volume:
+    """A mounted configuration volume. `name` is the name of the instance's directory."""
+
+    device: str
+    mount_point: str
+    name: str
+
+    @property
+    def _copy(self) -> Path:
+        return STATE / f"{self.name}.copy"
+
+    def qemu(self) -> int:
+        """Return the process id of the virtual machine's QEMU on this host, or 0 until that has become a daemon."""
+        try:
+            pid = int(Path(f"/run/incus/{self.name}/qemu.pid").read_text())
+            is_qemu = b"qemu-system" in Path(f"/proc/{pid}/cmdline").read_bytes()
+            return pid if is_qemu and Path(f"/proc/{pid}/fd/1").readlink() == Path("/dev/null") else 0
+        except (FileNotFoundError, ProcessLookupError, ValueError):
+            return 0
+
+    def flush(self) -> None:
+        """Write all changes to Ceph."""
+        directory = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            if _LIBC.syncfs(directory):
+                raise OSError(ctypes.get_errno(), f"syncfs {self.mount_point}: {os.strerror(ctypes.get_errno())}")
+        finally:
+            os.close(directory)
+
+    def quieten(self, daemons: Daemons) -> None:
+        """Keep this host from writing to the volume when the virtual machine leaves it. QEMU must be initialised.
+
+        Reading a file would change its access time, and swtpm removes its socket when it exits. The socket is
+        renamed, because the inode of a removed one would still be freed at that exit.
+        """
+        daemons.run("mount", "-o", "remount,bind,noatime", self.mount_point)
+        for socket in Path(self.mount_point).glob("tpm.*/swtpm-*.sock"):
+            socket.replace(socket.with_name("connected.sock"))
+
+    def empty_journal(self, daemons: Daemons) -> None:
+        """Freeze and thaw. That also rewrites the superblock, which the previous host has marked as unmounted."""
+        daemons.run("sh", "-c", _FREEZE, "sh", self.mount_point)
+
+    def divert_tpm(self, daemons: Daemons) -> None:
+        """Let swtpm write into memory. It stores a file in every migration; QEMU carries its state to the target."""
+        for directory in self._tpm_directories(diverted=False):
+            daemons.run("sh", "-c", _DIVERT, "sh", directory)
+
+    def restore_tpm(self, daemons: Daemons) -> None:
+        """Undo `divert_tpm` for a virtual machine that has stayed, with what its TPM has stored meanwhile."""
+        for directory in self._tpm_directories(diverted=True):
+            daemons.run("sh", "-c", _RESTORE, "sh", directory)
+
+    def _tpm_directories(self, *, diverted: bool) -> list[str]:
+        return [str(one) for one in Path(self.mount_point).glob("tpm.*") if one.is_mount() == diverted]
+
+    def keep_copy(self, daemons: Daemons) -> None:
+        """Copy the used blocks, before the target of a migration changes them."""
+        self._copy.unlink(missing_ok=True)
+        daemons.run("e2image", "-raf", self.device, str(self._copy))
+
+    def restore_copy(self, daemons: Daemons) -> None:
+        """Undo what the target of a failed migration wrote, so that the image agrees with this host's caches again.
+
+        It is written through Ceph's library, because a kernel may refuse writes to a mounted device.
+        """
+        mapping = Path("/sys/devices/rbd", self.device.removeprefix("/dev/rbd"))
+        image = "/".join((mapping / part).read_text().strip() for part in ("pool", "name"))
+        daemons.run("qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", str(self._copy), f"rbd:{image}")
+
+    def publish(self, state: str) -> None:
+        """Tell the mover how the volume is. The copy of a finished migration is removed."""
+        draft = STATE / f"{self.name}.new"
+        draft.write_text(state)
+        draft.replace(state_file(self.name))
+        if state != MOVING:
+            self._copy.unlink(missing_ok=True)
+
+    def forget(self) -> None:
+        """Remove the files of a volume that is not mounted here any more."""
+        state_file(self.name).unlink(missing_ok=True)
+        self._copy.unlink(missing_ok=True)
+
+
+def state_file(name: str) -> Path:
+    """Return the file with the state of an instance's volume."""
+    return STATE / f"{name}.state"
+
+
+def mounted() -> list[Volume]:
+    """List the configuration volumes that are mounted on this host."""
+    return [Volume(*found) for found in _MOUNT.findall(Path("/proc/self/mounts").read_text())]

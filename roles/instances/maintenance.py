@@ -1,0 +1,103 @@
+"""Instances in maintenance: they leave a host before Incus does, and return after it."""
+
+from collections.abc import Iterable, Sequence
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.maintenance import STOP_TIMEOUT, Action, Maintenance, Move, any_other_host
+from meshctl.contract.membership import despite_errors
+from meshctl.errors import HostError
+from meshctl.host.base import Host
+from meshctl.services.incus_database import read_inventory
+from meshctl.services.instances import marks
+from meshctl.services.instances.inventory import Instance, Inventory
+from meshctl.topology import Node
+
+from . import survey
+from .evacuation import Evacuation
+from .movers import Movers, wait_for_earlier_runs
+from .planning import runs_an_osd
+
+
+async def forecast(cluster: Cluster, drained: Sequence[Node], restored: Sequence[Node]) -> list[Move]:
+    """Plan the hosts in turn. Of the way back, only instances that are away already are listed."""
+    found = await _first_answer([*cluster.hosts.values()])
+    planner = await survey.planner(cluster, [node.name for node in (*drained, *restored)], found)
+    away = {one.id for one in found.instances if one.origin not in {"", one.member}}
+    for node in restored:
+        if node.name in found.members:
+            found.members[node.name].in_service = found.members[node.name].online = True
+    moves: list[Move] = []
+    for node in dict.fromkeys((*drained, *restored)):
+        moves += [one.move for one in planner.departure(node.name)] if node in drained else []
+        returning = list(planner.homecoming(node.name)) if node in restored else []
+        moves += [one.move for one in returning if one.instance.id in away]
+    return moves
+
+
+async def _first_answer(hosts: Sequence[Host]) -> Inventory:
+    """The Incus of a drained host is stopped. The error of the last host is raised."""
+    try:
+        return await survey.current(hosts[0])
+    except HostError:
+        if len(hosts) == 1:
+            raise
+    return await _first_answer(hosts[1:])
+
+
+async def drain(node: Node, host: Host, cluster: Cluster) -> None:
+    """Move or stop the host's instances."""
+    del host
+    await wait_for_database(any_other_host(node, cluster))
+    await Evacuation(node, cluster).run()
+
+
+async def wait_for_database(host: Host) -> None:
+    """Wait until Incus' database answers. It has no leader for some seconds after one has left."""
+
+    async def silent() -> str:
+        await read_inventory(host)
+        return ""
+
+    await host.until("Incus' database", despite_errors(silent), timeout=STOP_TIMEOUT)
+
+
+async def restore(node: Node, host: Host, cluster: Cluster) -> None:
+    """Start the instances that have waited on the host."""
+    await wait_for_earlier_runs(cluster)
+    found, movers = await read_inventory(host), Movers(cluster)
+    waiting = [one for one in found.on(node.name) if marks.START in one.config and not runs_an_osd(one)]
+    if _need_ceph(found, waiting):
+        await movers.prove_mapping(host)
+    await movers.start(waiting)
+
+
+async def bring_back(node: Node, host: Host, cluster: Cluster) -> None:
+    """Move back the instances that were taken from the host. One that cannot return keeps running where it is."""
+    found, movers = await survey.current(host), Movers(cluster)
+    if not any(one.origin == node.name != one.member for one in found.instances):
+        return
+    plan = list((await survey.planner(cluster, [node.name], found)).homecoming(node.name))
+    moves = [one for one in plan if one.move.target]
+    if _need_ceph(found, (one.instance for one in moves if one.instance.should_run)):
+        await movers.prove_mapping(host)
+    errors = await movers.carry_out(moves)
+    for one in plan:
+        if why := errors.get(one.instance.id, one.move.reason if one.move.action is Action.STAY else ""):
+            again = f"`meshctl restore {cluster.topology.source} {node.name}` tries again"
+            cluster.note(f"{one.instance} stays on {one.move.host} instead of returning to {node.name}: {why}. {again}")
+    if errors:
+        stopped = (one for one in (await read_inventory(host)).instances if one.id in errors)
+        await movers.start([one for one in stopped if one.config.get(marks.START) == marks.PENDING])
+
+
+def _need_ceph(found: Inventory, instances: Iterable[Instance]) -> bool:
+    return any(found.on_ceph(one.root_pool) for one in instances)
+
+
+MAINTENANCE = Maintenance(
+    uses=frozenset({"incus_network"}),
+    forecast=forecast,
+    drain=drain,
+    restore=restore,
+    bring_back=bring_back,
+)

@@ -1,0 +1,92 @@
+"""An empty virtual machine with its disk on Ceph: it reaches its firmware, and moves live to another host."""
+
+import asyncio
+from dataclasses import dataclass
+
+from meshctl.contract.cluster import Cluster
+from meshctl.errors import CommandError, HostError
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services import virtualization
+
+from .plan import PROJECT
+
+NAME = "smoke-vm"
+
+START = 180.0
+"""Seconds for the virtual machine to be created and started, to reach its firmware, or to move."""
+
+_FIRMWARE = "BdsDxe"
+"""The part of the UEFI firmware that looks for something to boot. It names itself on the console."""
+_OPTIONS = (
+    *("-c", "limits.memory=256MiB", "-c", f"{virtualization.STATEFUL}=true", "-c", "security.secureboot=false"),
+    *("-d", "root,size=32MiB"),
+)
+_IN_PROJECT = ("--project", PROJECT, NAME)
+_OFF = "For containers only, set `incus: {virtual_machines: false}` in the topology."
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """The host on which the virtual machine starts, and the one to which it moves, where one can take it."""
+
+    source: str
+    target: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.source} {self.target}".strip()
+
+
+async def route(cluster: Cluster) -> Route | None:
+    """Choose two hosts that run virtual machines and have CPUs of one vendor, or one. Return None when none can."""
+    if not cluster.topology.incus.virtual_machines:
+        return None
+    able, support = await asyncio.gather(
+        cluster.each(lambda _node, host: incusapi.read(host, "/1.0", virtualization.incus_runs_vms)),
+        cluster.each(lambda _node, host: virtualization.look(host)),
+    )
+    names = [name for name in reversed(able) if able[name]]  # the first host has most to do
+    pairs = (Route(a, b) for a in names for b in names if a != b and support[a].vendor == support[b].vendor)
+    return next(pairs, Route(names[0]) if names else None)
+
+
+async def check(cluster: Cluster, way: Route, pool: str) -> None:
+    """Raises HostError or WaitError. The virtual machine then stays for a look until the next run."""
+    host, incus = cluster.hosts[way.source], cluster.topology.incus
+    place = ("--target", way.source, "-s", pool, "-n", incus.network)
+    await _incus(host, "the smoke test's virtual machine", "create", "--empty", "--vm", *place, *_OPTIONS)
+    await _incus(host, "whether virtual machines start", "start")
+
+    async def silent() -> str:
+        said = await host.query(["incus", "console", "--show-log", *_IN_PROJECT], ok=(0, 1))
+        return "" if _FIRMWARE in said.stdout else said.stderr.strip() or "its console shows no firmware"
+
+    await host.until(f"the firmware of {NAME}", silent, timeout=START, every=0.5)
+    if way.target and pool == incus.remote_pool:
+        await _incus(host, "whether virtual machines migrate live", "move", "--target", way.target)
+        await _check_arrival(cluster.hosts[way.target])
+
+
+async def _check_arrival(host: Host) -> None:
+    """Only a QEMU that has received a running guest was started with -incoming."""
+    argv = ["pgrep", "-f", f"qemu-system.* -name {NAME} .*/{PROJECT}_{NAME}/.* -incoming "]
+    running = await host.query(["incus", "list", "--format=csv", "--columns=s", *_IN_PROJECT])
+    if not (await host.query(argv, ok=(0, 1))).ok or running.stdout.strip() != "RUNNING":
+        advice = f"On that host: incus info --show-log {' '.join(_IN_PROJECT)}. {_OFF}"
+        raise HostError(
+            host.name, f"{NAME} did not arrive by live migration: it is {running.stdout.strip()}", advice=advice
+        )
+
+
+async def discard(host: Host, reason: str) -> None:
+    """Delete the virtual machine where there is one."""
+    await host.run(["incus", "delete", "-q", "--force", *_IN_PROJECT], reason=reason, timeout=START, ok=None)
+
+
+async def _incus(host: Host, reason: str, verb: str, *options: str) -> None:
+    try:
+        await host.run(["incus", verb, "-q", *_IN_PROJECT, *options], reason=reason, timeout=START)
+    except CommandError as error:
+        said = " ".join(error.stderr.split())[-400:]
+        advice = f"On that host: incus info --show-log {' '.join(_IN_PROJECT)}; journalctl -u meshctl-instances. {_OFF}"
+        raise HostError(host.name, f"`incus {verb}` of a virtual machine failed: {said}", advice=advice) from error

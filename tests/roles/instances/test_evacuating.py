@@ -1,0 +1,269 @@
+"""Draining and restoring a host, with the real planner and the real mover on a simulated Incus."""
+
+import json
+from dataclasses import asdict, dataclass, replace
+
+import pytest
+
+from meshctl.contract.maintenance import Action
+from meshctl.errors import HostError, RefusedError
+from meshctl.host.base import Result
+from meshctl.roles.instances import maintenance, membership, service
+from meshctl.roles.instances.guard import mover
+from meshctl.services.ceph import ASK
+from meshctl.services.instances import marks, moving
+from meshctl.services.instances.capacity import GIB
+from tests.clusters import cluster_of
+from tests.roles import golden
+from tests.roles.incusdaemons import IncusDaemons
+from tests.roles.maintenancehost import MaintenanceHost
+
+TRIANGLE = golden.topology("triangle")
+NODE3 = TRIANGLE.nodes[2]
+LOCAL = {"root": {"type": "disk", "path": "/", "pool": "local"}}
+HOST_DIRECTORY = {"data": {"type": "disk", "path": "/data", "source": "/srv"}}
+
+
+@dataclass
+class Member(MaintenanceHost):
+    """A host with 100 GiB of disk. Every local instance has 10 GiB."""
+
+    daemons: IncusDaemons = None
+    free: int = 90 * GIB
+
+    def _answer(self, argv, ok):
+        words = list(argv)
+        if words[0] in {"systemctl", ASK}:
+            return super()._answer(argv, ok)
+        return Result(tuple(words), 0, self._output(words), "")
+
+    def _output(self, words):
+        if words[0] == "systemd-run":
+            action, number, *target = words[words.index(mover.__name__) + 2 :]
+            self.ceph[number] = json.dumps(asdict(mover.handle(self.daemons, action, int(number), *target)))
+        if words[0] == "incus":
+            return (
+                self.daemons.internal_sql(words[-2])
+                if words[-1] == "/internal/sql"
+                else json.dumps(self._api(words[-1]))
+            )
+        if words[0] == "df":
+            return "Size Avail Source\n" + f"{100 * GIB} {self.free} /dev/sda\n" * 2
+        return f"{10 * GIB}\tx\n" if "du -s" in "".join(words) else self.ceph.get(words[-1], "")
+
+    def _api(self, path):
+        names = (name for node in TRIANGLE.nodes for name in self.daemons.on(node.name))
+        statuses = [
+            {"project": "default", "name": one, "status": "Running" if one in self.daemons.running else "Stopped"}
+            for one in names
+        ]
+        return statuses if "/instances" in path else {"config": {}}
+
+
+class World(IncusDaemons):
+    def __init__(self):
+        super().__init__()
+        self.notes = []
+        monitor = {"config get": {"mon_data_avail_warn": "30"}}
+        self.hosts = [
+            Member(
+                name=node.name,
+                daemons=self,
+                units={service.UNIT: "active"},
+                ceph=dict(monitor),
+                files=dict(service.files(TRIANGLE, node)),
+            )
+            for node in TRIANGLE.nodes
+        ]
+        self.cluster = replace(cluster_of(TRIANGLE, self.hosts), note=self.notes.append)
+
+    async def table(self):
+        return {one.instance: one for one in await maintenance.forecast(self.cluster, [NODE3], [NODE3])}
+
+    async def drain(self):
+        await maintenance.drain(NODE3, self.hosts[2], self.cluster)
+
+    async def restore(self):
+        """What the role incus does to the marks is included."""
+        self.sql(*marks.hand_over("node3"), *marks.claim("node3"))
+        await maintenance.restore(NODE3, self.hosts[2], self.cluster)
+        await maintenance.bring_back(NODE3, self.hosts[2], self.cluster)
+
+    def marked(self):
+        return self.sql("SELECT key FROM instances_config WHERE key LIKE '%origin' OR key LIKE 'user.%'")[0]
+
+
+@pytest.fixture
+def world():
+    return World()
+
+
+async def test_the_table_says_what_happens_to_each_instance_and_why(world):
+    world.add("vm", "node3", vm=True)
+    world.add("old", "node3", vm=True, config={"migration.stateful": "false"})
+    world.add("local", "node3", devices=LOCAL)
+    world.add("shelved", "node3", running=False, devices=LOCAL)
+    world.add("off", "node3", running=False)
+    world.add("bound", "node3", devices=HOST_DIRECTORY)
+    rows = {name: (one.action, one.reason, one.size) for name, one in (await world.table()).items()}
+    assert rows == {
+        "vm": (Action.LIVE, "it has migration.stateful", None),
+        "old": (Action.RESTART, "migration.stateful is off", None),
+        "web": (Action.RESTART, "it is a container", None),
+        "db": (Action.RESTART, "it is a container", None),
+        "local": (Action.COPY, "its disk is on the local pool local", 10 * GIB),
+        "shelved": (Action.STAY, "it is stopped, and its disk is on the local pool local", None),
+        "off": (Action.MOVE, "it is stopped", None),
+        "bound": (Action.STOP, "its device data belongs to this host", None),
+    }
+    assert world.done == []
+
+
+async def test_everything_returns_as_it_was_and_no_mark_remains(world):
+    world.add("vm", "node3", vm=True)
+    world.add("off", "node3", running=False)
+    world.add("bound", "node3", devices=HOST_DIRECTORY)
+    before = world.on("node3"), set(world.running)
+    await world.drain()
+    assert (world.on("node3"), world.running) == (["bound"], {"vm", "web", "db"})
+    assert (world.done[0], world.done[-1]) == ("vm live to node2", "stop bound")
+    await world.restore()
+    assert (world.on("node3"), world.running) == before
+    assert "stop vm" not in world.done
+    assert world.marked() == []
+
+
+async def test_an_interrupted_run_continues_and_moves_nothing_back(world):
+    world.add("vm", "node1", vm=True, config={marks.INCUS_ORIGIN: "node3"})
+    moving.stop(world, next(one for one in moving.read_inventory(world).instances if one.name == "db"))
+    world.done.clear()
+    await maintenance.drain(NODE3, world.hosts[2], world.cluster)
+    assert (world.on("node3"), world.running) == ([], {"vm", "web", "db"})
+    assert not [step for step in world.done if "vm" in step]
+
+
+async def test_placement_goes_by_free_memory_and_keeps_instances_apart(world):
+    world.memory(node1=4, node2=32, node3=32)
+    world.add("ns1", "node2")
+    world.add("ns2", "node3")
+    world.keep_apart("ns1", "ns2")
+    await world.drain()
+    assert (world.on("node1"), world.on("node2")) == (["ns2"], ["db", "ns1", "web"])
+
+
+async def test_it_says_when_instances_cannot_be_kept_apart(world):
+    world.add("ns1", "node1")
+    world.add("ns2", "node2")
+    world.keep_apart("ns1", "ns2", "web")
+    assert (await world.table())["web"].neighbours == ("ns1",)
+    await world.drain()
+    assert "web shares node1 with ns1" in world.notes[0]
+
+
+async def test_what_does_not_fit_is_refused_before_the_first_move(world):
+    world.memory(node1=4, node2=6, node3=32)
+    world.add("big", "node3", vm=True, config={"limits.memory": "8GiB"})
+    with pytest.raises(RefusedError, match=r"big does not fit elsewhere: .* lack 2\.1 GiB"):
+        await world.drain()
+    assert world.done == []
+    world.configure("big", {"cluster.evacuate": "stop"})
+    await world.drain()
+    assert world.on("node3") == ["big"]
+
+
+async def test_a_copy_leaves_the_monitor_its_share_of_the_disk(world):
+    world.hosts[0].free, world.hosts[1].free = 39 * GIB, 45 * GIB
+    for name in ("first", "second"):
+        world.add(name, "node3", devices=LOCAL)
+    table = await world.table()
+    assert (table["first"].target, table["second"].action) == ("node2", Action.STOP)
+    assert "too little free space" in table["second"].reason
+
+
+async def test_a_virtual_machine_prefers_a_host_to_which_it_can_move_live(world):
+    world.memory(node2=4, node3=4)
+    world.memory(node1=64, vendor="AMD")
+    world.add("vm", "node3", vm=True)
+    assert (await world.table())["vm"].what == "moves live to node2"
+    world.memory(node2=4, runs_vms=False)
+    assert (await world.table())["vm"].reason == "node1 has a CPU of another vendor"
+
+
+async def test_a_guest_that_had_to_be_killed_is_named(world):
+    world.failing, longer = {"stop db"}, "incus config set db boot.host_shutdown_timeout=600"
+    await world.drain()
+    assert world.notes == [f"db did not shut down within 120 s and was killed; `{longer}` gives it longer"]
+    assert world.running == {"web", "db"}
+
+
+async def test_an_instance_with_a_backup_record_waits_and_blocks_nothing(world):
+    world.sql("INSERT INTO instances_backups VALUES (1, 'db/backup0')")
+    await world.drain()
+    assert (world.on("node3"), world.running) == (["db"], {"web"})
+    assert "incus query -X DELETE '/1.0/instances/db/backups/backup0?project=default'" in world.notes[0]
+
+
+async def test_an_instance_that_starts_nowhere_else_waits_on_its_host(world):
+    world.failing = {"start db on node1", "start db on node2"}
+    await world.drain()
+    assert (world.on("node3"), world.running) == (["db"], {"web"})
+    assert "db is stopped until node3 is restored: the move to node2 failed: it does not start there" in world.notes[0]
+    await world.restore()
+    assert (world.on("node3"), world.running, world.marked()) == (["db", "web"], {"web", "db"}, [])
+
+
+async def test_an_instance_that_does_not_start_again_blocks_no_restoration(world):
+    for name in ("broken", "sound"):
+        world.add(name, "node3", devices=HOST_DIRECTORY)
+    await world.drain()
+    world.failing = {"start broken"}
+    await world.restore()
+    assert world.running == {"sound", "web", "db"}
+    assert world.notes[-1] == "broken does not start on node3: start broken. Fix that, then run `incus start broken`"
+
+
+async def test_a_live_migration_that_fails_is_tried_on_another_host(world):
+    world.add("vm", "node3", vm=True)
+    world.failing = {"vm live to node1"}
+    await world.drain()
+    assert "vm" in world.on("node2")
+    assert "stop vm" not in world.done
+
+
+async def test_an_evacuation_that_is_given_up_leaves_everything_running(world):
+    world.add("vm", "node3", vm=True)
+    world.add("bound", "node3", devices=HOST_DIRECTORY)
+    world.failing = {"vm live to node1", "vm live to node2", "db to node1", "db to node2"}
+    with pytest.raises(HostError, match="vm could not move live and runs here") as raised:
+        await world.drain()
+    assert (world.on("node3"), world.running) == (["bound", "db", "vm"], {"bound", "db", "vm", "web"})
+    assert "stop vm" not in world.done
+    assert "incus config set vm cluster.evacuate=migrate" in raised.value.advice
+    world.configure("vm", {"cluster.evacuate": "migrate"})
+    await world.drain()
+    assert world.on("node3") == ["bound", "db"]
+
+
+async def test_a_host_that_cannot_map_an_image_gets_no_instance(world):
+    await world.drain()
+    world.failing = {"map"}
+    with pytest.raises(HostError, match="cannot map an image"):
+        await world.restore()
+    assert (world.on("node3"), world.running) == ([], {"web", "db"})
+
+
+async def test_an_instance_that_cannot_return_keeps_running_where_it_is(world):
+    await world.drain()
+    world.failing = {"start db on node3"}
+    await world.restore()
+    assert (world.on("node3"), world.running) == (["web"], {"web", "db"})
+    assert "db stays on node2 instead of returning to node3" in world.notes[0]
+
+
+async def test_a_host_that_leaves_gives_up_stopped_local_instances_and_stops_nothing(world):
+    world.add("shelved", "node3", running=False, devices=LOCAL)
+    world.add("bound", "node3", devices=HOST_DIRECTORY)
+    await membership.leave(NODE3, world.hosts[2], world.cluster)
+    assert (world.on("node3"), world.running) == (["bound"], {"bound", "web", "db"})
+    await membership.purge_name(NODE3, world.cluster)
+    assert world.marked() == []

@@ -1,0 +1,158 @@
+"""The guard's decisions about live migrations, and what a host publishes about itself."""
+
+from dataclasses import dataclass, field
+
+import pytest
+
+from meshctl.roles.instances.guard import publishing
+from meshctl.roles.instances.guard.migrations import PROGRESS, STALLED, Migrations
+from meshctl.services.instances import capacity, moving
+from meshctl.services.instances.capacity import GIB, MIB, Reservation
+from tests.roles.incusdaemons import IncusDaemons
+
+CANCEL = "systemctl kill --kill-who=main --signal=KILL incus.service"
+
+
+@dataclass(eq=False)
+class Volume:
+    """Records what is done to it."""
+
+    name: str
+    steps: list = field(default_factory=list)
+    state: str = ""
+
+    def qemu(self):
+        return 4711
+
+    def flush(self):
+        self.steps += ["flush"] * (self.steps[-1:] != ["flush"])
+
+    def publish(self, state):
+        self.state = state.strip()
+
+    def __getattr__(self, name):
+        return lambda _daemons: self.steps.append(name)
+
+
+class World(IncusDaemons):
+    def __init__(self):
+        super().__init__()
+        self.now, self.sent, self.operations, self.volumes = 0.0, 0, [], [Volume("vm"), Volume("other")]
+        for volume in self.volumes:
+            self.add(volume.name, "node1", vm=True)
+        self.guard = Migrations("node1", self, lambda: self.now, lambda _qemu: self.sent)
+        self.passes(1)
+        self.volumes[0].steps.clear()
+
+    def incus(self, method, path, body=None, seconds=0):
+        self.does("operations", change=False)
+        return {"running": self.operations}
+
+    def run(self, *argv, seconds=0):
+        self.done += [" ".join(argv)] * (argv[0] == "systemctl")
+        return '{"data": []}'
+
+    def operation(self, name, description, location, err=""):
+        status, resources = "Failure" if err else "Running", {"instances": [f"/1.0/instances/{name}"]}
+        number = f"{name} {description} {self.now}"
+        named = {"id": number, "description": description, "location": location}
+        self.operations.append({**named, "status": status, "err": err, "resources": resources})
+
+    def migrate(self, name):
+        self.operation(name, moving.MIGRATING, "node1")
+        self.guard.look(self.volumes, alerted=True)
+
+    def passes(self, seconds, *, sending=0):
+        for _ in range(seconds):
+            self.now, self.sent = self.now + 1, self.sent + sending
+            self.guard.look(self.volumes, alerted=False)
+
+
+@pytest.fixture
+def world():
+    return World()
+
+
+def test_idle_volumes_are_flushed_without_a_question_to_incus(world):
+    world.failing = {"operations", "sql"}
+    world.passes(10)
+    assert (world.volumes[0].steps, world.volumes[0].state) == (["flush"], "ready")
+
+
+def test_the_volume_is_flushed_and_copied_when_a_migration_begins_and_then_left_alone(world):
+    world.migrate("vm")
+    world.passes(10 * STALLED, sending=PROGRESS // 10)
+    assert world.volumes[0].steps == ["flush", "quieten", "divert_tpm", "flush", "keep_copy"]
+    assert (world.volumes[0].state, world.done) == ("moving", [])
+
+
+def test_a_migration_whose_target_failed_is_cancelled_and_undone_before_anything_is_written(world):
+    world.migrate("vm")
+    world.operation(
+        "vm", "Creating instance", "node2", "Failed to run: /usr/libexec/incus/incusd forklimits -S: no memory"
+    )
+    world.passes(3)
+    assert world.done == [CANCEL]
+    world.operations.clear()
+    world.volumes[0].steps.clear()
+    world.passes(1)
+    assert world.volumes[0].steps == ["restore_copy", "restore_tpm", "quieten", "empty_journal"]
+    assert world.volumes[0].state == "ready node2: no memory"
+
+
+def test_the_failure_of_an_earlier_attempt_cancels_nothing(world):
+    world.operation("vm", "Creating instance", "node2", "no memory")
+    world.migrate("vm")
+    world.passes(STALLED - 1)
+    assert world.done == []
+
+
+def test_a_migration_that_stalls_is_cancelled(world):
+    world.migrate("vm")
+    world.passes(STALLED - 1, sending=1000)
+    assert world.done == []
+    world.passes(1)
+    assert world.done == [CANCEL]
+
+
+def test_a_healthy_move_is_not_interrupted_to_cancel_another(world):
+    world.migrate("vm")
+    world.migrate("other")
+    world.operation("vm", "Creating instance", "node2", "no memory")
+    world.passes(100, sending=PROGRESS)
+    assert world.done == []
+    del world.operations[1]
+    world.passes(1)
+    assert world.done == [CANCEL]
+
+
+def test_a_guard_that_starts_during_a_migration_does_not_trust_a_copy(world):
+    world.guard = Migrations("node1", world, lambda: world.now, lambda _qemu: world.sent)
+    world.migrate("vm")
+    world.operations.clear()
+    world.passes(1)
+    assert not {"keep_copy", "restore_copy"} & set(world.volumes[0].steps)
+    assert "needs fsck" in world.volumes[0].state
+
+
+def test_only_memory_that_cannot_be_reclaimed_counts_for_a_container(tmp_path):
+    for name, anonymous in (("shop_db", 300 * MIB), ("idle", MIB)):
+        (tmp_path / f"lxc.payload.{name}").mkdir()
+        (tmp_path / f"lxc.payload.{name}/memory.stat").write_text(f"anon {anonymous}\nfile {9 * GIB}\nshmem 4096\n")
+    assert publishing.containers_use(tmp_path) == {"shop_db": 384 * MIB}
+
+
+def test_what_a_host_publishes_is_read_back():
+    daemons = IncusDaemons()
+    daemons.incus = lambda *_, **__: {"environment": {"driver": "lxc"}}
+    publishing.publish(daemons, "node2", Reservation(GIB))
+    published = moving.read_inventory(daemons).members["node2"].capacity
+    assert (published.reserved, published.runs_vms, published.total > GIB) == (GIB, False, True)
+
+
+@pytest.mark.parametrize(
+    ("limit", "size"),
+    [("2GiB", 2 * GIB), ("500MB", 500 * 10**6), ("25%", 4 * GIB), ("4096", 4096), ("", 0), ("1kB", 1000)],
+)
+def test_limits_are_read_as_incus_reads_them(limit, size):
+    assert capacity.limit_in_bytes(limit, 16 * GIB) == size

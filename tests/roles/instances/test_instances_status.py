@@ -1,0 +1,147 @@
+"""The memory margin, the notes about virtual machines, and the gate."""
+
+from dataclasses import replace
+
+import pytest
+
+from meshctl.condition import designed
+from meshctl.condition.margin import may_fail, stakes
+from meshctl.contract.condition import State
+from meshctl.roles.instances import live_default, settings, status
+from meshctl.roles.instances.role import HostFacts, InstancesRole
+from meshctl.services import virtualization
+from meshctl.services.instances import marks, moving
+from meshctl.services.instances.capacity import GIB
+from meshctl.services.units import Unit
+from meshctl.services.virtualization import Support
+from meshctl.topology.settings import Incus
+from tests.roles import golden
+from tests.roles.incusdaemons import IncusDaemons
+
+TRIANGLE = replace(golden.topology("triangle"), incus=Incus(reserved_memory=2 * GIB))
+ABLE = HostFacts(
+    Unit("guard", "active"), Support("GenuineIntel", extensions=True, kvm=True, firmware=True), runs_vms=True
+)
+
+
+@pytest.fixture
+def daemons():
+    made = IncusDaemons()
+    made.memory(node1=8, node2=8, node3=16)
+    return made
+
+
+def judged(daemons, topology=TRIANGLE, **hosts):
+    return status.judge(topology, {node.name: ABLE for node in topology.nodes} | hosts, moving.read_inventory(daemons))
+
+
+def test_free_memory_on_two_hosts_does_not_add_up_for_one_instance(daemons):
+    assert judged(daemons).detail == "memory suffices if a host is lost, 3 of 3 hosts run VMs"
+    daemons.add("big", "node3", vm=True, config={"limits.memory": "10GiB"})
+    condition = judged(daemons)
+    assert (condition.state, condition.detail.split(",")[0]) == (
+        State.DEGRADED,
+        "2.1 GiB of memory is missing if node3 is lost",
+    )
+    facts = stakes(TRIANGLE, ["node1", "node2", "node3"], {"instances": condition})
+    assert list(map(str, may_fail(facts, "node3"))) == ["memory: the other hosts lack 2.1 GiB of memory for big"]
+    assert may_fail(facts, "node1") == []
+
+
+def test_the_designed_margin_counts_memory_and_copies(daemons):
+    assert designed.margin(TRIANGLE, moving.read_inventory(daemons)) == "any one host may fail, 3 of 3 cables may fail"
+    single_copy = replace(TRIANGLE, ceph=TRIANGLE.ceph.model_copy(update={"replicas": 1}))
+    assert designed.margin(single_copy, moving.read_inventory(daemons)).startswith("no host may fail")
+    daemons.add("big", "node3", config={"limits.memory": "9GiB"})
+    assert designed.margin(TRIANGLE, moving.read_inventory(daemons)) == (
+        "no host may fail, 3 of 3 cables may fail, up to 1.1 GiB of memory is missing when a host is lost"
+    )
+
+
+def test_a_host_without_kvm_and_another_vendor_are_notes(daemons):
+    without = replace(ABLE, support=Support("GenuineIntel"), runs_vms=False)
+    condition = judged(
+        daemons, node1=without, node2=replace(ABLE, support=replace(ABLE.support, vendor="AuthenticAMD"))
+    )
+    assert condition.state is State.HEALTHY
+    assert [(one.issue, one.evidence) for one in condition.findings] == [
+        ("no-virtual-machines", "its CPU offers no virtualization; enable VT-x or AMD-V (SVM) in the firmware"),
+        (
+            "mixed-cpu-vendors",
+            "virtual machines cannot migrate live between the CPUs of AuthenticAMD (node2) and GenuineIntel (node3)",
+        ),
+    ]
+    assert (
+        judged(
+            daemons, replace(TRIANGLE, incus=Incus(virtual_machines=False, reserved_memory=2 * GIB)), node1=without
+        ).findings
+        == ()
+    )
+
+
+def test_the_gate_fails_where_incus_could_run_virtual_machines_and_does_not(daemons):
+    (problem,) = judged(daemons, node2=replace(ABLE, runs_vms=False)).problems
+    assert (problem.host, problem.expected) == ("node2", "the driver qemu")
+
+
+def test_a_cluster_of_an_earlier_version_is_healthy_before_its_next_bootstrap():
+    before = HostFacts(Unit("guard"), Support("GenuineIntel", extensions=True, kvm=True), runs_vms=False)
+    condition = judged(IncusDaemons(), node1=before, node2=before, node3=before)
+    assert (condition.state, condition.detail) == (
+        State.HEALTHY,
+        "memory unknown until the next bootstrap, 0 of 3 hosts run VMs",
+    )
+
+
+def test_a_machine_that_maintenance_would_restart_is_listed_with_its_command(daemons):
+    daemons.add("old", "node1", vm=True, config={"migration.stateful": "false"})
+    daemons.add("new", "node1", vm=True)
+    (finding,) = judged(daemons).findings
+    assert "`incus stop old && incus config set old migration.stateful=true && incus start old`" in finding.fix
+    assert finding.advisory
+
+
+def test_an_instance_that_did_not_start_degrades_the_cluster(daemons):
+    daemons.add("broken", "node1", running=False, config={marks.START: marks.FAILED})
+    condition = judged(daemons)
+    assert (condition.state, condition.findings[0].evidence) == (State.DEGRADED, "broken did not start")
+
+
+def test_existing_machines_and_their_snapshots_keep_their_setting(daemons):
+    daemons.sql("INSERT INTO instances_snapshots VALUES (7, 1), (8, 2)")
+    daemons.sql(*live_default._statements([one for one in moving.read_inventory(daemons).instances if one.id == 1]))
+    daemons.sql("INSERT INTO profiles_config VALUES (1, 'migration.stateful', 'true')")
+    assert {one.name: one.enabled("migration.stateful") for one in moving.read_inventory(daemons).instances} == {
+        "db": False,
+        "web": True,
+    }
+    assert daemons.sql("SELECT * FROM instances_snapshots_config") == [[(7, "migration.stateful", "false")]]
+
+
+def test_a_placement_scriptlet_of_the_owner_stays():
+    ours = settings.differing(TRIANGLE, {})
+    assert settings.differing(TRIANGLE, ours) == {}
+    apart = replace(TRIANGLE, incus=Incus(keep_apart=[["ns1", "shop/ns2"]]))
+    assert '["default/ns1", "shop/ns2"]' in settings.differing(apart, ours)[settings.SCRIPTLET]
+    assert settings.SCRIPTLET not in settings.differing(
+        apart, {settings.SCRIPTLET: "def instance_placement(a, b): pass"}
+    )
+
+
+@pytest.mark.parametrize(
+    ("words", "reason"),
+    [
+        ("vendor=A vmx kvm", ""),
+        ("vendor=A hypervisor", "nested"),
+        ("vendor=A", "firmware"),
+        ("vendor=A svm", "/dev/kvm"),
+    ],
+)
+def test_why_a_host_has_no_kvm(words, reason):
+    said = virtualization.support(words).without_kvm
+    assert (reason in said, bool(said)) == (True, bool(reason))
+
+
+def test_the_guard_gets_the_reservation_of_its_host():
+    unit = next(iter(InstancesRole(golden.topology("triangle")).render(TRIANGLE.nodes[0]).values())).content.decode()
+    assert f"guard.loop node1 1 {3 * GIB // 2} 1\n" in unit
