@@ -1,4 +1,4 @@
-"""A host is lost in three ways: its instances run elsewhere, one writer a disk, and all returns by itself.
+"""A host is lost in three ways: its instances run elsewhere, one writer a disk, and the host returns by itself.
 
 MESHCTL_TRIALS is the number of times for each way; the hosts take turns.
 """
@@ -101,10 +101,12 @@ def runs(lab, node, name):
 
 
 def restored(lab, node):
-    """Until the host has its instance again."""
+    """Until the host is in service again. Its container returns only when `restore` says so."""
     record = f"ceph config-key get meshctl/healing/{node} | grep 'out.: false'"
     until(lab, node, f"for i in $(seq 20); do {STATE} | grep watching && exec true; sleep 1; done; {STATE}; false", 400)
     until(lab, node, f"{record} || ! sleep 4", 400)
+    assert not runs(lab, node, f"on-{node}")
+    lab.ok("restore", lab.topology, node, "--yes")
     assert [one for one in NODES if runs(lab, one, f"on-{node}")] == [node]
 
 
@@ -189,7 +191,7 @@ def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab):
         taken_over(lab, "node3")
     done = lab.call("bootstrap", lab.topology, "--yes")
     assert done.returncode == 0, done.stderr
-    assert "node3 was lost and is taking its instances back" in done.stderr
+    assert "node3 was lost and is returning" in done.stderr
     restored(lab, "node3")
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from tests.lab.conftest import Lab, running_lab
 from tests.lab.figures import Figures
+from tests.lab.guests import Guest
 from tests.lab.load import NODES
 from tests.lab.test_reboot import host_flags, process, until, watchdogs, working
 from tests.lab.test_upgrade import status
@@ -49,6 +50,15 @@ def test_a_run_killed_in_the_middle_of_the_second_host_is_continued(bookworm: La
         hardly_noticed(Figures(load, report, "upgrade", runs=2))
         assert [host for host, found in report["packages"].items() if found] == ["node3"]
     everything_is_new(bookworm)
+
+
+def test_a_virtual_machine_runs_through_it(bookworm: Lab) -> None:
+    guest = Guest.launch(bookworm, "vm")
+    before = guest.state()
+    assert [one["action"] for one in upgrade(bookworm)["instances"]] == ["live"]
+    assert codenames(bookworm) == ["trixie"] * 3
+    guest.assert_kept_running(before)
+    guest.assert_clean_volume()
 
 
 def test_a_newer_incus_comes_from_the_backports() -> None:

@@ -21,8 +21,12 @@ FIRST_RELEASE = "a7f901f"
 @pytest.fixture(scope="module")
 def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The first release's source."""
-    folder = tmp_path_factory.mktemp("released")
-    archive = subprocess.run(["git", "archive", FIRST_RELEASE], cwd=ROOT, capture_output=True, check=True).stdout
+    return source_of(FIRST_RELEASE, tmp_path_factory.mktemp("released"))
+
+
+def source_of(release: str, folder: Path) -> Path:
+    """Unpack a release's source into a directory."""
+    archive = subprocess.run(["git", "archive", release], cwd=ROOT, capture_output=True, check=True).stdout
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)  # Debian 12's tarfile has no filters
     return folder
 

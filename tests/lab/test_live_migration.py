@@ -1,0 +1,52 @@
+"""Live migrations that the owner starts: many in a row, with a TPM, and ones that fail or stall."""
+
+import os
+import time
+
+import pytest
+
+from tests.lab.conftest import running_lab
+from tests.lab.guests import SMALL, Guest, sabotaged, wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+RELEASES = {"incus6": (), "incus7": ("--backports",)}
+READY = "grep -q ^ready /run/meshctl-instances/vm.state"
+HANG = "os.system('(sleep 1.5; pkill -STOP -f qemu-system.*-incomin[g]) &')"
+
+
+@pytest.fixture(scope="module", params=RELEASES)
+def lab(request):
+    for lab in running_lab(f"live{os.getpid()}", *RELEASES[request.param]):
+        assert lab.bootstrap()["ok"]
+        yield lab
+
+
+@pytest.fixture
+def guest(lab):
+    made = Guest.launch(lab, "vm", f"{SMALL} --target node1", devices=["tpm tpm"])
+    yield made
+    made.delete()
+
+
+def test_ten_moves_in_a_row_leave_the_volume_clean(lab, guest):
+    before, began = guest.state(), time.monotonic()
+    lab.ssh("node1", "for n in 2 3 1 2 1 3 2 3 1 2; do timeout 120 incus move -q vm --target node$n || exit; done")
+    print(f"ten live migrations took {time.monotonic() - began:.0f} s")
+    guest.assert_kept_running(before)
+    guest.assert_clean_volume()
+
+
+@pytest.mark.parametrize("action", ["sys.exit('no memory today')", HANG], ids=["fails", "stalls"])
+def test_a_move_that_fails_is_cancelled_and_the_guest_answers(lab, guest, action):
+    before, began = guest.state(), time.monotonic()
+    with sabotaged(lab, ["node2"], action):
+        assert lab.there("node1", "timeout 150 incus move -q vm --target node2").returncode == 1
+        wait_for("the guard", lambda: not lab.there("node1", READY).returncode, 120)
+    print(f"recovered after {time.monotonic() - began:.0f} s:", lab.ssh("node1", "cat /run/meshctl-instances/vm.state"))
+    assert guest.host() == "node1"
+    guest.assert_kept_running(before)
+    assert lab.ssh("node1", "incus network acl list -f csv; incus config device list vm").split() == ["tpm"]
+    lab.ssh("node1", "timeout 120 incus move -q vm --target node2")
+    guest.assert_kept_running(before)
+    guest.assert_clean_volume()
