@@ -158,7 +158,7 @@ def _throughput(topology: Topology, link: LinkFacts, way: Way) -> Check:
         stated = topology.certify.throughput is not None
         return Check(link.cable, _direction(way), "throughput", expected, f"not measured: {found.missing}",
                      Verdict.FAIL if stated else Verdict.UNMEASURED,
-                     "Install it: `packages: {extra: [iperf3]}` in the topology, then bootstrap.")  # fmt: skip
+                     "Run bootstrap, which installs iperf3.")  # fmt: skip
     good = need is None or found.mbit >= need
     return Check(link.cable, _direction(way), "throughput", expected, f"{found.mbit:.0f} Mbit/s", _verdict(good))
 

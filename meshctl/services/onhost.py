@@ -34,11 +34,6 @@ def operated() -> bool:
         return False
 
 
-def incus_runs() -> bool:
-    """Return whether systemd has started Incus. Connecting to its socket would start a daemon that somebody stopped."""
-    return Path("/run/systemd/units/invocation:incus.service").is_symlink()
-
-
 class Daemons:
     """`slow` stretches every deadline."""
 
@@ -50,8 +45,8 @@ class Daemons:
         return seconds * self._slow
 
     def request(self, method: str, path: str, body: object = None, seconds: float = ANSWER) -> bytes:
-        """Return the body of Incus' answer."""
-        if not incus_runs():
+        """What Incus answers. Its socket would start a daemon that somebody has stopped."""
+        if not Path("/run/systemd/units/invocation:incus.service").is_symlink():
             raise OSError("incus.service doesn't run")
         with closing(http.client.HTTPConnection("incus")) as link:
             link.sock = socket.socket(socket.AF_UNIX)

@@ -87,12 +87,7 @@ DIRECTIONS = (
             Use(protocol="UDP", port="4784", purpose="nothing, but FRR listens: BFD over several hops", closed="all"),
             Use(protocol="UDP", port="7784", purpose="the same: seamless BFD", closed="all"),
             Use(protocol="ICMP echo, ICMPv6 echo", purpose="gates, `status` and `certify` measure MTU and losses"),
-            Use(
-                protocol="TCP",
-                port="5209",
-                purpose="`certify` measures throughput, where iperf3 is installed",
-                closed="mesh",
-            ),
+            Use(protocol="TCP", port="5209", purpose="`certify` measures throughput with iperf3", closed="mesh"),
         ),
     ),
     Direction(

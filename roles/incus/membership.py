@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import cycle
+from functools import partial
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode
@@ -15,8 +15,8 @@ from meshctl.errors import CommandError, HostError, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services import fencing
 from meshctl.services import incus as incusapi
-from meshctl.services.incus_database import execute
-from meshctl.services.instances import marks
+from meshctl.services.incus_database import execute, read_inventory
+from meshctl.services.instances import inventory, marks, placement
 from meshctl.services.parsing import parse_output, parser
 from meshctl.topology import Node
 
@@ -141,13 +141,26 @@ async def _save(node: Node, other: Host, cluster: Cluster) -> None:
     if saved:
         reason = f"their files were on {node.name}, and Incus moves no instance that has a backup record"
         await execute(other, marks.delete_backup_records(node.name), reason=reason)
-    for one, target in zip(saved, cycle(targets), strict=False):
-        await _take_over(one, other, dict.fromkeys([target, *targets]))
+    for one in saved:
+        await _take_over(one, other, await _best_first(one, other, targets))
     ran = {(one.project, one.name) for one in everywhere if one.running and one.survives(remote)}
     states = await incusapi.read(other, STATES, statuses)
     for one in await _instances(other):
         if states.get((one.project, one.name)) == "Stopped" and (one.project, one.name) in ran:
             await _start(one, other, cluster)
+
+
+async def _best_first(one: Instance, other: Host, targets: list[str]) -> list[str]:
+    """Order the members as healing would. None is left out: an instance that stayed would be lost with its member."""
+    found = await read_inventory(other)
+    best: list[str] = []
+    for same in (each for each in found.instances if (each.project, each.name) == (one.project, one.name)):
+        best = sorted(placement.candidates(same, found), key=partial(_lacks_memory, same, found))
+    return [name for name in dict.fromkeys([*best, *targets]) if name in targets]
+
+
+def _lacks_memory(one: inventory.Instance, found: inventory.Inventory, member: str) -> bool:
+    return not placement.fits(one, found, member)
 
 
 async def _take_over(one: Instance, other: Host, targets: Collection[str]) -> None:

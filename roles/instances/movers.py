@@ -52,7 +52,7 @@ class Movers:
     cluster: Cluster
     installed: bool = False
 
-    async def install(self) -> None:
+    async def _install(self) -> None:
         """Give every host the current guard and mover: the cluster may not have been bootstrapped with this version."""
         if not self.installed:
             topology = self.cluster.topology
@@ -77,6 +77,8 @@ class Movers:
                 if error := await self._handle(move.host, decision.instance, reason, verb, *move.target.split()):
                     errors[decision.instance.id] = error
 
+        if decisions:
+            await self._install()
         for live in (True, False):
             await together(*(one(each) for each in decisions if (each.move.action is Action.LIVE) is live))
         return errors
@@ -92,15 +94,18 @@ class Movers:
                 remedy = f"Fix that, then run `{instance.command('start')}`"
                 self.cluster.note(f"{instance} does not start on {instance.member}: {error}. {remedy}")
 
+        if instances:
+            await self._install()
         for priority in sorted({each.number("boot.autostart.priority") for each in instances}, reverse=True):
             await together(*(one(each) for each in instances if each.number("boot.autostart.priority") == priority))
 
     async def prove_mapping(self, host: Host) -> None:
         """Raise HostError unless the host can map an image of Ceph."""
+        await self._install()
         outcome = await self._run(host, "it has to map an image before it gets instances", PROVE_MAPPING, 0)
         if outcome.error:
-            advice = f"Reboot {host.name}, then run the same command again. The instances keep running where they are."
-            raise HostError(host.name, f"it cannot map an image of Ceph: {outcome.error}", advice=advice)
+            advice = "Run the same command again after the reboot. The instances keep running where they are."
+            raise HostError(host.name, outcome.error, advice=advice)
 
     async def _handle(self, member: str, one: Instance, reason: str, verb: str, *target: str) -> str:
         outcome = await self._run(self.cluster.hosts[member], reason, verb, one.id, *target)
@@ -111,7 +116,6 @@ class Movers:
         return outcome.error
 
     async def _run(self, host: Host, reason: str, verb: str, number: int, *target: str) -> Outcome:
-        await self.install()
         unit = [
             "systemd-run",
             "--quiet",

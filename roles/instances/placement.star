@@ -17,10 +17,10 @@ def published(member):
 
 def needs(instance, host):
     limit = size(instance.expanded_config.get("limits.memory", ""), host["total"])
-    if limit or instance.type == "virtual-machine":
+    if instance.type == "virtual-machine":
         return limit or 1024 * MIB
     directory = instance.name if instance.project == "default" else instance.project + "_" + instance.name
-    return host.get("used:" + directory, 64 * MIB)
+    return host.get("used:" + directory, limit or 64 * MIB)
 
 def instance_placement(request, candidate_members):
     hosts = {member.server_name: published(member) for member in candidate_members}

@@ -86,7 +86,7 @@ def _memory_detail(found: Inventory, short: Mapping[str, placement.Shortfall]) -
 
 def _memory_findings(topology: Topology, short: Mapping[str, placement.Shortfall]) -> Iterator[Finding]:
     fix = (
-        "Add memory, lower `limits.memory` of instances, or let one that can wait stay with its host: "
+        "Add memory, lower `limits.memory` of virtual machines, or let one that can wait stay with its host: "
         f"`incus config set NAME cluster.evacuate=stop`. `incus.reserved_memory` in {topology.source} changes "
         "what is kept for the system and Ceph."
     )

@@ -38,6 +38,12 @@ def follow(lab, advice):
     lab.ssh("node1", re.search("`(incus [^`]+)`", advice)[1])
 
 
+def occupy(lab, name, memory, options=""):
+    """Start an empty virtual machine, which counts with its limit, and pause it to save the processor."""
+    create = f"incus create -q --empty --vm {name} -d root,size=32MiB -c limits.memory={memory} {options}"
+    lab.ssh("node1", f"{create} -c security.secureboot=false </dev/null && incus start {name} && incus pause {name}")
+
+
 def test_each_instance_is_handled_by_itself_and_none_blocks_the_host(lab):
     guest = Guest.launch(lab, "vm", f"{SMALL} {HERE}", devices=["tpm tpm"])
     launch_containers(lab, web=HERE, local=f"{HERE} -s local", exported=HERE, bound=HERE, misled=HERE)
@@ -123,9 +129,12 @@ def test_memory_decides_placement_the_margin_and_refusals(lab, tmp_path):
     tight.write_text(
         f"{Path(lab.topology).read_text()}\nincus: {{reserved_memory: {total - 4096}MiB, keep_apart: [[ns1, ns2]]}}\n"
     )
-    launch_containers(lab, **{f"big{n}": f"-c limits.memory=3GiB --target node{n}" for n in (1, 3)})
-    launch_containers(lab, a="--target node2", b="--target node2", ns1="-c limits.memory=2GiB")
-    assert instances(lab)["ns1"][0] == "node2", "which has most instances, and most memory"
+    launch_containers(lab, a="--target node2", b="--target node2")
+    occupy(lab, "big1", "3GiB", "--target node1")
+    occupy(lab, "big3", "3GiB", "--target node3")
+    occupy(lab, "big2", "2GiB")
+    launch_containers(lab, ns1="--target node2")
+    assert instances(lab)["big2"][0] == "node2", "which has most instances, and most memory"
     margin = run(lab, "plan", str(tight))[1]["margin"]
     assert (margin["before"].split(",")[0], margin["after"].split(",")[0]) == (
         "any one host may fail",

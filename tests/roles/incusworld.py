@@ -86,6 +86,8 @@ class World:
     config: dict[str, str] = field(default_factory=dict)
     devices: dict[str, dict[str, str]] = field(default_factory=dict)
     instances: list[Json] = field(default_factory=list)
+    tables: IncusDaemons = field(default_factory=IncusDaemons)
+    """The database, for those who read it directly."""
     broken: set[str] = field(default_factory=set)
     """Instances that don't start."""
     projects: dict[str, dict[str, str]] = field(default_factory=lambda: {"default": {}})
@@ -481,7 +483,7 @@ class IncusHost(FakeHost):
             shown = (f"Id={unit}\nActiveState=active\nUnitFileState={self.beside}\n" for unit in argv[-3:])
             return Result(tuple(argv), 0, "\n".join(shown), "")
         if argv[-1] == "/internal/sql":
-            return Result(tuple(argv), 0, IncusDaemons().internal_sql(argv[-2]), "")
+            return Result(tuple(argv), 0, self.world.tables.internal_sql(argv[-2]), "")
         try:
             output = self.world.command(self.name, argv, stdin)
         except TimeoutError:

@@ -16,7 +16,7 @@ APART = "user.meshctl.apart"
 VM_MEMORY = GIB
 """The memory that Incus gives a virtual machine without `limits.memory`."""
 CONTAINER_MEMORY = 64 * MIB
-"""The least that is counted for a container without `limits.memory`."""
+"""What is counted for a container without `limits.memory` until it was measured."""
 
 NONE, NIC, DISK, TPM = 0, 1, 2, 10
 """Types of devices (internal/server/db/cluster/devices.go)."""
@@ -211,9 +211,9 @@ def _names(listed: str) -> frozenset[str]:
 
 
 def _memory(one: Instance, members: Mapping[str, Member]) -> int:
-    """An instance counts with its limit. A container without one counts with what it uses, or used on a lost host."""
-    host = members[one.member].capacity if one.member in members else None
-    if limit := capacity.limit_in_bytes(one.config.get("limits.memory", ""), host.total if host else 0):
-        return limit
-    used = [member.capacity.used.get(one.directory, 0) for member in members.values() if member.capacity]
-    return VM_MEMORY if one.is_vm else max([CONTAINER_MEMORY, *used])
+    """A container rarely reaches its limit, so it counts with what it uses once a host has measured that."""
+    hosts = {name: member.capacity for name, member in members.items() if member.capacity}
+    used = [host.used[one.directory] for host in hosts.values() if one.directory in host.used and not one.is_vm]
+    total = hosts[one.member].total if one.member in hosts else 0
+    limit = capacity.limit_in_bytes(one.config.get("limits.memory", ""), total)
+    return max(used) if used else limit or (VM_MEMORY if one.is_vm else CONTAINER_MEMORY)

@@ -132,5 +132,8 @@ def prove_mapping(daemons: Daemons) -> None:
     the host is rebooted, and no instance on Ceph can start there.
     """
     for pool, user in daemons.sql(_CEPH_POOL)[0]:
-        device = daemons.run("rbd", "--id", user, "map", "--read-only", f"{pool}/incus_{pool}").strip()
+        try:
+            device = daemons.run("rbd", "--id", user, "map", "--read-only", f"{pool}/incus_{pool}").strip()
+        except OSError as error:
+            raise OSError(f"it cannot map an image of Ceph and needs a reboot: {error}") from error
         daemons.run("rbd", "unmap", device)

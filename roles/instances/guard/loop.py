@@ -12,7 +12,7 @@ import time
 
 from meshctl.services.instances.capacity import Reservation
 from meshctl.services.instances.moving import MIGRATING
-from meshctl.services.onhost import Daemons, incus_runs
+from meshctl.services.onhost import Daemons
 
 from . import publishing, volumes
 from .migrations import Migrations
@@ -24,6 +24,7 @@ PUBLISH = 30
 RETRY = 2
 
 _MONITOR = ("incus", "monitor", "--all-projects", "--type=operation", "--format=json")
+_ACTIVE = ("systemctl", "is-active", "--quiet", "incus.service")
 
 _log = logging.getLogger(__name__)
 
@@ -42,17 +43,18 @@ class Events:
             self._monitor = None
         if self._monitor and self._monitor.stdout:
             return _announces(self._monitor.stdout.fileno(), time.monotonic() + seconds)
-        if listening and incus_runs():
+        # A connection to an Incus that is being stopped would start it again.
+        if listening and subprocess.run(_ACTIVE, check=False).returncode == 0:
             self._monitor = subprocess.Popen(_MONITOR, stdout=subprocess.PIPE)
         time.sleep(seconds)
-        return listening
+        return self._monitor is not None
 
 
 def _announces(stream: int, deadline: float) -> bool:
     while select.select([stream], [], [], max(0, deadline - time.monotonic()))[0]:
         text = os.read(stream, 1 << 20)
         if not text or MIGRATING.encode() in text:
-            return True
+            return bool(text)
     return False
 
 

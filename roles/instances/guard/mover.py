@@ -67,11 +67,13 @@ class Mover:
 
     def live(self, target: str) -> None:
         """Move the running virtual machine. After a failure, wait until the guard has recovered it."""
-        self._await_guard()
+        earlier = self._await_guard()
         try:
             moving.move(self._daemons, self._one, target, live=True)
         except OSError as error:
-            failure = self._await_guard() or moving.brief(str(error))
+            failure = self._await_guard()
+            if not failure or (failure == earlier and str(error).startswith("Incus: ")):  # Incus refused to begin
+                failure = moving.brief(str(error))
             if moving.is_stopped(self._daemons, self._one):
                 self.start()
                 raise OSError(f"{failure}; it stopped during the migration, and was started again") from error

@@ -6,12 +6,11 @@ from pathlib import Path
 
 from meshctl.services.instances import capacity, marks
 from meshctl.services.instances.capacity import Capacity, Reservation
-from meshctl.services.instances.inventory import CONTAINER_MEMORY
 from meshctl.services.instances.marks import literal
 from meshctl.services.onhost import Daemons
 
 _CGROUPS = Path("/sys/fs/cgroup")
-_STEP = 128 * capacity.MIB
+_STEP = 64 * capacity.MIB
 """Use is rounded up to this, so that the database is written only when something has changed noticeably."""
 
 # An instance that did not start and was then started by its owner needs no mention any more.
@@ -27,13 +26,12 @@ def measure(reservation: Reservation, *, runs_vms: bool) -> Capacity:
 
 
 def containers_use(cgroups: Path) -> dict[str, int]:
-    """Return the memory of each running container that the kernel cannot reclaim, where it is worth counting."""
+    """Return the memory of each running container that the kernel cannot reclaim."""
     used = {}
     for file in cgroups.glob("lxc.payload.*/memory.stat"):
         values = dict(line.split() for line in file.read_text().splitlines())
         size = sum(int(values.get(key, 0)) for key in ("anon", "shmem", "slab_unreclaimable"))
-        if size > CONTAINER_MEMORY:
-            used[file.parent.name.removeprefix("lxc.payload.")] = -(-size // _STEP) * _STEP
+        used[file.parent.name.removeprefix("lxc.payload.")] = -(-size // _STEP) * _STEP
     return used
 
 

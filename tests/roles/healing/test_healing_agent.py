@@ -186,9 +186,9 @@ def test_a_restoration_that_fails_is_tried_ever_more_rarely(returned):
 
 
 def test_a_host_that_cannot_map_an_image_gets_no_instances(returned):
-    returned.failing = {"map"}
+    returned.failing = {"map", why := "it cannot map an image of Ceph and needs a reboot: map"}
     returned.passes(600, own := returned.agent(3))
-    assert (own.state, returned.done[2:]) == (("returning", "map"), [])
+    assert (own.state, returned.done[2:]) == (("returning", why), [])
 
 
 def test_only_what_moves_live_returns_and_what_had_to_stay_starts(world):

@@ -77,7 +77,7 @@ async def test_instances_on_ceph_go_on_and_the_member_goes(incus: World, place: 
     await membership.remove_member(NODE3, there, mesh)
     assert {one["name"]: (one["location"], one["status"]) for one in incus.instances} == {
         "web": ("node1", "Running"),
-        "idle": ("node2", "Stopped"),
+        "idle": ("node1", "Stopped"),
         "other": ("node1", "Running"),
     }
     assert list(incus.members) == ["node1", "node2"]
@@ -89,6 +89,14 @@ async def test_instances_on_ceph_go_on_and_the_member_goes(incus: World, place: 
     assert '"config-key rm", "key": "meshctl/healing/node3"' in forgotten, "or it would lift the fence itself"
     assert '"add", "addr": "10.50.1.3:0/0"' in first, "nothing starts elsewhere while the old host can write"
     assert any("target=" in line for line in later)
+
+
+@pytest.mark.parametrize(("free", "chosen"), [((8, 4), "node1"), ((4, 8), "node2"), ((0, 0), "node1")])
+async def test_an_instance_goes_where_most_memory_is_free_and_is_never_left_behind(incus, free, chosen):
+    incus.tables.add("web", "node3")
+    incus.tables.memory(node1=free[0], node2=free[1])
+    await membership.remove_member(NODE3, *cluster(incus))
+    assert [one["location"] for one in incus.instances if one["name"] == "web"] == [chosen]
 
 
 async def test_a_run_that_was_killed_between_taking_over_and_starting_is_gone_on_with(incus: World) -> None:

@@ -139,7 +139,7 @@ def test_only_memory_that_cannot_be_reclaimed_counts_for_a_container(tmp_path):
     for name, anonymous in (("shop_db", 300 * MIB), ("idle", MIB)):
         (tmp_path / f"lxc.payload.{name}").mkdir()
         (tmp_path / f"lxc.payload.{name}/memory.stat").write_text(f"anon {anonymous}\nfile {9 * GIB}\nshmem 4096\n")
-    assert publishing.containers_use(tmp_path) == {"shop_db": 384 * MIB}
+    assert publishing.containers_use(tmp_path) == {"shop_db": 320 * MIB, "idle": 64 * MIB}
 
 
 def test_what_a_host_publishes_is_read_back():

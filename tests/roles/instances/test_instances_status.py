@@ -48,6 +48,13 @@ def test_free_memory_on_two_hosts_does_not_add_up_for_one_instance(daemons):
     assert may_fail(facts, "node1") == []
 
 
+def test_a_container_counts_with_its_use_once_that_is_measured(daemons):
+    daemons.configure("db", {"limits.memory": "12GiB"})
+    assert judged(daemons).state is State.DEGRADED
+    daemons.memory(node3=16, used={"db": GIB})
+    assert judged(daemons).state is State.HEALTHY
+
+
 def test_the_designed_margin_counts_memory_and_copies(daemons):
     assert designed.margin(TRIANGLE, moving.read_inventory(daemons)) == "any one host may fail, 3 of 3 cables may fail"
     single_copy = replace(TRIANGLE, ceph=TRIANGLE.ceph.model_copy(update={"replicas": 1}))
