@@ -69,7 +69,7 @@ async def check(cluster: Cluster, way: Route, pool: str) -> None:
 
 async def _check_arrival(host: Host) -> None:
     """Only a QEMU that has received a running guest was started with -incoming."""
-    argv = ["pgrep", "-f", f"qemu-system.* -name {NAME} .*/{PROJECT}_{NAME}/.* -incoming "]
+    argv = ["pgrep", "-f", f"^[^ ]*qemu-system[^ ]* .*-name {NAME} .*/{PROJECT}_{NAME}/.* -incoming "]
     running = await host.query(["incus", "list", "--format=csv", "--columns=s", *_IN_PROJECT])
     if not (await host.query(argv, ok=(0, 1))).ok or running.stdout.strip() != "RUNNING":
         advice = f"On that host: incus info --show-log {' '.join(_IN_PROJECT)}. {_OFF}"

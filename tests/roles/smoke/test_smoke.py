@@ -485,3 +485,14 @@ async def test_a_virtual_machine_that_did_not_arrive_live_fails_the_test(triangl
     with pytest.raises(HostError, match="did not arrive by live migration"):
         await apply(triangle, able)
     assert await verify(triangle, able) != []
+
+
+async def test_the_search_for_the_arrived_machine_does_not_find_its_own_command(triangle, able):
+    await apply(triangle, able)
+    (search,) = (line for line in able["node2"].queried if line.startswith("pgrep -f "))
+    pattern = re.compile(search.removeprefix("pgrep -f "))
+    started = (
+        f"/usr/bin/qemu-system-x86_64 -S -name smoke-vm -pidfile /run/incus/{plan.PROJECT}_smoke-vm/qemu.pid -D log"
+    )
+    commands = (f"{started} -incoming defer", started, f"timeout 20 {search}")
+    assert [bool(pattern.search(command)) for command in commands] == [True, False, False]
