@@ -58,7 +58,7 @@ ALWAYS = (
     "all hosts share this machine's clock and kernel: no clock skew, no kernel upgrade, no kernel crash",
     "disks are files on loop devices: their speed and SMART data mean nothing",
     "no device mapper, which would show the hosts this machine's own volumes: no LVM, no encrypted disks, raw OSDs",
-    "no virtual machines in Incus",
+    "no KVM and no PCI passthrough: virtual machines are emulated, and only on x86-64",
 )
 
 

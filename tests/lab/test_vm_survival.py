@@ -3,6 +3,7 @@
 import os
 import time
 
+import pyrage
 import pytest
 
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
@@ -82,16 +83,14 @@ def test_with_both_cables_cut_nothing_of_the_old_copy_remains(lab, guest):
 
 
 def test_it_boots_from_a_backup_with_its_data(lab, guest, tmp_path):
-    phrase = tmp_path / "phrase"
-    phrase.touch(0o600)
-    phrase.write_text("correct horse battery staple\n")
+    identity, key = pyrage.x25519.Identity.generate(), tmp_path / "key"
+    key.touch(0o600)
+    key.write_text(str(identity))
     before = guest.state()
-    archive = lab.report("backup", lab.topology, "--volumes", f"--out={tmp_path}", f"--passphrase-file={phrase}")[
-        "file"
-    ]
+    backup = lab.report("backup", lab.topology, "--volumes", f"--out={tmp_path}", f"--to={identity.to_public()}")
     guest.assert_clean_volume()
     guest.delete()
-    lab.ok("restore-backup", lab.topology, archive, "--yes", f"--passphrase-file={phrase}")
+    lab.ok("restore-backup", lab.topology, backup["file"], "--yes", f"--age-identity={key}")
     lab.ssh("node1", "incus start vm")
     restored = Guest.reach(lab, "vm")
     booted = restored.state()
