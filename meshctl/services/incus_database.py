@@ -4,9 +4,13 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-from meshctl.host.base import Host
+from tenacity import AsyncRetrying, retry_if_exception, stop_after_delay, wait_random_exponential
+
+from meshctl.errors import CommandError
+from meshctl.host.base import Host, Result
 from meshctl.services import incus as incusapi
 from meshctl.services.instances.inventory import STATEMENTS, Inventory, inventory
+from meshctl.services.onhost import LOCKED, database_is_busy
 from meshctl.services.parsing import parse_output
 
 
@@ -15,9 +19,19 @@ def _command(statements: Sequence[str]) -> list[str]:
     return ["incus", "query", "-X", "POST", "-d", body, "/internal/sql"]
 
 
+def while_busy(host: Host) -> AsyncRetrying:
+    """Return a caller that repeats a command with idempotent SQL while the database is busy."""
+    return AsyncRetrying(
+        retry=retry_if_exception(lambda error: isinstance(error, CommandError) and database_is_busy(error.stderr)),
+        stop=stop_after_delay(LOCKED * host.slow),
+        wait=wait_random_exponential(0.1, max=2),
+        reraise=True,
+    )
+
+
 async def read_inventory(host: Host) -> Inventory:
     """Read all members and instances. Raises CommandError, CommandTimeout, ParseError."""
-    told = await host.query(_command(STATEMENTS), timeout=incusapi.READ)
+    told: Result = await while_busy(host)(host.query, _command(STATEMENTS), timeout=incusapi.READ)
     return parse_output(host.name, ["incus", "query", "-X", "POST", "/internal/sql"], _inventory, told.stdout)
 
 
@@ -27,5 +41,5 @@ def _inventory(output: str) -> Inventory:
 
 
 async def execute(host: Host, *statements: str, reason: str) -> None:
-    """Run statements that change the database, one after the other."""
-    await host.run(_command(statements), reason=reason, timeout=incusapi.CHANGE)
+    """Run idempotent statements that change the database, one after the other."""
+    await while_busy(host)(host.run, _command(statements), reason=reason, timeout=incusapi.CHANGE)

@@ -7,6 +7,7 @@ import http.client
 import json
 import socket
 import subprocess
+import time
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -23,6 +24,13 @@ ANSWER = 5
 """Seconds for a question."""
 OPERATION = 1800
 """Seconds for instances to move, or to start."""
+LOCKED = 30
+"""Seconds for which statements are repeated while Incus' database is busy."""
+
+
+def database_is_busy(error: str) -> bool:
+    """Return whether Incus would repeat a transaction of its own after this error. It does not repeat raw SQL."""
+    return "database is locked" in error or "checkpoint in progress" in error
 
 
 def operated() -> bool:
@@ -85,9 +93,19 @@ class Daemons:
         return seen
 
     def sql(self, *statements: str) -> list[list[Any]]:
-        """The rows of each, as `incus admin sql global` gets them: the API hides what offline members have."""
-        told = self.incus("POST", "/internal/sql", {"database": "global", "query": ";".join(statements)}, ANSWER)
-        return [one["rows"] or [] for one in told["Results"]]
+        """The rows of each, as `incus admin sql global` gets them: the API hides what offline members have.
+
+        The statements must be idempotent, because all are repeated while the database is busy.
+        """
+        body = {"database": "global", "query": ";".join(statements)}
+        deadline = time.monotonic() + self.stretched(LOCKED)
+        while True:
+            try:
+                return [one["rows"] or [] for one in self.incus("POST", "/internal/sql", body, ANSWER)["Results"]]
+            except OSError as error:
+                if not database_is_busy(str(error)) or time.monotonic() > deadline:
+                    raise
+            time.sleep(0.1)
 
     def ceph(self, *commands: dict[str, Any]) -> list[Any]:
         """The monitors' answers, in one session. Nothing is sent after a change that failed."""

@@ -10,6 +10,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, HostsError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus_database import while_busy
 from meshctl.services.virtualization import STATEFUL
 
 from .catalog import Item
@@ -98,7 +99,8 @@ async def _make(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: b
         argv = ["sh", "-c", _REPLACE, "sh", disk.final, disk.draft]
         await host.run(argv, reason="its data takes the place of the empty image", timeout=_REMOVING)
     if item.kind == "instance":
-        await host.run(["incus", "admin", "sql", "global", _as_before(item)], reason=f"the {item} is whole")
+        argv = ["incus", "admin", "sql", "global", _as_before(item)]
+        await while_busy(host)(host.run, argv, reason=f"the {item} is whole")
     elif disks:
         argv = ["incus", "storage", "volume", "unset", "--project", item.project, item.pool, item.name, UNFINISHED]
         await host.run(argv, reason=f"the {item} is whole")
