@@ -62,6 +62,8 @@ class Mover:
             if runs:
                 moving.start(self._daemons, self._one)
         except OSError as error:
+            if not moving.is_stopped(self._daemons, self._one):
+                raise OSError(f"it runs on {target}, but that could not be recorded: {error}") from error
             moving.move(self._daemons, self._one, source, live=False)
             raise OSError(f"it does not start there: {moving.brief(str(error))}") from error
 

@@ -1,6 +1,7 @@
 """Draining and restoring a host, with the real planner and the real mover on a simulated Incus."""
 
 import json
+import sqlite3
 from dataclasses import asdict, dataclass, replace
 
 import pytest
@@ -210,6 +211,25 @@ async def test_an_instance_that_starts_nowhere_else_waits_on_its_host(world):
     assert "db is stopped until node3 is restored: the move to node2 failed: it does not start there" in world.notes[0]
     await world.restore()
     assert (world.on("node3"), world.running, world.marked()) == (["db", "web"], {"web", "db"}, [])
+
+
+def test_an_instance_that_has_started_is_not_moved_back_when_the_database_fails():
+    daemons = IncusDaemons()
+    daemons.database.execute(
+        "CREATE TRIGGER locked BEFORE DELETE ON instances_config BEGIN SELECT RAISE(FAIL, 'locked'); END"
+    )
+    real = daemons.sql
+
+    def sql(*statements):
+        try:
+            return real(*statements)
+        except sqlite3.IntegrityError as error:
+            raise OSError(error) from error
+
+    daemons.sql = sql
+    outcome = mover.handle(daemons, "restart", 1, "node1")
+    assert outcome.error == "it runs on node1, but that could not be recorded: locked"
+    assert (len(daemons.on("node1")), daemons.running) == (1, {"web", "db"})
 
 
 async def test_an_instance_that_does_not_start_again_blocks_no_restoration(world):
