@@ -11,8 +11,12 @@ CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt"
 
 
 def emulated_config(text: str) -> str:
-    """Return the configuration file that Incus wrote, without KVM and without the section of the vsock device."""
-    return re.sub(r'\[device "qemu_vsock"\]\n(.+\n)+', "", text.replace('accel = "kvm"', 'accel = "tcg"'))
+    """Return the configuration file that Incus wrote, without KVM, VGA and the section of the vsock device.
+
+    With an emulated CPU, QEMU deadlocks when it refreshes the VGA display while the firmware resets that device.
+    """
+    text = text.replace('accel = "kvm"', 'accel = "tcg"').replace('"virtio-vga"', '"virtio-gpu-pci"')
+    return re.sub(r'\[device "qemu_vsock"\]\n(.+\n)+', "", text)
 
 
 def emulated_arguments(arguments: list[str]) -> list[str]:

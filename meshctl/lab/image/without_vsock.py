@@ -18,7 +18,7 @@ import struct
 import sys
 from contextlib import suppress
 
-_IOCTL, _SOCKET, _BIND, _GETSOCKNAME, _PRLIMIT, _SECCOMP = 16, 41, 49, 51, 302, 317
+_IOCTL, _SOCKET, _BIND, _GETSOCKNAME, _SETRLIMIT, _PRLIMIT, _SECCOMP = 16, 41, 49, 51, 160, 302, 317
 _X86_64 = 0xC000003E
 _AF_VSOCK, _SET_GUEST_CID, _MEMLOCK = 40, 0x4008AF60, 8
 _HOST_CID, _PORT = 2, 8443
@@ -56,6 +56,7 @@ def _install_filter() -> int:
         *_rule(_GETSOCKNAME, 0, _LISTENER, _NOTIFY),
         *_rule(_PRLIMIT, 2, 0, _ALLOW),  # without a new limit the call only reads
         *_rule(_PRLIMIT, 1, _MEMLOCK, _SUCCEED),
+        *_rule(_SETRLIMIT, 0, _MEMLOCK, _SUCCEED),  # the call that Debian 12's Incus uses
         (_RETURN, 0, 0, _ALLOW),
     ]
     code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *line) for line in program))
