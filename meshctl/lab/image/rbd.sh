@@ -66,7 +66,7 @@ attach() {
     [[ -e /dev/loop-control ]] || mknod /dev/loop-control c 10 237
     while ((tries--)); do
         number=$(losetup --find | tr -dc 0-9) device=/dev/rbd$number
-        [[ -e $device ]] || mknod -m 600 "$device" b 7 "$number" || return
+        [[ -e $device ]] || mknod -m 600 "$device" b 7 "$number" || [[ -e $device ]] || return # or another map was faster
         losetup "${access[@]}" "$device" "$here/image" 2>"$here/error" && break # or another host was faster
     done
     ((tries >= 0)) || { cat "$here/error" >&2 && return 1; }
