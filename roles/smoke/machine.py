@@ -8,6 +8,7 @@ from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services import virtualization
+from meshctl.services.instances import moving
 
 from .plan import PROJECT
 
@@ -87,6 +88,6 @@ async def _incus(host: Host, reason: str, verb: str, *options: str) -> None:
     try:
         await host.run(["incus", verb, "-q", *_IN_PROJECT, *options], reason=reason, timeout=START)
     except CommandError as error:
-        said = " ".join(error.stderr.split())[-400:]
+        said = moving.brief(error.stderr)[-400:]
         advice = f"On that host: incus info --show-log {' '.join(_IN_PROJECT)}; journalctl -u meshctl-instances. {_OFF}"
         raise HostError(host.name, f"`incus {verb}` of a virtual machine failed: {said}", advice=advice) from error
