@@ -19,11 +19,11 @@ def _command(statements: Sequence[str]) -> list[str]:
     return ["incus", "query", "-X", "POST", "-d", body, "/internal/sql"]
 
 
-def while_busy(host: Host) -> AsyncRetrying:
+def while_busy() -> AsyncRetrying:
     """Return a caller that repeats a command with idempotent SQL while the database is busy."""
     return AsyncRetrying(
         retry=retry_if_exception(lambda error: isinstance(error, CommandError) and database_is_busy(error.stderr)),
-        stop=stop_after_delay(LOCKED * host.slow),
+        stop=stop_after_delay(LOCKED),
         wait=wait_random_exponential(0.1, max=2),
         reraise=True,
     )
@@ -31,7 +31,7 @@ def while_busy(host: Host) -> AsyncRetrying:
 
 async def read_inventory(host: Host) -> Inventory:
     """Read all members and instances. Raises CommandError, CommandTimeout, ParseError."""
-    told: Result = await while_busy(host)(host.query, _command(STATEMENTS), timeout=incusapi.READ)
+    told: Result = await while_busy()(host.query, _command(STATEMENTS), timeout=incusapi.READ)
     return parse_output(host.name, ["incus", "query", "-X", "POST", "/internal/sql"], _inventory, told.stdout)
 
 
@@ -42,4 +42,4 @@ def _inventory(output: str) -> Inventory:
 
 async def execute(host: Host, *statements: str, reason: str) -> None:
     """Run idempotent statements that change the database, one after the other."""
-    await while_busy(host)(host.run, _command(statements), reason=reason, timeout=incusapi.CHANGE)
+    await while_busy()(host.run, _command(statements), reason=reason, timeout=incusapi.CHANGE)

@@ -92,6 +92,7 @@ def test_above_the_hosts_nobody_sleeps() -> None:
             (
                 "meshctl/host/",
                 "meshctl/cli/",
+                "meshctl/services/onhost.py",
                 "roles/healing/agent/",
                 "roles/instances/guard/",
                 "roles/monitoring/exporter/",

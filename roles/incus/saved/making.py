@@ -100,7 +100,7 @@ async def _make(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: b
         await host.run(argv, reason="its data takes the place of the empty image", timeout=_REMOVING)
     if item.kind == "instance":
         argv = ["incus", "admin", "sql", "global", _as_before(item)]
-        await while_busy(host)(host.run, argv, reason=f"the {item} is whole")
+        await while_busy()(host.run, argv, reason=f"the {item} is whole")
     elif disks:
         argv = ["incus", "storage", "volume", "unset", "--project", item.project, item.pool, item.name, UNFINISHED]
         await host.run(argv, reason=f"the {item} is whole")
