@@ -50,6 +50,16 @@ def test_smoke_test_left_nothing_behind(cluster: Lab) -> None:
     assert projects == ["/1.0/projects/default"]
 
 
+def parsed(answer):
+    """Parse an answer of Incus, which lists its instance and storage drivers and their versions in a random order."""
+
+    def ordered(found):
+        lists = found.keys() & {"driver", "driver_version", "storage", "storage_version"}
+        return found | {key: sorted(found[key].split(" | ")) for key in lists}
+
+    return json.loads(answer or "0", object_hook=ordered)
+
+
 def test_a_batch_reads_from_incus_what_its_client_does(cluster: Lab) -> None:
     paths = ["/1.0", "/1.0?target=node2", incus.DEFAULT_PROFILE, "/1.0/network-acls", "/1.0/profiles/none"]
     answers: dict[int, batch.Answer] = {}
@@ -58,7 +68,7 @@ def test_a_batch_reads_from_incus_what_its_client_does(cluster: Lab) -> None:
     for number, path in enumerate(paths):
         real, own = cluster.there("node1", f"incus query '{path}'"), answers[number]
         assert (own.status, own.stderr.decode()) == (real.returncode, real.stderr)
-        assert json.loads(own.stdout or "0") == json.loads(real.stdout or "0")
+        assert parsed(own.stdout) == parsed(real.stdout)
         assert b"\t" not in own.stdout, "the client was started"
 
 
