@@ -22,7 +22,7 @@ RESTORE_TIMEOUT = 600.0
 
 
 class Action(StrEnum):
-    """What maintenance does with an instance."""
+    """The ways in which an evacuation or a restoration handles an instance."""
 
     LIVE = "live"
     RESTART = "restart"

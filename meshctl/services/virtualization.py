@@ -24,7 +24,7 @@ LOOK = ("sh", "-c", _LOOK, "sh", *FIRMWARE)
 
 @dataclass(frozen=True, slots=True)
 class Support:
-    """What a host has for virtual machines."""
+    """The CPU features, the KVM device and the UEFI firmware that were found on a host."""
 
     vendor: str = ""
     extensions: bool = False

@@ -25,7 +25,7 @@ def pauses(guests, found):
     commands = ([*inside, "ping", "-nD", "-i0.02", one.address] for one in guests)
     logs = [os.memfd_create("pings") for _ in guests]
     pings = [subprocess.Popen(argv, stdout=log) for argv, log in zip(commands, logs, strict=True)]
-    time.sleep(1)
+    time.sleep(1)  # a pause is measured between two answers, so there must be one before it and one after it
     yield
     time.sleep(3)
     for ping, log in zip(pings, logs, strict=True):

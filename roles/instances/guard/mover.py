@@ -29,7 +29,7 @@ GUARD = 180
 
 @dataclass
 class Outcome:
-    """What happened to the instance."""
+    """The result of one action, which the controller reads from a file."""
 
     error: str = ""
     killed: bool = False
@@ -74,7 +74,8 @@ class Mover:
             moving.move(self._daemons, self._one, target, live=True)
         except OSError as error:
             failure = self._await_guard()
-            if not failure or (failure == earlier and str(error).startswith("Incus: ")):  # Incus refused to begin
+            rejected = failure == earlier and str(error).startswith("Incus: ")
+            if rejected or not failure:  # the guard has no reason for a migration that does not begin
                 failure = moving.brief(str(error))
             if moving.is_stopped(self._daemons, self._one):
                 self.start()
