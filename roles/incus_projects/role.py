@@ -29,7 +29,7 @@ class IncusProjectsRole(Role):
 
     name: ClassVar[str] = "incus_projects"
     summary: ClassVar[str] = "Incus' projects and profiles, and the certificates that may use them"
-    needs: ClassVar[frozenset[str]] = frozenset({"incus_pools", "incus_network"})
+    needs: ClassVar[frozenset[str]] = frozenset({"incus_pools", "incus_network", "instances"})
     scope: ClassVar[Scope] = Scope.CLUSTER
 
     @property

@@ -60,18 +60,14 @@ def _statements(machines: Sequence[Instance]) -> list[str]:
     return [snapshots, *(marks.set_key(one.id, STATEFUL, "false") for one in machines)]
 
 
-async def _set(host: Host, cluster: Cluster, project: str, attempts: int = 4) -> None:
-    """Other roles add their devices to the profile at the same time; the later of two changes is refused."""
+async def _set(host: Host, cluster: Cluster, project: str) -> None:
     argv = ["incus", "profile", "set", "--project", project, "default", f"{STATEFUL}=true"]
     try:
         await host.run(argv, reason="new virtual machines can migrate live", timeout=_SECONDS)
     except CommandError as error:
-        if "profile change still saved" in error.stderr:  # an instance is busy or broken; the key changes none
-            cluster.note(f"the default profile of {project} has {STATEFUL} now. Incus says: {error.stderr.strip()}")
-        elif attempts > 1 and "ETag" in error.stderr:
-            await _set(host, cluster, project, attempts - 1)
-        else:
+        if "profile change still saved" not in error.stderr:  # an instance is busy or broken; the key changes none
             raise
+        cluster.note(f"the default profile of {project} has {STATEFUL} now. Incus says: {error.stderr.strip()}")
 
 
 @parser

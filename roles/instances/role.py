@@ -38,7 +38,8 @@ class InstancesRole(Role):
 
     name: ClassVar[str] = "instances"
     summary: ClassVar[str] = "instances are placed by free memory, and virtual machines migrate live under a guard"
-    needs: ClassVar[frozenset[str]] = frozenset({"incus"})
+    needs: ClassVar[frozenset[str]] = frozenset({"incus_network", "incus_storage"})
+    """Both change Incus' configuration or its default profile. Of two simultaneous changes, Incus may lose one."""
     carries: ClassVar[bool] = False
     poll: ClassVar[float] = 0.5
 
