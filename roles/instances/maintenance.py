@@ -81,13 +81,13 @@ async def bring_back(node: Node, host: Host, cluster: Cluster) -> None:
     if _need_ceph(found, (one.instance for one in moves if one.instance.should_run)):
         await movers.prove_mapping(host)
     errors = await movers.carry_out(moves)
-    for one in plan:
+    failed = [one for one in (await read_inventory(host)).instances if one.id in errors] if errors else []
+    arrived = {one.id for one in failed if one.member == node.name}
+    for one in (one for one in plan if one.instance.id not in arrived):
         if why := errors.get(one.instance.id, one.move.reason if one.move.action is Action.STAY else ""):
             again = f"`meshctl restore {cluster.topology.source} {node.name}` tries again"
             cluster.note(f"{one.instance} stays on {one.move.host} instead of returning to {node.name}: {why}. {again}")
-    if errors:
-        stopped = (one for one in (await read_inventory(host)).instances if one.id in errors)
-        await movers.start([one for one in stopped if one.config.get(marks.START) == marks.PENDING])
+    await movers.start([one for one in failed if one.config.get(marks.START) == marks.PENDING])
 
 
 def _need_ceph(found: Inventory, instances: Iterable[Instance]) -> bool:

@@ -21,6 +21,7 @@ class IncusDaemons:
         weakref.finalize(self, self.database.close)
         self.database.executescript(Path(__file__).with_name("incus.sql").read_text())
         self.done, self.failing, self.running = [], set(), {"web", "db"}
+        self.unconnected = []
 
     def add(self, name, member, *, vm=False, running=True, config=None, devices=None):
         """Add an instance with the default profile. A virtual machine can migrate live unless `config` differs."""
@@ -84,6 +85,10 @@ class IncusDaemons:
 
     def incus(self, method, path, body=None, seconds=0):
         parts, target = urlsplit(path).path.split("/"), parse_qs(urlsplit(path).query).get("target")
+        if parts[2:] == []:
+            if self.unconnected:
+                raise OSError(self.unconnected.pop())
+            return {}
         if parts[2] == "cluster":
             self.does(body["action"])
             self.sql("UPDATE nodes SET state = 0")

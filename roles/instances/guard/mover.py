@@ -25,6 +25,9 @@ PROVE_MAPPING = "map"
 
 GUARD = 180
 """Seconds for the guard to prepare a virtual machine for a migration, or to recover it after one that failed."""
+CONNECTED = 120
+"""Seconds for this host's Incus to connect to a member that has just returned. It does so at its next heartbeat."""
+_NOT_CONNECTED = ("Server isn't ready yet", "Missing event connection")
 
 
 @dataclass
@@ -54,6 +57,7 @@ class Mover:
 
     def restart(self, target: str) -> None:
         """Stop the instance, move it, and start it if it ran. After a failure it waits, stopped, where it was."""
+        self._await_target(target)
         source = self._one.member
         runs = self._one.config.get(marks.START) == marks.PENDING or not moving.is_stopped(self._daemons, self._one)
         self.stop()
@@ -69,6 +73,7 @@ class Mover:
 
     def live(self, target: str) -> None:
         """Move the running virtual machine. After a failure, wait until the guard has recovered it."""
+        self._await_target(target)
         earlier = self._await_guard()
         try:
             moving.move(self._daemons, self._one, target, live=True)
@@ -81,6 +86,19 @@ class Mover:
                 self.start()
                 raise OSError(f"{failure}; it stopped during the migration, and was started again") from error
             raise OSError(failure) from error
+
+    def _await_target(self, target: str) -> None:
+        """Wait until Incus forwards requests to the target. Before that it moves an instance, but cannot start it."""
+        deadline = time.monotonic() + self._daemons.stretched(CONNECTED)
+        while True:
+            try:
+                self._daemons.incus("GET", f"/1.0?target={target}", seconds=CONNECTED)
+            except OSError as error:
+                if not any(words in str(error) for words in _NOT_CONNECTED) or time.monotonic() > deadline:
+                    raise
+                time.sleep(0.5)
+            else:
+                return
 
     def _await_guard(self) -> str:
         """Wait until the volume is ready or unmounted, and return why the last migration failed."""

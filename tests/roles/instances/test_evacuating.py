@@ -213,6 +213,19 @@ async def test_an_instance_that_starts_nowhere_else_waits_on_its_host(world):
     assert (world.on("node3"), world.running, world.marked()) == (["db", "web"], {"web", "db"}, [])
 
 
+def test_a_move_waits_until_incus_has_connected_to_a_member_that_has_returned():
+    daemons = IncusDaemons()
+    daemons.unconnected = ["Incus: Server isn't ready yet"]
+    assert mover.handle(daemons, "restart", 1, "node1").error == ""
+    assert (daemons.unconnected, len(daemons.on("node1")), daemons.running) == ([], 1, {"web", "db"})
+
+
+def test_an_instance_is_not_stopped_for_a_target_that_cannot_be_reached():
+    daemons = IncusDaemons()
+    daemons.unconnected = ["Incus: connection refused"]
+    assert (mover.handle(daemons, "restart", 1, "node1").error, daemons.done) == ("connection refused", [])
+
+
 def test_an_instance_that_has_started_is_not_moved_back_when_the_database_fails():
     daemons = IncusDaemons()
     daemons.database.execute(
