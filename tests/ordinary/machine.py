@@ -44,8 +44,10 @@ _GIB = 24
 
 # Random addresses make QEMU translate a program anew for each start; the rest costs emulated CPUs time for nothing.
 _COMMAND_LINE = f"root=LABEL={_LABEL} rw console=ttyS0 mitigations=off norandmaps audit=0 panic=10"
-# Without cmpxchg16b, whose flags QEMU 7.2 gets wrong now and then: Linux dies of it.
-_CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,-cx16"
+# QEMU 7.2 now and then gets the flags of cmpxchg16b wrong, and Linux dies of it. So the kernel must not use that
+# instruction. The CPU keeps it, because the QEMU of the lab's hosts crashes without it.
+_COMMAND_LINE += " clearcpuid=cx16"
+_CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+cx16"
 
 # A firewall as its owner wrote it: the machine answers pings and SSH, and forwards nothing.
 _FIREWALL = """#!/usr/sbin/nft -f
