@@ -59,6 +59,9 @@ async def check(cluster: Cluster, way: Route, pool: str) -> None:
     await _incus(host, "whether virtual machines start", "start")
 
     async def silent() -> str:
+        if await _status(host) == "STOPPED":
+            advice = f"On that host: incus info --show-log {' '.join(_IN_PROJECT)}; journalctl -k -g qemu. {_OFF}"
+            raise HostError(host.name, f"{NAME} stopped before it reached its firmware", advice=advice)
         said = await host.query(["incus", "console", "--show-log", *_IN_PROJECT], ok=(0, 1))
         return "" if _FIRMWARE in said.stdout else said.stderr.strip() or "its console shows no firmware"
 
@@ -71,12 +74,14 @@ async def check(cluster: Cluster, way: Route, pool: str) -> None:
 async def _check_arrival(host: Host) -> None:
     """Only a QEMU that has received a running guest was started with -incoming."""
     argv = ["pgrep", "-f", f"^[^ ]*qemu-system[^ ]* .*-name {NAME} .*/{PROJECT}_{NAME}/.* -incoming "]
-    running = await host.query(["incus", "list", "--format=csv", "--columns=s", *_IN_PROJECT])
-    if not (await host.query(argv, ok=(0, 1))).ok or running.stdout.strip() != "RUNNING":
+    status = await _status(host)
+    if not (await host.query(argv, ok=(0, 1))).ok or status != "RUNNING":
         advice = f"On that host: incus info --show-log {' '.join(_IN_PROJECT)}. {_OFF}"
-        raise HostError(
-            host.name, f"{NAME} did not arrive by live migration: it is {running.stdout.strip()}", advice=advice
-        )
+        raise HostError(host.name, f"{NAME} did not arrive by live migration: it is {status}", advice=advice)
+
+
+async def _status(host: Host) -> str:
+    return (await host.query(["incus", "list", "--format=csv", "--columns=s", *_IN_PROJECT])).stdout.strip()
 
 
 async def discard(host: Host, reason: str) -> None:

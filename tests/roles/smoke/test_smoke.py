@@ -487,6 +487,12 @@ async def test_a_virtual_machine_that_did_not_arrive_live_fails_the_test(triangl
     assert await verify(triangle, able) != []
 
 
+async def test_a_virtual_machine_that_crashes_is_not_waited_for(triangle, able):
+    able["node3"].on("incus list *", "STOPPED\n")
+    with pytest.raises(HostError, match="stopped before it reached its firmware"):
+        await apply(triangle, able)
+
+
 async def test_the_search_for_the_arrived_machine_does_not_find_its_own_command(triangle, able):
     await apply(triangle, able)
     (search,) = (line for line in able["node2"].queried if line.startswith("pgrep -f "))
