@@ -11,7 +11,7 @@ words=() pool=rbd user=admin cluster=ceph options='' readonly=off format=plain
 parse() {
     while (($#)); do
         case $1 in
-            --id | --user | --pool | -p | --cluster | --options | -o | --format) set -- "$1=$2" "${@:3}" ;;
+            --id | --user | --pool | -p | --cluster | --options | -o | --format | --size | -s) set -- "$1=$2" "${@:3}" ;;
         esac
         case $1 in
             --id=* | --user=*) user=${1#*=} ;;
@@ -88,6 +88,14 @@ unmap() {
     fi
 }
 
+# The kernel's driver follows an image that is resized. The file and the loop device have to be told.
+follow_size() {
+    local name=${here##*/} size
+    [[ -s $here/device ]] || return 0
+    size=$("$real" --id "$user" --cluster "$cluster" info --format json "${name/\%//}" | grep -oP '"size":\K\d+') &&
+        truncate -s "$size" "$here/image" && losetup --set-capacity "$(<"$here/device")"
+}
+
 # First the loop device, so that it has written everything when the daemon ends.
 end() {
     local name pid
@@ -134,5 +142,6 @@ case ${words[0]} in
         fi
         "${words[0]}"
         ;;
+    resize) "$real" "$@" && find_mapping && follow_size ;;
     *) exec "$real" "$@" ;;
 esac
