@@ -143,6 +143,7 @@ class Migrations:
         one.volume.publish(MOVING)
         one.volume.quieten(self._daemons)
         one.volume.divert_tpm(self._daemons)
+        one.volume.hold_variables()
         one.volume.flush()
         if watched or one.source_seen is not None:
             one.volume.keep_copy(self._daemons)
@@ -196,6 +197,7 @@ class Migrations:
         if outgoing and outgoing.qemu == qemu:
             self._undo(one, outgoing)
         one.volume.restore_tpm(self._daemons)
+        one.volume.release_variables()
         for port in reconnecting.disconnected(self._daemons, one.instance):
             reconnecting.reconnect(self._daemons, one.instance, port)
         one.volume.quieten(self._daemons)

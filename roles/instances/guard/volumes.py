@@ -16,6 +16,9 @@ from meshctl.services.onhost import Daemons
 STATE = Path("/run/meshctl-instances")
 """The guard's directory. It has a file with the state of each volume, and the copies made for migrations."""
 
+RUN = Path("/run/incus")
+_HELD = "meshctl-variables.held"
+
 READY, MOVING = "ready", "moving"
 """The first word of a state file. After READY follows why the last migration failed, if it did."""
 
@@ -44,7 +47,7 @@ class Volume:
     def qemu(self) -> int:
         """Return the process id of the virtual machine's QEMU on this host, or 0 until that has become a daemon."""
         try:
-            pid = int(Path(f"/run/incus/{self.name}/qemu.pid").read_text())
+            pid = int((RUN / self.name / "qemu.pid").read_text())
             is_qemu = b"qemu-system" in Path(f"/proc/{pid}/cmdline").read_bytes()
             return pid if is_qemu and Path(f"/proc/{pid}/fd/1").readlink() == Path("/dev/null") else 0
         except (FileNotFoundError, ProcessLookupError, ValueError):
@@ -83,6 +86,31 @@ class Volume:
         for directory in self._tpm_directories(diverted=True):
             daemons.run("sh", "-c", _RESTORE, "sh", directory)
 
+    def hold_variables(self) -> None:
+        """Keep Incus 7.0.2 from copying the UEFI variables from its run directory to the volume when QEMU exits here.
+
+        It skips a symbolic link. The name must never be missing, or it deletes the file on the volume.
+        """
+        file, held = self._variables()
+        if file.is_file() and not file.is_symlink():
+            link = held.with_suffix(".link")
+            for stale in (held, link):
+                stale.unlink(missing_ok=True)
+            held.hardlink_to(file)
+            link.symlink_to(held.name)
+            link.replace(file)
+
+    def release_variables(self) -> None:
+        """Undo `hold_variables` for a virtual machine that has stayed."""
+        file, held = self._variables()
+        if file.is_symlink():
+            held.replace(file)
+
+    def _variables(self) -> tuple[Path, Path]:
+        """Return Incus' working copy of the UEFI variables, which older versions lack, and its name while held."""
+        name = Path(self.mount_point, "qemu.nvram").resolve().name
+        return RUN / self.name / name, RUN / self.name / _HELD
+
     def _tpm_directories(self, *, diverted: bool) -> list[str]:
         return [str(one) for one in Path(self.mount_point).glob("tpm.*") if one.is_mount() == diverted]
 
@@ -111,6 +139,7 @@ class Volume:
     def forget(self) -> None:
         """Remove the files of a volume that is not mounted here any more."""
         state_file(self.name).unlink(missing_ok=True)
+        (RUN / self.name / _HELD).unlink(missing_ok=True)
         self._copy.unlink(missing_ok=True)
 
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from meshctl.roles.instances.guard import publishing
+from meshctl.roles.instances.guard import publishing, volumes
 from meshctl.roles.instances.guard.migrations import PROGRESS, STALLED, Migrations
 from meshctl.services.instances import capacity, moving
 from meshctl.services.instances.capacity import GIB, MIB, Reservation
@@ -31,7 +31,7 @@ class Volume:
         self.state = state.strip()
 
     def __getattr__(self, name):
-        return lambda _daemons: self.steps.append(name)
+        return lambda *_daemons: self.steps.append(name)
 
 
 class World(IncusDaemons):
@@ -82,7 +82,7 @@ def test_idle_volumes_are_flushed_without_a_question_to_incus(world):
 def test_the_volume_is_flushed_and_copied_when_a_migration_begins_and_then_left_alone(world):
     world.migrate("vm")
     world.passes(10 * STALLED, sending=PROGRESS // 10)
-    assert world.volumes[0].steps == ["flush", "quieten", "divert_tpm", "flush", "keep_copy"]
+    assert world.volumes[0].steps == ["flush", "quieten", "divert_tpm", "hold_variables", "flush", "keep_copy"]
     assert (world.volumes[0].state, world.done) == ("moving", [])
 
 
@@ -96,7 +96,7 @@ def test_a_migration_whose_target_failed_is_cancelled_and_undone_before_anything
     world.operations.clear()
     world.volumes[0].steps.clear()
     world.passes(1)
-    assert world.volumes[0].steps == ["restore_copy", "restore_tpm", "quieten", "empty_journal"]
+    assert world.volumes[0].steps == ["restore_copy", "restore_tpm", "release_variables", "quieten", "empty_journal"]
     assert world.volumes[0].state == "ready node2: no memory"
 
 
@@ -156,3 +156,19 @@ def test_what_a_host_publishes_is_read_back():
 )
 def test_limits_are_read_as_incus_reads_them(limit, size):
     assert capacity.limit_in_bytes(limit, 16 * GIB) == size
+
+
+@pytest.mark.parametrize("mirrored", [True, False], ids=["incus7", "incus6"])
+def test_the_working_copy_of_the_uefi_variables_is_a_link_during_a_migration(tmp_path, monkeypatch, mirrored):
+    monkeypatch.setattr(volumes, "RUN", tmp_path)
+    (tmp_path / "vm").mkdir()
+    (tmp_path / "qemu.nvram").symlink_to("OVMF_VARS.fd")
+    volume, file = volumes.Volume("/dev/rbd0", str(tmp_path), "vm"), tmp_path / "vm/OVMF_VARS.fd"
+    with (file if mirrored else tmp_path / "OVMF_VARS.fd").open("w") as qemu:
+        volume.hold_variables()
+        volume.hold_variables()
+        assert file.is_symlink() == mirrored
+        qemu.write("written meanwhile")
+    volume.release_variables()
+    left = [(one.name, one.is_symlink(), one.read_text()) for one in (tmp_path / "vm").iterdir()]
+    assert left == [("OVMF_VARS.fd", False, "written meanwhile")] * mirrored
