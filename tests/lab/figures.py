@@ -77,5 +77,5 @@ def phases(lab: Lab, command: str, runs: int = 1) -> tuple[dict[str, Interval], 
     """Each host's cycle, and when its instances moved."""
     at = steps(lab, command, runs)
     cycles = {n: Interval(at[f"survives@{n}"].start, at[f"healthy@{n}"].end) for n in NODES}
-    moves = {n: (at[f"incus.drain@{n}"], at[f"incus.restore@{n}"]) for n in NODES}
+    moves = {n: (at[f"instances.drain@{n}"], at[f"instances.restore@{n}"]) for n in NODES}
     return cycles, {n: [Interval(one.start - 1, one.end + 5) for one in own] for n, own in moves.items()}
