@@ -37,7 +37,7 @@ class HealingRole(Role):
         return {resident.unit_file(UNIT): text(unit), **resident.program(agent, FOLDER, instances)}
 
     async def foresee(self, cluster: Cluster) -> None:
-        """Let a host that was lost take its instances back: Incus' gate would wait for what the run's lock prevents."""
+        """Let a host that was lost return to service first. Incus' gate waits for that, and the run's lock stops it."""
         if self.topology.heals:
             await let_return(cluster)
 
