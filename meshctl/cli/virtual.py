@@ -1,5 +1,5 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
-"""Commands that take Ceph off a host or a disk, and don't know OSDs in virtual machines."""
+"""Refuse the commands that replace or remove OSDs, which cannot handle OSDs in virtual machines."""
 
 from typing import TYPE_CHECKING
 

@@ -40,6 +40,9 @@ class Daemons:
 
     there: Callable[[Topology], bool] = _always
     """Whether a cluster has them at all."""
+    guests_of: Callable[[Node], bool] | None = None
+    """For daemons in virtual machines: whether a host has such machines. Their packages are not the host's, so
+    `restart` is always called, also after a release upgrade, and has to check by itself whether they are outdated."""
 
     def has(self, unit: str) -> bool:
         """Whether a unit is one of them."""

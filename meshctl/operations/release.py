@@ -21,7 +21,7 @@ from meshctl.operations import power, reboot
 from meshctl.operations.maintenance import leftovers, returns
 from meshctl.operations.operation import Operation, Parts, Session
 from meshctl.operations.release_checks import Outlook, Outlooks, blockers, notes, previous, strangers, target
-from meshctl.operations.upgrade import as_json, carriers, finalizing, refuse
+from meshctl.operations.upgrade import as_json, carriers, finalizing, in_guests, refuse
 from meshctl.operations.versions import upgrades, wanted
 from meshctl.services import distributions
 from meshctl.services.apt import release as apt
@@ -45,7 +45,7 @@ class UpgradeRelease(Operation):
         first = [] if any(one.standing.begun for one in self.outlooks.values()) else leftovers(roles, nodes)
         fetching = [on(node, "fetch", self._fetch) for node in going]
         each = [self._steps(session, node, last=node is going[-1]) for node in going]
-        last = in_turn(returns(roles, nodes), finalizing(roles, nodes[0]))
+        last = in_turn(returns(roles, nodes), in_guests(roles, nodes), finalizing(roles, nodes[0]))
 
         parts = Parts(session, [part for part in (first, fetching, *each, last) if part])
         report = await parts.run()
@@ -155,5 +155,7 @@ def runbook(roles: Sequence[Role], nodes: Sequence[Node], outlooks: Outlooks, ne
         offer = outlooks[node.name].offer
         count = f"{len(upgrades(offer))} packages" if offer.packages else "the rest of its packages"
         found.append(f"{node.name}: drain it, {count} of {new.title}, reboot, every gate, instances return")
+    guests = [one for layer in layers(roles, Upgrade) for one in layer.offers.daemons if one.guests_of]
+    found += [f"{one.name}, one by one: {one.does}" for one in guests if one.there(roles[0].topology)]
     able = [layer.name for layer in layers(roles, Upgrade) if layer.offers.finalize]
     return [*found, f"what only new versions can: {', '.join(able)}"]

@@ -48,7 +48,7 @@ class UpgradeCluster(Operation):
         # After an interrupted run, members may wait for each other, and no gate passes before their versions are equal.
         first = (new, at_once, old, one_by_one) if _begun(roles, self.offers) else (old, new, at_once, one_by_one)
         drained = {node.name: reboot.steps(roles, node, on(node, "restart", restart_carriers(roles))) for node in nodes}
-        last = in_turn(returns(roles, nodes), finalizing(roles, nodes[0]))
+        last = in_turn(returns(roles, nodes), in_guests(roles, nodes), finalizing(roles, nodes[0]))
 
         before = self.before(nodes)
         parts = Parts(session, [part for part in (before, *first, *drained.values(), last) if part])
@@ -102,8 +102,10 @@ def runbook(roles: Sequence[Role], offers: Offers) -> list[str]:
     """What an upgrade would do, in its order; nothing when there is nothing to do."""
     hosts = [name for name, offer in offers.items() if upgrades(offer) or offer.unfinished]
     found = [f"packages on {', '.join(hosts)}, one by one: the daemons continue with the old code"] if hosts else []
-    for daemons in sorted(_daemons(roles), key=lambda one: (not one.together, one.restart is None)):
+    for daemons in sorted(_daemons(roles), key=lambda one: (not one.together, bool(one.guests_of), not one.restart)):
         names = [name for name, offer in offers.items() if _concerns(daemons, offer)]
+        if daemons.guests_of:
+            names = [name for name in names if daemons.guests_of(roles[0].topology.node(name))]
         if names:
             how = "at once" if daemons.together else "one by one"
             found.append(f"{daemons.name} on {', '.join(names)}, {how}: {daemons.does}")
@@ -126,6 +128,19 @@ def restarts(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool) -> 
             for daemons in layer.offers.daemons
             if daemons.restart and daemons.together is at_once and daemons.there(layer.role.topology)
             for node in (nodes[:1] if at_once else nodes)
+            if not daemons.guests_of
+        )
+    )
+
+
+def in_guests(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
+    """Upgrade the daemons that run in virtual machines, host by host, after all daemons of the hosts."""
+    return in_turn(
+        *(
+            on(node, daemons.name, daemons.restart)
+            for daemons in _daemons(roles)
+            for node in nodes
+            if daemons.restart and daemons.guests_of and daemons.guests_of(node)
         )
     )
 

@@ -282,7 +282,9 @@ class Topology(Settings):
 
     def devices(self, node: str) -> tuple[str, ...]:
         """Everything that the cluster takes on a host: disks for OSDs, for their databases, for Incus' own pools."""
-        ceph = (path for disk in self.node(node).disks for path in (disk.path, disk.db) if path)
+        host = self.node(node)
+        visible = (*host.disks, *(disk for disk in host.vm_disks if not disk.pci))  # a PCI device leaves its host
+        ceph = (path for disk in visible for path in (disk.path, disk.db) if path)
         return tuple(dict.fromkeys((*ceph, *self.pool_disks(node))))
 
     @property

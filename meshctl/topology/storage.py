@@ -33,7 +33,8 @@ class Disk(Section):
     osds: int = Field(1, ge=1, le=8, description="OSDs that share it, for fast NVMes. Needs the device mapper.")
     vm: Address | None = Field(
         None,
-        description="Address of a virtual machine that gets the whole NVMe and runs its OSD. Needs KVM and an IOMMU.",
+        description="Address of a virtual machine that gets the disk and runs its OSD. Needs KVM. An NVMe that is "
+        "named /dev/disk/by-path/pci-…-nvme-1 is passed through as a PCI device, which also needs an IOMMU.",
     )
 
     @property

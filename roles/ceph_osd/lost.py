@@ -6,10 +6,11 @@ from collections.abc import Collection, Sequence
 from meshctl.contract.membership import FAILURE_DETECTION, despite_errors
 from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
+from meshctl.services import osd_outage
 from meshctl.services.disks import DiskFacts
 from meshctl.services.parsing import parse_output, parser
 
-from . import maintenance, purge
+from . import purge
 from .disks import MOVED, first_empty
 from .parse import Known
 
@@ -58,7 +59,7 @@ async def remove_lost(host: Host, osds: Sequence[int], keep: Collection[int] = (
     """
     names = ", ".join(f"osd.{osd}" for osd in osds)
     try:
-        served = despite_errors(lambda: maintenance.waiting(host, osds))
+        served = despite_errors(lambda: osd_outage.waiting(host, osds))
         await host.until(f"placement groups without {names}", served, timeout=FAILURE_DETECTION)
     except WaitError as error:
         raise RefusedError(

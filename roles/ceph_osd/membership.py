@@ -9,13 +9,14 @@ from meshctl.contract.maintenance import any_other_host
 from meshctl.contract.membership import BACKFILL_TIMEOUT, FAILURE_DETECTION, Membership, despite_errors
 from meshctl.errors import ConnectError, ConnectionLost, RefusedError, WaitError
 from meshctl.host.base import Host
+from meshctl.services import osd_outage
 from meshctl.services.ceph import CONFIG_DUMP, Command, Setting, ask, tell
 from meshctl.services.disks import read_disks
 from meshctl.services.osdmap import buckets, osds_by_uuid
 from meshctl.services.parsing import parser
 from meshctl.topology import Node
 
-from . import maintenance, parse, purge
+from . import parse, purge
 
 NEARFULL = 0.85
 """Ceph warns beyond this share of an OSD (mon_osd_nearfull_ratio)."""
@@ -53,17 +54,17 @@ async def wait_recovered(node: Node, host: Host, cluster: Cluster) -> None:
     del host
     other = any_other_host(node, cluster)
     await other.until(
-        "clean placement groups", despite_errors(lambda: maintenance.unclean(other)), timeout=BACKFILL_TIMEOUT, every=1
+        "clean placement groups", despite_errors(lambda: osd_outage.unclean(other)), timeout=BACKFILL_TIMEOUT, every=1
     )
 
 
 async def blockers(node: Node, cluster: Cluster) -> list[str]:
     """Pools that would have fewer hosts than copies, and too little room for what the host's OSDs hold."""
     other = any_other_host(node, cluster)
-    own = await maintenance.osds_of(node, other, cluster)
+    own = await osd_outage.osds_of(node, other, cluster)
     if not own:
         return []
-    tree, dump = await ask(other, maintenance.TREE, maintenance.DUMP)
+    tree, dump = await ask(other, osd_outage.TREE, osd_outage.DUMP)
     left = {name for osd, name in tree.read(buckets).items() if osd not in own}
     few = [
         f"pool {pool} keeps {size} copies on different hosts, and {len(left)} with OSDs would be left"
@@ -81,7 +82,7 @@ async def leave(node: Node, host: Host, cluster: Cluster) -> None:
     osds = (await _entries(node, other, cluster)).osds
     if not osds:
         return
-    (tree,) = await ask(other, maintenance.TREE)
+    (tree,) = await ask(other, osd_outage.TREE)
     weights = tree.read(parse.weights)
     # Not `osd out`: the host's weight in CRUSH would stay until it is removed, and then data would move once more.
     light: list[Command] = [
@@ -114,10 +115,10 @@ async def purge_name(node: Node, cluster: Cluster) -> None:
 
 
 async def _draining(other: Host, osds: Collection[int]) -> str:
-    (groups,) = await ask(other, maintenance.GROUPS)
-    acting = groups.read(maintenance.acting)
+    (groups,) = await ask(other, osd_outage.GROUPS)
+    acting = groups.read(osd_outage.acting)
     there = sum(1 for _, acts in acting.values() if acts & set(osds))
-    return f"{there} of {len(acting)} placement groups are there" if there else await maintenance.unclean(other)
+    return f"{there} of {len(acting)} placement groups are there" if there else await osd_outage.unclean(other)
 
 
 async def _room(other: Host, osds: Collection[int], serving: Collection[int]) -> list[str]:
@@ -143,10 +144,10 @@ async def _stale(node: Node, host: Host, cluster: Cluster) -> tuple[int, ...]:
 
 
 async def _entries(node: Node, other: Host, cluster: Cluster) -> Entries:
-    own = await maintenance.osds_of(node, other, cluster)
-    tree, dump = await ask(other, maintenance.TREE, maintenance.DUMP)
+    own = await osd_outage.osds_of(node, other, cluster)
+    tree, dump = await ask(other, osd_outage.TREE, osd_outage.DUMP)
     uuids = {osd.id: uuid for uuid, osd in dump.read(osds_by_uuid).items()}
-    flags = dump.read(maintenance.host_flags).get(node.name, ())
+    flags = dump.read(osd_outage.host_flags).get(node.name, ())
     return Entries(node.name in tree.read(hosts), {osd: uuids.get(osd, "") for osd in own}, flags)
 
 
@@ -162,8 +163,8 @@ async def _uuids(node: Node, host: Host, to_wipe: frozenset[str]) -> frozenset[s
 
 async def _wait_down(node: Node, other: Host, osds: Collection[int]) -> None:
     async def alive() -> str:
-        (dump,) = await ask(other, maintenance.DUMP)
-        up = dump.read(maintenance.up_osds)
+        (dump,) = await ask(other, osd_outage.DUMP)
+        up = dump.read(osd_outage.up_osds)
         return ", ".join(f"osd.{osd} is up" for osd in osds if osd in up)
 
     try:
@@ -184,7 +185,7 @@ async def _wait_served(node: Node, other: Host, osds: Collection[int]) -> None:
         )
         await other.until(
             "placement groups without them",
-            despite_errors(lambda: maintenance.waiting(other, osds)),
+            despite_errors(lambda: osd_outage.waiting(other, osds)),
             timeout=FAILURE_DETECTION,
         )
     except WaitError as error:
@@ -206,8 +207,8 @@ async def _remove_host(node: Node, other: Host, cluster: Cluster) -> None:
     seen = await _entries(node, other, cluster)
     commands: list[Command] = []
     if seen.host and not seen.osds:
-        if left := sorted({maintenance.STAY, maintenance.WAIT}.intersection(seen.flags)):
-            commands.append(maintenance.group("unset", node, *left))
+        if left := sorted({osd_outage.STAY, osd_outage.WAIT}.intersection(seen.flags)):
+            commands.append(osd_outage.group("unset", node, *left))
         commands.append({"prefix": "osd crush rm", "name": node.name})
     if commands:
         await tell(other, *([command] for command in commands), reason=f"{node.name} has no OSDs left")

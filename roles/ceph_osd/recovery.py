@@ -12,11 +12,12 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.recovery import QuorumState, QuorumStatus, Recovery
 from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import Host
+from meshctl.services import osd_outage
 from meshctl.services.ceph import MIN_SIZE_KEY, MIN_SIZE_NOTE, Command, ask, tell
 from meshctl.services.parsing import parser
 from meshctl.topology import Node
 
-from . import maintenance, starting
+from . import starting
 
 SERVING = 300.0
 """Seconds for the placement groups to serve what the survivor has."""
@@ -40,7 +41,7 @@ async def quorum_status(node: Node, host: Host, cluster: Cluster) -> QuorumStatu
 
 async def recover(node: Node, host: Host, cluster: Cluster) -> None:
     """Start the survivor's OSDs, mark the others down, and let the pools serve from one copy."""
-    await starting.resume(host, await maintenance.osds_of(node, host, cluster))
+    await starting.resume(host, await osd_outage.osds_of(node, host, cluster))
     ghosts, strict = await _look(node, host, cluster)
     if ghosts:
         down: Command = {"prefix": "osd down", "ids": [str(osd) for osd in ghosts]}
@@ -52,15 +53,15 @@ async def recover(node: Node, host: Host, cluster: Cluster) -> None:
         ]
         await tell(host, note, lower, reason="only one copy is left")
     if cluster.topology.osd_count:
-        await _serving(host, await maintenance.osds_of(node, host, cluster))
+        await _serving(host, await osd_outage.osds_of(node, host, cluster))
 
 
 async def _look(node: Node, host: Host, cluster: Cluster) -> tuple[list[int], dict[str, int]]:
     """Failed OSDs that are listed as up, and pools that want more than one copy, with how many."""
     (dump,) = await ask(host, _DUMP)
-    own = set(await maintenance.osds_of(node, host, cluster))
+    own = set(await osd_outage.osds_of(node, host, cluster))
     strict = {name: wanted for name, wanted in dump.read(min_sizes).items() if wanted > 1}
-    return sorted(dump.read(maintenance.up_osds) - own), strict
+    return sorted(dump.read(osd_outage.up_osds) - own), strict
 
 
 async def _note(host: Host, strict: Mapping[str, int]) -> list[Command]:
@@ -82,7 +83,7 @@ async def _serving(host: Host, own: Sequence[int]) -> None:
     async def late() -> str:
         nonlocal freed
         (groups,) = await ask(host, _GROUPS)
-        known = groups.read(maintenance.acting).values()
+        known = groups.read(osd_outage.acting).values()
         states = {fault for state, _ in known for fault in _faults(state)}
         if "laggy" in states and not freed:
             down: Command = {"prefix": "osd down", "ids": [str(osd) for osd in own]}

@@ -9,13 +9,14 @@ from meshctl.contract.membership import BACKFILL_TIMEOUT, FAILURE_DETECTION, des
 from meshctl.contract.replacement import Place, Replacement
 from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
+from meshctl.services import osd_outage
 from meshctl.services.ceph import OSD_DUMP, OSD_TREE, Command, ask, tell
 from meshctl.services.disks import DiskFacts, Verdict, describe, judge_disk, read_disks, smart_faults
 from meshctl.services.osdmap import Osd, addresses, buckets, destroyed, homes, osds_by_uuid
 from meshctl.services.units import units
 from meshctl.topology import Disk, Node
 
-from . import lost, maintenance, parse, purge
+from . import lost, parse, purge
 from .successor import METADATA
 from .zapping import free_databases
 
@@ -163,20 +164,20 @@ _WAIT = "`ceph -s` shows what Ceph copies: wait for it, and run it again. `ceph 
 async def _moving(node: Node, host: Host, osds: Collection[int]) -> str:
     """What still needs these OSDs; "" when Ceph says that they may be destroyed, or has copied all that it can."""
     safe: Command = {"prefix": "osd safe-to-destroy", "ids": [str(osd) for osd in osds], "to": "mgr"}
-    dump, groups, told = await ask(host, OSD_DUMP, maintenance.GROUPS, safe, ok=None)
+    dump, groups, told = await ask(host, OSD_DUMP, osd_outage.GROUPS, safe, ok=None)
     if told.status == 0:
         return ""
-    states = groups.read(maintenance.acting)
+    states = groups.read(osd_outage.acting)
     parts = {name: set(state.split("+")) for name, (state, _) in states.items()}
     if stuck := sorted(name for name, state in parts.items() if state & _STUCK):
         raise RefusedError(node.name, f"{stuck[0]} can't move: it is {states[stuck[0]][0]}", advice=_WAIT)
     late = [name for name, (_, acts) in states.items() if acts & {*osds} or parts[name] & _MOVING]
-    return f"{len(late)} of {len(states)} placement groups" if late else maintenance.unreported(dump, states)
+    return f"{len(late)} of {len(states)} placement groups" if late else osd_outage.unreported(dump, states)
 
 
 async def _served(node: Node, host: Host, osds: Collection[int]) -> None:
     try:
-        served = despite_errors(lambda: maintenance.waiting(host, osds))
+        served = despite_errors(lambda: osd_outage.waiting(host, osds))
         await host.until("placement groups without it", served, timeout=FAILURE_DETECTION)
     except WaitError as error:
         raise RefusedError(node.name, f"not all data is served without it: {error.seen}", advice=_WAIT) from None
@@ -184,7 +185,7 @@ async def _served(node: Node, host: Host, osds: Collection[int]) -> None:
 
 async def _up(host: Host, osds: Collection[int]) -> str:
     (dump,) = await ask(host, OSD_DUMP)
-    return ", ".join(f"osd.{osd} is up" for osd in sorted(dump.read(maintenance.up_osds) & {*osds}))
+    return ", ".join(f"osd.{osd} is up" for osd in sorted(dump.read(osd_outage.up_osds) & {*osds}))
 
 
 REPLACEMENT = Replacement(

@@ -1,1 +1,1 @@
-"""OSDs in virtual machines of Incus, which get the whole NVMe."""
+"""OSDs in virtual machines of Incus."""

@@ -1,22 +1,23 @@
 """The virtual machine of an OSD, as Incus' API takes it, and what cloud-init makes of it. Pure."""
 
 import json
+from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, collapse_addresses
+from pathlib import Path
 from typing import Any
 
+from meshctl.services.distributions import Distribution
 from meshctl.services.incus import MARK
+from meshctl.services.templates import environment
 from meshctl.topology import Disk, Node, Topology, endpoint
 
 Json = Any
 
-IMAGE = {
-    "type": "image",
-    "mode": "pull",
-    "protocol": "simplestreams",
-    "server": "https://images.linuxcontainers.org",
-    "alias": "debian/13/cloud",
-}
-"""The release whose Ceph hosts with Debian 13 have."""
+IMAGE_ALIAS = "meshctl-osd"
+"""When Incus has an image with this alias, it is used instead of the public one."""
+
+VERSION = "user.meshctl.ceph"
+"""The setting that records which version of Ceph's package the host had when the machine was built."""
 
 MEMORY = 2 << 30
 """Of the OSD, where the topology states none. Its machine has half as much beside it."""
@@ -24,8 +25,19 @@ MEMORY = 2 << 30
 GATEWAY = "169.254.0.1"
 """The host's end of a routed NIC."""
 
-DEVICE = "/dev/nvme0n1"
-"""The only NVMe that it has: its own disk is a SCSI one."""
+STOP_TIMEOUT = 120
+"""Seconds for the machine to shut down."""
+
+_SCRIPT = "/usr/local/sbin/meshctl-osd"
+_UNIT = "meshctl-osd.service"
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """The cluster's id, and the keyring with which a machine registers its OSD."""
+
+    fsid: str
+    keyring: str = field(repr=False)
 
 
 def name(disk: Disk) -> str:
@@ -33,49 +45,74 @@ def name(disk: Disk) -> str:
     return f"osd-{str(disk.vm).replace('.', '-')}"
 
 
-def instance(topology: Topology, node: Node, disk: Disk, fsid: str, keyring: str) -> Json:
-    """What makes it. `keyring` lets it register an OSD."""
+def public_image(release: Distribution) -> Json:
+    """Return the cloud image of the host's own release, so that the OSD has the same Ceph as the monitors."""
+    server = {"mode": "pull", "protocol": "simplestreams", "server": "https://images.linuxcontainers.org"}
+    return {"type": "image", **server, "alias": f"{release.id}/{release.codename}/cloud"}
+
+
+def instance(topology: Topology, node: Node, disk: Disk, access: Access) -> Json:
+    """Return the machine's configuration and devices."""
     memory = topology.ceph.osd_memory_target or MEMORY
     config = {
         MARK: "true",
+        # Other instances have their disks on its OSD, so it starts first and stops last.
         "boot.autostart": "true",
+        "boot.autostart.priority": "1000",
+        "boot.stop.priority": "-1000",
+        "boot.host_shutdown_timeout": str(STOP_TIMEOUT),
         "cluster.evacuate": "stop",
         "limits.cpu": "2",
         "limits.memory": f"{memory * 3 // 2 >> 20}MiB",
-        "cloud-init.network-config": _text(network(topology, disk)),
-        "cloud-init.user-data": "#cloud-config\n" + _text(user_data(topology, node, disk, fsid, keyring)),
+        "security.secureboot": "false",  # an image of the owner's may be unsigned
+        "cloud-init.network-config": _text(_network(disk)),
+        "cloud-init.user-data": "#cloud-config\n" + _text(user_data(topology, node, disk, access)),
     }
+    routed = {"type": "nic", "nictype": "routed", "ipv4.address": str(disk.vm)}
     devices = {
         "root": {"type": "disk", "path": "/", "pool": topology.incus.local_pool, "size": "10GiB"},
-        "mesh": {"type": "nic", "nictype": "routed", "ipv4.address": str(disk.vm), "hwaddr": _mac(disk, 0)},
+        "seed": {"type": "disk", "source": "cloud-init:config"},
+        # Without an MTU, Incus 6.0.4 tries to set 0.
+        "mesh": {**routed, "hwaddr": _mac(disk, 0), "mtu": str(_mtu(topology))},
         "packages": {"type": "nic", "network": topology.incus.network, "hwaddr": _mac(disk, 1)},
-        "osd": {"type": "pci", "address": disk.pci},
+        "osd": {"type": "pci", "address": disk.pci} if disk.pci else {"type": "disk", "source": disk.path},
     }
-    kind = {"name": name(disk), "type": "virtual-machine", "profiles": [], "source": IMAGE}
-    return {**kind, "config": config, "devices": devices}
+    return {"config": config, "devices": devices}
 
 
-def network(topology: Topology, disk: Disk) -> Json:
-    """The mesh through its host, which has a route to it; all else, like packages, through the overlay network."""
+def user_data(topology: Topology, node: Node, disk: Disk, access: Access) -> Json:
+    """Return what cloud-init writes: Ceph's settings, the routes to the mesh, and a service that runs `osd.sh`."""
+    templates = environment(__package__)
+    device = "/dev/nvme0n1" if disk.pci else "/dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_incus_osd"
+    options = [] if disk.device_class == "auto" else ["--crush-device-class", disk.device_class]
     prefixes = (one for one in topology.prefixes.values() if isinstance(one, IPv4Network))
-    reached = collapse_addresses([*prefixes, *topology.ospf.redistribute])
-    routes = [{"to": str(prefix), "via": GATEWAY, "on-link": True} for prefix in reached]
-    mesh = {"addresses": [f"{disk.vm}/32"], "routes": routes}
-    return {"version": 2, "ethernets": {"mesh": _nic(disk, 0) | mesh, "packages": _nic(disk, 1) | {"dhcp4": True}}}
-
-
-def user_data(topology: Topology, node: Node, disk: Disk, fsid: str, keyring: str) -> Json:
-    """Ceph's packages, and one OSD that counts for the host in CRUSH."""
-    kind = [] if disk.device_class == "auto" else ["--crush-device-class", disk.device_class]
-    return {
-        "write_files": [
-            {"path": "/etc/ceph/ceph.conf", "content": _conf(topology, node, disk, fsid)},
-            {"path": "/var/lib/ceph/bootstrap-osd/ceph.keyring", "permissions": "0600", "content": keyring},
-        ],
-        "package_update": True,
-        "packages": ["ceph-osd", "ceph-volume"],
-        "runcmd": [["ceph-volume", "lvm", "create", "--data", DEVICE, *kind]],
+    routed = collapse_addresses([*prefixes, *topology.ospf.redistribute])
+    files = {
+        "/etc/ceph/ceph.conf": ("0644", _conf(topology, node, disk, access.fsid)),
+        "/var/lib/ceph/bootstrap-osd/ceph.keyring": ("0600", access.keyring),
+        # Not left to cloud-init, whose files for systemd-networkd lose a route's `on-link`.
+        "/etc/systemd/network/05-mesh.network": (
+            "0644",
+            templates.get_template("mesh.network.j2").render(
+                mac=_mac(disk, 0), mtu=_mtu(topology), address=disk.vm, gateway=GATEWAY, prefixes=routed
+            ),
+        ),
+        _SCRIPT: ("0755", Path(__file__).with_name("osd.sh").read_text()),
+        f"/etc/systemd/system/{_UNIT}": (
+            "0644",
+            templates.get_template(f"{_UNIT}.j2").render(command=" ".join([_SCRIPT, device, *options])),
+        ),
     }
+    return {
+        "write_files": [{"path": path, "permissions": mode, "content": text} for path, (mode, text) in files.items()],
+        "runcmd": [["networkctl", "reload"], ["systemctl", "enable", "--now", "--no-block", _UNIT]],
+    }
+
+
+def _network(disk: Disk) -> Json:
+    """Packages, and all else outside the mesh, come through the overlay network."""
+    nic = {"match": {"macaddress": _mac(disk, 1)}, "set-name": "packages", "dhcp4": True}
+    return {"version": 2, "ethernets": {"packages": nic}}
 
 
 def _conf(topology: Topology, node: Node, disk: Disk, fsid: str) -> str:
@@ -89,9 +126,9 @@ def _conf(topology: Topology, node: Node, disk: Disk, fsid: str) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _nic(disk: Disk, number: int) -> Json:
-    name_ = ("mesh", "packages")[number]
-    return {"match": {"macaddress": _mac(disk, number)}, "set-name": name_}
+def _mtu(topology: Topology) -> int:
+    """Its packets must fit every cable."""
+    return min((cable.mtu for cable in topology.cables), default=1500)
 
 
 def _mac(disk: Disk, number: int) -> str:

@@ -95,7 +95,7 @@ def _need_ceph(found: Inventory, instances: Iterable[Instance]) -> bool:
 
 
 MAINTENANCE = Maintenance(
-    uses=frozenset({"incus_network"}),
+    uses=frozenset({"incus_network", "ceph_vm"}),
     forecast=forecast,
     drain=drain,
     restore=restore,

@@ -1,4 +1,4 @@
-"""Whether a host can give a disk to a virtual machine: it needs KVM, an IOMMU, and the device where it is stated."""
+"""Whether a host can give a disk to a virtual machine: it needs KVM, the disk, and for a PCI device an IOMMU."""
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
@@ -16,7 +16,7 @@ _VFIO = "vfio-pci"
 
 # Prints `kvm`, `iommu`, and each device that is there with its driver. Arguments: PCI addresses.
 _LOOK = r"""
-[ ! -c /dev/kvm ] || echo kvm
+[ ! -e /dev/kvm ] || echo kvm
 [ ! -d /sys/kernel/iommu_groups/0 ] || echo iommu
 cd /sys/bus/pci/devices && for at; do [ ! -d "$at" ] || echo "$at $(basename "$(readlink "$at/driver")")"; done
 exit 0
@@ -50,7 +50,7 @@ async def look(node: Node, host: Host) -> Seen:
     """Asks nothing where no disk is for a virtual machine."""
     if not node.vm_disks:
         return Seen()
-    argv = ["sh", "-c", _LOOK, "sh", *(disk.pci for disk in node.vm_disks)]
+    argv = ["sh", "-c", _LOOK, "sh", *(disk.pci for disk in node.vm_disks if disk.pci)]
     paths = [disk.path for disk in node.vm_disks]
     told, found = await asyncio.gather(host.query(argv, ok=None), read_disks(host, paths, users=True))
     lines = (line.partition(" ") for line in told.stdout.splitlines())
@@ -61,13 +61,14 @@ def check(node: Node, seen: Seen, fsid: str | None, wipe: Collection[str]) -> It
     """What keeps the host from running these virtual machines; a disk that one has already is not looked at."""
     if not node.vm_disks:
         return
-    yield from (_lacking(node, *lack) for word, lack in _NEEDED.items() if word not in seen.there)
+    needed = ("kvm", "iommu") if any(disk.pci for disk in node.vm_disks) else ("kvm",)
+    yield from (_lacking(node, *_NEEDED[word]) for word in needed if word not in seen.there)
     for disk in node.vm_disks:
-        if disk.pci not in seen.there:
+        if disk.pci and disk.pci not in seen.there:
             what, advice = f"there is no PCI device {disk.pci} for {disk.path}", "Name the disk as it is there."
             command = "ls -l /dev/disk/by-path"
             yield Problem(node.name, what, disk.pci, "not there", command, advice, final=True)
-        elif seen.there[disk.pci] != _VFIO:
+        elif seen.there.get(disk.pci) != _VFIO:
             yield from disks.one(node, seen.disks[disk.path], fsid, wipe=disk.path in wipe)
 
 

@@ -7,7 +7,6 @@ import click
 
 from meshctl.cli.options import Options, named, node_argument, topology_argument
 from meshctl.cli.prompt.consent import yes_option
-from meshctl.cli.virtual import refuse_vm_disks
 
 
 @click.command(short_help="Move everything off a host, so that it can be switched off.")
@@ -32,7 +31,6 @@ def evacuate(options: Options, topology: Path, node: str, *, yes: bool) -> int:
     from meshctl.topology import load
 
     loaded = load(topology)
-    refuse_vm_disks(loaded, "evacuate")
     chosen = named(loaded, node)
     announce = announcement(options, loaded, f"Evacuate {node} of", yes=yes)
     steps = Announced(Steps(evacuation(roles_of(loaded), chosen)), lambda seen: forecast(seen, [chosen], []), announce)
@@ -59,7 +57,6 @@ def restore(options: Options, topology: Path, node: str, *, yes: bool) -> int:
     from meshctl.topology import load
 
     loaded = load(topology)
-    refuse_vm_disks(loaded, "restore")
     chosen = named(loaded, node)
     announce = announcement(options, loaded, f"Restore {node} of", yes=yes)
     steps = Announced(Steps(restoration(roles_of(loaded), chosen)), lambda seen: forecast(seen, [], [chosen]), announce)

@@ -7,7 +7,6 @@ import click
 
 from meshctl.cli.options import Options, chosen, topology_argument
 from meshctl.cli.prompt.consent import yes_option
-from meshctl.cli.virtual import refuse_vm_disks
 
 
 @click.command(short_help="Reboot the hosts one after the other, without an outage.")
@@ -41,7 +40,6 @@ def reboot(
     from meshctl.topology import load
 
     loaded = load(topology)
-    refuse_vm_disks(loaded, "reboot")
     wanted = chosen(loaded, [name for names in nodes for name in names.split(",")])
     operation = RebootHosts(wanted, Window.parse(window) if window else None, if_needed=if_needed)
     question = f"Reboot {', '.join(node.name for node in wanted)}{' where needed' if if_needed else ''}, one by one, of"

@@ -11,7 +11,6 @@ import click
 from meshctl.cli.options import Options, topology_argument
 from meshctl.cli.prompt.consent import must_ask, yes_option
 from meshctl.cli.view.output import columns, counted, emit_json
-from meshctl.cli.virtual import refuse_vm_disks
 
 if TYPE_CHECKING:
     from meshctl.operations.operation import Operation
@@ -48,7 +47,6 @@ def upgrade(options: Options, topology: Path, *, release: str | None, backports:
     from meshctl.topology import load
 
     loaded = load(topology)
-    refuse_vm_disks(loaded, "upgrade")
     operation = UpgradeFromBackports() if backports else UpgradeCluster()
     if release and backports:
         raise UsageError("--release and --backports are two upgrades", advice="First --release, then --backports.")
@@ -67,7 +65,8 @@ def upgrade(options: Options, topology: Path, *, release: str | None, backports:
             return 0
         question = question if steps else "Undo what interrupted runs and evacuations have left on"
     announced = _announced(options, loaded, operation, question, yes=yes)
-    return converge.run(converge.Job("upgrade", loaded, options, announced, " --backports" * backports, VERDICTS))
+    flags = " --backports" if backports else ""
+    return converge.run(converge.Job("upgrade", loaded, options, announced, flags, VERDICTS))
 
 
 def _announced(

@@ -13,10 +13,9 @@ _OF_HOSTS = ("mode", "db", "encrypted", "osds", "primary_affinity")
 
 @rule(Severity.ERROR)
 def vm_disk(topology: Topology) -> Iterator[Hit]:
-    """A virtual machine's disk is an NVMe, named by the place where it is plugged in.
+    """A disk with `vm` has none of the options of a host's own disks, and a host has only one of the two kinds.
 
-    The machine gets the whole device, and its host has no such disk meanwhile. A host has either such disks or its own:
-    with an empty one at hand, an OSD whose machine is off would be taken for lost.
+    With an empty disk of the host at hand, an OSD whose virtual machine is off would be taken for lost.
     """
     for node in topology.nodes:
         if node.vm_disks and node.disks:
@@ -24,8 +23,6 @@ def vm_disk(topology: Topology) -> Iterator[Hit]:
             continue
         for i, disk in enumerate(node.vm_disks):
             where = ("nodes", node.name, "disks", i)
-            if not disk.pci:
-                yield (*where, "path"), f"{disk.path} says no place; write /dev/disk/by-path/pci-0000:03:00.0-nvme-1"
             for key in _OF_HOSTS:
                 if getattr(disk, key) != getattr(_USUAL, key):
                     yield (*where, key), f"`{key}` is for disks of the host, not of a virtual machine"

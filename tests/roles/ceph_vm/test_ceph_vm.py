@@ -6,11 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from meshctl.errors import HostError, RefusedError
+from meshctl.contract.maintenance import Maintenance
+from meshctl.engine.abilities import layers
+from meshctl.engine.discovery import roles_of
+from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
-from meshctl.roles.ceph_vm import wanted
-from meshctl.roles.ceph_vm.role import KEYRING, CephVmRole
+from meshctl.roles.ceph_vm import upgrade, wanted
+from meshctl.roles.ceph_vm.machines import KEYRING
+from meshctl.roles.ceph_vm.role import CephVmRole
 from meshctl.services.ceph import CONF
 from meshctl.topology import loads
 from tests.clusters import cluster_of
@@ -40,7 +44,7 @@ def readable(body):
 def test_the_machine_is_as_reviewed():
     mesh = small_pcs()
     node = mesh.nodes[1]
-    seen = readable(wanted.instance(mesh, node, node.vm_disks[0], FSID, KEY))
+    seen = readable(wanted.instance(mesh, node, node.vm_disks[0], wanted.Access(FSID, KEY)))
     if os.environ.get("UPDATE_GOLDEN"):
         GOLDEN.parent.mkdir(exist_ok=True)
         GOLDEN.write_text(seen)
@@ -53,18 +57,22 @@ class Hypervisor(CephHost):
     def start(self, instances):
         self.instances = instances
         self.files = {CONF: text(f"[global]\nfsid = {FSID}\n"), KEYRING: text(KEY)}
-        return self
+        self.on("ping *").on("dpkg-query *", "18.2.7-2").on("cat /etc/os-release", "ID=debian\nVERSION_ID=13\n")
+        return self.on("incus query *").on("incus query /1.0/images/aliases", "[]")
 
     def _lookup(self, argv):
         if argv[:2] == ["incus", "query"] and argv[2].startswith("/1.0/instances"):
-            self.on("incus query *", json.dumps(self.instances))
+            self.on("incus query /1.0/instances*", json.dumps(self.instances))
         if argv[0] == "perl":
             body = json.loads(self.stdins[-1].partition(b"\n__END__\n")[2])
-            self.instances.append({"name": body["name"], "status": "Stopped", "config": body["config"]})
+            if "name" in body:
+                self.instances.append({**body, "status": "Stopped"})
             return FakeHost.on(self, "perl *").answers["perl *"]
-        if argv[:3] == ["incus", "query", "--wait"]:
+        if argv[:3] == ["incus", "query", "--wait"] and argv[-1].endswith("/state"):
             name = argv[-1].split("/")[3]
-            next(one for one in self.instances if one["name"] == name)["status"] = "Running"
+            next(one for one in self.instances if one["name"] == name)["status"] = (
+                "Running" if "start" in argv[-2] else "Stopped"
+            )
         return super()._lookup(argv)
 
 
@@ -89,6 +97,7 @@ async def test_machines_are_made_once_and_the_key_is_no_argument():
     assert [line.split(" ")[-1] for line in host.ran[1::2]] == [
         f"/1.0/instances/osd-10-50-1-1{number}/state" for number in (1, 2, 3)
     ]
+    assert host.instances[0]["source"]["alias"] == "debian/trixie/cloud"
     assert "AQDx" not in " ".join(host.ran)
     host.ran.clear()
     await bootstrap(cluster)
@@ -100,7 +109,7 @@ async def test_machines_are_made_once_and_the_key_is_no_argument():
 
 async def test_an_instance_of_somebody_else_is_left_alone():
     cluster = cluster_with([{"name": "osd-10-50-1-12", "status": "Running", "config": {}}])
-    with pytest.raises(RefusedError, match="did not make"):
+    with pytest.raises(RefusedError, match="did not create"):
         await bootstrap(cluster)
 
 
@@ -120,6 +129,8 @@ async def test_the_gate_waits_for_each_osd():
         world.osds[f"uuid{number}"] = {"osd": number, "up": 1, "in": 1, "state": ["exists", "up"]}
     world._address = lambda osd: {"addrvec": [{"type": "v2", "addr": f"10.50.1.1{osd}:6800"}]}
     assert await role.verify(cluster) == []
+    cluster.hosts["pc3"].on("ping * 10.50.1.13", status=1)
+    assert [(one.host, one.command) for one in await role.verify(cluster)] == [("pc3", "ping -c1 -w3 10.50.1.13")]
     world.osds["uuid2"] |= {"up": 0}
     assert [(one.host, one.seen) for one in await role.verify(cluster)] == [("pc2", "osd.2 is down and in")]
 
@@ -130,3 +141,46 @@ async def test_other_clusters_are_asked_nothing():
     await role.apply(cluster.topology.nodes[0], cluster.leader, cluster)
     assert await role.verify(cluster) == []
     assert cluster.leader.queried == []
+
+
+def test_in_maintenance_it_is_between_incus_and_the_instances():
+    below = {one.name: one.below for one in layers(roles_of(small_pcs()), Maintenance)}
+    assert {"incus", "incus_network", "ceph_osd"} <= below["ceph_vm"]
+    assert "ceph_vm" in below["instances"]
+
+
+@pytest.fixture
+async def built(monkeypatch):
+    """A cluster with its machines, and the steps of maintenance that an upgrade takes."""
+    cluster, steps = cluster_with([]), []
+    await bootstrap(cluster)
+    cluster.leader.ran.clear()
+    for module, name in ((upgrade.osd_outage, "set_maintenance"), (upgrade, "drain"), (upgrade, "restore")):
+
+        async def step(*_arguments, name=name):
+            steps.append(name)
+
+        monkeypatch.setattr(module, name, step)
+    return cluster, steps
+
+
+async def test_a_machine_is_rebuilt_only_for_another_ceph(built):
+    cluster, steps = built
+    node, host = cluster.topology.nodes[0], cluster.leader
+    await upgrade.rebuild(node, host, cluster)
+    assert (steps, host.ran) == ([], [])
+    host.on("dpkg-query *", "18.2.8-1")
+    await upgrade.rebuild(node, host, cluster)
+    assert steps == ["set_maintenance", "drain", "restore"]
+    assert ["18.2.8-1" in line for line in host.ran] == [False, False, True]
+    assert host.ran[1].endswith("/1.0/instances/osd-10-50-1-11/rebuild")
+
+
+async def test_after_a_failed_rebuild_the_old_machine_starts_and_stays_outdated(built):
+    cluster, steps = built
+    host = cluster.leader.on("dpkg-query *", "18.2.8-1").on("incus query --wait * */rebuild", status=1)
+    with pytest.raises(CommandError) as raised:
+        await upgrade.rebuild(cluster.topology.nodes[0], host, cluster)
+    assert "--alias meshctl-osd" in raised.value.advice
+    assert steps[-1] == "restore"
+    assert not any("18.2.8-1" in line for line in host.ran)

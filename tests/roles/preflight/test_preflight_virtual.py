@@ -52,3 +52,16 @@ async def test_other_hosts_are_asked_nothing() -> None:
     host = FakeHost(name="node2")
     assert list(virtual.check(MESH.nodes[1], await virtual.look(MESH.nodes[1], host), None, ())) == []
     assert host.queried == []
+
+
+async def test_a_block_device_needs_no_iommu_and_must_be_empty() -> None:
+    text = TEXT.replace("[/dev/sdb]", "[{path: /dev/sdb, vm: 10.50.1.11}]", 1)
+    node = loads(text + "ospf: {redistribute: [10.50.1.8/29]}\n", Path("t.yaml")).nodes[0]
+
+    async def found(disk: str) -> list[str]:
+        host = FakeHost(name="node1").on("sh -c *", "kvm\n").on("sh -s *", disk)
+        return [one.what for one in virtual.check(node, await virtual.look(node, host), None, ())]
+
+    assert await found(told("/dev/sdb")) == []
+    (what,) = await found(told("/dev/sdb", signatures=["ext4"]))
+    assert what.endswith("is not empty")

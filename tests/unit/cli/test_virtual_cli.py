@@ -1,4 +1,4 @@
-"""Commands that would stop Ceph on a host don't begin where its OSDs are in virtual machines."""
+"""Commands that replace or remove OSDs are refused where OSDs run in virtual machines."""
 
 from pathlib import Path
 
@@ -8,13 +8,7 @@ from meshctl.cli.main import run
 from tests.roles.preflight.test_preflight_virtual import MESH, PATH, TEXT
 
 
-@pytest.mark.parametrize(
-    "command",
-    [
-        *("reboot", "evacuate node1", "restore node1", "upgrade", "replace node1", "remove node1", "recover"),
-        f"disk replace node1:{PATH}",
-    ],
-)
+@pytest.mark.parametrize("command", ["replace node1", "remove node1", "recover", f"disk replace node1:{PATH}"])
 def test_they_are_refused_before_any_host_is_asked(
     command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -104,7 +104,7 @@ CASES = {
     "certificate-valid": tenant("shop: {pools: [remote]}", "eve: {certificate: '-----BEGIN PRIVATE KEY-----'}"),
     "certificate-file": tenant("shop: {pools: [remote]}", "eve: {certificate: eve.crt, projects: [shop]}"),
     "disk-without-lvm": TRIANGLE.replace("[/dev/sdb]", "[{path: /dev/sdb, mode: raw, encrypted: true}]", 1),
-    "vm-disk": TRIANGLE.replace("[/dev/sdb]", "[{path: /dev/sdb, vm: 10.50.1.11}]", 1)
+    "vm-disk": TRIANGLE.replace("[/dev/sdb]", "[{path: /dev/sdb, osds: 2, vm: 10.50.1.11}]", 1)
     + "ospf: {redistribute: [10.50.1.8/29]}\n",
     "vm-address": TRIANGLE.replace(
         "[/dev/sdb]", "[{path: '/dev/disk/by-path/pci-0000:03:00.0-nvme-1', vm: 10.50.1.11}]", 1

@@ -1,0 +1,37 @@
+"""OSDs in virtual machines stop after a host's instances have left, and start before those return."""
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.maintenance import Maintenance, any_other_host
+from meshctl.host.base import Host
+from meshctl.services import osd_outage
+from meshctl.topology import Node
+
+from . import machines, wanted
+
+
+async def drain(node: Node, host: Host, cluster: Cluster) -> None:
+    """Shut the host's machines down, and wait until all placement groups serve without their OSDs."""
+    del host
+    if not node.vm_disks:
+        return
+    other = any_other_host(node, cluster)
+    there = await machines.existing(other)
+    running = [name for name in map(wanted.name, node.vm_disks) if name in there and there[name].running]
+    if running:
+        await osd_outage.refuse_unless_spare(node, cluster)
+    for name in running:
+        await machines.stop(other, name)
+    await osd_outage.wait_until_served(other, await osd_outage.osds_of(node, other, cluster))
+
+
+async def restore(node: Node, host: Host, cluster: Cluster) -> None:
+    """Start the host's machines, wait until their OSDs have recovered, and unset Ceph's flags."""
+    if not node.vm_disks:
+        return
+    await osd_outage.admit(node, cluster)
+    await machines.ensure_running(host, cluster, [(node, disk) for disk in node.vm_disks])
+    osds = await osd_outage.osds_of(node, host, cluster)
+    await osd_outage.finish(node, cluster, osds, machines.BUILD_TIMEOUT)
+
+
+MAINTENANCE = Maintenance(drain=drain, restore=restore)
