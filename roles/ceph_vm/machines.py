@@ -27,7 +27,7 @@ BUILD_TIMEOUT = 1800.0
 
 @dataclass(frozen=True, slots=True)
 class Machine:
-    """What Incus says about an instance."""
+    """The state of an instance, as Incus reports it."""
 
     running: bool
     managed: bool

@@ -127,7 +127,7 @@ def _conf(topology: Topology, node: Node, disk: Disk, fsid: str) -> str:
 
 
 def _mtu(topology: Topology) -> int:
-    """Its packets must fit every cable."""
+    """Return the smallest MTU of all cables, because traffic to the OSD may cross any of them."""
     return min((cable.mtu for cable in topology.cables), default=1500)
 
 
