@@ -132,6 +132,7 @@ class Host(ABC):
 
         A file of meshctl's whose comments alone differ is as it should be (`managed.py`).
         Each file is replaced atomically; missing folders are made. All files travel in one stream.
+        The files of one directory are replaced in the order in which they are given.
         """
 
     @abstractmethod

@@ -127,7 +127,7 @@ class SshHost(Host):
         async with self._putting:
             differing = await self.differing(files)
             if differing:
-                await self._store({path: files[path] for path in differing})
+                await self._store({path: file for path, file in files.items() if path in differing})
         return differing
 
     async def differing(self, files: Files) -> frozenset[str]:

@@ -14,7 +14,7 @@ from meshctl.pki.issuing import Leaf
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node, Topology, bracketed
 
-from .role import Pki
+from .role import Pki, leaf_files
 
 SERVED = 30.0
 """Seconds in which a server must serve the new certificate. ovsdb-server looks at its files whenever it wakes up."""
@@ -79,8 +79,7 @@ async def install(node: Node, host: Host, topology: Topology, leaf: Leaf, cas: s
     OVN's daemons read both files again once both have changed (stream-ssl.c), and keep their connections. Raises
     WaitError when they don't.
     """
-    files = {CA: text(cas), CERTIFICATE: text(leaf.certificate)}
-    await host.put({**files, KEY: text(leaf.key, mode=0o600, secret=True)})
+    await host.put({CA: text(cas), **leaf_files(leaf)})
 
     async def late() -> str:
         return await stale(node, host, topology, leaf.certificate)

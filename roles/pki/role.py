@@ -8,9 +8,10 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import SecretsError
-from meshctl.host.base import Host, text
+from meshctl.host.base import Files, Host, text
 from meshctl.pki.ca import CA_FILE, NEXT_FILE, Authority, authorities
 from meshctl.pki.certs import inspect
+from meshctl.pki.issuing import Leaf
 from meshctl.services.tls import CA, CERTIFICATE, FOLDER, KEY
 from meshctl.topology import Node, Topology
 
@@ -60,12 +61,13 @@ class Pki(Role):
         carried = self._carried.get(node.name) or await look(node, host)
         # No await between looking for the CA and making it: hosts are served at the same time.
         own = authorities(cluster.state) or (Authority.create(cluster.state, self.topology.cluster),)
-        certificate, files = carried.certificate, {}
+        certificate = carried.certificate
+        files: Files = {}
         if reason := fault(carried, node, _pems(own), datetime.now(UTC)):
             # During a takeover all hosts still trust the first; the second only once each has it.
             leaf = own[0].issue(node.name, [node.loopback])
             certificate = leaf.certificate
-            files = {KEY: text(leaf.key, mode=0o600, secret=True), CERTIFICATE: text(certificate)}
+            files = leaf_files(leaf)
             if carried.certificate:
                 cluster.note(f"{node.name} gets a new certificate: {reason}")
         await host.put({CA: text(trust(certificate, _pems(own))), **files})
@@ -117,6 +119,15 @@ async def look(_node: Node, host: Host) -> Carried:
         host.query(["openssl", "verify", "-CAfile", CA, CERTIFICATE], ok=None),
     )
     return Carried(ca or "", certificate or "", public_key.stdout, mode.stdout.strip(), trusted.ok)
+
+
+def leaf_files(leaf: Leaf) -> Files:
+    """Return the files of a certificate and its key, in the order in which they must be replaced.
+
+    A daemon of OVN or Open vSwitch looks at the certificate only when it has just seen the key change (stream-ssl.c).
+    If it wakes up between a new key and a new certificate, it keeps the old pair until it is restarted.
+    """
+    return {CERTIFICATE: text(leaf.certificate), KEY: text(leaf.key, mode=0o600, secret=True)}
 
 
 def trust(certificate: str, cas: Sequence[str]) -> str:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.errors import CommandError, ConnectionLost
+from meshctl.host import filing
 from meshctl.host.base import File
 from meshctl.host.filing import STAGE
 from meshctl.host.managed import HEADER
@@ -59,6 +60,17 @@ async def test_what_is_there_already_is_left_alone(host: SshHost, tmp_path: Path
     assert await host.put(files) == frozenset()
     assert host.round_trips == trips + 1
     assert {path: os.stat(path).st_ino for path in files} == before  # noqa: PTH116
+
+
+async def test_files_are_replaced_in_the_given_order(
+    host: SshHost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    scripts, store = [], filing.store
+    monkeypatch.setattr(filing, "store", lambda *arguments: scripts.append(store(*arguments)) or scripts[-1])
+    names = [f"f{n * 7 % 20}" for n in range(20)]
+    await host.put({str(tmp_path / name): mine(b"x") for name in names})
+    [moves] = [line.split() for line in scripts[0][2].splitlines() if line.startswith("mv -f -t ")]
+    assert [Path(path).name for path in moves[moves.index("--") + 1 :]] == names
 
 
 async def test_only_what_differs_is_written(host: SshHost, tmp_path: Path) -> None:

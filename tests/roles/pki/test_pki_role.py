@@ -115,6 +115,18 @@ async def test_killed_between_key_and_certificate(cluster: Cluster, hosts: dict[
     assert hosts["node1"].written == []
 
 
+@pytest.mark.parametrize("role", [Pki, Renewal])
+async def test_the_certificate_is_replaced_before_the_key(cluster, hosts, monkeypatch, role):
+    """A daemon of OVN that sees the new key beside the old certificate never loads the new pair."""
+    await bootstrap(cluster)
+    host, order = hosts["node2"], []
+    del host.files[KEY]
+    put = host.put
+    monkeypatch.setattr(host, "put", lambda files: order.extend(files) or put(files))
+    await role(cluster.topology).apply(cluster.topology.nodes[1], host, cluster)
+    assert order == [CA, CERTIFICATE, KEY]
+
+
 async def test_lost_ca_certificate_comes_back_alone(cluster: Cluster, hosts: dict[str, PkiHost]) -> None:
     await bootstrap(cluster)
     del hosts["node2"].files[CA]
