@@ -70,7 +70,7 @@ class Instances:
     async def remove(self, reason: str = "the smoke test is over") -> None:
         """Delete the instances, all at once because each takes its time to stop, then the project with all the rest."""
         containers = self._cluster.each(lambda node, host: self._discard(node, host, reason))
-        await together(containers, *([machine.discard(self._lead, reason)] if self._route else []))
+        await together(containers, *([machine.discard(self._cluster, self._route, reason)] if self._route else []))
         # It asks for confirmation, and has no flag for it.
         argv = ["incus", "project", "delete", "--force", PROJECT]
         await self._lead.run(argv, stdin=b"yes\n", reason=reason, timeout=LAUNCH)

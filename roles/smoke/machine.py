@@ -84,8 +84,12 @@ async def _status(host: Host) -> str:
     return (await host.query(["incus", "list", "--format=csv", "--columns=s", *_IN_PROJECT])).stdout.strip()
 
 
-async def discard(host: Host, reason: str) -> None:
-    """Delete the virtual machine where there is one."""
+async def discard(cluster: Cluster, way: Route, reason: str) -> None:
+    """Delete the virtual machine where there is one, from the host at the end of its route.
+
+    A client on another host waits for ever if that host misses the event for the end, as it can on a busy cluster.
+    """
+    host = cluster.hosts[way.target or way.source]
     await host.run(["incus", "delete", "-q", "--force", *_IN_PROJECT], reason=reason, timeout=START, ok=None)
 
 

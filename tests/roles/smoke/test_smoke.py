@@ -487,6 +487,12 @@ async def test_a_virtual_machine_that_did_not_arrive_live_fails_the_test(triangl
     assert await verify(triangle, able) != []
 
 
+async def test_the_virtual_machine_is_deleted_on_the_host_that_runs_it(triangle, able):
+    await apply(triangle, able)
+    command = f"incus delete -q --force --project {plan.PROJECT} smoke-vm"
+    assert [name for name, host in able.items() if command in host.ran] == ["node2"]
+
+
 async def test_a_virtual_machine_that_crashes_is_not_waited_for(triangle, able):
     able["node3"].on("incus list *", "STOPPED\n")
     with pytest.raises(HostError, match="stopped before it reached its firmware"):
