@@ -65,7 +65,13 @@ class Instances:
                 f"Incus has a project {PROJECT} that meshctl did not make (it lacks {MARK}={FEATURES[MARK]})",
                 advice="Rename or remove that project.",
             )
+        await self._lead.until("the operations of an interrupted test", self._unfinished, timeout=machine.START)
         await self.remove("left behind by an interrupted test")
+
+    async def _unfinished(self) -> str:
+        """Incus continues without its client, and an instance cannot be deleted while it is created or moved."""
+        path = f"/1.0/operations?recursion=1&project={PROJECT}"
+        return ", ".join(await incusapi.read(self._lead, path, parse.running_tasks))
 
     async def remove(self, reason: str = "the smoke test is over") -> None:
         """Delete the instances, all at once because each takes its time to stop, then the project with all the rest."""

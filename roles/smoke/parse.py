@@ -41,6 +41,12 @@ def _addresses(state: Mapping[str, Any]) -> dict[int, str]:
 
 
 @parser
+def running_tasks(data: Any) -> tuple[str, ...]:
+    """Parse `/1.0/operations?recursion=1`: the descriptions of the tasks that run. Without any, there is no output."""
+    return tuple(str(one["description"]) for one in (data.get("running", []) if data else []) if one["class"] == "task")
+
+
+@parser
 def record(data: Any) -> str:
     """`/1.0`: which configuration passed last."""
     return str(data["config"].get("user.meshctl.smoke", ""))

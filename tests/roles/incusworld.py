@@ -121,6 +121,7 @@ class World:
     """Members without a heartbeat; a status that isn't Offline may hide it."""
     drivers: dict[str, str] = field(default_factory=dict)
     """The instance drivers of hosts that have more than lxc."""
+    operations: dict = field(default_factory=dict)
     killed_before: str = ""
     """A command that starts like this is never run: the controller is killed."""
 
@@ -267,7 +268,7 @@ class World:
                     raise Refused("Unknown entity ID")
                 return [self._warning(name, member) for name, member in self.unavailable]
             case "/1.0/operations":
-                return {}
+                return self.operations
             case "/1.0/profiles/default":
                 return {"devices": self.devices}
             case "/1.0/projects/default":

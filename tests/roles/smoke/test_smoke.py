@@ -331,6 +331,15 @@ async def test_leftovers_of_a_killed_run_are_removed_first(
     assert ran(hosts["node2"]) == ["incus delete -q", "incus launch -q", "incus delete -q"]
 
 
+async def test_leftovers_are_not_deleted_while_they_move(triangle, hosts, incus, monkeypatch):
+    monkeypatch.setattr("meshctl.roles.smoke.machine.START", 0.05)
+    incus.projects["meshctl-smoke"] = dict(plan.FEATURES)
+    incus.operations = {"running": [{"class": "task", "description": "Migrating instance"}]}
+    with pytest.raises(WaitError, match="Migrating instance"):
+        await apply(triangle, hosts)
+    assert ran(hosts["node2"]) == []
+
+
 async def test_a_users_project_of_that_name_is_refused(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
