@@ -8,6 +8,7 @@ Without quorum reads block, hence the deadlines.
 
 import asyncio
 import json
+import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from operator import itemgetter
@@ -38,8 +39,8 @@ DEFAULT_PROFILE = "/1.0/profiles/default"
 CREATED = "Created"
 """The status of a pool or network that is whole."""
 
-KILLED = "signal: killed"
-"""Incus ends each `rbd info` after ten seconds (`hasVolume`). It takes longer while Ceph starts on busy hosts."""
+RBD_TIMED_OUT = re.compile(r"signal: killed|Failed to run: rbd .*: context deadline exceeded")
+"""Incus gives each `rbd info` ten seconds (`hasVolume`), and words a timeout in two ways. Busy hosts take longer."""
 
 MARK = "user.meshctl"
 """A setting of what meshctl has made because the topology declares it: so it can tell what is no longer declared."""

@@ -38,8 +38,8 @@ EXECS = 5
 28 with Incus 6.0.4.
 """
 
-_TRANSIENT = ("Insufficient dynamic addresses allocated", incusapi.KILLED)
-"""Said when northd reconnects and gives the new port no address in time, or Ceph is busy. The next start succeeds."""
+_NO_ADDRESS = "Insufficient dynamic addresses allocated"
+"""Incus says this when northd reconnects and gives the new port no address in time. The next start succeeds."""
 
 # No module where instances could map RBD means that they run on the local pool.
 _CAN_MAP = "test -d /sys/module/rbd || modprobe -n -q rbd"
@@ -146,7 +146,7 @@ class Instances:
                 await host.run(argv, reason="the smoke test's instance", timeout=LAUNCH)
             except CommandError as error:
                 said = error.stderr.strip()
-                if not any(transient in said for transient in _TRANSIENT):
+                if _NO_ADDRESS not in said and not incusapi.RBD_TIMED_OUT.search(said):
                     raise await self._refused(host, name, error) from error
                 await self._discard(node, host, f"not started: {said}")
                 verb = "launch" if verb == "start" else verb

@@ -36,7 +36,7 @@ async def _make(host: Host, cluster: Cluster, pool: Wanted, seen: Resource | Non
         try:
             await _attempt(host, cluster, pool, seen)
         except CommandError as error:
-            if incusapi.KILLED not in error.stderr or not attempts_left:
+            if not incusapi.RBD_TIMED_OUT.search(error.stderr) or not attempts_left:
                 raise
             seen = await incusapi.look(host, pool)
         else:

@@ -117,10 +117,11 @@ async def test_an_errored_pool_is_made_again_without_settings(
     assert await verify(triangle, hosts) == []
 
 
+@pytest.mark.parametrize("ending", ["signal: killed", "context deadline exceeded"])
 async def test_a_pool_is_finished_where_incus_lost_patience_with_ceph(
-    triangle: Topology, hosts: dict[str, IncusHost], incus: World
+    triangle: Topology, hosts: dict[str, IncusHost], incus: World, ending: str
 ) -> None:
-    incus.failing["remote"] = "Failed to run: rbd --id incus --cluster ceph --pool incus info x: signal: killed"
+    incus.failing["remote"] = f"Failed to run: rbd --id incus --cluster ceph --pool incus info x: {ending}"
     await apply(triangle, hosts)
     assert await verify(triangle, hosts) == []
 

@@ -365,6 +365,7 @@ async def test_a_left_over_rbd_image_is_replaced(triangle: Topology, hosts: dict
     [
         "Insufficient dynamic addresses allocated",  # northd reconnects: the port has no address yet
         "Failed creating instance from image: Failed to run: rbd --id incus info image_40a9_ext4: signal: killed",
+        "Failed creating instance from image: Failed to run: rbd --id incus info image_40a9: context deadline exceeded",
     ],
 )
 async def test_an_instance_that_does_not_start_for_a_moment(
