@@ -15,11 +15,13 @@ from meshctl.host.fake import FakeHost
 from meshctl.lab.image.build import ensure
 
 # The image stays as it is: changes go to memory. $1: its root, $2: the member's name.
+# Incus gets only the basic devices, or it would use this machine's KVM and vsock.
 BOOT = """
 set -e
 mount -t tmpfs none /mnt && mkdir /mnt/new /mnt/work /mnt/root && cd /mnt/root
 mount -t overlay overlay -o "lowerdir=$1,upperdir=/mnt/new,workdir=/mnt/work" /mnt/root && cd /mnt/root
-for folder in dev sys; do mount --rbind "/$folder" "$folder"; done
+mount --rbind /sys sys && mount -t tmpfs none dev
+for name in null zero full random urandom tty; do touch "dev/$name" && mount --bind "/dev/$name" "dev/$name"; done
 mount -t proc proc proc && mount -t tmpfs none run && mount -t tmpfs none tmp
 hostname "$2" && echo "$2" >etc/hostname
 mkdir -p run/incus var/log/incus
