@@ -86,12 +86,21 @@ class Instances:
         await host.run(argv, reason=reason, timeout=LAUNCH, ok=None)
 
     async def run(self) -> None:
-        """Test the containers, and beside them the virtual machine."""
+        """Test the containers, and beside them the virtual machine.
+
+        On slow hosts the virtual machine comes afterwards. Incus gives `rbd info` 10 s on every host, and a starting
+        virtual machine can take so much of the CPU that no container is created within that limit.
+        """
         pool, servers, _ = await asyncio.gather(
             self._pool(), names.servers(self._topology, self._lead), self._prepare()
         )
-        beside = [machine.check(self._cluster, self._route, pool)] if self._route else []
-        await together(self._containers(pool, servers), *beside)
+        if self._route is None:
+            await self._containers(pool, servers)
+        elif self._lead.slow > 1:
+            await self._containers(pool, servers)
+            await machine.check(self._cluster, self._route, pool)
+        else:
+            await together(self._containers(pool, servers), machine.check(self._cluster, self._route, pool))
 
     async def _containers(self, pool: str, servers: list[str]) -> None:
         """Create the containers, and let each ping all others and the uplink's gateway, and look up a name."""

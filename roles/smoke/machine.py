@@ -17,6 +17,9 @@ NAME = "smoke-vm"
 START = 180.0
 """Seconds for the virtual machine to be created and started, to reach its firmware, or to move."""
 
+ATTEMPTS = 4
+"""Times that the virtual machine is created before a slow `rbd` fails the test."""
+
 _FIRMWARE = "BdsDxe"
 """The part of the UEFI firmware that looks for something to boot. It names itself on the console."""
 _OPTIONS = (
@@ -54,9 +57,7 @@ async def route(cluster: Cluster) -> Route | None:
 async def check(cluster: Cluster, way: Route, pool: str) -> None:
     """Raises HostError or WaitError. The virtual machine then stays for a look until the next run."""
     host, incus = cluster.hosts[way.source], cluster.topology.incus
-    place = ("--target", way.source, "-s", pool, "-n", incus.network)
-    await _incus(host, "the smoke test's virtual machine", "create", "--empty", "--vm", *place, *_OPTIONS)
-    await _incus(host, "whether virtual machines start", "start")
+    await _launch(host, ("--target", way.source, "-s", pool, "-n", incus.network))
 
     async def silent() -> str:
         if await _status(host) == "STOPPED":
@@ -69,6 +70,20 @@ async def check(cluster: Cluster, way: Route, pool: str) -> None:
     if way.target and pool == incus.remote_pool:
         await _incus(host, "whether virtual machines migrate live", "move", "--target", way.target)
         await _check_arrival(cluster.hosts[way.target])
+
+
+async def _launch(host: Host, place: tuple[str, ...]) -> None:
+    """Create and start the virtual machine, and begin again when Incus' time limit for `rbd` expires."""
+    for remaining in reversed(range(ATTEMPTS)):
+        try:
+            await _incus(host, "the smoke test's virtual machine", "create", "--empty", "--vm", *place, *_OPTIONS)
+            await _incus(host, "whether virtual machines start", "start")
+        except HostError as error:
+            if not remaining or not incusapi.RBD_TIMED_OUT.search(str(error)):
+                raise
+            await _delete(host, "not started, because rbd was too slow")
+        else:
+            return
 
 
 async def _check_arrival(host: Host) -> None:
@@ -89,7 +104,10 @@ async def discard(cluster: Cluster, way: Route, reason: str) -> None:
 
     A client on another host waits for ever if that host misses the event for the end, as it can on a busy cluster.
     """
-    host = cluster.hosts[way.target or way.source]
+    await _delete(cluster.hosts[way.target or way.source], reason)
+
+
+async def _delete(host: Host, reason: str) -> None:
     await host.run(["incus", "delete", "-q", "--force", *_IN_PROJECT], reason=reason, timeout=START, ok=None)
 
 

@@ -518,3 +518,23 @@ async def test_the_search_for_the_arrived_machine_does_not_find_its_own_command(
     )
     commands = (f"{started} -incoming defer", started, f"timeout 20 {search}")
     assert [bool(pattern.search(command)) for command in commands] == [True, False, False]
+
+
+@pytest.mark.parametrize(("slow", "overlaps"), [(1, True), (30, False)])
+async def test_on_slow_hosts_the_virtual_machine_waits_for_the_containers(triangle, able, slow, overlaps):
+    order = []
+    for host in able.values():
+        host.slow = slow
+        host.on("incus exec *", OK, then=lambda: order.append("ping"))
+        host.on("incus create * smoke-vm *", then=lambda: order.append("vm"))
+    await apply(triangle, able)
+    assert (order.index("vm") < len(NODES)) == overlaps
+
+
+async def test_a_virtual_machine_is_created_again_while_rbd_is_too_slow(triangle, able):
+    said = "Error: Failed to run: rbd --id admin --pool incus info virtual-machine_smoke-vm: signal: killed"
+    able["node3"].on("incus start * smoke-vm", status=1, stderr=said)
+    with pytest.raises(HostError, match="`incus start` of a virtual machine failed"):
+        await apply(triangle, able)
+    verbs = [line.split()[1] for line in able["node3"].ran if " smoke-vm" in line]
+    assert verbs == ["create", "start", "delete"] * 3 + ["create", "start"]
