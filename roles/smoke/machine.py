@@ -1,6 +1,7 @@
 """An empty virtual machine with its disk on Ceph: it reaches its firmware, and moves live to another host."""
 
 import asyncio
+import re
 from dataclasses import dataclass
 
 from meshctl.contract.cluster import Cluster
@@ -20,8 +21,8 @@ START = 180.0
 ATTEMPTS = 4
 """Times that the virtual machine is created before a slow `rbd` fails the test."""
 
-_FIRMWARE = "BdsDxe"
-"""The part of the UEFI firmware that looks for something to boot. It names itself on the console."""
+_FIRMWARE = re.compile("BdsDxe|Start PXE")
+"""What the UEFI firmware prints when it looks for something to boot. It may try the network first, for minutes."""
 _OPTIONS = (
     *("-c", "limits.memory=256MiB", "-c", f"{virtualization.STATEFUL}=true", "-c", "security.secureboot=false"),
     *("-d", "root,size=32MiB"),
@@ -64,7 +65,7 @@ async def check(cluster: Cluster, way: Route, pool: str) -> None:
             advice = f"On that host: incus info --show-log {' '.join(_IN_PROJECT)}; journalctl -k -g qemu. {_OFF}"
             raise HostError(host.name, f"{NAME} stopped before it reached its firmware", advice=advice)
         said = await host.query(["incus", "console", "--show-log", *_IN_PROJECT], ok=(0, 1))
-        return "" if _FIRMWARE in said.stdout else said.stderr.strip() or "its console shows no firmware"
+        return "" if _FIRMWARE.search(said.stdout) else said.stderr.strip() or "its console shows no firmware"
 
     await host.until(f"the firmware of {NAME}", silent, timeout=START, every=0.5)
     if way.target and pool == incus.remote_pool:

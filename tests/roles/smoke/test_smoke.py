@@ -538,3 +538,9 @@ async def test_a_virtual_machine_is_created_again_while_rbd_is_too_slow(triangle
         await apply(triangle, able)
     verbs = [line.split()[1] for line in able["node3"].ran if " smoke-vm" in line]
     assert verbs == ["create", "start", "delete"] * 3 + ["create", "start"]
+
+
+async def test_a_firmware_that_tries_the_network_first_is_not_waited_out(triangle, able):
+    able["node3"].on("incus console *", "\x1b[2J\x1b[01;01H\r\n>>Start PXE over IPv4.")
+    await asyncio.wait_for(apply(triangle, able), 10)
+    assert moves(able) == [("node3", "node2")]
