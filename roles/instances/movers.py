@@ -20,8 +20,11 @@ from . import service
 from .guard.mover import OUTCOMES, PROVE_MAPPING, Outcome
 from .planning import Decision
 
-AT_ONCE = {Action.LIVE: 2, Action.COPY: 2, Action.RESTART: 6, Action.MOVE: 6, Action.STOP: 32}
-"""How many instances of each kind are handled at the same time. Live migrations and copies share the cables."""
+AT_ONCE = {Action.LIVE: 1, Action.COPY: 2, Action.RESTART: 6, Action.MOVE: 6, Action.STOP: 32}
+"""How many instances of each kind are handled at the same time.
+
+Copies share the cables. Two live migrations at once take no less time than one after the other, and pause longer.
+"""
 
 LONGEST = 7 * 86400.0
 """Seconds that the controller waits for a mover. The deadlines that matter are those of the mover."""
