@@ -23,7 +23,7 @@ from .planning import Decision
 AT_ONCE = {Action.LIVE: 1, Action.COPY: 2, Action.RESTART: 6, Action.MOVE: 6, Action.STOP: 32}
 """How many instances of each kind are handled at the same time.
 
-Copies share the cables. Two live migrations at once take no less time than one after the other, and pause longer.
+Copies share the cables. In the lab, two live migrations at once are no faster than one after the other.
 """
 
 LONGEST = 7 * 86400.0
