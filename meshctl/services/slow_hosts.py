@@ -59,6 +59,13 @@ class Timers:
     incus_offline: int
     """A member that is silent for longer is offline."""
 
+    smoke_in_turn: bool
+    """Whether the smoke test's virtual machine follows its containers, instead of running beside them.
+
+    Incus gives `rbd info` 10 s on every host, and a starting virtual machine can take so much of the CPU that no
+    container is created within that limit.
+    """
+
 
 def timers(topology: Topology) -> Timers:
     """The table for a cluster; with `slow` 1 these are what ordinary hosts have."""
@@ -80,6 +87,7 @@ def timers(topology: Topology) -> Timers:
         ceph_report=round(max(5, 2 * beats)),
         ceph_connect=round(60 * slow),
         incus_offline=round(20 * min(slow, MEMBERS)),
+        smoke_in_turn=slow > 1,
     )
 
 

@@ -9,6 +9,7 @@ from meshctl.errors import CommandError, HostError, ParseError, RefusedError, Wa
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.overlay import mtu
+from meshctl.services.slow_hosts import timers
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
@@ -86,17 +87,13 @@ class Instances:
         await host.run(argv, reason=reason, timeout=LAUNCH, ok=None)
 
     async def run(self) -> None:
-        """Test the containers, and beside them the virtual machine.
-
-        On slow hosts the virtual machine comes afterwards. Incus gives `rbd info` 10 s on every host, and a starting
-        virtual machine can take so much of the CPU that no container is created within that limit.
-        """
+        """Test the containers, and beside them or after them the virtual machine."""
         pool, servers, _ = await asyncio.gather(
             self._pool(), names.servers(self._topology, self._lead), self._prepare()
         )
         if self._route is None:
             await self._containers(pool, servers)
-        elif self._lead.slow > 1:
+        elif timers(self._topology).smoke_in_turn:
             await self._containers(pool, servers)
             await machine.check(self._cluster, self._route, pool)
         else:

@@ -524,10 +524,9 @@ async def test_the_search_for_the_arrived_machine_does_not_find_its_own_command(
 async def test_on_slow_hosts_the_virtual_machine_waits_for_the_containers(triangle, able, slow, overlaps):
     order = []
     for host in able.values():
-        host.slow = slow
         host.on("incus exec *", OK, then=lambda: order.append("ping"))
         host.on("incus create * smoke-vm *", then=lambda: order.append("vm"))
-    await apply(triangle, able)
+    await apply(replace(triangle, timeouts=triangle.timeouts.model_copy(update={"slow": slow})), able)
     assert (order.index("vm") < len(NODES)) == overlaps
 
 
