@@ -117,7 +117,7 @@ def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(cluster: 
 def test_nobody_gets_the_lock_while_a_host_is_away(cluster: Lab) -> None:
     """The first host by name decides between runs, and it is the one that is away."""
     with process(cluster, "reboot", cluster.topology, "--rolling", "--nodes", "node1", "--yes") as run:
-        until(lambda: host_flags(cluster) == {"node1": ["noout"]}, "the run to hold the lock", 600)
+        until(lambda: host_flags(cluster, "node2") == {"node1": ["noout"]}, "the run to hold the lock", 600)
         refused = 0
         while run.poll() is None:
             other = cluster.call("certs", "renew", cluster.topology, "--node", "node3", "--yes")
@@ -165,8 +165,8 @@ def boot(lab: Lab, node: str) -> str:
     return lab.ssh(node, "cat", "/proc/sys/kernel/random/boot_id").strip()
 
 
-def host_flags(lab: Lab) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = json.loads(lab.ssh("node1", *CEPH, "osd", "dump"))["crush_node_flags"]
+def host_flags(lab: Lab, asked: str = "node1") -> dict[str, list[str]]:
+    found: dict[str, list[str]] = json.loads(lab.ssh(asked, *CEPH, "osd", "dump"))["crush_node_flags"]
     return found
 
 
