@@ -17,7 +17,8 @@ class IncusDaemons:
     """Three members; the containers `web` and `db` run on node3. `done` lists changes, `failing` those that fail."""
 
     def __init__(self):
-        self.database = sqlite3.connect(":memory:", isolation_level=None)
+        # The garbage collector closes it, in whichever thread it happens to run.
+        self.database = sqlite3.connect(":memory:", isolation_level=None, check_same_thread=False)
         weakref.finalize(self, self.database.close)
         self.database.executescript(Path(__file__).with_name("incus.sql").read_text())
         self.done, self.failing, self.running = [], set(), {"web", "db"}
