@@ -14,7 +14,7 @@ from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
 from . import machine, names, parse
-from .plan import ALIAS, FEATURES, HEADERS, MARK, PROJECT, UPLINK_MTU, gateways, image, instance
+from .plan import ALIAS, FEATURES, HEADERS, MARK, PROJECT, UNHEALED, UPLINK_MTU, gateways, image, instance
 
 _HERE = Path(__file__).parent
 _IMAGE = (_HERE / "image.sh").read_text()
@@ -144,7 +144,7 @@ class Instances:
         """Create an instance, start it, or both."""
         name, network = instance(node.name), self._topology.incus.network
         where = ["--project", PROJECT, "--target", node.name, "-s", pool, "-n", network]
-        new = [image(self._topology), name, *where]
+        new = [image(self._topology), name, *where, *UNHEALED]
         said = ""
         for _attempt in range(4):
             argv = ["incus", verb, "-q", *([name, "--project", PROJECT] if verb == "start" else new)]

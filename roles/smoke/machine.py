@@ -11,7 +11,7 @@ from meshctl.services import incus as incusapi
 from meshctl.services import virtualization
 from meshctl.services.instances import moving
 
-from .plan import PROJECT
+from .plan import PROJECT, UNHEALED
 
 NAME = "smoke-vm"
 
@@ -25,7 +25,7 @@ _FIRMWARE = re.compile("BdsDxe|Start PXE")
 """What the UEFI firmware prints when it looks for something to boot. It may try the network first, for minutes."""
 _OPTIONS = (
     *("-c", "limits.memory=256MiB", "-c", f"{virtualization.STATEFUL}=true", "-c", "security.secureboot=false"),
-    *("-d", "root,size=32MiB"),
+    *("-d", "root,size=32MiB", *UNHEALED),
 )
 _IN_PROJECT = ("--project", PROJECT, NAME)
 _OFF = "For containers only, set `incus: {virtual_machines: false}` in the topology."

@@ -25,6 +25,9 @@ FEATURES = {
 }
 """Images and profiles of its own, so that nothing of the users' is used or left; their networks are what is tested."""
 
+UNHEALED = ("-c", "cluster.evacuate=stop")
+"""Options of every test instance. Healing would otherwise fence a lost host for instances that the next run deletes."""
+
 ALIAS = "busybox"
 
 TESTED = frozenset({"port", "remote_pool", "local_pool", "uplink", "network", "network_address"})

@@ -144,7 +144,10 @@ async def test_first_run(triangle: Topology, hosts: dict[str, IncusHost], incus:
     await apply(triangle, hosts, ("ovn@node1",), notes)
     for node in NODES[1:]:
         assert hosts[node].ran == [
-            f"incus launch -q busybox smoke-{node} --project meshctl-smoke --target {node} -s local -n overlay",
+            (
+                f"incus launch -q busybox smoke-{node} --project meshctl-smoke --target {node} -s local -n overlay "
+                "-c cluster.evacuate=stop"
+            ),
             f"incus delete -q --force --project meshctl-smoke smoke-{node}",
         ]
     assert "meshctl-smoke" not in incus.projects
@@ -481,6 +484,13 @@ async def test_a_virtual_machine_moves_live_once_and_again_only_after_changes_to
     assert moves(able) == [("node3", "node2")]
     await apply(triangle, able, changed=("incus_packages@node1",))
     assert len(moves(able)) == 2
+
+
+async def test_every_instance_of_the_test_is_exempt_from_healing(triangle, able):
+    await apply(triangle, able)
+    created = [line for host in able.values() for line in host.ran if line.startswith(("incus create", "incus launch"))]
+    assert len(created) == 4
+    assert all(" -c cluster.evacuate=stop" in line for line in created)
 
 
 async def test_a_cluster_that_passed_without_virtual_machines_is_tested_with_one(triangle, incus, able):
