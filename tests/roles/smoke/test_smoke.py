@@ -13,58 +13,13 @@ from meshctl.errors import HostError, ParseError, RefusedError, WaitError
 from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
 from meshctl.roles.smoke import parse, plan
-from meshctl.roles.smoke.role import SmokeRole
 from meshctl.topology import Topology, loads
 from tests.roles import golden, incusworld
 from tests.roles.incusworld import IncusHost, KilledError, World
+from tests.roles.smoke.runs import NODES, OK, SUM, apply, verify
 
 DATA = Path(__file__).parent / "data"
 SCRIPTS = Path(plan.__file__).parent
-SUM = "c0ffee  -\n"
-OK = "mtu 1442\nok 10.158.0.2\nok 10.158.0.3\nok 10.158.0.4\nok 203.0.113.1\nend\n"
-NODES = ("node1", "node2", "node3")
-
-
-@pytest.fixture
-def triangle() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
-def incus(triangle: Topology) -> World:
-    return incusworld.world(triangle).found(*NODES)
-
-
-@pytest.fixture
-def hosts(triangle: Topology, incus: World) -> dict[str, IncusHost]:
-    hosts = incusworld.hosts(triangle, incus)
-    for host in hosts.values():
-        host.on("sh -c test -d /sys/module/rbd*", status=1)
-        host.on("incus launch *").on("incus create *").on("incus start *").on("incus delete *").on(
-            "incus exec *", OK
-        ).on("sh -c *rbd*export*", SUM)
-    lead = hosts["node1"]
-    lead.on("sh -c # Builds*").on("sh -c *rbd*import*", SUM).on("rbd *rm incus/meshctl-smoke")
-    lead.on("incus project create *", then=lambda: incus.projects.update({"meshctl-smoke": dict(plan.FEATURES)}))
-    lead.on("incus project delete *", then=partial(incus.projects.__delitem__, "meshctl-smoke"))
-    incus.instances = [running(name, f"10.158.0.{n}") for n, name in enumerate(NODES, 2)]
-    return hosts
-
-
-def running(node: str, address: str) -> object:
-    entry = {"family": "inet", "scope": "global", "address": address}
-    return {"name": f"smoke-{node}", "state": {"network": {"eth0": {"addresses": [entry]}}}}
-
-
-async def apply(
-    topology: Topology, hosts: dict[str, IncusHost], changed: tuple[str, ...] = (), notes: list[str] | None = None
-) -> None:
-    cluster = incusworld.cluster(topology, hosts, [] if notes is None else notes, lambda: frozenset(changed))
-    await SmokeRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
-
-
-async def verify(topology: Topology, hosts: dict[str, IncusHost]) -> list[str]:
-    return [p.what for p in await SmokeRole(topology).verify(incusworld.cluster(topology, hosts, []))]
 
 
 def answer(host: FakeHost, pattern: str, stdout: str = "") -> None:
@@ -457,99 +412,3 @@ async def test_other_data_from_ceph(triangle: Topology, hosts: dict[str, IncusHo
     hosts["node3"].on("sh -c *rbd*export*", "badbad  -\n")
     with pytest.raises(HostError, match="Ceph gave back other data than node1 wrote"):
         await apply(triangle, hosts)
-
-
-# The virtual machine
-
-
-@pytest.fixture
-def able(incus, hosts):
-    """Hosts that run virtual machines and can map RBD images."""
-    incus.drivers = dict.fromkeys(NODES, "lxc | qemu")
-    for host in hosts.values():
-        host.on("sh -c test -d /sys/module/rbd*").on("incus console *", "BdsDxe: No bootable option").on("incus move *")
-        host.on("incus list *", "RUNNING\n").on("pgrep *")
-    return hosts
-
-
-def moves(hosts):
-    return [
-        (name, line.split()[-1]) for name, host in hosts.items() for line in host.ran if line.startswith("incus move")
-    ]
-
-
-async def test_a_virtual_machine_moves_live_once_and_again_only_after_changes_to_incus(triangle, able):
-    await apply(triangle, able)
-    await apply(triangle, able, changed=("frr@node1",))
-    assert moves(able) == [("node3", "node2")]
-    await apply(triangle, able, changed=("incus_packages@node1",))
-    assert len(moves(able)) == 2
-
-
-async def test_every_instance_of_the_test_is_exempt_from_healing(triangle, able):
-    await apply(triangle, able)
-    created = [line for host in able.values() for line in host.ran if line.startswith(("incus create", "incus launch"))]
-    assert len(created) == 4
-    assert all(" -c cluster.evacuate=stop" in line for line in created)
-
-
-async def test_a_cluster_that_passed_without_virtual_machines_is_tested_with_one(triangle, incus, able):
-    incus.config[plan.RECORD] = plan.digest(triangle)
-    able["node2"].on("sh -c *cpuinfo*", "vendor=AuthenticAMD\n")
-    await apply(triangle, able)
-    assert moves(able) == [("node3", "node1")]
-
-
-async def test_a_virtual_machine_that_did_not_arrive_live_fails_the_test(triangle, able):
-    able["node2"].on("pgrep *", status=1)
-    with pytest.raises(HostError, match="did not arrive by live migration"):
-        await apply(triangle, able)
-    assert await verify(triangle, able) != []
-
-
-async def test_the_virtual_machine_is_deleted_on_the_host_that_runs_it(triangle, able):
-    await apply(triangle, able)
-    command = f"incus delete -q --force --project {plan.PROJECT} smoke-vm"
-    assert [name for name, host in able.items() if command in host.ran] == ["node2"]
-
-
-async def test_a_virtual_machine_that_crashes_is_not_waited_for(triangle, able):
-    able["node3"].on("incus list *", "STOPPED\n")
-    with pytest.raises(HostError, match="stopped before it reached its firmware"):
-        await apply(triangle, able)
-
-
-async def test_the_search_for_the_arrived_machine_does_not_find_its_own_command(triangle, able):
-    await apply(triangle, able)
-    (search,) = (line for line in able["node2"].queried if line.startswith("pgrep -f "))
-    pattern = re.compile(search.removeprefix("pgrep -f "))
-    started = (
-        f"/usr/bin/qemu-system-x86_64 -S -name smoke-vm -pidfile /run/incus/{plan.PROJECT}_smoke-vm/qemu.pid -D log"
-    )
-    commands = (f"{started} -incoming defer", started, f"timeout 20 {search}")
-    assert [bool(pattern.search(command)) for command in commands] == [True, False, False]
-
-
-@pytest.mark.parametrize(("slow", "overlaps"), [(1, True), (30, False)])
-async def test_on_slow_hosts_the_virtual_machine_waits_for_the_containers(triangle, able, slow, overlaps):
-    order = []
-    for host in able.values():
-        host.on("incus exec *", OK, then=lambda: order.append("ping"))
-        host.on("incus create * smoke-vm *", then=lambda: order.append("vm"))
-    await apply(replace(triangle, timeouts=triangle.timeouts.model_copy(update={"slow": slow})), able)
-    assert (order.index("vm") < len(NODES)) == overlaps
-
-
-async def test_a_virtual_machine_is_created_again_while_rbd_is_too_slow(triangle, able):
-    said = "Error: Failed to run: rbd --id admin --pool incus info virtual-machine_smoke-vm: signal: killed"
-    able["node3"].on("incus start * smoke-vm", status=1, stderr=said)
-    with pytest.raises(HostError, match="`incus start` of a virtual machine failed"):
-        await apply(triangle, able)
-    verbs = [line.split()[1] for line in able["node3"].ran if " smoke-vm" in line]
-    assert verbs == ["create", "start", "delete"] * 3 + ["create", "start"]
-
-
-async def test_a_firmware_that_tries_the_network_first_is_not_waited_out(triangle, able):
-    able["node3"].on("incus console *", "\x1b[2J\x1b[01;01H\r\n>>Start PXE over IPv4.")
-    await asyncio.wait_for(apply(triangle, able), 10)
-    assert moves(able) == [("node3", "node2")]

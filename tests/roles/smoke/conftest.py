@@ -1,0 +1,35 @@
+from functools import partial
+
+import pytest
+
+from meshctl.roles.smoke import plan
+from meshctl.topology import Topology
+from tests.roles import golden, incusworld
+from tests.roles.incusworld import IncusHost, World
+from tests.roles.smoke.runs import NODES, OK, SUM, running
+
+
+@pytest.fixture
+def triangle() -> Topology:
+    return golden.topology("triangle")
+
+
+@pytest.fixture
+def incus(triangle: Topology) -> World:
+    return incusworld.world(triangle).found(*NODES)
+
+
+@pytest.fixture
+def hosts(triangle: Topology, incus: World) -> dict[str, IncusHost]:
+    hosts = incusworld.hosts(triangle, incus)
+    for host in hosts.values():
+        host.on("sh -c test -d /sys/module/rbd*", status=1)
+        host.on("incus launch *").on("incus create *").on("incus start *").on("incus delete *").on(
+            "incus exec *", OK
+        ).on("sh -c *rbd*export*", SUM)
+    lead = hosts["node1"]
+    lead.on("sh -c # Builds*").on("sh -c *rbd*import*", SUM).on("rbd *rm incus/meshctl-smoke")
+    lead.on("incus project create *", then=lambda: incus.projects.update({"meshctl-smoke": dict(plan.FEATURES)}))
+    lead.on("incus project delete *", then=partial(incus.projects.__delitem__, "meshctl-smoke"))
+    incus.instances = [running(name, f"10.158.0.{n}") for n, name in enumerate(NODES, 2)]
+    return hosts
