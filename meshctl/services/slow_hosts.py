@@ -17,6 +17,9 @@ MEMBERS = 6
 """The same for members of Incus: the next heartbeat comes later as well, and every new member waits for one. With three
 times, a busy leader that needs 40 s to hear all of them loses them."""
 
+NO_MIGRATION = 10
+"""From this slowness on, hosts cannot be expected to begin a live migration within Incus' fixed limit of 10 s."""
+
 
 @dataclass(frozen=True, slots=True)
 class Timers:
@@ -65,6 +68,8 @@ class Timers:
     Incus gives `rbd info` 10 s on every host, and a starting virtual machine can take so much of the CPU that no
     container is created within that limit.
     """
+    smoke_moves: bool
+    """Whether the smoke test moves its virtual machine live."""
 
 
 def timers(topology: Topology) -> Timers:
@@ -88,6 +93,7 @@ def timers(topology: Topology) -> Timers:
         ceph_connect=round(60 * slow),
         incus_offline=round(20 * min(slow, MEMBERS)),
         smoke_in_turn=slow > 1,
+        smoke_moves=slow < NO_MIGRATION,
     )
 
 

@@ -80,7 +80,14 @@ class Instances:
         await together(containers, *([machine.discard(self._cluster, self._route, reason)] if self._route else []))
         # It asks for confirmation, and has no flag for it.
         argv = ["incus", "project", "delete", "--force", PROJECT]
-        await self._lead.run(argv, stdin=b"yes\n", reason=reason, timeout=LAUNCH)
+        for remaining in reversed(range(machine.ATTEMPTS)):
+            try:
+                await self._lead.run(argv, stdin=b"yes\n", reason=reason, timeout=LAUNCH)
+            except CommandError as error:
+                if not remaining or not incusapi.RBD_TIMED_OUT.search(error.stderr):
+                    raise
+            else:
+                return
 
     async def _discard(self, node: Node, host: Host, reason: str) -> None:
         argv = ["incus", "delete", "-q", "--force", "--project", PROJECT, instance(node.name)]

@@ -10,6 +10,7 @@ from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services import virtualization
 from meshctl.services.instances import moving
+from meshctl.services.slow_hosts import NO_MIGRATION, timers
 
 from .plan import PROJECT, UNHEALED
 
@@ -19,7 +20,7 @@ START = 180.0
 """Seconds for the virtual machine to be created and started, to reach its firmware, or to move."""
 
 ATTEMPTS = 4
-"""Times that the virtual machine is created before a slow `rbd` fails the test."""
+"""Times that the virtual machine is created, or the project deleted, before a slow `rbd` fails the test."""
 
 _FIRMWARE = re.compile("BdsDxe|Start PXE")
 """What the UEFI firmware prints when it looks for something to boot. It may try the network first, for minutes."""
@@ -29,6 +30,11 @@ _OPTIONS = (
 )
 _IN_PROJECT = ("--project", PROJECT, NAME)
 _OFF = "For containers only, set `incus: {virtual_machines: false}` in the topology."
+_NOT_MOVED = (
+    f"live migration was not tested, because timeouts.slow is {NO_MIGRATION} or more. Incus gives a migration 10 s to "
+    "begin; where that is too short, `incus config set NAME cluster.evacuate=migrate` lets maintenance restart a "
+    "virtual machine instead"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +58,8 @@ async def route(cluster: Cluster) -> Route | None:
     )
     names = [name for name in reversed(able) if able[name]]  # the first host has most to do
     pairs = (Route(a, b) for a in names for b in names if a != b and support[a].vendor == support[b].vendor)
-    return next(pairs, Route(names[0]) if names else None)
+    alone = Route(names[0]) if names else None
+    return next(pairs, alone) if timers(cluster.topology).smoke_moves else alone
 
 
 async def check(cluster: Cluster, way: Route, pool: str) -> None:
@@ -68,7 +75,9 @@ async def check(cluster: Cluster, way: Route, pool: str) -> None:
         return "" if _FIRMWARE.search(said.stdout) else said.stderr.strip() or "its console shows no firmware"
 
     await host.until(f"the firmware of {NAME}", silent, timeout=START, every=0.5)
-    if way.target and pool == incus.remote_pool:
+    if not timers(cluster.topology).smoke_moves:
+        cluster.note(_NOT_MOVED)
+    elif way.target and pool == incus.remote_pool:
         await _incus(host, "whether virtual machines migrate live", "move", "--target", way.target)
         await _check_arrival(cluster.hosts[way.target])
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from meshctl.errors import HostError
+from meshctl.errors import CommandError, HostError
 from meshctl.roles.smoke import plan
 from tests.roles.smoke.runs import NODES, OK, apply, verify
 
@@ -87,6 +87,25 @@ async def test_on_slow_hosts_the_virtual_machine_waits_for_the_containers(triang
         host.on("incus create * smoke-vm *", then=lambda: order.append("vm"))
     await apply(replace(triangle, timeouts=triangle.timeouts.model_copy(update={"slow": slow})), able)
     assert (order.index("vm") < len(NODES)) == overlaps
+
+
+@pytest.mark.parametrize(("slow", "moved"), [(9, True), (10, False)])
+async def test_very_slow_hosts_start_the_virtual_machine_and_say_that_it_was_not_moved(triangle, able, slow, moved):
+    notes = []
+    await apply(replace(triangle, timeouts=triangle.timeouts.model_copy(update={"slow": slow})), able, notes=notes)
+    assert any(line.startswith("incus console") for line in able["node3"].queried)
+    assert bool(moves(able)) == moved
+    assert any("live migration was not tested" in note for note in notes) != moved
+    await apply(triangle, able)
+    assert len(moves(able)) == 1
+
+
+async def test_the_project_is_deleted_again_while_rbd_is_too_slow(triangle, able):
+    said = "Error: Failed to run: rbd --id admin --pool incus info image_1: signal: killed"
+    able["node1"].on("incus project delete *", status=1, stderr=said)
+    with pytest.raises(CommandError, match="signal: killed"):
+        await apply(triangle, able)
+    assert sum(line.startswith("incus project delete") for line in able["node1"].ran) == 4
 
 
 async def test_a_virtual_machine_is_created_again_while_rbd_is_too_slow(triangle, able):
