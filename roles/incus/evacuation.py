@@ -5,25 +5,17 @@ networks. When the daemon stops in one, the member keeps its state: up to 6.0.5 
 of an evacuation, later it is Evacuating or Restoring until the end.
 """
 
-from typing import Any
-
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus_database import execute, read_inventory
 from meshctl.services.instances import marks
-from meshctl.services.parsing import parser
+from meshctl.services.member_operations import DURATION, wait_until_ended
 from meshctl.topology import Node
-
-DURATION = 1800.0
-"""Seconds for an operation of Incus on a member. One that the owner started moves the instances, too."""
 
 AWAY = frozenset({"Evacuated", "Evacuating", "Restoring"})
 """States of a member whose instances are elsewhere. They hide whether it is online."""
 
 NO_MEMBER = "no member"
-
-OPERATIONS = "/1.0/operations?recursion=1&all-projects=true"
-_MOVES = frozenset({"Evacuating cluster member", "Restoring cluster member"})
 
 
 async def evacuate(node: Node, other: Host) -> None:
@@ -31,7 +23,7 @@ async def evacuate(node: Node, other: Host) -> None:
 
     Asked of another member, so that it continues when the member's own API doesn't.
     """
-    await _ended(node, other)
+    await wait_until_ended(node, other)
     seen = await state(node, other)
     if seen == "Evacuating":
         await _restore(node, other, "its evacuation was interrupted, and Incus doesn't repeat one")
@@ -43,7 +35,7 @@ async def evacuate(node: Node, other: Host) -> None:
 
 async def restore(node: Node, host: Host) -> None:
     """Put a member back into service, without starting or moving an instance."""
-    await _ended(node, host)
+    await wait_until_ended(node, host)
     seen = await state(node, host)
     if seen == "Restoring":
         await _evacuate(node, host, "its restoration was interrupted, and Incus doesn't repeat one")
@@ -65,17 +57,3 @@ async def _evacuate(node: Node, host: Host, reason: str) -> None:
 async def _restore(node: Node, host: Host, reason: str) -> None:
     await execute(host, *marks.claim(node.name), reason="meshctl starts and moves each instance by itself")
     await host.run(["incus", "cluster", "restore", "-q", "--force", node.name], reason=reason, timeout=DURATION)
-
-
-async def _ended(node: Node, host: Host) -> None:
-    async def going_on() -> str:
-        return (await incusapi.read(host, OPERATIONS, moves)).get(node.name, "")
-
-    await host.until(f"the instances of {node.name}, which are still moving", going_on, timeout=DURATION)
-
-
-@parser
-def moves(data: Any) -> dict[str, str]:
-    """`OPERATIONS`: the evacuation or restoration that is running, by member."""
-    running = data.get("running", []) if data else []  # nothing at all when there is no operation
-    return {str(one["location"]): str(one["description"]) for one in running if one["description"] in _MOVES}

@@ -8,7 +8,9 @@ from meshctl.contract.maintenance import Action, Move, any_other_host, refuse_wh
 from meshctl.errors import HostError, MeshctlError
 from meshctl.host.base import Host
 from meshctl.services.instances import marks, mobility
-from meshctl.services.instances.inventory import Instance
+from meshctl.services.instances.inventory import Instance, Inventory
+from meshctl.services.member_operations import wait_until_ended
+from meshctl.services.together import together
 from meshctl.topology import Node
 
 from . import survey
@@ -35,9 +37,12 @@ class Evacuation:
 
         It is given up when a virtual machine that was to move live cannot: it keeps running, and so does the host.
         """
-        await wait_for_earlier_runs(self.cluster)
-        plan, movers = await self._plan(), Movers(self.cluster)
+        await together(wait_for_earlier_runs(self.cluster), wait_until_ended(self.node, self._asked))
+        found, movers = await survey.current(self._asked), Movers(self.cluster)
+        arrived = [one for one in found.instances if _awaits_start_elsewhere(one, found, self.node.name)]
+        plan = await self._plan(found)
         refuse_what_does_not_fit([one.move for one in plan], self.cluster.topology)
+        await movers.start(arrived)
         try:
             stuck = await self._move_all(plan, movers)
             self._give_up_for([one for one in stuck if one.move.action is Action.LIVE])
@@ -49,8 +54,7 @@ class Evacuation:
         if self.permanent:
             await self._start_again(movers)
 
-    async def _plan(self) -> list[Decision]:
-        found = await survey.current(self._asked)
+    async def _plan(self, found: Inventory) -> list[Decision]:
         if not found.on(self.node.name):
             return []
         planner = await survey.planner(self.cluster, [self.node.name], found)
@@ -63,7 +67,8 @@ class Evacuation:
         if not failed:
             return []
         live = {one.instance.id: one.move.action is Action.LIVE for one in failed}
-        again = [one for one in await self._plan() if one.instance.id in live and one.move.target]
+        replanned = await self._plan(await survey.current(self._asked))
+        again = [one for one in replanned if one.instance.id in live and one.move.target]
         again = [one for one in again if one.move.action is Action.LIVE or not live[one.instance.id]]
         moved = {one.instance.id for one in again} - {one.instance.id for one in await self._attempt(again, movers)}
         for one in failed:
@@ -129,3 +134,9 @@ class Evacuation:
 
     async def _still_here(self) -> list[Instance]:
         return (await survey.current(self._asked)).on(self.node.name)
+
+
+def _awaits_start_elsewhere(one: Instance, found: Inventory, origin: str) -> bool:
+    """An interrupted evacuation by Incus may have moved an instance without starting it."""
+    moved = one.origin == origin != one.member and found.members[one.member].serves
+    return moved and one.resumes and not one.running

@@ -11,7 +11,7 @@ from meshctl.host.base import Host
 from meshctl.services import ceph
 from meshctl.services import incus as incusapi
 from meshctl.services.incus_database import read_inventory
-from meshctl.services.instances import mobility
+from meshctl.services.instances import marks, mobility
 from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.services.parsing import parse_output, parser
 
@@ -41,6 +41,8 @@ async def current(host: Host) -> Inventory:
     for one in found.instances:
         if found.members[one.member].online:
             one.running = (one.project, one.name) not in stopped
+            if one.resumes and not one.running:
+                one.config[marks.START] = marks.PENDING
     return found
 
 

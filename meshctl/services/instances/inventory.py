@@ -102,6 +102,13 @@ class Instance:
         return self.running or self.config.get(marks.START) == marks.PENDING
 
     @property
+    def resumes(self) -> bool:
+        """Whether it has to be started if it is found stopped: meshctl or an evacuation by Incus has stopped it."""
+        recorded = self.config.get(marks.POWER) == "RUNNING"
+        autostarts = not self.config.get("boot.autostart") or self.enabled("boot.autostart")
+        return self.config.get(marks.START) == marks.PENDING or (recorded and autostarts)
+
+    @property
     def root_pool(self) -> str:
         """The storage pool of its root disk."""
         disks = (one.settings for one in self.devices.values() if one.kind == DISK)

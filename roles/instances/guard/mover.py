@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from meshctl.services.instances import marks, moving
+from meshctl.services.instances import moving
 from meshctl.services.instances.inventory import Instance
 from meshctl.services.onhost import Daemons
 
@@ -59,7 +59,7 @@ class Mover:
         """Stop the instance, move it, and start it if it ran. After a failure it waits, stopped, where it was."""
         self._await_target(target)
         source = self._one.member
-        runs = self._one.config.get(marks.START) == marks.PENDING or not moving.is_stopped(self._daemons, self._one)
+        runs = self._one.resumes or not moving.is_stopped(self._daemons, self._one)
         self.stop()
         moving.move(self._daemons, self._one, target, live=False)
         try:

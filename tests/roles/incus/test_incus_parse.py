@@ -4,8 +4,9 @@ from typing import Any
 
 import pytest
 
-from meshctl.roles.incus import evacuation, parse, sql
+from meshctl.roles.incus import parse, sql
 from meshctl.services import incus as incusapi
+from meshctl.services import member_operations
 
 DATA = Path(__file__).parent / "data"
 
@@ -73,8 +74,8 @@ def test_a_cluster_without_members_is_an_error() -> None:
 
 
 def test_instances_on_their_way() -> None:
-    assert evacuation.moves(data("operations.json")) == {"node3": "Evacuating cluster member"}
-    assert evacuation.moves([]) == evacuation.moves({"success": []}) == {}
+    assert member_operations.moves(data("operations.json")) == {"node3": "Evacuating cluster member"}
+    assert member_operations.moves([]) == member_operations.moves({"success": []}) == {}
 
 
 def test_names_leave_out_what_incus_has_by_itself() -> None:

@@ -53,6 +53,8 @@ class Member(MaintenanceHost):
         return f"{10 * GIB}\tx\n" if "du -s" in "".join(words) else self.ceph.get(words[-1], "")
 
     def _api(self, path):
+        if "/operations" in path:
+            return {"running": self.daemons.member_operations()}
         names = (name for node in TRIANGLE.nodes for name in self.daemons.on(node.name))
         statuses = [
             {"project": "default", "name": one, "status": "Running" if one in self.daemons.running else "Stopped"}
@@ -65,6 +67,7 @@ class World(IncusDaemons):
     def __init__(self):
         super().__init__()
         self.notes = []
+        self.member_operations = list
         monitor = {"config get": {"mon_data_avail_warn": "30"}}
         self.hosts = [
             Member(
@@ -141,6 +144,28 @@ async def test_an_interrupted_run_continues_and_moves_nothing_back(world):
     await maintenance.drain(NODE3, world.hosts[2], world.cluster)
     assert (world.on("node3"), world.running) == ([], {"vm", "web", "db"})
     assert not [step for step in world.done if "vm" in step]
+
+
+async def test_what_a_failed_evacuation_by_incus_has_stopped_runs_again(world):
+    world.add("local", "node3", devices=LOCAL)
+    world.add("arrived", "node1", config={marks.INCUS_ORIGIN: "node3"})
+    world.add("manual", "node3", config={"boot.autostart": "false"})
+    world.running -= {"db", "local", "arrived", "manual"}
+    await world.drain()
+    assert (world.on("node3"), world.running) == ([], {"web", "db", "local", "arrived"})
+
+
+async def test_nothing_moves_while_incus_itself_evacuates_the_host(world):
+    moves_at_each_look = []
+
+    def running_twice():
+        moves_at_each_look.append(len(world.done))
+        running = [{"location": "node3", "description": "Evacuating cluster member"}]
+        return running if len(moves_at_each_look) < 3 else []
+
+    world.member_operations = running_twice
+    await world.drain()
+    assert (moves_at_each_look, world.on("node3")) == ([0, 0, 0], [])
 
 
 async def test_placement_goes_by_free_memory_and_keeps_instances_apart(world):

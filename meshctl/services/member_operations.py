@@ -1,0 +1,30 @@
+"""Incus' own evacuation and restoration of a member, which continue when their client is gone."""
+
+from typing import Any
+
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services.parsing import parser
+from meshctl.topology import Node
+
+DURATION = 1800.0
+"""Seconds for an operation of Incus on a member. One that the owner started moves the instances, too."""
+
+OPERATIONS = "/1.0/operations?recursion=1&all-projects=true"
+_MOVES = frozenset({"Evacuating cluster member", "Restoring cluster member"})
+
+
+async def wait_until_ended(node: Node, host: Host) -> None:
+    """Wait until Incus neither evacuates nor restores the member."""
+
+    async def going_on() -> str:
+        return (await incusapi.read(host, OPERATIONS, moves)).get(node.name, "")
+
+    await host.until(f"the instances of {node.name}, which are still moving", going_on, timeout=DURATION)
+
+
+@parser
+def moves(data: Any) -> dict[str, str]:
+    """`OPERATIONS`: the evacuation or restoration that is running, by member."""
+    running = data.get("running", []) if data else []  # nothing at all when there is no operation
+    return {str(one["location"]): str(one["description"]) for one in running if one["description"] in _MOVES}
