@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from meshctl.services import apt
 from tests.lab.conftest import Lab
 from tests.lab.figures import phases
 from tests.lab.load import NODES, PING, Interval, Load, gaps, longest, total
@@ -74,6 +75,19 @@ def test_a_run_killed_with_half_unpacked_packages_is_ended(cluster: Lab, tmp_pat
     assert upgrade(cluster)["ok"]
     everything_is_new(cluster, third)
     assert upgrade(cluster)["changed"] == 0
+
+
+def test_frr_survives_an_installation_that_outlasts_its_watchdog(cluster, tmp_path):
+    newest = Newer.made(tmp_path / "repository", "+mesh4", ("frr",))
+    newest.offer(cluster, "node1")
+    hook, processes = "/etc/apt/apt.conf.d/99slow", cluster.ssh("node1", "pidof watchfrr ospfd")
+    cluster.ssh("node1", f"apt-get -q update && cat >{hook}", given='DPkg::Pre-Invoke {"sleep 70";};\n')
+    try:
+        cluster.ssh("node1", f"sh -s -- frr -- frr={newest.versions['frr']}", given=apt.UPGRADE)
+    finally:
+        cluster.ssh("node1", "rm", hook)
+    assert installed(cluster, "node1")["frr"] == newest.versions["frr"]
+    assert cluster.ssh("node1", "pidof watchfrr ospfd") == processes
 
 
 def upgrade(lab: Lab) -> dict[str, Any]:

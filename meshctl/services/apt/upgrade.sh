@@ -8,8 +8,12 @@
 masked=$root/run/meshctl-masked
 running=$root/run/meshctl-running
 
+# A unit with a watchdog, such as FRR's, is not masked: systemd would ignore its keep-alive messages, and then kill it.
+without_watchdog() {
+    while read -r file; do grep -qs '^WatchdogSec=' "$root$file" || echo "${file##*/}"; done
+}
 mask() {
-    units=$(dpkg -L "$@" | sed -nE 's,^(/usr)?/lib/systemd/system/([^/]+\.(service|socket|timer|path))$,\2,p' | sort -u)
+    units=$(dpkg -L "$@" | grep -E '^(/usr)?/lib/systemd/system/[^/]+\.(service|socket|timer|path)$' | without_watchdog | sort -u)
     [ -n "$units" ] || return 0
     echo "$units" >"$masked" || return
     [ -e "$running" ] || remember >"$running"

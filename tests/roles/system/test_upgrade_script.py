@@ -43,6 +43,14 @@ def test_units_are_masked_while_packages_change_and_what_ran_runs_again(machine:
     assert [machine.file(name).exists() for name in (POLICY, MASKED, RUNNING)] == [False] * 3
 
 
+def test_a_unit_with_a_watchdog_is_not_masked(machine):
+    machine.put("files", f"{FILES}/usr/lib/systemd/system/frr.service\n")
+    machine.file("usr/lib/systemd/system").mkdir(parents=True, exist_ok=True)
+    machine.put("usr/lib/systemd/system/frr.service", "[Service]\nWatchdogSec=60s\n")
+    assert machine.upgrade("frr", "ovn-host", "--", "frr=10.4").returncode == 0
+    assert said(machine)[0] == UNMASK.replace("unmask", "mask")
+
+
 def test_what_an_interrupted_run_has_left_is_ended(machine: Machine) -> None:
     """It had masked units and stopped one of those that ran; now that one is in no list of systemd."""
     machine.put(MASKED, "ceph-osd@.service\nincus.socket\novn-controller.service\n")
