@@ -16,6 +16,8 @@ from pathlib import Path
 from typing import Any, Literal, TypeVar
 from urllib.parse import quote
 
+from tenacity import AsyncRetrying, retry_if_exception, stop_after_attempt
+
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError, ParseError, RefusedError
 from meshctl.host.base import Host, Result
@@ -41,6 +43,9 @@ CREATED = "Created"
 
 RBD_TIMED_OUT = re.compile(r"signal: killed|Failed to run: rbd .*: context deadline exceeded")
 """Incus gives each `rbd info` ten seconds (`hasVolume`), and words a timeout in two ways. Busy hosts take longer."""
+
+NO_LEADER = "no available cowsql leader server found"
+"""Incus says this when it has waited 10 s for its database to elect a leader. That time cannot be configured."""
 
 MARK = "user.meshctl"
 """A setting of what meshctl has made because the topology declares it: so it can tell what is no longer declared."""
@@ -89,9 +94,18 @@ def query(path: str) -> list[str]:
 
 
 async def read(host: Host, path: str, parse: Callable[[Any], T], *, timeout: float = READ) -> T:  # noqa: ASYNC109
-    """What the API says at `path`, parsed. Raises CommandError, CommandTimeout, ParseError."""
+    """What the API says at `path`, parsed. Raises CommandError, CommandTimeout, ParseError.
+
+    While the database has no leader, the request is sent as many times as `timeouts.slow` says.
+    """
     argv = query(path)
-    output = (await host.query(argv, timeout=timeout)).stdout
+    during_elections = AsyncRetrying(
+        retry=retry_if_exception(lambda error: isinstance(error, CommandError) and NO_LEADER in error.stderr),
+        stop=stop_after_attempt(int(host.patience(1))),
+        reraise=True,
+    )
+    answer: Result = await during_elections(host.query, argv, timeout=timeout)
+    output = answer.stdout
     try:
         return parse(_loaded(output))
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:

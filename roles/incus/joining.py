@@ -38,7 +38,7 @@ The join is half made then: the leader counts the host, and the host waits for t
 PROMOTIONS = 4
 """Attempts to join. On emulated hosts that are busy, every second one may time out."""
 
-ELECTING = ("RAFT cluster is unavailable", "no available cowsql leader server found")
+ELECTING = ("RAFT cluster is unavailable", incusapi.NO_LEADER)
 """Error of a member that has just joined and has no leader of the database yet, or while there is none."""
 
 LEADERLESS = "Cluster database initialization failed"
