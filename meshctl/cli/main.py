@@ -33,6 +33,7 @@ from meshctl.cli.commands import (
     remove,
     replace,
     restore,
+    shutdown,
     state,
     status,
     topology,
@@ -83,7 +84,7 @@ for _command in (
     importing.import_,
     *(plan.plan, bootstrap.bootstrap, bootstrap.verify, status.status, doctor.doctor, access.access, unlock.unlock),
     *(evacuate.evacuate, evacuate.restore, reboot.reboot, replace.replace, disk.group, add.add, remove.remove),
-    *(upgrade.upgrade, metrics.metrics, alerts.group),
+    *(shutdown.shutdown, upgrade.upgrade, metrics.metrics, alerts.group),
     *(backup.backup, restore.restore_backup, recover.recover, destroy.destroy),
     *(certify.certify, certs.group, state.group, lab.group, completion.completion),
 ):

@@ -96,6 +96,11 @@ class Maintenance(Ability):
     left does this last, so that nothing returns to a host only to leave it again."""
     forecast: Callable[[Cluster, Sequence[Node], Sequence[Node]], Awaitable[list[Move]]] | None = None
     """Say what happens to each instance when the first hosts are drained in turn and the second ones are restored."""
+    shut_down: Callable[[Cluster], Awaitable[None]] | None = None
+    """All hosts are about to be switched off: stop the layer's work so that it continues after their next boot. The
+    cluster has only the hosts that could be reached."""
+    forecast_shutdown: Callable[[Cluster], Awaitable[list[Move]]] | None = None
+    """Say what `shut_down` does to each instance."""
 
 
 def any_other_host(node: Node, cluster: Cluster) -> Host:

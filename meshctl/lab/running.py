@@ -62,7 +62,7 @@ async def up(
     there = plan.load(paths(lab_name).plan)
     now = {host.name: host.release for host in there.hosts} if there else {}
     chosen = now | releases.chosen([node.name for node in topology.nodes], release, backports=backports, now=now)
-    if image_name == "full" and topology.monitoring:
+    if image_name == "full" and (topology.monitoring or topology.ups):
         image_name = "monitored"
     images = {one: await build.ensure(image_name, progress, one) for one in dict.fromkeys(chosen.values())}
     await guest.ensure(progress)

@@ -35,6 +35,9 @@ class Announced(Operation):
     """Shows the table, and asks. Raises when the operation must not begin."""
     moves: Sequence[Move] = field(default=(), init=False)
 
+    def __post_init__(self) -> None:
+        self.recorded = self.operation.recorded
+
     async def look(self, cluster: Cluster, emit: Callable[[Event], None]) -> Report | None:
         """Show the table, and ask."""
         self.moves = await self.foresee(cluster)

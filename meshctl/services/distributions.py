@@ -90,6 +90,8 @@ GATEWAY = ("radosgw",)
 MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager")
 """For hosts of clusters that look at themselves."""
 ZABBIX = ("zabbix-agent2",)
+NUT_CLIENT, NUT_SERVER = "nut-client", "nut-server"
+"""For all hosts of a cluster with a UPS, and for the host that it is connected to."""
 POOLS = {"btrfs": ("btrfs-progs",), "lvm": ("lvm2", "thin-provisioning-tools")}
 """What Incus calls for storage pools of a driver. OpenZFS isn't in every distribution: its owner installs it."""
 

@@ -22,6 +22,7 @@ from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError, ParseError, RefusedError
 from meshctl.host.base import Host, Result
 from meshctl.services.confidential import holds_private, told
+from meshctl.services.instances import marks
 from meshctl.services.parsing import parser
 from meshctl.services.together import together
 
@@ -47,7 +48,7 @@ RBD_TIMED_OUT = re.compile(r"signal: killed|Failed to run: rbd .*: context deadl
 NO_LEADER = "no available cowsql leader server found"
 """Incus says this when it has waited 10 s for its database to elect a leader. That time cannot be configured."""
 
-MARK = "user.meshctl"
+MARK = marks.MANAGED
 """A setting of what meshctl has made because the topology declares it: so it can tell what is no longer declared."""
 
 SOCKET = "/var/lib/incus/unix.socket"

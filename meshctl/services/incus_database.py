@@ -35,9 +35,18 @@ async def read_inventory(host: Host) -> Inventory:
     return parse_output(host.name, ["incus", "query", "-X", "POST", "/internal/sql"], _inventory, told.stdout)
 
 
+async def select(host: Host, statement: str) -> list[Any]:
+    """Return the rows of one statement. Raises CommandError, CommandTimeout, ParseError."""
+    told: Result = await while_busy()(host.query, _command([statement]), timeout=incusapi.READ)
+    return parse_output(host.name, ["incus", "query", "-X", "POST", "/internal/sql"], _rows, told.stdout)[0]
+
+
+def _rows(output: str) -> list[list[Any]]:
+    return [one["rows"] or [] for one in json.loads(output)["Results"]]
+
+
 def _inventory(output: str) -> Inventory:
-    results: list[Any] = json.loads(output)["Results"]
-    return inventory([one["rows"] or [] for one in results])
+    return inventory(_rows(output))
 
 
 async def execute(host: Host, *statements: str, reason: str) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
-from meshctl.host.base import Host
+from meshctl.host.base import Files, Host
 from meshctl.services import apt, distributions
 from meshctl.services.distributions import Distribution
 from meshctl.topology import Node, Topology
@@ -95,6 +95,24 @@ async def install(
         return ", ".join(missing(packages, (await host.query(query(cluster.topology, *packages), ok=(0, 1))).stdout))
 
     await host.until("packages", probe, timeout=2)
+
+
+async def install_for_section(
+    host: Host, cluster: Cluster, section: str, packages: Sequence[str], *, first: Files | None = None
+) -> None:
+    """Install what is missing for an optional section of the topology, after writing the files `first`.
+
+    Raises RefusedError when the operator installs the packages.
+    """
+    listing = await host.query(query(cluster.topology, *packages), ok=(0, 1))
+    if not (lacking := missing(packages, listing.stdout)):
+        return
+    if not cluster.topology.packages.install:
+        advice = f"apt-get install {' '.join(lacking)}, or let meshctl do it (`packages.install`)."
+        raise RefusedError(host.name, f"the packages for `{section}` are missing", advice=advice)
+    release = distribution(host, (await host.query(OS_RELEASE)).stdout)
+    await host.put(first or {})
+    await install(host, cluster, release, lacking)
 
 
 def problems(node: Node, lacking: Sequence[str]) -> list[Problem]:

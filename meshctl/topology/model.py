@@ -314,6 +314,14 @@ class Topology(Settings):
         return self.can_heal and self.incus.healing is not False
 
     @property
+    def ups_address(self) -> str:
+        """The UPS as NUT's clients name it, or an empty text."""
+        if not (ups := self.ups):
+            return ""
+        server = str(self.node(ups.host).loopback if ups.host else ups.server)
+        return f"{ups.name}@[{server}]:{ups.port}" if ":" in server else f"{ups.name}@{server}:{ups.port}"
+
+    @property
     def timers(self) -> dict[str, Timer]:
         """What the hosts do by themselves, by key, in the order in which they do it."""
         stated = {"backup": self.backup, "renewal": self.renewal, "reboot": self.reboot}

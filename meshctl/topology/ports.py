@@ -6,6 +6,7 @@ from typing import Literal
 from meshctl.topology.model import Topology
 from meshctl.topology.monitoring import EXPORTER, GOSSIP
 from meshctl.topology.timers import SSH
+from meshctl.topology.ups import NUT
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,6 +134,14 @@ DIRECTIONS = (
                 closed="mesh",
                 only_with="timers",
             ),
+            Use(
+                protocol="TCP",
+                port=str(NUT),
+                key="ups.port",
+                purpose="with `ups.host`: NUT's server on that host",
+                closed="mesh",
+                only_with="ups.host",
+            ),
             Use(protocol="UDP", port="123", purpose="chrony: the hosts are each other's clocks", closed="mesh"),
             Use(
                 protocol="TCP",
@@ -202,6 +211,7 @@ network forwards, load balancers and addresses in `uplink.bgp.announce` ([uplink
                 purpose="time servers of the distribution or your own; without any the hosts agree on a time",
             ),
             Use(protocol="TCP", purpose="messages and metrics, to the servers that `monitoring` names"),
+            Use(protocol="TCP", port=str(NUT), key="ups.port", purpose="the battery's state, from `ups.server`"),
             Use(protocol="UDP, TCP", port="53", purpose="names of these"),
         ),
     ),

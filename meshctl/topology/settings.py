@@ -15,6 +15,7 @@ from meshctl.topology.projects import CertificateSection, OidcSection, ProfileSe
 from meshctl.topology.section import Section
 from meshctl.topology.storage import Ceph
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
+from meshctl.topology.ups import Ups
 from meshctl.topology.values import (
     MOST_ENTRIES,
     SIZED,
@@ -320,6 +321,7 @@ class Settings:
     incus: Incus = Incus()
     firewall: Firewall = Firewall()
     monitoring: Monitoring | None = None
+    ups: Ups | None = None
     reboot: RebootTimer | None = None
     backup: BackupTimer | None = None
     renewal: Timer | None = None

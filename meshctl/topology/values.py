@@ -151,6 +151,14 @@ SettingValue = Annotated[
 ]
 
 
+NutWord = Annotated[
+    str,
+    StringConstraints(pattern=r"^[A-Za-z0-9/][A-Za-z0-9._:/+-]{0,254}$"),
+    BeforeValidator(_as_text, json_schema_input_type=str | int),
+    _like("a word of NUT's ups.conf like offdelay, 60 or /dev/ttyS0"),
+]
+
+
 @dataclass(frozen=True, slots=True)
 class End:
     """One plug of a cable."""

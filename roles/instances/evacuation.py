@@ -15,7 +15,7 @@ from meshctl.topology import Node
 
 from . import survey
 from .movers import Movers, wait_for_earlier_runs
-from .planning import Decision, runs_an_osd
+from .planning import Decision
 
 
 @dataclass
@@ -106,7 +106,7 @@ class Evacuation:
 
     async def _stop_the_rest(self, plan: Sequence[Decision], movers: Movers) -> None:
         """Stop what is still there, by `boot.stop.priority`. Incus stops what remains after an error."""
-        left = [one for one in await self._still_here() if one.should_run and not runs_an_osd(one)]
+        left = [one for one in await self._still_here() if one.should_run and not one.runs_an_osd]
         for priority in sorted({one.number("boot.stop.priority") for one in left}, reverse=True):
             group = [one for one in left if one.number("boot.stop.priority") == priority]
             errors = await movers.carry_out([Decision(one, Move(one.member, str(one), Action.STOP)) for one in group])

@@ -5,22 +5,20 @@ from collections.abc import Iterable, Sequence
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import STOP_TIMEOUT, Action, Maintenance, Move, any_other_host
 from meshctl.contract.membership import despite_errors
-from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services.incus_database import read_inventory
 from meshctl.services.instances import marks
 from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.topology import Node
 
-from . import survey
+from . import shutdown, survey
 from .evacuation import Evacuation
 from .movers import Movers, wait_for_earlier_runs
-from .planning import runs_an_osd
 
 
 async def forecast(cluster: Cluster, drained: Sequence[Node], restored: Sequence[Node]) -> list[Move]:
     """Plan the hosts in turn. Of the way back, only instances that are away already are listed."""
-    found = await _first_answer([*cluster.hosts.values()])
+    _, found = await survey.first_answer([*cluster.hosts.values()])
     planner = await survey.planner(cluster, [node.name for node in (*drained, *restored)], found)
     away = {one.id for one in found.instances if one.origin not in {"", one.member}}
     for node in restored:
@@ -32,16 +30,6 @@ async def forecast(cluster: Cluster, drained: Sequence[Node], restored: Sequence
         returning = list(planner.homecoming(node.name)) if node in restored else []
         moves += [one.move for one in returning if one.instance.id in away]
     return moves
-
-
-async def _first_answer(hosts: Sequence[Host]) -> Inventory:
-    """The Incus of a drained host is stopped. The error of the last host is raised."""
-    try:
-        return await survey.current(hosts[0])
-    except HostError:
-        if len(hosts) == 1:
-            raise
-    return await _first_answer(hosts[1:])
 
 
 async def drain(node: Node, host: Host, cluster: Cluster) -> None:
@@ -65,7 +53,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     """Start the instances that have waited on the host."""
     await wait_for_earlier_runs(cluster)
     found, movers = await read_inventory(host), Movers(cluster)
-    waiting = [one for one in found.on(node.name) if marks.START in one.config and not runs_an_osd(one)]
+    waiting = [one for one in found.on(node.name) if marks.START in one.config and not one.runs_an_osd]
     if _need_ceph(found, waiting):
         await movers.prove_mapping(host)
     await movers.start(waiting)
@@ -100,4 +88,6 @@ MAINTENANCE = Maintenance(
     drain=drain,
     restore=restore,
     bring_back=bring_back,
+    forecast_shutdown=shutdown.forecast,
+    shut_down=shutdown.shut_down,
 )

@@ -9,8 +9,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Action
 from meshctl.errors import HostError
 from meshctl.host.base import Host
-from meshctl.services import resident
-from meshctl.services.instances import moving
+from meshctl.services.instances import moving, stop_order
 from meshctl.services.instances.inventory import Instance
 from meshctl.services.parsing import parse_output, parser
 from meshctl.services.together import together
@@ -55,13 +54,10 @@ class Movers:
     cluster: Cluster
     installed: bool = False
 
-    async def _install(self) -> None:
+    async def install(self) -> None:
         """Give every host the current guard and mover: the cluster may not have been bootstrapped with this version."""
         if not self.installed:
-            topology = self.cluster.topology
-            await self.cluster.each(
-                lambda node, host: resident.keep_running(host, service.UNIT, service.files(topology, node))
-            )
+            await self.cluster.each(lambda node, host: service.install(self.cluster.topology, node, host))
         self.installed = True
 
     async def carry_out(self, decisions: Sequence[Decision]) -> dict[int, str]:
@@ -81,7 +77,7 @@ class Movers:
                     errors[decision.instance.id] = error
 
         if decisions:
-            await self._install()
+            await self.install()
         for live in (True, False):
             await together(*(one(each) for each in decisions if (each.move.action is Action.LIVE) is live))
         return errors
@@ -98,13 +94,28 @@ class Movers:
                 self.cluster.note(f"{instance} does not start on {instance.member}: {error}. {remedy}")
 
         if instances:
-            await self._install()
+            await self.install()
         for priority in sorted({each.number("boot.autostart.priority") for each in instances}, reverse=True):
             await together(*(one(each) for each in instances if each.number("boot.autostart.priority") == priority))
 
+    async def shut_down(self, instances: Sequence[Instance]) -> None:
+        """Stop instances in reverse boot order. Raises HostError for one that does not stop, and leaves later ones."""
+        slots = asyncio.Semaphore(AT_ONCE[Action.STOP])
+
+        async def one(instance: Instance) -> None:
+            async with slots:
+                error = await self._handle(instance.member, instance, f"{instance} shuts down", "shut-down")
+            if error:
+                advice = f"Run `{instance.command('stop', '--force')}`, then the same command again."
+                raise HostError(instance.member, f"{instance} does not stop: {error}", advice=advice)
+
+        await self.install()
+        for batch in stop_order.batches(instances):
+            await together(*map(one, batch))
+
     async def prove_mapping(self, host: Host) -> None:
         """Raise HostError unless the host can map an image of Ceph."""
-        await self._install()
+        await self.install()
         outcome = await self._run(host, "it has to map an image before it gets instances", PROVE_MAPPING, 0)
         if outcome.error:
             advice = "Run the same command again after the reboot. The instances keep running where they are."

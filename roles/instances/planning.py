@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from meshctl.contract.maintenance import Action, Move
-from meshctl.services.incus import MARK
 from meshctl.services.instances import marks, mobility, placement
 from meshctl.services.instances.capacity import shown
 from meshctl.services.instances.inventory import Instance, Inventory
@@ -31,11 +30,6 @@ class Disks:
     """For each member and pool, what copies may still take there."""
 
 
-def runs_an_osd(one: Instance) -> bool:
-    """Return whether it is a virtual machine of the role ceph_vm, which stops and starts with Ceph's layers."""
-    return one.is_vm and MARK in one.config and one.name.startswith("osd-")
-
-
 @dataclass
 class Planner:
     """Plans on one inventory, which it changes."""
@@ -47,7 +41,7 @@ class Planner:
 
     def departure(self, member: str, *, permanent: bool = False) -> list[Decision]:
         """Plan the instances of a host that is drained. `permanent`: stopped ones on local pools are copied too."""
-        leaving = [one for one in self.found.on(member) if not runs_an_osd(one)]
+        leaving = [one for one in self.found.on(member) if not one.runs_an_osd]
         return [self._leave(one, permanent=permanent) for one in placement.in_order(leaving)]
 
     def homecoming(self, member: str) -> Iterator[Decision]:

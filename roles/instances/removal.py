@@ -6,7 +6,7 @@ from meshctl.host.base import Host
 from meshctl.services import resident
 from meshctl.topology import Node
 
-from .service import FOLDER, UNIT
+from .service import FOLDER, SHUTDOWN_UNIT, UNIT
 
 
 async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
@@ -16,8 +16,9 @@ async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
 
 
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:
-    """Stop the guard, and remove its programs."""
+    """Stop both services, and remove their programs."""
     del node, cluster
+    await resident.retire(host, SHUTDOWN_UNIT, reason="the cluster is being destroyed")
     await resident.retire(host, UNIT, FOLDER, reason="the cluster is being destroyed")
 
 

@@ -9,14 +9,14 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host
 from meshctl.services import incus as incusapi
-from meshctl.services import resident, virtualization
+from meshctl.services import virtualization
 from meshctl.services.incus_database import read_inventory
 from meshctl.services.instances.inventory import Inventory
 from meshctl.services.reservation import reservation
 from meshctl.services.units import Unit, units
 from meshctl.topology import Node, Topology
 
-from . import live_default, service, settings
+from . import live_default, presence, service, settings
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +26,9 @@ class HostFacts:
     guard: Unit
     support: virtualization.Support
     runs_vms: bool
+    shutdown: Unit
+    running: frozenset[str] = frozenset()
+    """The directory names of the instances that have processes on the host."""
 
     @property
     def has_guard(self) -> bool:
@@ -44,13 +47,13 @@ class InstancesRole(Role):
     poll: ClassVar[float] = 0.5
 
     def render(self, node: Node) -> Files:
-        """Return the guard, the mover and the guard's unit."""
-        return service.files(self.topology, node)
+        """Return the programs and their units."""
+        return {**service.files(self.topology, node), **service.shutdown_files(self.topology, node)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Start the guard. The first host also configures what the whole cluster shares."""
+        """Start the services. The first host also configures what the whole cluster shares."""
         cluster.harmless()
-        await resident.keep_running(host, service.UNIT, self.render(node))
+        await service.install(self.topology, node, host)
         if node == self.topology.nodes[0]:
             await self._configure(host, cluster)
 
@@ -79,12 +82,13 @@ class InstancesRole(Role):
 
 async def look(_node: Node, host: Host) -> HostFacts:
     """Ask one host."""
-    seen, support, runs_vms = await asyncio.gather(
-        units(host, service.UNIT, files=False),
+    seen, support, runs_vms, running = await asyncio.gather(
+        units(host, service.UNIT, service.SHUTDOWN_UNIT, files=False),
         virtualization.look(host),
         incusapi.read(host, "/1.0", virtualization.incus_runs_vms),
+        presence.running_on(host),
     )
-    return HostFacts(seen[service.UNIT], support, runs_vms)
+    return HostFacts(seen[service.UNIT], support, runs_vms, seen[service.SHUTDOWN_UNIT], running)
 
 
 def problems(topology: Topology, node: Node, facts: HostFacts, found: Inventory) -> Iterator[Problem]:
@@ -103,6 +107,10 @@ def problems(topology: Topology, node: Node, facts: HostFacts, found: Inventory)
     elif capacity is None or capacity.reserved != reservation(topology, node).of(capacity.total):
         what, expected = "Incus does not know its memory", "the reservation that follows from the topology"
         yield Problem(node.name, what, expected, str(capacity or "nothing"), service.JOURNAL, bootstrap)
+    if facts.shutdown.enabled and not facts.shutdown.runs:
+        what, expected = "its instances would not shut down before Ceph", f"{service.SHUTDOWN_UNIT} active"
+        shown = f"systemctl status {service.SHUTDOWN_UNIT}"
+        yield Problem(node.name, what, expected, facts.shutdown.state, shown, "Run bootstrap: it starts the unit.")
     if topology.incus.virtual_machines and facts.support.kvm and facts.support.firmware and not facts.runs_vms:
         yield Problem(
             node.name,

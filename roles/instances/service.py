@@ -1,9 +1,10 @@
-"""The guard as the controller sees it: its unit and its files."""
+"""The role's two services as the controller sees them: their units and their files."""
 
-from meshctl.host.base import Files, text
+from meshctl.host.base import Files, Host, text
 from meshctl.services import instances, resident
 from meshctl.services.reservation import reservation
 from meshctl.services.templates import environment
+from meshctl.services.units import units
 from meshctl.topology import Node, Topology
 
 from . import guard
@@ -11,6 +12,9 @@ from . import guard
 UNIT = "meshctl-instances.service"
 FOLDER = "/usr/local/lib/meshctl/instances"
 JOURNAL = f"journalctl -u {UNIT}"
+SHUTDOWN_UNIT = "meshctl-shutdown.service"
+
+_ORDER = {"incus.service": "incus-order.conf.j2", "ceph-osd@.service": "osd-order.conf.j2"}
 
 
 def slowness(topology: Topology) -> str:
@@ -25,3 +29,22 @@ def files(topology: Topology, node: Node) -> Files:
         folder=FOLDER, name=node.name, slow=slowness(topology), reservation=reservation(topology, node)
     )
     return {resident.unit_file(UNIT): text(unit), **resident.program(guard, FOLDER, instances)}
+
+
+def shutdown_files(topology: Topology, node: Node) -> Files:
+    """Return the unit that shuts down the instances, and the drop-ins that stop the layers from the top down."""
+    templates = environment(__package__)
+    unit = templates.get_template("shutdown.service.j2").render(folder=FOLDER, name=node.name, slow=slowness(topology))
+    drop_ins = {
+        f"{resident.unit_file(name)}.d/meshctl-shutdown.conf": text(templates.get_template(template).render())
+        for name, template in _ORDER.items()
+    }
+    return {**drop_ins, resident.unit_file(SHUTDOWN_UNIT): text(unit)}
+
+
+async def install(topology: Topology, node: Node, host: Host) -> None:
+    """Write the files of both services, and start them."""
+    await resident.keep_running(host, UNIT, files(topology, node))
+    await resident.keep_running(host, SHUTDOWN_UNIT, shutdown_files(topology, node))
+    if any(unit.stale for unit in (await units(host, "incus.service", "ceph-osd@*")).values()):
+        await host.run(["systemctl", "daemon-reload"], reason="the order in which the layers stop has changed")

@@ -1,5 +1,6 @@
 """Whether the instances of a lost host would fit, which hosts run virtual machines, and which instances need care."""
 
+import asyncio
 from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 
@@ -14,8 +15,7 @@ from meshctl.services.instances.capacity import shown
 from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.topology import Topology
 
-from . import role
-from .planning import runs_an_osd
+from . import presence, role
 from .role import HostFacts
 
 SHORT = KnownIssue("memory-shortfall", "The other hosts lack the memory for the instances of a host that is lost.")
@@ -36,18 +36,23 @@ async def condition(cluster: Cluster) -> Condition | None:
     hosts, _ = split(await cluster.each(lambda node, host: answer_or_error(role.look(node, host))))
     if len(hosts) <= len(cluster.hosts) // 2:
         return None
-    found = await answer_or_error(read_inventory(cluster.hosts[next(iter(hosts))]))
-    return None if isinstance(found, HostError) else judge(cluster.topology, hosts, found)
+    host = cluster.hosts[next(iter(hosts))]
+    told = await answer_or_error(asyncio.gather(read_inventory(host), presence.failures(host)))
+    return None if isinstance(told, HostError) else judge(cluster.topology, hosts, *told)
 
 
-def judge(topology: Topology, hosts: Mapping[str, HostFacts], found: Inventory) -> Condition:
+def judge(
+    topology: Topology, hosts: Mapping[str, HostFacts], found: Inventory, failed: Mapping[int, presence.Failure]
+) -> Condition:
     """Return what the answers mean."""
     guarded = any(one.has_guard for one in hosts.values())
     nodes = [node for node in topology.nodes if node.name in hosts and guarded]
     problems = tuple(one for node in nodes for one in role.problems(topology, node, hosts[node.name], found))
     short = _shortfalls(found)
     findings = [*_memory_findings(topology, short), *_not_started(found), *_together(found), *_away(topology, found)]
-    details = [_memory_detail(found, short)]
+    running = {name for one in hosts.values() for name in one.running}
+    findings += presence.missing(found, running, hosts, failed)
+    details = [presence.counted(found, running, hosts), _memory_detail(found, short)]
     if topology.incus.virtual_machines:
         findings += [*_host_findings(topology, hosts), *_restarting(found)]
         details.append(f"{sum(one.runs_vms for one in hosts.values())} of {len(topology.nodes)} hosts run VMs")
@@ -129,7 +134,7 @@ def _host_findings(topology: Topology, hosts: Mapping[str, HostFacts]) -> Iterat
 def _restarting(found: Inventory) -> Iterator[Finding]:
     """Virtual machines with a `cluster.evacuate` of their own are as their owner wants them."""
     for one in found.instances:
-        if one.is_vm and one.running and mobility.mode(one) == "auto" and not runs_an_osd(one):
+        if one.is_vm and one.running and mobility.mode(one) == "auto" and not one.runs_an_osd:
             bound = mobility.bound_because(one, found)
             if reason := bound or mobility.restarts_because(one, found):
                 fix = _how_to_move_live(one, found, bound=bool(bound))
@@ -184,4 +189,7 @@ def _away(topology: Topology, found: Inventory) -> Iterator[Finding]:
             yield AWAY.on(name, f"on other hosts: {', '.join(away)}", fix, "incus list --all-projects -c enL")
 
 
-STATUS = Status(condition=condition, known_issues=(SHORT, NOT_STARTED, NO_VMS, VENDORS, RESTARTS, TOGETHER, AWAY))
+STATUS = Status(
+    condition=condition,
+    known_issues=(SHORT, NOT_STARTED, presence.NOT_RUNNING, NO_VMS, VENDORS, RESTARTS, TOGETHER, AWAY),
+)

@@ -2,11 +2,12 @@
 
 import asyncio
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Any
 from urllib.parse import quote, urlencode
 
 from meshctl.contract.cluster import Cluster
+from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services import ceph
 from meshctl.services import incus as incusapi
@@ -44,6 +45,16 @@ async def current(host: Host) -> Inventory:
             if one.resumes and not one.running:
                 one.config[marks.START] = marks.PENDING
     return found
+
+
+async def first_answer(hosts: Sequence[Host]) -> tuple[Host, Inventory]:
+    """Return the first host whose Incus answers, with its inventory. The error of the last host is raised."""
+    try:
+        return hosts[0], await current(hosts[0])
+    except HostError:  # the Incus of a drained host is stopped
+        if len(hosts) == 1:
+            raise
+    return await first_answer(hosts[1:])
 
 
 async def planner(cluster: Cluster, members: Collection[str], found: Inventory) -> Planner:

@@ -3,8 +3,6 @@
 import asyncio
 import json
 import re
-from codecs import BOM_UTF8
-from pathlib import Path
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
@@ -14,6 +12,7 @@ from meshctl.host.base import File, Files, Host, text
 from meshctl.host.managed import HEADER
 from meshctl.services import resident, software
 from meshctl.services.distributions import MONITORING, ZABBIX
+from meshctl.services.secret_files import read_secret
 from meshctl.services.units import units
 from meshctl.topology import Node
 from meshctl.topology.monitoring import ALERTMANAGER, PROMETHEUS
@@ -56,14 +55,14 @@ class MonitoringRole(Role):
         section, found = self.topology.monitoring, {}
         for name, one in section.channels.items() if section and node in watchers(self.topology) else ():
             if one.secret:
-                found[name] = _secret(node, name, self.topology.source.parent / Path(one.secret).expanduser())
+                found[name] = read_secret(self.topology, node, f"monitoring.{name}.secret", one.secret)
         return text(json.dumps(found), mode=0o600, secret=True)
 
     def _psk(self, node: Node) -> Files:
         section = self.topology.monitoring
         if not (section and section.zabbix and (file := section.zabbix.secret)):
             return {}
-        key = _secret(node, "zabbix", self.topology.source.parent / Path(file).expanduser())
+        key = read_secret(self.topology, node, "monitoring.zabbix.secret", file)
         if not re.fullmatch("([0-9a-fA-F]{2}){16,256}", key):
             what = f"monitoring.zabbix.secret: {file} has no key of 32 to 512 hexadecimal digits"
             raise RefusedError(node.name, what, advice="`openssl rand -hex 32` makes one; the server needs the same.")
@@ -71,15 +70,7 @@ class MonitoringRole(Role):
 
     async def _install(self, node: Node, host: Host, cluster: Cluster, more: tuple[str, ...]) -> None:
         packages = (MONITORING if node in watchers(self.topology) else MONITORING[:1]) + more
-        listing = await host.query(software.query(self.topology, *packages), ok=(0, 1))
-        if not (lacking := software.missing(packages, listing.stdout)):
-            return
-        if not self.topology.packages.install:
-            advice = f"apt-get install {' '.join(lacking)}, or let meshctl do it (`packages.install`)."
-            raise RefusedError(node.name, "the packages for `monitoring` are missing", advice=advice)
-        release = software.distribution(host, (await host.query(software.OS_RELEASE)).stdout)
-        await host.put({files.PRESET: _PRESET})
-        await software.install(host, cluster, release, lacking)
+        await software.install_for_section(host, cluster, "monitoring", packages, first={files.PRESET: _PRESET})
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """All services run; each Prometheus hears every host and evaluates its rules; Alertmanagers know each other."""
@@ -108,15 +99,3 @@ class MonitoringRole(Role):
             return [error.message]
         apart = [f"Alertmanager knows {len(known)} of {len(watching)} peers"] if len(known) < len(watching) else []
         return [*silent, *broken, *apart]
-
-
-def _secret(node: Node, channel: str, path: Path) -> str:
-    try:
-        content = path.read_bytes().removeprefix(BOM_UTF8).strip().decode(errors="replace")
-        fault = "" if content and content.isascii() and content.isprintable() else "it is not one line of ASCII"
-    except OSError as error:
-        fault = str(error.strerror)
-    if fault:
-        advice = "Write the password or token there, and nothing else."
-        raise RefusedError(node.name, f"monitoring.{channel}.secret: {path}: {fault}", advice=advice)
-    return content

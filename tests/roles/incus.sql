@@ -2,7 +2,7 @@
 CREATE TABLE config (key, value);
 CREATE TABLE nodes (id INTEGER, name, address, state, heartbeat);
 CREATE TABLE projects (id, name);
-CREATE TABLE nodes_config (node_id, key, value, UNIQUE (node_id, key));
+CREATE TABLE nodes_config (node_id INTEGER, key, value, UNIQUE (node_id, key));
 CREATE TABLE projects_config (project_id, key, value);
 CREATE TABLE instances (id, name, project_id, node_id INTEGER, type DEFAULT 0, ephemeral DEFAULT 0);
 CREATE TABLE instances_backups (instance_id, name);

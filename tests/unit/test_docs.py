@@ -19,6 +19,7 @@ from meshctl.services import firewall, probing, routers
 from meshctl.topology import load
 from meshctl.topology.ports import DIRECTIONS
 from meshctl.topology.storage import GatewaySection
+from meshctl.topology.ups import NUT
 from tests.bench.bench import BLOCK, FIGURES, rewritten, table
 
 ROOT = Path(__file__).parents[2]
@@ -108,7 +109,7 @@ def test_every_port_is_documented():
         if name.endswith("port")
     }
     assert len(stated) == 6
-    assert keys == {*stated, (str(GatewaySection().port), "ceph.gateway.port")}
+    assert keys == {*stated, (str(GatewaySection().port), "ceph.gateway.port"), (str(NUT), "ups.port")}
 
     tried = re.findall(r"inject\(.*\$(TCP|UDP), .*, (\d+)\);", Path(firewall.__file__).with_suffix(".pl").read_text())
     ethertype = re.findall(r"ETHERTYPE = (\w+);", probing.SCRIPT.decode())

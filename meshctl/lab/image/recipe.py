@@ -8,7 +8,7 @@ from pathlib import Path
 
 from meshctl.lab.errors import LabError
 from meshctl.lab.releases import NEWEST, RELEASES
-from meshctl.services.distributions import MACHINES, MONITORING, ZABBIX
+from meshctl.services.distributions import MACHINES, MONITORING, NUT_CLIENT, NUT_SERVER, ZABBIX
 
 RELEASE = NEWEST
 
@@ -123,11 +123,11 @@ class Recipe:
 def recipe(name: str, release: str = RELEASE) -> Recipe:
     """`full`: the whole stack is installed. `bare`: nothing but sshd, and the stack in a repository of its own.
 
-    `monitored`: as `full`, with the packages for `monitoring` in such a repository.
+    `monitored`: as `full`, with the packages for `monitoring` and `ups` in such a repository.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
     if name in {"full", "monitored"}:
-        offered = (*MONITORING, *ZABBIX) if name == "monitored" else ()
+        offered = (*MONITORING, *ZABBIX, NUT_CLIENT, NUT_SERVER) if name == "monitored" else ()
         return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, release=release)
     if name == "bare":
         return Recipe("bare", _HOST, offered=stack, alternatives=NETWORKS, release=release)

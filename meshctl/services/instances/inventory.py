@@ -102,11 +102,20 @@ class Instance:
         return self.running or self.config.get(marks.START) == marks.PENDING
 
     @property
+    def autostarts(self) -> bool:
+        """Whether Incus starts it at boot if it was running before."""
+        return not self.config.get("boot.autostart") or self.enabled("boot.autostart")
+
+    @property
     def resumes(self) -> bool:
         """Whether it has to be started if it is found stopped: meshctl or an evacuation by Incus has stopped it."""
         recorded = self.config.get(marks.POWER) == "RUNNING"
-        autostarts = not self.config.get("boot.autostart") or self.enabled("boot.autostart")
-        return self.config.get(marks.START) == marks.PENDING or (recorded and autostarts)
+        return self.config.get(marks.START) == marks.PENDING or (recorded and self.autostarts)
+
+    @property
+    def runs_an_osd(self) -> bool:
+        """Whether it is a virtual machine of the role ceph_vm, which stops and starts with Ceph's layers."""
+        return self.is_vm and marks.MANAGED in self.config and self.name.startswith("osd-")
 
     @property
     def root_pool(self) -> str:

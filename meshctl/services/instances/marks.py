@@ -9,6 +9,8 @@ The keys are changed by SQL, because the API refuses changes to an instance on a
 the instance's volume for every change.
 """
 
+MANAGED = "user.meshctl"
+"""Set on everything in Incus that meshctl has created."""
 POWER = "volatile.last_state.power"
 INCUS_ORIGIN = "volatile.evacuate.origin"
 ORIGIN = "user.meshctl.origin"
@@ -59,7 +61,7 @@ def claim(member: str) -> list[str]:
 
 
 def hand_over(member: str) -> list[str]:
-    """Return the statements that mark the instances which wait on an evacuated member as Incus would."""
+    """Return the statements that mark the instances which wait on a member, so that Incus starts them."""
     waiting = f"key = '{START}' AND value = '{PENDING}' AND {_on(member)}"
     return [
         f"{_SET}SELECT instance_id, '{POWER}', 'RUNNING' FROM instances_config WHERE {waiting}",

@@ -59,15 +59,15 @@ def is_stopped(daemons: Daemons, one: Instance) -> bool:
     return bool(daemons.incus("GET", one.path(), seconds=START)["status"] == "Stopped")
 
 
-def stop(daemons: Daemons, one: Instance) -> bool:
-    """Stop a running instance as its `cluster.evacuate` says, and mark it to be started again.
+def stop(daemons: Daemons, one: Instance, mode: str = "") -> bool:
+    """Stop a running instance as `mode` or else its `cluster.evacuate` says, and mark it to be started again.
 
     Return whether it had to be killed because it did not shut down in time.
     """
     if is_stopped(daemons, one):
         return False
     daemons.sql(marks.set_key(one.id, marks.START, marks.PENDING))
-    mode, seconds = mobility.mode(one), shutdown_seconds(one)
+    mode, seconds = mode or mobility.mode(one), shutdown_seconds(one)
     request = {"action": "stop", "timeout": seconds, "force": mode == "force-stop", "stateful": mode == "stateful-stop"}
     try:
         daemons.incus("PUT", one.path("/state"), request, seconds + (LIVE if request["stateful"] else START))

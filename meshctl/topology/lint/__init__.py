@@ -21,6 +21,7 @@ from meshctl.topology.lint import (
     routers,
     storage,
     timers,
+    ups,
     virtual,
     vlans,
 )
@@ -47,6 +48,7 @@ __all__ = [
     "routers",
     "storage",
     "timers",
+    "ups",
     "virtual",
     "vlans",
 ]

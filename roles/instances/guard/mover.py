@@ -1,4 +1,4 @@
-"""Handle one instance for an evacuation or a restoration, and write the outcome to a file.
+"""Handle one instance for an evacuation, a restoration or a shutdown, and write the outcome to a file.
 
 It runs as a transient unit on the instance's host, so it ends its work also when the controller is interrupted.
 Arguments: `timeouts.slow`, the action, the instance's id, and the target where there is one.
@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from meshctl.services.instances import moving
+from meshctl.services.instances import moving, stop_order
 from meshctl.services.instances.inventory import Instance
 from meshctl.services.onhost import Daemons
 
@@ -49,6 +49,10 @@ class Mover:
     def stop(self) -> None:
         """Stop the instance, and leave it marked to be started again."""
         self.outcome.killed = moving.stop(self._daemons, self._one)
+
+    def shut_down(self) -> None:
+        """Stop the instance because its host is switched off, and leave it marked to be started again."""
+        self.outcome.killed = moving.stop(self._daemons, self._one, stop_order.action(self._one))
 
     def start(self) -> None:
         """Start the instance where it is."""
@@ -125,6 +129,7 @@ def handle(daemons: Daemons, action: str, number: int, *target: str) -> Outcome:
             mover = Mover(daemons, one, guarded=found.on_ceph(one.root_pool))
             actions: dict[str, Callable[..., None]] = {
                 "stop": mover.stop,
+                "shut-down": mover.shut_down,
                 "start": mover.start,
                 "restart": mover.restart,
                 "live": mover.live,

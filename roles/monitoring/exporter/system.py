@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from meshctl.services.instances import marks, moving, placement
+from meshctl.services.instances import expected, marks, moving, placement
 from meshctl.services.onhost import HEALING, Daemons, operated
 
 from .sample import Settings, sample
@@ -25,7 +25,7 @@ def incus(settings: Settings, daemons: Daemons) -> Iterator[str]:
         yield sample("incus_instances", count, host=name)
 
 
-def instances(_settings: Settings, daemons: Daemons) -> Iterator[str]:
+def instances(settings: Settings, daemons: Daemons) -> Iterator[str]:
     """Report the memory that would be missing without each host, and the instances that were not started again."""
     found = moving.read_inventory(daemons)
     for name in found.members if placement.could_lose_a_host(found) else ():
@@ -34,6 +34,18 @@ def instances(_settings: Settings, daemons: Daemons) -> Iterator[str]:
     failed = [one for one in found.instances if one.config.get(marks.START) == marks.FAILED and not one.running]
     for one in (*stranded, *failed):
         yield sample("instance_not_started", 1, name=one)
+    running = daemons.run("sh", "-c", expected.PROCESSES).split()
+    failed_at_boot = [row[0] for row in daemons.sql(expected.FAILED_AT_BOOT)[0]]
+    for one in expected.missing(found, [settings["host"]], running, failed_at_boot):
+        yield sample("instance_not_running", 1, name=one)
+
+
+def ups(settings: Settings, daemons: Daemons) -> Iterator[str]:
+    """Report the status of the UPS, where there is one."""
+    if address := settings["ups"]:
+        flags = daemons.run("upsc", address, "ups.status").split()
+        yield sample("ups_on_battery", "OB" in flags)
+        yield sample("ups_battery_worn", "RB" in flags)
 
 
 def own(settings: Settings, _daemons: Daemons) -> Iterator[str]:

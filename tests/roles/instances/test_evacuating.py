@@ -9,7 +9,8 @@ import pytest
 from meshctl.contract.maintenance import Action
 from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Result
-from meshctl.roles.instances import maintenance, membership, service
+from meshctl.operations.shutdown import reached
+from meshctl.roles.instances import maintenance, membership, service, shutdown
 from meshctl.roles.instances.guard import mover
 from meshctl.services.ceph import ASK
 from meshctl.services.instances import marks, moving
@@ -73,9 +74,9 @@ class World(IncusDaemons):
             Member(
                 name=node.name,
                 daemons=self,
-                units={service.UNIT: "active"},
+                units={service.UNIT: "active", service.SHUTDOWN_UNIT: "active"},
                 ceph=dict(monitor),
-                files=dict(service.files(TRIANGLE, node)),
+                files={**service.files(TRIANGLE, node), **service.shutdown_files(TRIANGLE, node)},
             )
             for node in TRIANGLE.nodes
         ]
@@ -325,3 +326,19 @@ async def test_a_host_that_leaves_gives_up_stopped_local_instances_and_stops_not
     assert (world.on("node3"), world.running) == (["bound"], {"bound", "web", "db"})
     await membership.purge_name(NODE3, world.cluster)
     assert world.marked() == []
+
+
+async def test_a_shutdown_stops_the_instances_of_all_hosts_in_one_order(world):
+    world.add("proxy", "node1", config={"boot.autostart.priority": "3"})
+    world.add("off", "node1", running=False)
+    assert [one.instance for one in await shutdown.forecast(world.cluster)] == ["db", "proxy", "web"]
+    await shutdown.shut_down(world.cluster)
+    assert (world.done, world.marked()) == (["stop db", "stop proxy", "stop web"], [])
+    assert {one.name for one in moving.read_inventory(world).instances if one.running} == {"db", "proxy", "web"}
+
+
+async def test_a_shutdown_is_refused_while_a_host_that_cannot_be_reached_runs_instances(world):
+    hosts = {name: host for name, host in world.cluster.hosts.items() if name != "node3"}
+    with pytest.raises(RefusedError, match="cannot be reached by SSH, but it runs web"):
+        await shutdown.shut_down(reached(replace(world.cluster, hosts=hosts)))
+    assert world.done == []

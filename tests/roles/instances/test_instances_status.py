@@ -7,7 +7,7 @@ import pytest
 from meshctl.condition import designed
 from meshctl.condition.margin import may_fail, stakes
 from meshctl.contract.condition import State
-from meshctl.roles.instances import live_default, settings, status
+from meshctl.roles.instances import live_default, presence, settings, status
 from meshctl.roles.instances.role import HostFacts, InstancesRole
 from meshctl.services import virtualization
 from meshctl.services.instances import marks, moving
@@ -20,7 +20,10 @@ from tests.roles.incusdaemons import IncusDaemons
 
 TRIANGLE = replace(golden.topology("triangle"), incus=Incus(reserved_memory=2 * GIB))
 ABLE = HostFacts(
-    Unit("guard", "active"), Support("GenuineIntel", extensions=True, kvm=True, firmware=True), runs_vms=True
+    Unit("guard", "active"),
+    Support("GenuineIntel", extensions=True, kvm=True, firmware=True),
+    runs_vms=True,
+    shutdown=Unit("shutdown", "active", enabled=True),
 )
 
 
@@ -31,15 +34,17 @@ def daemons():
     return made
 
 
-def judged(daemons, topology=TRIANGLE, **hosts):
-    return status.judge(topology, {node.name: ABLE for node in topology.nodes} | hosts, moving.read_inventory(daemons))
+def judged(daemons, topology=TRIANGLE, failed=None, **hosts):
+    facts = {node.name: ABLE for node in topology.nodes} | hosts
+    facts = {name: replace(one, running=daemons.running & {*daemons.on(name)}) for name, one in facts.items()}
+    return status.judge(topology, facts, moving.read_inventory(daemons), failed or {})
 
 
 def test_free_memory_on_two_hosts_does_not_add_up_for_one_instance(daemons):
-    assert judged(daemons).detail == "memory suffices if a host is lost, 3 of 3 hosts run VMs"
+    assert judged(daemons).detail == "2 running, 0 stopped, memory suffices if a host is lost, 3 of 3 hosts run VMs"
     daemons.add("big", "node3", vm=True, config={"limits.memory": "10GiB"})
     condition = judged(daemons)
-    assert (condition.state, condition.detail.split(",")[0]) == (
+    assert (condition.state, condition.detail.split(", ")[2]) == (
         State.DEGRADED,
         "2.1 GiB of memory is missing if node3 is lost",
     )
@@ -92,11 +97,13 @@ def test_the_gate_fails_where_incus_could_run_virtual_machines_and_does_not(daem
 
 
 def test_a_cluster_of_an_earlier_version_is_healthy_before_its_next_bootstrap():
-    before = HostFacts(Unit("guard"), Support("GenuineIntel", extensions=True, kvm=True), runs_vms=False)
+    before = HostFacts(
+        Unit("guard"), Support("GenuineIntel", extensions=True, kvm=True), runs_vms=False, shutdown=Unit("x")
+    )
     condition = judged(IncusDaemons(), node1=before, node2=before, node3=before)
     assert (condition.state, condition.detail) == (
         State.HEALTHY,
-        "memory unknown until the next bootstrap, 0 of 3 hosts run VMs",
+        "2 running, 0 stopped, memory unknown until the next bootstrap, 0 of 3 hosts run VMs",
     )
 
 
@@ -152,3 +159,21 @@ def test_why_a_host_has_no_kvm(words, reason):
 def test_the_guard_gets_the_reservation_of_its_host():
     unit = next(iter(InstancesRole(golden.topology("triangle")).render(TRIANGLE.nodes[0]).values())).content.decode()
     assert f"guard.loop node1 1 {3 * GIB // 2} 1\n" in unit
+
+
+def test_an_instance_that_should_run_and_does_not_is_named(daemons):
+    daemons.add("manual", "node1", config={"boot.autostart": "false"})
+    daemons.add("failed", "node1", running=False)
+    daemons.add("off", "node1", running=False)
+    daemons.running -= {"db", "manual"}
+    condition = judged(daemons, failed={4: presence.Failure("uuid", "Missing source path")})
+    assert (condition.state, condition.detail[:20]) == (State.DEGRADED, "1 running, 4 stopped")
+    assert [one.evidence for one in condition.findings] == [
+        "db should run and does not",
+        "failed should run and does not: Missing source path",
+    ]
+
+
+def test_a_host_whose_shutdown_unit_is_stopped_fails_the_gate(daemons):
+    (problem,) = judged(daemons, node2=replace(ABLE, shutdown=Unit("shutdown", enabled=True))).problems
+    assert (problem.host, problem.what) == ("node2", "its instances would not shut down before Ceph")

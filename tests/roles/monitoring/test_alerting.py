@@ -55,7 +55,8 @@ def test_three_hosts_watch(name, counts):
 
 
 @pytest.mark.parametrize(
-    ("package", "module"), [(agent, "loop"), (exporter, "server"), (guard, "loop"), (guard, "mover")]
+    ("package", "module"),
+    [(agent, "loop"), (exporter, "server"), (guard, "loop"), (guard, "mover"), (guard, "poweroff")],
 )
 def test_what_runs_on_hosts_needs_nothing_but_its_files(package, module, tmp_path):
     for path, file in resident.program(package, str(tmp_path), instances).items():

@@ -27,8 +27,8 @@ def validator(name: str) -> Draft202012Validator:
     file = "lab" if command.startswith("lab-") and command != "lab-adapt" else command
     schema = read(f"{file}-{version}.json")
     Draft202012Validator.check_schema(schema)
-    run = Resource.from_contents(read("run-1.json"))
-    return Draft202012Validator(schema, registry=Registry().with_resource("run-1.json", run))
+    shared = ((file, Resource.from_contents(read(file))) for file in ("run-1.json", "moves-1.json"))
+    return Draft202012Validator(schema, registry=Registry().with_resources(shared))
 
 
 def read(file: str) -> dict[str, Any]:

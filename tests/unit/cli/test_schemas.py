@@ -18,7 +18,7 @@ RUNS = [
         "remove",
         "replace",
     ),
-    *("restore", "restore-backup", "upgrade", "verify"),
+    *("restore", "restore-backup", "shutdown", "upgrade", "verify"),
 ]
 PROBLEM = dict.fromkeys(("step", "host", "what", "expected", "seen", "command", "advice"), "")
 STEP = {"id": "ovn.verify", "state": "ok", "seconds": 0.3, "changed": 0}

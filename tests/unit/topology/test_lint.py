@@ -70,6 +70,7 @@ CASES = {
     "gateway-port": TRIANGLE + "ceph: {gateway: {port: 3300}}\n",
     "healing-impossible": TRIANGLE + "ceph: {replicas: 1}\nincus: {healing: on}\n",
     "secret-in-clear": TRIANGLE + "monitoring: {ntfy: {url: 'http://a.example/b', secret: token}}\n",
+    "ups-host-unknown": TRIANGLE + "ups: {host: node9}\n",
     "short-window": TRIANGLE + "reboot: {window: 02:00-02:10}\nmonitoring: {}\n",
     "reboot-without-quorum": "cluster: a\nnodes: {a: {address: 192.0.2.1, disks: [/dev/sdb]}}\nreboot: {}\n"
     "mesh: {loopbacks: 10.50.1.0/24, links: 192.168.11.0/24}\n",

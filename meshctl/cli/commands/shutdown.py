@@ -1,0 +1,31 @@
+# ruff: noqa: PLC0415  (imports happen where they are needed)
+"""`shutdown`: switch off the whole cluster."""
+
+from pathlib import Path
+
+import click
+
+from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.prompt.consent import yes_option
+
+
+@click.command(short_help="Stop all instances, then switch off all hosts.")
+@topology_argument
+@yes_option
+@click.pass_obj
+def shutdown(options: Options, topology: Path, *, yes: bool) -> int:
+    """Shut down the instances in reverse boot order, then Incus, OVN and Ceph, then the hosts.
+
+    First shows the instances in that order. When you switch the hosts on again, the cluster starts by itself and runs
+    the same instances. Hosts that are already off are left out.
+    """
+    from meshctl.cli import converge
+    from meshctl.cli.prompt.moves import announcement
+    from meshctl.operations.forecast import Announced
+    from meshctl.operations.shutdown import Shutdown
+    from meshctl.topology import load
+
+    loaded, operation = load(topology), Shutdown()
+    announced = Announced(operation, operation.foresee, announcement(options, loaded, "Switch off", yes=yes))
+    verdicts = ("all instances are stopped, and the hosts are switching off", f"{loaded.cluster} is not switched off")
+    return converge.run(converge.Job("shutdown", loaded, options, announced, verdicts=verdicts, some=True))

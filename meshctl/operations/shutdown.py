@@ -1,0 +1,64 @@
+"""`shutdown`: stop all instances, then switch off all hosts at the same time."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.maintenance import Maintenance, Move
+from meshctl.contract.role import Role
+from meshctl.engine.abilities import layers
+from meshctl.engine.discovery import roles_of
+from meshctl.engine.events import Report, Step
+from meshctl.engine.executor import Executor
+from meshctl.engine.plan import Plan
+from meshctl.engine.steps import for_cluster, in_turn, on
+from meshctl.host.base import Host
+from meshctl.operations.operation import Operation, Session
+from meshctl.topology import Node
+
+DELAY = 3
+"""Seconds after which a host switches itself off. The run releases its lock meanwhile."""
+
+
+def reached(cluster: Cluster) -> Cluster:
+    """Return the cluster without the hosts that could not be reached."""
+    nodes = tuple(node for node in cluster.topology.nodes if node.name in cluster.hosts)
+    return replace(cluster, topology=replace(cluster.topology, nodes=nodes))
+
+
+def steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
+    """Stop the work of the layers from the top down. systemd then stops their daemons in the same order."""
+    able = [(one.name, one.offers.shut_down) for one in reversed(layers(roles, Maintenance)) if one.offers.shut_down]
+    stops = (on(nodes[0], f"{name}.shutdown", for_cluster(work), shown=f"stop {name}") for name, work in able)
+    return in_turn(*stops, (on(node, "poweroff", _power_off) for node in nodes))
+
+
+async def _power_off(_node: Node, host: Host, _cluster: Cluster) -> None:
+    timer = [f"--on-active={host.patience(DELAY)}", "--timer-property=AccuracySec=100ms"]
+    await host.run(["systemd-run", "--quiet", *timer, "systemctl", "poweroff"], reason="all instances are stopped")
+
+
+@dataclass
+class Shutdown(Operation):
+    """Switch off the hosts that can be reached."""
+
+    recorded: bool = False
+    unreachable: Sequence[str] = ()
+
+    async def foresee(self, cluster: Cluster) -> list[Move]:
+        """Return what will happen to the instances."""
+        self.unreachable = [node.name for node in cluster.topology.nodes if node.name not in cluster.hosts]
+        asked = (one.offers.forecast_shutdown for one in layers(roles_of(cluster.topology), Maintenance))
+        return [move for forecast in asked if forecast for move in await forecast(reached(cluster))]
+
+    async def run(self, session: Session) -> Report:
+        """Run all steps. No host is switched off unless all instances have stopped."""
+        cluster = reached(session.cluster)
+        report = await Executor(Plan(steps(session.roles, cluster.topology.nodes)), cluster, session.emit).run()
+        left_out = (f"{name} could not be reached, and was not switched off" for name in self.unreachable)
+        return replace(report, notes=(*report.notes, *left_out))
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the hosts that were left out."""
+        return {"unreachable": list(self.unreachable)}

@@ -1,0 +1,27 @@
+"""Which instances should run and do not, for `status` and for the alerts."""
+
+from collections.abc import Collection
+
+from . import marks
+from .inventory import Instance, Inventory
+
+# LXC names a container's monitor after it, and QEMU's arguments name the virtual machine's directory.
+PROCESSES = r"""ps -eww -o args= | sed -n -e 's|^\[lxc monitor\] /var/lib/incus/containers \([^ ]*\).*|\1|p' \
+-e 's|^[^ ]*qemu-system[^ ]* .* /run/incus/\([^/ ]*\)/qemu\.conf.*|\1|p'"""
+
+# Type 21 is InstanceAutostartFailure, and status 1 is new (internal/server/db/warningtype). Incus resolves the warning
+# only at a later boot, so it does not count when the instance has been started since.
+FAILED_AT_BOOT = """SELECT entity_id, uuid, last_message FROM warnings JOIN instances ON instances.id = entity_id
+WHERE type_code = 21 AND status = 1 AND strftime('%s', last_seen_date) >= COALESCE(strftime('%s', last_use_date), '')"""
+
+
+def missing(
+    found: Inventory, members: Collection[str], running: Collection[str], failed: Collection[int]
+) -> list[Instance]:
+    """Return those on these members, given what PROCESSES prints there and the ids that FAILED_AT_BOOT selects.
+
+    Instances that carry a mark of meshctl are reported by that mark.
+    """
+    there = (one for one in found.instances if one.member in members and found.members[one.member].serves)
+    stopped = (one for one in there if one.directory not in running and marks.START not in one.config)
+    return [one for one in stopped if one.resumes or one.id in failed]

@@ -1,0 +1,30 @@
+"""The order in which instances stop when their hosts are switched off, and which of them run again. Pure."""
+
+from collections.abc import Iterable
+from itertools import groupby
+
+from .inventory import Instance
+
+
+def batches(instances: Iterable[Instance]) -> list[list[Instance]]:
+    """Group the instances that stop at the same time, in the order of the groups.
+
+    As in Incus, the highest `boot.stop.priority` stops first. Among equals, the instance that starts last stops first.
+    """
+    return [list(group) for _, group in groupby(sorted(instances, key=_rank), key=_rank)]
+
+
+def _rank(one: Instance) -> tuple[int, int]:
+    return -one.number("boot.stop.priority"), one.number("boot.autostart.priority")
+
+
+def action(one: Instance) -> str:
+    """Return how the instance is stopped: stop, force-stop or stateful-stop."""
+    return one.config.get("boot.host_shutdown_action") or "stop"
+
+
+def afterwards(one: Instance) -> str:
+    """Say what happens to a running instance when its host boots again."""
+    if one.ephemeral:
+        return "it is ephemeral, so Incus deletes it"
+    return "it starts again with its host" if one.autostarts else "it stays stopped: it has boot.autostart=false"

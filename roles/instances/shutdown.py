@@ -1,0 +1,52 @@
+"""Stop all instances for `meshctl shutdown`, and mark them so that Incus starts them at the next boot."""
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.maintenance import Action, Move
+from meshctl.errors import HostError, RefusedError
+from meshctl.host.base import Host
+from meshctl.services.incus_database import execute
+from meshctl.services.instances import marks, stop_order
+from meshctl.services.instances.inventory import Instance, Inventory
+
+from . import survey
+from .movers import Movers, wait_for_earlier_runs
+
+
+async def forecast(cluster: Cluster) -> list[Move]:
+    """List the running instances in the order in which they stop."""
+    _, found = await _survey(cluster)
+    ordered = (one for batch in stop_order.batches(_guests(cluster, found)) for one in batch)
+    return [Move(one.member, str(one), Action.STOP, stop_order.afterwards(one)) for one in ordered]
+
+
+async def shut_down(cluster: Cluster) -> None:
+    """Stop the instances of all hosts in one order."""
+    await wait_for_earlier_runs(cluster)
+    host, found = await _survey(cluster)
+    await Movers(cluster).shut_down(_guests(cluster, found))
+    statements = (statement for name in cluster.hosts for statement in marks.hand_over(name))
+    await execute(host, *statements, reason="Incus starts the same instances when their hosts boot")
+
+
+def _guests(cluster: Cluster, found: Inventory) -> list[Instance]:
+    """Return the running instances. Virtual machines with OSDs stop last, with their hosts."""
+    running = [one for one in found.instances if one.running and found.members[one.member].online]
+    for one in running:
+        if one.member not in cluster.hosts:
+            raise RefusedError(
+                one.member,
+                f"it cannot be reached by SSH, but it runs {one}, which would lose its disks",
+                advice="Press its power button or run `systemctl poweroff` on it, then run the same command again.",
+            )
+    return [one for one in running if not one.runs_an_osd]
+
+
+async def _survey(cluster: Cluster) -> tuple[Host, Inventory]:
+    try:
+        return await survey.first_answer([*cluster.hosts.values()])
+    except HostError as error:
+        raise RefusedError(
+            error.host,
+            f"Incus does not say which instances run: {error.message}",
+            advice="Run `systemctl poweroff` on all hosts within a minute; each then stops its own instances.",
+        ) from error

@@ -1,0 +1,1 @@
+"""Network UPS Tools: the hosts shut down when the battery is low."""

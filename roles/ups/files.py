@@ -1,0 +1,53 @@
+"""NUT's configuration. It is in the packages' own files, because their udev rules and shutdown hook read these."""
+
+import re
+from dataclasses import dataclass, field
+
+from meshctl.host.base import File, Files, text
+from meshctl.services.templates import environment
+from meshctl.topology import Node, Topology
+from meshctl.topology.ups import Ups
+
+MODE, MONITOR = "/etc/nut/nut.conf", "/etc/nut/upsmon.conf"
+DRIVER, SERVER, USERS = "/etc/nut/ups.conf", "/etc/nut/upsd.conf", "/etc/nut/upsd.users"
+RETRY = "/etc/systemd/system/nut-server.service.d/meshctl.conf"
+
+MONITOR_UNIT, SERVER_UNIT = "nut-monitor.service", "nut-server.service"
+ENUMERATOR = "nut-driver-enumerator.service"
+"""Creates, restarts and removes a unit for each driver in ups.conf."""
+
+
+@dataclass(frozen=True, slots=True)
+class Passwords:
+    """The passwords of the logins. The primary can shut down all hosts, so only the host with the UPS knows its one."""
+
+    secondary: str = field(repr=False)
+    primary: str = field(default="", repr=False)
+
+
+def public(ups: Ups, node: Node) -> Files:
+    """Return the files of a host that contain no password."""
+    mode = {MODE: text(_render("nut.conf", serves=ups.host == node.name))}
+    if ups.host != node.name:
+        return mode
+    own = {DRIVER: _for_nut(_render("ups.conf", ups=ups)), SERVER: _for_nut(_render("upsd.conf", ups=ups, node=node))}
+    return {**mode, **own, RETRY: text(_render("retry.conf"))}
+
+
+def private(topology: Topology, ups: Ups, node: Node, passwords: Passwords) -> Files:
+    """Return the files of a host that contain passwords."""
+    primary = ups.host == node.name
+    kind = "primary" if primary else "secondary"
+    password = re.sub(r'[\\"#]', r"\\\g<0>", passwords.primary if primary else passwords.secondary)
+    login = f'{kind if ups.host else ups.user} "{password}" {kind}'
+    monitor = _for_nut(_render("upsmon.conf", ups=topology.ups_address, login=login), secret=True)
+    users = {USERS: _for_nut(_render("upsd.users", passwords=passwords), secret=True)} if primary else {}
+    return {**users, MONITOR: monitor}
+
+
+def _render(name: str, **values: object) -> str:
+    return environment(__package__).get_template(f"{name}.j2").render(**values)
+
+
+def _for_nut(content: str, *, secret: bool = False) -> File:
+    return text(content, mode=0o640, group="nut", secret=secret)

@@ -1,0 +1,44 @@
+"""Stop NUT and restore the packages' own files, on hosts where meshctl has configured it."""
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.removal import Removal
+from meshctl.host.base import Host
+from meshctl.host.managed import HEADER
+from meshctl.services.removal import give_back, present, stop
+from meshctl.services.units import start_units
+from meshctl.topology import Node
+
+from . import files
+
+
+async def _configured(host: Host) -> bool:
+    return HEADER in (await host.read(files.MODE) or "")
+
+
+async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
+    """Name the protection that the host loses."""
+    del node, cluster
+    return ["its shutdown on low battery"] if await _configured(host) else []
+
+
+async def remove_server(host: Host, *, reason: str) -> None:
+    """Stop the driver and the server. The drop-in goes last, so that an interrupted run is continued."""
+    if await present(host, files.RETRY):
+        await stop(host, files.SERVER_UNIT, "nut-driver@*", reason=reason, disable=False)
+        await give_back(host, [files.DRIVER, files.SERVER, files.USERS], reason=reason)
+        await start_units(host, files.ENUMERATOR, reason="it removes the driver's unit", restart=True)
+        await stop(host, files.SERVER_UNIT, reason=reason)
+        await give_back(host, [files.RETRY], reason=reason)
+
+
+async def remove(node: Node, host: Host, cluster: Cluster) -> None:
+    """Stop the monitor first: it must not take the loss of its server for a failure of the UPS."""
+    del node, cluster
+    if await _configured(host):
+        reason = "the cluster has no UPS any more"
+        await stop(host, files.MONITOR_UNIT, reason=reason, disable=False)
+        await remove_server(host, reason=reason)
+        await give_back(host, [files.MONITOR, files.MODE], reason=reason)
+
+
+REMOVAL = Removal(holdings=holdings, remove=remove)

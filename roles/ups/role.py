@@ -1,0 +1,143 @@
+"""NUT's monitor on every host, and its driver and server on the host that the UPS is connected to."""
+
+import re
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+from typing import ClassVar
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.role import Problem, Role
+from meshctl.errors import RefusedError
+from meshctl.host.base import Files, Host
+from meshctl.host.managed import HEADER
+from meshctl.services import software
+from meshctl.services.distributions import NUT_CLIENT, NUT_SERVER
+from meshctl.services.secret_files import read_secret
+from meshctl.services.units import refuse_masked, start_units, units, unread
+from meshctl.topology import Node, Topology
+from meshctl.topology.ups import Ups
+
+from . import files, removal
+from .files import ENUMERATOR, MONITOR_UNIT, SERVER_UNIT, Passwords
+from .reading import Reading, read
+
+_IN_USE = re.compile(r"""^\s*MODE\s*=\s*["']?(standalone|netserver|netclient)""", re.MULTILINE)
+_PASSWORD = re.compile(r"^password = (\w+)$", re.MULTILINE)
+_DRIVER_STARTS = 60.0
+
+
+class UpsRole(Role):
+    """Without the section `ups` it only removes what an earlier topology had."""
+
+    name: ClassVar[str] = "ups"
+    summary: ClassVar[str] = "all hosts shut down when the battery of the UPS is low"
+    needs: ClassVar[frozenset[str]] = frozenset({"instances"})
+    carries: ClassVar[bool] = False
+    poll: ClassVar[float] = 1.0
+
+    def __init__(self, topology: Topology) -> None:
+        super().__init__(topology)
+        self._passwords = Passwords(secrets.token_hex(16), secrets.token_hex(16))
+
+    def render(self, node: Node) -> Files:
+        """Return the files without passwords."""
+        return files.public(self.topology.ups, node) if self.topology.ups else {}
+
+    async def foresee(self, cluster: Cluster) -> None:
+        """Refuse a password file that cannot be read, and hosts on which the owner has configured NUT."""
+        await self.prepare(cluster)
+
+    async def prepare(self, cluster: Cluster) -> None:
+        """Read the password of the owner's server, or those that an earlier run has created."""
+        if not (ups := self.topology.ups):
+            return
+        await cluster.each(_refuse_foreign)
+        if ups.secret:
+            self._passwords = Passwords(read_secret(self.topology, self.topology.nodes[0], "ups.secret", ups.secret))
+        elif ups.host and HEADER in (users := await cluster.hosts[ups.host].read(files.USERS) or ""):
+            match _PASSWORD.findall(users):
+                case [primary, secondary]:
+                    self._passwords = Passwords(secondary, primary)
+
+    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        """Install and configure NUT. The monitor starts only when the UPS answers and would not stop the host."""
+        if not (ups := self.topology.ups):
+            await removal.remove(node, host, cluster)
+            return
+        serves = ups.host == node.name
+        await software.install_for_section(host, cluster, "ups", [NUT_CLIENT, *[NUT_SERVER] * serves])
+        if not serves:
+            await removal.remove_server(host, reason="the UPS is not connected to this host")
+        written = await host.put({**self.render(node), **files.private(self.topology, ups, node, self._passwords)})
+        if serves:
+            await _serve(host, written)
+        if await _outdated(host, MONITOR_UNIT, (files.MODE, files.MONITOR), written):
+            await self._await_ups(host, ups)
+            await start_units(host, MONITOR_UNIT, reason="it shuts the host down on low battery", restart=True)
+
+    async def _await_ups(self, host: Host, ups: Ups) -> None:
+        address = self.topology.ups_address
+
+        async def silent() -> str:
+            seen = await read(host, address)
+            if seen.critical:
+                what = f"{address} reports {' '.join(sorted(seen.flags))}, so its monitor would shut the host down"
+                raise RefusedError(host.name, what, advice="Run bootstrap again when the battery is charging.")
+            return seen.error and f"{seen.error}. {_advice(ups)}"
+
+        # The host with the UPS may still be installing its packages.
+        seconds = _DRIVER_STARTS if ups.host in {None, host.name} else 5 * _DRIVER_STARTS
+        await host.until(f"the UPS {address}", silent, timeout=seconds)
+
+    async def verify(self, cluster: Cluster) -> list[Problem]:
+        """Every host reads the status of the UPS, and its monitor is logged in."""
+        if not (ups := self.topology.ups):
+            return []
+        address = self.topology.ups_address
+        return list(problems(self.topology, ups, await cluster.each(lambda _node, host: read(host, address))))
+
+
+def problems(topology: Topology, ups: Ups, readings: Mapping[str, Reading]) -> Iterator[Problem]:
+    """Yield the hosts that would not shut down on low battery."""
+    address, what = topology.ups_address, "it would not shut down on low battery"
+    for name, one in readings.items():
+        if not one.monitor.active:
+            advice = f"`meshctl bootstrap {topology.source}` starts it."
+            yield Problem(name, what, f"{MONITOR_UNIT} active", one.monitor.state, "journalctl -u nut-monitor", advice)
+        elif one.error:
+            yield Problem(name, what, "the status of the UPS", one.error, f"upsc {address}", _advice(ups))
+    name, first = next(iter(readings.items()))
+    if all(one.monitor.active and not one.error for one in readings.values()) and first.logins < len(readings):
+        advice = "`journalctl -u nut-monitor` on each host says whether the server accepts `ups.user` and `ups.secret`."
+        expected, seen = f"{len(readings)} logins", f"{first.logins}"
+        yield Problem(name, "the NUT server does not wait for every host", expected, seen, f"upsc -c {address}", advice)
+
+
+def _advice(ups: Ups) -> str:
+    if ups.host:
+        return f"Check its cable and `ups.driver`; on {ups.host}, `journalctl -u nut-driver@{ups.name}` has the reason."
+    return "Check `ups.server` and `ups.name`, and that the server permits the addresses of all hosts."
+
+
+async def _refuse_foreign(node: Node, host: Host) -> None:
+    mode = await host.read(files.MODE) or ""
+    if HEADER not in mode and _IN_USE.search(mode):
+        advice = f"Set MODE=none in {files.MODE} to let meshctl configure NUT, or delete the section `ups`."
+        raise RefusedError(node.name, "NUT is already configured there", advice=advice)
+
+
+async def _serve(host: Host, written: frozenset[str]) -> None:
+    if files.RETRY in written or (await units(host, SERVER_UNIT))[SERVER_UNIT].stale:
+        await host.run(["systemctl", "daemon-reload"], reason=f"{SERVER_UNIT} has changed")
+    if await _outdated(host, SERVER_UNIT, (files.MODE, files.DRIVER, files.SERVER, files.USERS), written):
+        await start_units(host, ENUMERATOR, reason="the driver has to run as configured", restart=True)
+        await start_units(host, SERVER_UNIT, reason="the hosts ask it about the battery", restart=True)
+
+
+async def _outdated(host: Host, unit: str, paths: Sequence[str], written: frozenset[str]) -> bool:
+    """Return whether the unit has to be restarted. Enables it if the next boot would not start it."""
+    seen = await units(host, unit, "nut.target")
+    refuse_masked(host, seen.values())
+    if disabled := [one.name for one in seen.values() if one.disabled]:
+        await host.run(["systemctl", "enable", *disabled], reason="the next boot would not start NUT")
+    return bool(written.intersection(paths) or not seen[unit].runs or await unread(host, unit, *paths))

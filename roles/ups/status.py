@@ -1,0 +1,46 @@
+"""Whether the cluster runs on battery, and whether every host would shut down in time."""
+
+from collections.abc import Iterator, Mapping
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error, host_parts, split
+from meshctl.topology import Topology
+from meshctl.topology.ups import Ups
+
+from . import role
+from .reading import Reading, read
+
+ON_BATTERY = KnownIssue("on-battery", "The UPS has lost its mains power: the hosts shut down when its battery is low.")
+WORN = KnownIssue("worn-battery", "The UPS asks for a new battery: it may not last until the hosts are off.")
+
+
+async def condition(cluster: Cluster) -> Condition | None:
+    """Return None without a UPS, and when no host answers: the lower layers report that."""
+    if not (ups := cluster.topology.ups):
+        return None
+    address = cluster.topology.ups_address
+    readings, _ = split(await cluster.each(lambda _node, host: answer_or_error(read(host, address))))
+    return judge(cluster.topology, ups, readings) if readings else None
+
+
+def judge(topology: Topology, ups: Ups, readings: Mapping[str, Reading]) -> Condition:
+    """Return what the readings of the hosts mean."""
+    problems = tuple(role.problems(topology, ups, readings))
+    name, first = next((item for item in readings.items() if not item[1].error), next(iter(readings.items())))
+    findings = tuple(_findings(topology, ups, name, first))
+    supply = "on battery" if "OB" in first.flags else "on mains power"
+    detail = "no host can read the UPS" if first.error else supply + (first.charge and f", {first.charge} % charged")
+    state = State.DEGRADED if problems or findings else State.HEALTHY
+    return Condition(state, detail, host_parts(readings, problems, {}), findings=findings, problems=problems)
+
+
+def _findings(topology: Topology, ups: Ups, host: str, seen: Reading) -> Iterator[Finding]:
+    command, evidence = f"upsc {topology.ups_address}", f"the UPS reports {' '.join(sorted(seen.flags))}"
+    if "OB" in seen.flags:
+        fix = f"Restore the power, or switch off before the battery is low: `meshctl shutdown {topology.source}`."
+        yield ON_BATTERY.on(ups.host or host, evidence, fix, command)
+    if "RB" in seen.flags:
+        yield WORN.on(ups.host or host, evidence, "Replace the battery of the UPS.", command)
+
+
+STATUS = Status(condition=condition, known_issues=(ON_BATTERY, WORN))

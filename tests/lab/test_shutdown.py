@@ -1,0 +1,140 @@
+"""All hosts are switched off and on in three ways, with a writing container and virtual machine on each."""
+
+import os
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from meshctl.lab.hosts.machines import supervisor
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import SMALL, Guest, instances, launch_containers, wait_for
+from tests.lab.test_bootstrap import wait_until_healthy
+from tests.unit.cli.schemas import check
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NODES = ("node1", "node2", "node3")
+SECONDS = {"node1": 1, "node2": 3, "node3": 20}
+"""How long the container of each host takes to shut down. Its last write needs the other hosts' monitors."""
+WRITER = """#!/bin/sh
+trap 'sleep {seconds}; echo clean >>/root/log; sync /root/log; exit' PWR
+echo boot >>/root/log
+while :; do echo >>/root/busy; sync /root/log /root/busy; sleep 0.5; done
+"""
+STATUS_FILE = "/var/tmp/ups.dev"
+UPS = f"ups: {{host: node1, driver: dummy-ups, device: {STATUS_FILE}}}\n"
+
+
+def set_ups(lab, status):
+    lab.ssh("node1", f"printf 'ups.status: {status}\\nbattery.charge: 80\\n' >{STATUS_FILE}; chmod 644 {STATUS_FILE}")
+
+
+def create_writer(lab, name, node, options=""):
+    lab.ssh(node, f"incus create -q obedient {name} --target {node} {options} </dev/null")
+    program = WRITER.format(seconds=SECONDS[node])
+    lab.ssh(node, f"incus file push -q - {name}/sbin/init --mode 755 && incus start {name}", given=program)
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    topology = tmp_path_factory.mktemp("shutdown") / "my.yaml"
+    topology.write_text((ROOT / TRIANGLE).read_text() + UPS)
+    for lab in running_lab(f"off{os.getpid()}", topology=str(topology)):
+        set_ups(lab, "OL")
+        assert lab.bootstrap()["ok"]
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def guests(lab):
+    launch_containers(lab, idle="--target node2")
+    lab.ssh("node1", "incus stop idle")
+    for node in NODES:
+        create_writer(lab, f"on-{node}", node)
+    create_writer(lab, "local", "node1", "-s local")
+    return [Guest.launch(lab, f"vm-{node}", f"{SMALL} --target {node}") for node in NODES]
+
+
+def logs(lab):
+    names = ("local", *(f"on-{node}" for node in NODES))
+    return {name: lab.ssh("node1", f"incus file pull -q {name}/root/log -").split() for name in names}
+
+
+def wait_until_off(lab, nodes=NODES):
+    began = time.monotonic()
+    wait_for("the hosts to be off", lambda: not any(supervisor(lab.name, node) for node in nodes), 300)
+    return time.monotonic() - began
+
+
+def power_on(lab, nodes=NODES):
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda node: lab.ok("lab", "power-on", lab.topology, node), nodes))
+
+
+def issues(lab):
+    told = check(lab.call("-o", "json", "doctor", lab.topology, "--timeout=30").stdout, "meshctl/doctor/1")
+    return {one["issue"]: one for one in told["issues"]}
+
+
+def by_command(lab):
+    told = check(lab.ok("-o", "json", "shutdown", lab.topology, "--yes"), "meshctl/shutdown/1")
+    assert (len(told["instances"]), told["notes"]) == (7, [])
+
+
+def by_poweroff(lab):
+    for node in NODES:  # the hosts whose guests finish first also begin first
+        lab.there(node, "systemctl --no-block poweroff")
+        time.sleep(2)
+
+
+def by_ups(lab):
+    lab.ssh("node1", f"echo 'f+ {STATUS_FILE} 644 - - - ups.status: OL' >/etc/tmpfiles.d/mains.conf")
+    set_ups(lab, "OB RB")
+    wait_for("the battery in doctor", lambda: {"on-battery", "worn-battery"} <= issues(lab).keys(), 90)
+    set_ups(lab, "OB LB")
+
+
+@pytest.mark.parametrize("switch_off", [by_command, by_poweroff, by_ups])
+def test_guests_end_cleanly_and_run_again(lab, guests, switch_off):
+    states, placed, written = [guest.state(400) for guest in guests], instances(lab), logs(lab)
+    began = time.monotonic()
+    switch_off(lab)
+    print(f"{switch_off.__name__}: {time.monotonic() - began:.0f} s, and off {wait_until_off(lab):.0f} s later")
+    power_on(lab)
+    wait_until_healthy(lab, 600)
+    wait_for("the same instances", lambda: instances(lab) == placed, 300)
+    for guest, before in zip(guests, states, strict=True):
+        assert guest.state(400).previous_boot == "clean"
+        guest.assert_lost_no_write(before)
+    assert logs(lab) == {name: [*lines, "clean", "boot"] for name, lines in written.items()}
+    assert "7 running, 1 stopped" in lab.call("status", lab.topology, "--timeout=30").stdout
+    assert "was lost" not in "".join(lab.ssh(node, "journalctl -u meshctl-healing") for node in NODES)
+
+
+def test_without_its_section_the_ups_is_not_watched(lab):
+    assert lab.bootstrap()["changed"] == 0
+    Path(lab.topology).write_text((ROOT / TRIANGLE).read_text())
+    assert lab.bootstrap()["ok"]
+    for node in NODES:
+        lab.ssh(node, "! pgrep 'upsmon|upsd|dummy-ups' && ! grep -rl meshctl /etc/nut")
+
+
+def test_a_single_host_reboots_and_names_what_does_not_start_again():
+    for lab in running_lab(f"one{os.getpid()}", topology="topologies/homelab-single.yaml"):
+        assert lab.bootstrap()["ok"]
+        launch_containers(lab, media="")
+        lab.ssh("node1", "mkdir /run/nas && incus config device add media nas disk source=/run/nas path=/mnt")
+        create_writer(lab, "writer", "node1")
+        lab.there("node1", "systemctl --no-block poweroff")
+        print(f"a single host is off after {wait_until_off(lab, NODES[:1]):.0f} s")
+        power_on(lab, NODES[:1])
+        wait_until_healthy(lab, 600)
+        wait_for("the writer", lambda lab=lab: instances(lab)["writer"][1] == "RUNNING", 120)
+        assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
+        issue = issues(lab)["instance-not-running"]
+        assert issue["evidence"].startswith("media should run and does not: ")
+        assert "/run/nas" in issue["evidence"]
+        lab.ssh("node1", issue["fix"].split("`")[3])
+        assert "1 running, 1 stopped" in lab.ok("status", lab.topology, "--timeout=30")
