@@ -17,6 +17,7 @@ from meshctl.engine.preview import Preview, Previewer
 from meshctl.engine.settled import settled
 from meshctl.host.views import remembering
 from meshctl.operations.clients import doorkeeper
+from meshctl.operations.fixed_values import refuse_changes
 from meshctl.operations.operation import Operation, Session
 
 
@@ -40,6 +41,7 @@ class Bootstrap(Operation):
             if report := await settled(self._plan(cluster), seen, emit):
                 await self._find_entrance(seen, report)
                 return report
+            await refuse_changes(seen)
             plan = self._plan(cluster)
             preview = await Previewer(plan, seen).run()
             if report := refusal(plan, preview, cluster.topology.cluster, emit):

@@ -71,7 +71,7 @@ def _refuse_other_clusters(topology: Topology, database: Database, stores: Store
             raise RefusedError(
                 node.name,
                 f"{database.file} belongs to a cluster at {store.address}; this topology has {database.raft(node)}",
-                advice="Check that this is the right host. To give it to this cluster, move that file away.",
+                advice=_advice(topology, database, stores, store),
             )
         if store.cluster:
             clusters.setdefault(store.cluster, node.name)
@@ -82,6 +82,17 @@ def _refuse_other_clusters(topology: Topology, database: Database, stores: Store
             f"{database.schema} is in different clusters ({where})",
             advice=f"Decide which one to keep, and move {database.file} away on the hosts of the other.",
         )
+
+
+def _advice(topology: Topology, database: Database, stores: Stores, store: Store) -> str:
+    """The database of a host may only go when the other hosts have a different cluster, at their own addresses."""
+    others = ((stores[node.name][database.letter], database.raft(node)) for node in topology.nodes)
+    if any(one.member and one.address == address and one.cluster != store.cluster for one, address in others):
+        return "It is not the cluster of the other hosts. If this is the right host, move that file away."
+    return (
+        "The loopback addresses and OVN's raft ports of a running cluster cannot be changed: "
+        f"put the earlier values back in {topology.source}, and check that each node has its own `address`."
+    )
 
 
 def _host_with_data(topology: Topology, stores: Stores) -> str:

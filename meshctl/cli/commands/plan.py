@@ -63,7 +63,23 @@ async def _preview(
     async with connected(topology, options, state, accept_new=False) as hosts:
         cluster = Cluster(topology, hosts, state, wipe=wipe)
         preview = await previewed(cluster, limits, importing)
+        if not preview.empty and (refused := await _refused(cluster)):
+            return refused
         return await _with_margin(preview, cluster) if preview.changes else preview
+
+
+async def _refused(cluster: "Cluster") -> "Preview | None":
+    """Return only the refusals of an edit that cannot be applied: what the layers make of it would mislead."""
+    from meshctl.contract.role import problem_of
+    from meshctl.engine.preview import Preview
+    from meshctl.errors import HostsError, RefusedError, single
+    from meshctl.operations.fixed_values import refuse_changes
+
+    try:
+        await refuse_changes(cluster)
+    except (RefusedError, HostsError) as error:
+        return Preview((), (), tuple(("preflight.verify", problem_of(one, "")) for one in single(error)))
+    return None
 
 
 async def _with_margin(preview: "Preview", cluster: "Cluster") -> "Preview":

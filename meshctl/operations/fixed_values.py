@@ -1,0 +1,86 @@
+"""Refuse edits of what a running cluster cannot change: the names and addresses by which its members know each other.
+
+The check does not belong to a layer, because a run that is limited to the links would already cut the hosts off.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import answer_or_error
+from meshctl.errors import HostsError, RefusedError
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services.parsing import parser
+from meshctl.services.units import units
+from meshctl.topology import Node, Topology, bracketed
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """How an Incus cluster knows one of its members."""
+
+    name: str
+    address: str
+    port: str
+    cluster: str
+    """The fingerprint of the certificate that all members share."""
+
+
+@parser
+def identity(server: Any) -> Identity | None:
+    """Parse `/1.0`, which Incus answers without a quorum. Return None for a server that is in no cluster."""
+    environment = server["environment"]
+    if not environment["server_clustered"]:
+        return None
+    address, _, port = str(server["config"]["cluster.https_address"]).rpartition(":")
+    return Identity(str(environment["server_name"]), address, port, str(environment["certificate_fingerprint"]))
+
+
+async def refuse_changes(cluster: Cluster) -> None:
+    """Raise RefusedError, or HostsError with several. Hosts whose Incus is silent are left to the layers' checks."""
+    told = await cluster.each(lambda _node, host: answer_or_error(_ask(host)))
+    found = {name: one for name, one in told.items() if isinstance(one, Identity)}
+    if refused := list(refusals(cluster.topology, found)):
+        raise refused[0] if len(refused) == 1 else HostsError(refused, "nothing was changed, because of")
+
+
+async def _ask(host: Host) -> Identity | None:
+    """A request would start a daemon that is stopped."""
+    active = (await units(host, "incus.service", files=False))["incus.service"].active
+    return await incusapi.read(host, "/1.0", identity) if active else None
+
+
+def refusals(topology: Topology, found: Mapping[str, Identity]) -> Iterator[RefusedError]:
+    """Compare the members of the cluster that most hosts belong to with their entries in the topology."""
+    ours = max(Counter(one.cluster for one in found.values()).items(), key=lambda item: item[1], default=("", 0))[0]
+    members = {name: one for name, one in found.items() if one.cluster == ours}
+    names = {node.name for node in topology.nodes}
+    for name, seen in members.items():
+        if seen.name not in names:
+            yield _renamed(topology, name, seen)
+        elif seen.name == name and seen.address != bracketed(topology.node(name).loopback):
+            yield _renumbered(topology, topology.node(name), seen)
+    for name, seen in [item for item in members.items() if item[1].port != str(topology.incus.port)][:1]:
+        what = f"the members of Incus use port {seen.port}, which cannot be changed to {topology.incus.port}"
+        yield RefusedError(name, what, advice=f"Set `incus.port` in {topology.source} back to {seen.port}.")
+
+
+def _renamed(topology: Topology, name: str, seen: Identity) -> RefusedError:
+    return RefusedError(
+        name,
+        f"it is the member {seen.name} of this cluster, and a member cannot be renamed",
+        advice=f"Call it {seen.name} again in {topology.source}. To give a host another name, `meshctl remove` it, "
+        "rename it in the file, and `meshctl add` it.",
+    )
+
+
+def _renumbered(topology: Topology, node: Node, seen: Identity) -> RefusedError:
+    return RefusedError(
+        node.name,
+        f"its loopback address in this cluster is {seen.address.strip('[]')}, and cannot be changed to {node.loopback}",
+        advice=f"Undo the change of `mesh.loopbacks`, `mesh.loopbacks6`, or the node's `id` or `loopback` in "
+        f"{topology.source}. docs/operations/network-changes.md says how to renumber a cluster.",
+    )
