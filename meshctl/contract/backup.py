@@ -77,6 +77,8 @@ class Backup(Ability):
     """What can only be copied while a daemon is stopped: only on request, and everything runs again at its end."""
     volumes: Callable[[Cluster, str, str], AsyncIterator[Piece]] | None = None
     """Instances' data, on request. Gets the stamps of this archive and of the one that it builds on, if any."""
+    left_out: Callable[[Cluster, bool], Awaitable[list[str]]] | None = None
+    """Names the layer's data that an archive does not hold, with sizes. Is told whether the archive has volumes."""
     lost: Callable[[Cluster, Sequence[Saved], Sequence[str]], Awaitable[Lost]] | None = None
     """Only looks. Gets a chain of archives, oldest first, and the names that the operator has chosen, if any."""
 

@@ -47,6 +47,8 @@ class Contents:
     stamp: str = ""
     """Of one with volumes (`meshctl/services/series.py`)."""
     base: str = ""
+    left_out: tuple[str, ...] = ()
+    """The cluster's data that no archive of this kind holds."""
 
     def encode(self) -> bytes:
         """The last member."""
@@ -60,6 +62,7 @@ class Archive:
     path: Path
     envelope: Envelope
     members: list[Member] = field(default_factory=list)
+    left_out: list[str] = field(default_factory=list)
     _adding: asyncio.Lock = field(default_factory=asyncio.Lock)
     _failure: MeshctlError | None = None
 
@@ -203,8 +206,8 @@ def _contents(path: Path, listed: bytes) -> Contents:
     try:
         told: dict[str, Any] = json.loads(listed)
         members = tuple(Member(one["name"], one["size"], one["sha256"]) for one in told["members"])
-        series = (told.get("stamp", ""), told.get("base", ""))
-        return Contents(told["cluster"], told["at"], told["by"], members, tuple(told["missing"]), *series)
+        later = (told.get("stamp", ""), told.get("base", ""), tuple(told.get("left_out", ())))
+        return Contents(told["cluster"], told["at"], told["by"], members, tuple(told["missing"]), *later)
     except (ValueError, KeyError, TypeError) as error:
         raise DamagedError(f"{path} has a {LIST} that can't be read: {error!r}") from error
 

@@ -1,11 +1,12 @@
 """`backup`: every layer's pieces into one archive, of a cluster that continues to work or of what is left of it."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from meshctl.contract.ability import OnHost
 from meshctl.contract.backup import Backup, Piece, piece
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
@@ -19,6 +20,7 @@ from meshctl.host.holder import Holder
 from meshctl.operations.archive import Archive, Contents, inspect
 from meshctl.operations.envelope import Envelope
 from meshctl.operations.operation import Operation, Session
+from meshctl.services import series
 from meshctl.services.series import Entry
 from meshctl.topology import Node
 from meshctl.topology.standalone import standalone
@@ -57,6 +59,8 @@ class BackupCluster(Operation):
             if self.volumes:
                 self.contents = replace(self.contents, stamp=self.volumes.stamp, base=self.volumes.base)
             self.size = await archive.finish(self.contents)
+        if self.volumes:
+            series.record_size(self.path.parent, self.volumes)
         if self.envelope.opens:
             await asyncio.to_thread(inspect, self.path, self.envelope)
         return report
@@ -70,6 +74,7 @@ class BackupCluster(Operation):
             "complete": bool(found and not found.missing),
             "members": [asdict(one) for one in found.members] if found else [],
             "missing": list(found.missing) if found else [],
+            "left_out": list(found.left_out) if found else [],
         }
 
 
@@ -95,6 +100,8 @@ def collecting(
             together += [step(layer.name, "own", node, has.own) for node in nodes]
         if has.volumes and volumes:
             together.append(step(layer.name, "volumes", nodes[0], _since(has.volumes, volumes)))
+        if has.left_out:
+            together.append(of_layer(layer.name, "left out", nodes[0], _naming(has.left_out, archive, volumes)))
         if has.standstill and standstill:
             last.append(step(layer.name, "standstill", nodes[-1], _of_cluster(has.standstill)))
     return in_turn(together, last)
@@ -102,6 +109,15 @@ def collecting(
 
 def _through_any(shared: Callable[[Host, Cluster], AsyncIterator[Piece]]) -> Ask:
     return lambda _node, host, cluster: shared(host, cluster)
+
+
+def _naming(
+    left_out: Callable[[Cluster, bool], Awaitable[list[str]]], archive: Archive, volumes: Entry | None
+) -> OnHost:
+    async def name(_node: Node, _host: Host, cluster: Cluster) -> None:
+        archive.left_out.extend(await left_out(cluster, volumes is not None))
+
+    return name
 
 
 def _of_cluster(standstill: Callable[[Cluster], AsyncIterator[Piece]]) -> Ask:
@@ -122,4 +138,11 @@ def _list(cluster: Cluster, archive: Archive, report: Report) -> Contents:
         for said in [problem.what for problem in one.problems] or [str(one.state)]
     ]
     by = f"{here.who} on {here.where}"
-    return Contents(cluster.topology.cluster, here.since, by, tuple(archive.members), (*away, *failed))
+    return Contents(
+        cluster.topology.cluster,
+        here.since,
+        by,
+        tuple(archive.members),
+        (*away, *failed),
+        left_out=tuple(sorted(archive.left_out)),
+    )

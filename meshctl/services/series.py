@@ -3,6 +3,7 @@
 NAME-STAMP.tar.age               without volumes
 NAME-STAMP.full.tar.age          all volumes whole
 NAME-STAMP.after-STAMP.tar.age   what has changed in them since that one
+.NAME-STAMP.size                 the size with which an archive with volumes was written
 """
 
 import re
@@ -10,9 +11,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
+from meshctl.errors import MeshctlError
+
 LONGEST = 7
 """Archives in a chain: one that is damaged takes all later ones with it."""
 
+_AGE = b"age-encryption.org/v1\n"
 _STAMP = r"\d{8}T\d{6}Z"
 _NAME = re.compile(rf"([^.]+)-({_STAMP})(\.full|\.after-({_STAMP}))?\.tar\.age")
 
@@ -32,6 +36,11 @@ class Entry:
         kind = f".after-{self.base}" if self.base else ".full" if self.volumes else ""
         return f"{self.cluster}-{self.stamp}{kind}.tar.age"
 
+    @property
+    def size_record(self) -> str:
+        """The name of the file that holds its size."""
+        return f".{self.cluster}-{self.stamp}.size"
+
 
 def now() -> str:
     """The stamp of a new archive."""
@@ -49,15 +58,35 @@ def following(folder: Path, cluster: str) -> Entry:
     there = entries(folder, cluster)
     newest = max((stamp for stamp, one in there.items() if one.volumes), default="")
     chain = _chain(there, newest)
-    whole = 0 < len(chain) < LONGEST and not chain[-1].base
+    whole = 0 < len(chain) < LONGEST and not chain[-1].base and all(_looks_intact(folder, one) for one in chain)
     return Entry(cluster, now(), volumes=True, base=newest if whole else "")
+
+
+def record_size(folder: Path, entry: Entry) -> None:
+    """Record the size of an archive that was just written. Raises MeshctlError when that fails."""
+    try:
+        (folder / entry.size_record).write_text(f"{(folder / entry.name).stat().st_size}\n")
+    except OSError as error:
+        raise MeshctlError(f"{folder / entry.size_record} cannot be written: {error.strerror}") from error
+
+
+def _looks_intact(folder: Path, entry: Entry) -> bool:
+    """Check what can be checked without the key. Archives of earlier releases have no record of their size."""
+    archive, record = folder / entry.name, folder / entry.size_record
+    try:
+        with archive.open("rb") as stream:
+            encrypted = stream.read(len(_AGE)) == _AGE
+        return encrypted and (not record.exists() or record.read_bytes().strip() == b"%d" % archive.stat().st_size)
+    except OSError:  # a new full archive depends on nothing
+        return False
 
 
 def surplus(folder: Path, cluster: str, keep: int) -> list[Path]:
     """All but the newest ones and those that they build on."""
     there = entries(folder, cluster)
     needed = {one for stamp in list(there)[-keep:] for one in _chain(there, stamp)}
-    return [folder / one.name for one in there.values() if one not in needed]
+    files = (folder / name for one in there.values() if one not in needed for name in (one.name, one.size_record))
+    return [file for file in files if file.exists()]
 
 
 def _chain(there: dict[str, Entry], stamp: str) -> list[Entry]:

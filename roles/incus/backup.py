@@ -14,6 +14,7 @@ from meshctl.topology import Node
 from .census import HOME
 from .saved import catalog
 from .saved.lacking import lost
+from .saved.left_out import left_out
 from .saved.volumes import volumes
 
 _SQL = ("incus", "admin", "sql")
@@ -37,4 +38,4 @@ async def own(node: Node, host: Host, cluster: Cluster) -> AsyncIterator[Piece]:
         yield one
 
 
-BACKUP = Backup(shared=shared, own=own, volumes=volumes, lost=lost)
+BACKUP = Backup(shared=shared, own=own, volumes=volumes, left_out=left_out, lost=lost)

@@ -36,6 +36,8 @@ class Outcome:
     """Whether this window has no further try: all is done, or something failed after a change."""
     failure: str = ""
     done: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
+    """The data that a backup does not hold."""
 
 
 def meshctl(*words: str) -> dict[str, Any]:
@@ -98,7 +100,7 @@ class Jobs:
             return Outcome(bool(told.get("steps")), "; ".join(told.get("missing", ())) or _failure(told))
         for file in (*drafts, *series.surplus(folder, self.topology.cluster, timer.keep)):
             file.unlink(missing_ok=True)
-        return Outcome(over=True)
+        return Outcome(over=True, left_out=tuple(told.get("left_out", ())))
 
     def _check_outside(self, folder: str) -> None:
         """A share that isn't mounted leaves an empty folder, and the monitor stops when the system's disk is full."""

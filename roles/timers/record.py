@@ -26,10 +26,13 @@ class Record:
     failure: str = ""
     host: str = ""
     """Who tried last, and has the log."""
+    left_out: str = ""
+    """The data that the last backup does not hold."""
 
     def stored(self, name: str) -> dict[str, Any]:
         """The command that keeps it."""
-        return {"prefix": "config-key set", "key": TIMERS + name, "val": json.dumps(asdict(self))}
+        fields = {key: value for key, value in asdict(self).items() if value or key != "left_out"}
+        return {"prefix": "config-key set", "key": TIMERS + name, "val": json.dumps(fields)}
 
 
 def removed(name: str) -> dict[str, Any]:

@@ -53,6 +53,7 @@ def turn(jobs: Jobs, name: str, now: datetime) -> None:
         done, failure = (*record.done, *outcome.done), outcome.failure[:_LINE]
         if not (told and failure) or outcome.over or outcome.done:
             record = replace(record, due=due, over=outcome.over, done=done, failure=failure, host=jobs.host)
+            record = record if failure else replace(record, left_out="; ".join(outcome.left_out))
             jobs.daemons.ceph(record.stored(name))
 
 

@@ -13,6 +13,7 @@ from .record import Record
 from .role import TimersRole, look
 
 FAILED = KnownIssue("timer-failed", "A backup, reboot or renewal that the hosts run was refused, or failed.")
+LEFT_OUT = KnownIssue("not-in-backup", "The cluster has data that its nightly backup does not hold.", advisory=True)
 MISSED = KnownIssue("timer-missed", "A timer's window has passed, and its run was not finished.")
 
 
@@ -29,7 +30,8 @@ async def condition(cluster: Cluster) -> Condition | None:
     kept: dict[str, Record] = next(iter(split(dumps)[0].values()), {})
     problems = tuple(one for own in said.values() for one in own)
     found = tuple(one for name in topology.timers if name in kept for one in findings(name, kept[name], time.time()))
-    state = State.DEGRADED if problems or found or silent or not kept else State.HEALTHY
+    faults = [one for one in found if not one.advisory]
+    state = State.DEGRADED if problems or faults or silent or not kept else State.HEALTHY
     return Condition(state, _detail(topology, kept), host_parts(said, problems, {}) | silent, found, problems=problems)
 
 
@@ -44,10 +46,13 @@ def findings(name: str, record: Record, now: float) -> Iterator[Finding]:
     """Until a run of it ends well."""
     again, journal = f"It is tried again {record.schedule}.", f"journalctl -u {SERVICE}"
     if record.failure:
-        yield Finding(FAILED.name, record.host, f"{name}: {record.failure}", f"Mend that. {again}", journal)
+        yield Finding(FAILED.name, record.host, f"{name}: {record.failure}", f"Fix that. {again}", journal)
     elif now > record.due:
         fix = f"Hosts were off, another run held the lock, or the window is too short. {again}"
         yield Finding(MISSED.name, record.host, f"{name} was not finished in its last window", fix, journal)
+    if record.left_out:
+        fix = "Set `backup.volumes` for data on Ceph's RBD pools. docs/operations/backup.md says how to save the rest."
+        yield LEFT_OUT.on(record.host, record.left_out, fix, journal)
 
 
-STATUS = Status(condition=condition, known_issues=(FAILED, MISSED))
+STATUS = Status(condition=condition, known_issues=(FAILED, MISSED, LEFT_OUT))

@@ -29,7 +29,28 @@ incus create -q box web -s remote -n inner -c environment.TOKEN=s3cret
 incus storage volume attach remote data web /data; incus start web
 incus launch -q box till --project shop
 incus create -q box scratch -s local
+incus storage volume create local cache --target node2
+incus create -q box wiki --target node2; incus storage volume attach local cache wiki /cache
+incus snapshot create wiki before
+incus profile set default limits.processes=500
+incus network set UPLINK ipv4.routes=198.51.100.0/24
+incus launch -q box office
+office=$(incus config get office volatile.eth0.last_state.ip_addresses)
+incus network forward create overlay 198.51.100.1 target_address=$office
+export INCUS_PROJECT=blog
+incus network acl create own; incus network set lan security.acls=own; incus profile set default limits.memory=300MiB
 """
+TENANT = (
+    "incus: {projects: {blog: {pools: [remote], uplinks: [UPLINK], own_networks: {lan: {}}, limits: {memory: 4GiB}}}}"
+)
+SETTINGS = (
+    "incus config get office volatile.eth0.last_state.ip_addresses",
+    "incus config get till volatile.eth0.last_state.ip_addresses --project shop",
+    "incus config get web volatile.uuid.generation",
+    "incus network forward list overlay -f csv",
+    "incus network get lan security.acls --project blog; incus network get lan ipv4.address --project blog",
+    "incus profile get default limits.processes; incus profile get default limits.memory --project blog",
+)
 FILES = {"web": "/root/* /data/?", "till --project shop": "/root/*"}
 
 
@@ -47,7 +68,7 @@ def contents(lab):
         "rbd export --no-progress incus/custom_default_raw.block - | sha256sum",
         "incus network zone record ls example.net",
     ]
-    return [lab.ssh("node1", one) for one in told]
+    return [lab.ssh("node1", one) for one in (*told, *SETTINGS)]
 
 
 @pytest.fixture(scope="module")
@@ -56,7 +77,7 @@ def folder(tmp_path_factory):
     (made / "key").touch(0o600)
     (made / "key").write_text(str(identity))
     (made / "my.yaml").write_text(
-        f"{(ROOT / TRIANGLE).read_text()}secrets: {{age_recipients: [{identity.to_public()}]}}"
+        f"{(ROOT / TRIANGLE).read_text()}secrets: {{age_recipients: [{identity.to_public()}]}}\n{TENANT}"
     )
     return made
 
@@ -83,9 +104,33 @@ def saved(lab, folder):
     lab.ssh("node1", "rbd bench --io-type write --io-pattern rand --io-total 400K incus/custom_default_raw.block")
     more = lab.report("backup", lab.topology, "--volumes", f"--out={folder}")
     print(*(f"{one['size'] / 1e6:.1f} MB in {one['wall_s']:.0f} s" for one in (full, more)), sep=", then ")
+    print(*more["left_out"], sep="\n")
+    assert [line.split(" (")[0] for line in more["left_out"]] == [
+        "Incus' images that no server offers",
+        "Incus' snapshots",
+        "the data of cache, scratch on the pool local",
+    ]
     assert more["size"] < 10e6
     assert full["size"] > 160e6
     return contents(lab), ("restore-backup", lab.topology, more["file"], "--yes", f"--age-identity={folder}/key")
+
+
+def test_all_disks_of_an_instance_are_from_one_moment(lab, saved, folder, tmp_path):
+    """The guest writes each number to its volume first, so no moment has a higher one on its root disk."""
+    assert saved
+    writer = "n=0; while :; do n=$((n+1)); for f in /data/count /count; do echo $n >>$f; sync $f; done; done"
+    lab.ssh("node1", "incus file push -q - web/writer && systemd-run -q incus exec web -- sh /writer", given=writer)
+    until(lab, "node1", "incus exec web -- sh -c 'test -s /count'", 60)
+    lab.report("backup", lab.topology, "--volumes", f"--out={tmp_path}", f"--age-identity={folder}/key")
+    lab.ssh("node1", "incus info web | grep -x 'Status: RUNNING' && incus restart -f web")
+    last = {}
+    for image, path in (("container_web", "rootfs/count"), ("custom_default_data", "count")):
+        snapshot = lab.ssh("node1", f"rbd snap ls incus/{image} | grep -o 'zombie_meshctl_[^ ]*' | tail -1").strip()
+        script = f"rbd export --no-progress incus/{image}@{snapshot} /var/tmp/disk; e2fsck -fy /var/tmp/disk >&2; "
+        last[path] = int(
+            lab.ssh("node1", f"{script} debugfs -R 'cat {path}' /var/tmp/disk; rm /var/tmp/disk").split()[-1]
+        )
+    assert last["count"] - last["rootfs/count"] in {0, 1}
 
 
 def test_an_instance_that_was_deleted_comes_back_and_no_other_is_touched(lab, saved):
@@ -124,8 +169,14 @@ def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
         until(lab, "node1", "incus config get web user.meshctl.restoring | grep true", 300)
         run.send_signal(signal.SIGKILL)
     until(lab, "node1", "! incus operation list -f csv | grep RUNNING", 60)
-    assert "instance scratch is not restored" in lab.ok(*command)
+    told = lab.call(*command)
+    print(told.stdout)
+    assert (told.returncode, "not overwritten" in told.stdout) == (0, False), told.stderr
+    assert "instance scratch is not restored" in told.stdout
+    assert "not in the backup: the data of cache, scratch" in told.stderr
+    lab.ssh("node1", "incus start office")  # in another order than at first
     lab.ssh("node1", "incus start web && incus start till --project shop && ! rbd ls incus | grep meshctl-restoring")
+    lab.ssh("node1", "incus start wiki")  # last, because it has no address yet and takes the first free one
     assert contents(lab) == before
     assert json.loads(lab.ssh("node1", "incus query /1.0/networks/inner"))["config"]["security.acls"] == "web"
     assert lab.report(*command)["changed"] == 0

@@ -89,17 +89,20 @@ def test_what_is_refused_or_missed_is_told(lab, inbox):
 def test_the_backup_is_written_once_its_place_is_there(lab, inbox, tmp_path):
     began, folder = time.monotonic(), f"/mnt/meshctl-triangle-{lab.ssh('node1', 'ceph fsid')[:8]}"
     lab.ssh("node2", "incus storage volume create remote data size=100MiB")
+    lab.ssh("node2", "incus storage volume create local cache")
     lab.ssh(
         "node2", f"mount -t ramfs nas /mnt && mkdir {folder} && cd $_ && touch mine triangle-20200101T000000Z.tar.age"
     )
     done(lab, "backup")
     lab.ssh("node2", NOW)
-    mine, archive = lab.ssh("node2", f"ls -A {folder}").split()
-    assert (mine, archive[-13:]) == ("mine", ".full.tar.age")
+    size, mine, archive = lab.ssh("node2", f"LC_ALL=C ls -A {folder}").split()
+    assert (size[-5:], mine, archive[-13:]) == (".size", "mine", ".full.tar.age")
     (tmp_path / archive).write_bytes(bytes.fromhex(lab.ssh("node2", f"basenc --base16 {folder}/{archive}")))
     told = lab.report("backup", lab.topology, f"--verify={tmp_path / archive}", f"--age-identity={key(lab)}")
     assert {"ca.pem", "objects.json", "image.json"} <= {Path(one["name"]).name for one in told["members"]}
     awaited(inbox, began, ["timer-failed"], "resolved")
+    notes = json.loads(lab.call("-o", "json", "status", lab.topology, "--timeout=30").stdout)["notes"]
+    assert "the data of cache on the pool local (" in {one["issue"]: one["evidence"] for one in notes}["not-in-backup"]
 
 
 def test_certificates_that_end_soon_are_renewed(lab):

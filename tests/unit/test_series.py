@@ -23,7 +23,7 @@ COLO = Path(__file__).parents[2] / "topologies/colo.yaml"
 def nightly(folder, nights):
     for night in range(1, nights + 1):
         entry = replace(series.following(folder, "c"), stamp=f"202701{night:02}T020000Z")
-        (folder / entry.name).touch()
+        (folder / entry.name).write_text("age-encryption.org/v1\n")
         yield entry
 
 
@@ -52,6 +52,26 @@ def test_a_chain_begins_again_when_it_is_long_or_broken(tmp_path):
     assert [number for number, one in enumerate(made) if not one.base] == [0, 7]
     (tmp_path / made[8].name).unlink()
     assert not series.following(tmp_path, "c").base
+
+
+@pytest.mark.parametrize(("content", "recorded"), [("xx", False), ("age-encryption.org/v1\ncut", True)])
+def test_no_archive_builds_on_a_damaged_one(tmp_path, content, recorded):
+    first, second = nightly(tmp_path, 2)
+    if recorded:
+        series.record_size(tmp_path, first)
+    assert series.following(tmp_path, "c").base == second.stamp
+    (tmp_path / first.name).write_text(content)
+    assert not series.following(tmp_path, "c").base
+
+
+def test_verify_follows_the_chain(archives, tmp_path, capsys):
+    topology = tmp_path / "c.yaml"
+    topology.write_text(COLO.with_name("triangle.yaml").read_text().replace("cluster: triangle", "cluster: c"))
+    command = ["backup", str(topology), f"--verify={archives[2]}", f"--age-identity={tmp_path}/key"]
+    assert run(command) == 0
+    archives[0].write_bytes(archives[0].read_bytes()[:-1])
+    assert run(command) == 4
+    assert f"{archives[0]} is damaged" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(("keep", "deleted"), [(1, 7), (3, 7), (4, 0)])

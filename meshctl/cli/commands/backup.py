@@ -1,6 +1,7 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
 """`backup`: one encrypted archive of what can't be recreated; and checking one from end to end."""
 
+import re
 import shlex
 import sys
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ import click
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.files import check_new
 from meshctl.cli.options import Options, topology_argument
-from meshctl.cli.view.output import columns, emit_json
+from meshctl.cli.view.output import columns, emit_json, one_line
 
 if TYPE_CHECKING:
     from meshctl.operations.archive import Contents
@@ -22,7 +23,11 @@ if TYPE_CHECKING:
     from meshctl.services.series import Entry
     from meshctl.topology import Topology
 
-VERDICTS = ("the backup is complete", "the backup is NOT complete; what it lacks is listed in it")
+VERDICTS = ("the backup is written", "the backup is NOT complete; what it lacks is listed in it")
+LEFT_OUT = "not in the backup: "
+
+_REMOTE = re.compile(r"-$|[\w.-]+@[\w.-]+:|[a-z][a-z0-9]*:/")
+"""Standard output, and destinations as scp or a URL writes them."""
 
 passphrase_option = click.option(
     "--passphrase-file",
@@ -47,7 +52,7 @@ recipient_option = click.option(
     "--verify",
     "archive",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write nothing; read this archive from end to end, check that it is intact, and list it.",
+    help="Write nothing; check this archive and those that it builds on from end to end, and list it.",
 )
 @click.pass_obj
 def backup(
@@ -73,10 +78,20 @@ def backup(
     envelope = envelope_of(options, loaded, who["recipients"], who["passphrase_file"], again=archive is None)
     if archive:
         return _verify(options, loaded, archive, envelope)
-    folder = out or Path()
+    folder = _local(out or Path())
     entry = _following(folder, loaded, envelope) if volumes else None
     path = chosen(folder / entry.name if entry else out, loaded.cluster)
     return _write(options, loaded, BackupCluster(path, envelope, standstill=mon_store, volumes=entry))
+
+
+def _local(out: Path) -> Path:
+    """Raise UsageError for a destination that would silently become a file of that name in the current directory."""
+    from meshctl.errors import UsageError
+
+    if _REMOTE.match(str(out)) and not out.is_dir():
+        advice = "For S3 or SFTP, mount it with `rclone mount` and name the mount point."
+        raise UsageError(f"--out must be a file or directory on this machine, not {out}", advice=advice)
+    return out
 
 
 def _following(folder: Path, topology: "Topology", envelope: "Envelope") -> "Entry":
@@ -84,7 +99,10 @@ def _following(folder: Path, topology: "Topology", envelope: "Envelope") -> "Ent
     from meshctl.services.series import following
 
     if not folder.is_dir():
-        raise UsageError(f"{folder} is no folder", advice="Archives with --volumes build on each other in one.")
+        raise UsageError(
+            f"{folder} is no directory",
+            advice="With --volumes, --out must be a directory, because backups are incremental.",
+        )
     if envelope.passphrase is not None:
         advice = "Name age recipients in the topology's secrets section, or by --to."
         raise UsageError("with a passphrase all volumes would have to fit into this machine's memory", advice=advice)
@@ -102,16 +120,20 @@ def _write(options: Options, topology: "Topology", operation: "BackupCluster") -
         click.echo(f"{path}: {len(contents.members)} files, {operation.size / 1e6:.1f} MB encrypted")
         for line in contents.missing:
             click.echo(f"missing: {line}")
+        for line in contents.left_out:
+            click.echo(f"{LEFT_OUT}{one_line(line)}")
     return code or (UNHEALTHY if contents and contents.missing else 0)
 
 
 def _verify(options: Options, topology: "Topology", path: Path, envelope: "Envelope") -> int:
     from meshctl.errors import UsageError
     from meshctl.operations.archive import inspect
+    from meshctl.operations.restore import bases
 
     contents = inspect(path, envelope)
     if contents.cluster != topology.cluster:
         raise UsageError(f"{path} is a backup of {contents.cluster}, not of {topology.cluster}")
+    bases(path, contents, envelope)
     if options.json:
         emit_json("backup-verify", as_json(path, contents))
     else:
@@ -185,6 +207,7 @@ def lines(path: Path, contents: "Contents") -> Iterator[str]:
         base = f", what has changed since the archive of {contents.base}" if contents.base else ""
         yield f"and {len(contents.members) - len(rows)} parts of volumes{base}"
     yield from (f"missing: {line}" for line in contents.missing)
+    yield from (f"{LEFT_OUT}{one_line(line)}" for line in contents.left_out)
 
 
 def as_json(path: Path, contents: "Contents") -> dict[str, Any]:
@@ -198,4 +221,5 @@ def as_json(path: Path, contents: "Contents") -> dict[str, Any]:
         "complete": not contents.missing,
         "members": [asdict(one) for one in contents.members],
         "missing": list(contents.missing),
+        "left_out": list(contents.left_out),
     }

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.commands.backup import envelope_of
+from meshctl.cli.commands.backup import LEFT_OUT, envelope_of
 from meshctl.cli.files import write_new
 from meshctl.cli.options import Options, topology_argument
 from meshctl.cli.prompt.consent import ask, must_ask, yes_option
@@ -51,6 +51,8 @@ def restore_backup(
     contents, saved = opened(archive, envelope)
     for line in contents.missing:
         click.echo(f"missing in the archive: {one_line(line)}", err=True)
+    for line in contents.left_out:
+        click.echo(f"{LEFT_OUT}{one_line(line)}", err=True)
     more = [f"--only={name}" for name in only] + ([f"--passphrase-file={passphrase_file}"] if passphrase_file else [])
     words = f" {shlex.join([str(archive), *more])}"
     if loaded is None:
@@ -91,5 +93,17 @@ def _unpack(options: Options, file: Path, saved: "Saved", words: str) -> int:
         emit_json("restore-backup-files", {"written": written})
     then = (options.line("bootstrap", topology), options.line("restore-backup", topology, words))
     click.echo("".join(f"written: {path}\n" for path in written), err=True)
+    for line in _lacking_files(topology):
+        click.echo(line, err=True)
     click.echo("\n  ".join(("No host was touched. Correct what differs on new hosts, then:", *then)), err=True)
     return 0
+
+
+def _lacking_files(topology: "Topology") -> list[str]:
+    from meshctl.topology.named_files import named_files
+
+    return [
+        f"not in the archive: {one.path}. Put it there, or delete {one.key} from {topology.source}."
+        for one in named_files(topology)
+        if not one.path.exists()
+    ]

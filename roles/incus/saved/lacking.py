@@ -11,9 +11,9 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, RefusedError, UsageError
 from meshctl.host.base import Host
 
-from . import catalog
+from . import catalog, merging
 from .catalog import Item
-from .making import UNFINISHED, Disk, restore
+from .making import ADDRESSES, UNFINISHED, Disk, restore
 from .volumes import INDEX, OSD_POOL, Image
 
 Pools = Mapping[str, Mapping[str, str]]
@@ -25,20 +25,51 @@ async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) ->
     """Raises UsageError for a name that the archive lacks, RefusedError where Ceph has data that Incus doesn't know."""
     wanted, images = _chosen(chain[-1], only), [_images(one) for one in chain]
     there, pools = await _look(cluster)
-    lacking = [one for one in wanted if one not in there or _unfinished(there[one], one)]
-    if changed := [str(one) for one in wanted if one not in lacking and (only or _other_profile(one, there[one]))]:
-        cluster.note(f"there already, and not overwritten: {', '.join(changed)}")
+    lacking = {one for one in wanted if one not in there or _unfinished(there[one])}
+    merged = _merged(cluster, [one for one in wanted if one not in lacking], there, named=bool(only))
     newest = {(one.pool, one.name): one for one in images[-1].values()}
+    with_data = {one for one in lacking if all((one.pool, name) in newest for name in one.images)}
     disks: dict[Item, list[Disk]] = {}
-    for item in lacking:
-        if any((item.pool, name) not in newest for name in item.images):
-            cluster.note(f"{item} is not restored: the archive lacks its data")
-        elif item.kind == "network" and item.body["type"] != "ovn":
-            cluster.note(f"{item} is not restored: state it in the topology, with what each host has of it")
-        else:
+    for item in wanted:
+        if item in merged:
+            disks[merged[item]] = []
+        elif item in with_data and item.kind == "network" and item.body["type"] != "ovn":
+            cluster.note(f"{item} is not restored: add it to the topology, with what each host has of it")
+        elif item in with_data:
             disks[_unique(item, there)] = [_disk(item, newest[item.pool, name], images, pools) for name in item.images]
+        elif item in lacking and _is_attached(item, with_data):
+            cluster.note(f"{item} is created empty, because an instance needs it: the archive lacks its data")
+            disks[item] = []
+        elif item in lacking:
+            cluster.note(f"{item} is not restored: the archive lacks its data")
     await _refuse_unknown(cluster.leader, [disk for item, own in disks.items() if item not in there for disk in own])
-    return Lost([str(one) for one in disks], partial(restore, chain, disks, frozenset(there)))
+    told = [f"settings of the {one}" if one in merged else str(one) for one in disks]
+    return Lost(told, partial(restore, chain, disks, frozenset(there)))
+
+
+def _merged(cluster: Cluster, existing: Sequence[Item], there: Mapping[Item, Item], *, named: bool) -> dict[Item, Item]:
+    """Return the existing objects that get settings from the archive, and note what remains different."""
+    started = [one for one in there.values() if merging.was_started(one)]
+    merged = {one: new for one in existing if (new := merging.completed(cluster.topology, one, there[one], started))}
+    differing = {one: merging.differences(one, merged.get(one, there[one])) for one in existing}
+    kept = [
+        f"{one} (differs in {', '.join(keys)})" if keys else str(one)
+        for one, keys in differing.items()
+        if keys or (named and one not in merged)
+    ]
+    if kept:
+        cluster.note(f"there already, and not overwritten: {', '.join(kept)}")
+    return merged
+
+
+def _is_attached(volume: Item, restored: Iterable[Item]) -> bool:
+    """Return whether an instance that is restored has the volume, and an empty one can take its place."""
+    instances = (one for one in restored if one.kind == "instance" and volume.project in {one.project, "default"})
+    devices = (device for one in instances for device in one.body["expanded_devices"].values())
+    used = any(
+        (device.get("pool"), device.get("source", "").split("/")[0]) == (volume.pool, volume.name) for device in devices
+    )
+    return used and volume.kind == "volume" and volume.body["content_type"] != "iso"
 
 
 async def _look(cluster: Cluster) -> tuple[dict[Item, Item], Pools]:
@@ -61,26 +92,23 @@ def _chosen(saved: Saved, only: Sequence[str]) -> list[Item]:
     return [one for one in items if not names or one.full_name in names]
 
 
-def _unfinished(there: Item, saved: Item) -> bool:
-    """What an interrupted run has made and nobody has used since; or the empty profile of a new project."""
-    if there.kind == "profile":
-        empty = not (there.body["config"] or there.body["devices"] or there.body["used_by"])
-        return empty and there.name == "default" and _other_profile(there, saved)
-    used = there.body.get("used_by") or there.body.get("last_used_at", "") > "1971"
+def _unfinished(there: Item) -> bool:
+    """Return whether an interrupted run has created it, and nobody has used it since."""
+    used = there.body.get("used_by") or merging.was_started(there)
     return UNFINISHED in (there.body.get("config") or {}) and not used
 
 
 def _unique(item: Item, there: Iterable[Item]) -> Item:
-    """An instance that is still there under another name keeps its MAC addresses and its ports in OVN."""
-    taken = {(one.body["config"] or {}).get(_UUID) for one in there if one.kind == "instance" and one != item}
-    if item.kind != "instance" or item.body["config"].get(_UUID) not in taken:
+    """Drop from an instance the identity and the addresses that an existing one has, such as its renamed self."""
+    if item.kind != "instance":
         return item
-    config = {key: value for key, value in item.body["config"].items() if not key.endswith((_UUID, ".hwaddr"))}
-    return replace(item, body={**item.body, "config": config})
-
-
-def _other_profile(one: Item, other: Item) -> bool:
-    return one.kind == "profile" and any(one.body[key] != other.body[key] for key in ("config", "devices"))
+    others = [one.body["config"] or {} for one in there if one.kind == "instance" and one != item]
+    config = item.body["config"]
+    twin = config.get(_UUID) in {one.get(_UUID) for one in others}
+    taken = {value for one in others for key, value in one.items() if key.endswith(ADDRESSES)}
+    dropped = {key for key in config if twin and (key.startswith(_UUID) or key.endswith(".hwaddr"))}
+    dropped |= {key for key, value in config.items() if key.endswith(ADDRESSES) and value in taken}
+    return replace(item, body={**item.body, "config": {key: config[key] for key in config if key not in dropped}})
 
 
 def _images(saved: Saved) -> dict[str, Image]:

@@ -11,6 +11,7 @@ from meshctl.errors import HostError, HostsError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus_database import while_busy
+from meshctl.services.instances.marks import literal
 from meshctl.services.virtualization import STATEFUL
 
 from .catalog import Item
@@ -19,7 +20,15 @@ from .volumes import OSD_POOL, SECONDS, Image
 UNFINISHED = "user.meshctl.restoring"
 """A setting of an instance or volume that has yet to get its data."""
 
-_IDENTITY = ("volatile.uuid", "volatile.cloud-init.instance-id", "volatile.last_state.idmap")
+ADDRESSES = ".last_state.ip_addresses"
+"""The end of the key that holds a NIC's addresses. At its next start the instance gets them again, if they are free."""
+
+_IDENTITY = (
+    "volatile.uuid",
+    "volatile.uuid.generation",
+    "volatile.cloud-init.instance-id",
+    "volatile.last_state.idmap",
+)
 """What makes an instance the same as before. The API takes none of these in a restricted project."""
 _TOLD = ("used_by", "location", "locations", "status", "status_code", "expanded_config", "expanded_devices", "stateful")
 _REMOVE = 'if rbd info "$1" >/dev/null 2>&1; then rbd rm --no-progress "$1" || exit; fi; '
@@ -90,9 +99,10 @@ async def _make(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: b
     """Why Incus refuses it."""
     host, reason = cluster.leader, f"the cluster lacks the {item}"
     if not (begun and disks):
-        told = await incusapi.change(host, *_request(item, cluster.hosts), reason=reason, timeout=SECONDS, ok=(0, 1))
+        request = _update(item) if begun else _request(item, cluster.hosts, with_data=bool(disks))
+        told = await incusapi.change(host, *request, reason=reason, timeout=SECONDS, ok=(0, 1))
         if not told.ok:
-            if item.kind == "network" and "already" not in told.stderr:  # it would stay, as "Errored"
+            if item.kind == "network" and not begun and "already" not in told.stderr:  # it would stay, as "Errored"
                 await incusapi.change(host, "DELETE", item.url(item.path), None, reason="it is half made", ok=(0, 1))
             return told.stderr.strip().removeprefix("Error: ") or "Incus refuses it"
     for disk in disks:
@@ -107,7 +117,11 @@ async def _make(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: b
     return ""
 
 
-def _request(item: Item, members: Collection[str]) -> tuple[str, str, dict[str, Any]]:
+def _update(item: Item) -> tuple[str, str, dict[str, Any]]:
+    return "PUT", item.url(item.path), {key: value for key, value in item.body.items() if key not in _TOLD}
+
+
+def _request(item: Item, members: Collection[str], *, with_data: bool) -> tuple[str, str, dict[str, Any]]:
     body = {key: value for key, value in item.body.items() if key not in _TOLD}
     config = {
         key: value
@@ -116,25 +130,21 @@ def _request(item: Item, members: Collection[str]) -> tuple[str, str, dict[str, 
     }
     if item.body.get("type") == "virtual-machine" and STATEFUL not in item.body.get("expanded_config", config):
         config[STATEFUL] = "false"  # this cluster's default profile may have it, and it forbids some devices
-    body["config"] = config | ({UNFINISHED: "true"} if item.images else {})
+    body["config"] = config | ({UNFINISHED: "true"} if with_data else {})
     if (item.kind, item.name) == ("profile", "default"):  # which every project has
         return "PUT", item.url(item.path), body
-    if item.kind == "instance":
-        target = f"&target={item.body['location']}" if item.body["location"] in members else ""
-        return "POST", item.url(item.collection) + target, body | {"source": {"type": "none"}}
-    return "POST", item.url(item.collection), body
+    located = item.kind in {"instance", "volume"} and item.body["location"] in members
+    url = item.url(item.collection) + (f"&target={item.body['location']}" if located else "")
+    return "POST", url, body | ({"source": {"type": "none"}} if item.kind == "instance" else {})
 
 
 def _as_before(item: Item) -> str:
     """Without `volatile.apply_template` the first start leaves /etc/hosts and the like alone."""
-
-    def text(value: str) -> str:
-        return f"CAST(x'{value.encode().hex()}' AS TEXT)"
-
-    project = f"(SELECT id FROM projects WHERE name = {text(item.project)})"
-    instance = f"(SELECT id FROM instances WHERE name = {text(item.name)} AND project_id = {project})"
+    project = f"(SELECT id FROM projects WHERE name = {literal(item.project)})"
+    instance = f"(SELECT id FROM instances WHERE name = {literal(item.name)} AND project_id = {project})"
     config, template = item.body["config"], "volatile.apply_template"
-    rows = ", ".join(f"({instance}, '{key}', {text(config[key])})" for key in (*_IDENTITY, template) if key in config)
+    kept = (key for key in config if key in {*_IDENTITY, template} or key.endswith(ADDRESSES))
+    rows = ", ".join(f"({instance}, {literal(key)}, {literal(config[key])})" for key in kept)
     surplus = ", ".join(f"'{key}'" for key in (UNFINISHED, *({template} - config.keys())))
     return (
         f"INSERT OR REPLACE INTO instances_config (instance_id, key, value) VALUES {rows}; "

@@ -3,7 +3,7 @@
 import asyncio
 import base64
 import json
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -12,8 +12,10 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, HostsError, ParseError
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output, parser
+from meshctl.services.together import together
 
 from . import catalog
+from .moments import Moment, frozen, moments
 from .reader import PART
 
 INDEX = "image.json"
@@ -46,13 +48,11 @@ async def volumes(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piec
     """All snapshots first, so that they are of about the same moment. One that fails doesn't keep the others out."""
     hosts = list(cluster.hosts.values())
     items, pools = await asyncio.gather(catalog.look(hosts[0]), catalog.rbd_pools(hosts[0]))
-    if elsewhere := [str(one) for one in items if one.pool and one.pool not in pools]:
-        cluster.note(f"not on RBD, so their data is not in the backup: {', '.join(elsewhere)}")
     failures = [HostError(one.body["location"], f"{one} can't be read") for one in items if one.images and not one.pool]
     images = []
-    for pool, name in ((one.pool, name) for one in items if one.pool in pools for name in one.images):
+    for moment in moments([one for one in items if one.pool in pools]):
         try:
-            images.append(Image(pool, name, *await _snapshot(hosts[0], pools[pool][OSD_POOL], name, base)))
+            images += await _snapshots(hosts[0], moment, pools, base)
         except CommandError as error:
             failures.append(error)
     for image in images:
@@ -63,6 +63,17 @@ async def volumes(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piec
             failures.append(error)
     if failures:
         raise HostsError(failures)
+
+
+async def _snapshots(host: Host, moment: Moment, pools: Mapping[str, Mapping[str, str]], base: str) -> list[Image]:
+    images = []
+
+    async def one(pool: str, name: str) -> None:
+        images.append(Image(pool, name, *await _snapshot(host, pools[pool][OSD_POOL], name, base)))
+
+    async with frozen(host, moment.frozen):
+        await together(*(one(item.pool, name) for item in moment.items for name in item.images))
+    return images
 
 
 async def _snapshot(host: Host, pool: str, name: str, base: str) -> tuple[str, int, str]:

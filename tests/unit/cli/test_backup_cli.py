@@ -28,6 +28,10 @@ def folder(tmp_path: Path) -> Path:
         ("--passphrase-file {}/empty", "has no passphrase in its first line"),
         ("--passphrase-file {}/pass --out {}/t.yaml", "is there already, and is not overwritten"),
         ("--passphrase-file {}/pass --out {}/no/where", "there is no such folder"),
+        *(
+            (f"--passphrase-file {{}}/pass --out {place}", "--out must be a file or directory on this machine")
+            for place in ("-", "nas@host:backups", "s3://bucket/d")
+        ),
         ("--verify {}/t.yaml", "there is no key or passphrase to open the archive with"),
         ("--passphrase-file {}/pass --verify {}/t.yaml", "is not opened by this passphrase"),
         ("--passphrase-file {}/pass --verify {}/none", "can't be read: No such file"),

@@ -1,0 +1,32 @@
+"""How much data Ceph's pools hold."""
+
+import json
+
+from meshctl.host.base import Host
+from meshctl.services.ceph import ask
+from meshctl.services.parsing import parser
+
+
+async def stored(host: Host) -> dict[str, int]:
+    """Return the bytes in each pool, without their copies. Raises CommandError without a quorum."""
+    (answer,) = await ask(host, {"prefix": "df"})
+    return answer.read(stored_bytes)
+
+
+@parser
+def stored_bytes(output: str) -> dict[str, int]:
+    """Parse `ceph df`."""
+    return {str(pool["name"]): int(pool["stats"]["stored"]) for pool in json.loads(output)["pools"]}
+
+
+def size(count: float) -> str:
+    """Return a number of bytes for people.
+
+    >>> size(0), size(3 << 19), size(5 << 40)
+    ('0 KiB', '1.5 MiB', '5 TiB')
+    """
+    unit = "KiB"
+    for larger in ("MiB", "GiB", "TiB"):
+        if count >= 1 << 20:
+            count, unit = count / 1024, larger
+    return f"{round(count / 1024, 1):g} {unit}"

@@ -1,0 +1,70 @@
+"""Settings from an archive for objects that exist already, as those do that a bootstrap has just created. Pure."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+from urllib.parse import parse_qs, unquote, urlsplit
+
+from meshctl.topology import Topology
+
+from .catalog import Item
+
+_FIELDS = {"project": ("config",), "network": ("config",), "profile": ("config", "devices")}
+_NOT_RESTORED = ("volatile.", "features.", "user.meshctl")
+
+
+def was_started(item: Item) -> bool:
+    """Return whether it is an instance that has run in this cluster."""
+    return item.kind == "instance" and str(item.body.get("last_used_at", "")) > "1971"
+
+
+def completed(topology: Topology, saved: Item, there: Item, started: Collection[Item]) -> Item | None:
+    """Return the existing object with the archive's settings, or None if it stays as it is.
+
+    An object that none of the `started` instances uses gets the settings that it lacks. Its own values are replaced
+    only in a cluster where no instance has run yet, and only those that the topology leaves open.
+    """
+    if saved.kind not in _FIELDS or _in_use(there, started):
+        return None
+    body = dict(there.body)
+    for name in _FIELDS[saved.kind]:
+        archived, present = _settings(saved, name), there.body[name] or {}
+        open_keys = () if started else _left_open(topology, saved, name, archived)
+        body[name] = {**archived, **present, **{key: archived[key] for key in open_keys}}
+    changed = replace(there, body=body)
+    return changed if differences(changed, there) else None
+
+
+def differences(saved: Item, there: Item) -> list[str]:
+    """Return the settings and devices of the archive that the existing object lacks, or has with another value."""
+    pairs = ((_settings(saved, name), there.body[name] or {}) for name in _FIELDS.get(saved.kind, ()))
+    return [key for archived, present in pairs for key, value in archived.items() if present.get(key) != value]
+
+
+def _settings(item: Item, name: str) -> dict[str, Any]:
+    return {key: value for key, value in (item.body[name] or {}).items() if not key.startswith(_NOT_RESTORED)}
+
+
+def _in_use(item: Item, started: Collection[Item]) -> bool:
+    if item.kind == "network" and item.body["type"] != "ovn":  # instances may use it through other networks
+        return bool(started)
+    users = set(_instances(item.body.get("used_by") or ()))
+    return any((one.project, one.name) in users for one in started)
+
+
+def _instances(paths: Iterable[str]) -> Iterator[tuple[str, str]]:
+    for url in map(urlsplit, paths):
+        collection, _, name = url.path.rpartition("/")
+        if collection == "/1.0/instances":
+            yield parse_qs(url.query).get("project", ["default"])[0], unquote(name)
+
+
+def _left_open(topology: Topology, item: Item, name: str, archived: Mapping[str, Any]) -> list[str]:
+    """Return the keys whose present value is a default of meshctl or a choice of Incus."""
+    project = topology.incus.projects.get(item.project)
+    if item.kind == "profile":
+        section = (project.profiles if project else topology.incus.profiles).get(item.name)
+        return [key for key in archived if not section or key not in getattr(section, name)]
+    network = (project.own_networks if project else topology.incus.networks).get(item.name)
+    chosen = item.kind == "network" and network and not network.address and "ipv4.address" not in network.config
+    return [key for key in archived if key == "ipv4.address"] if chosen else []

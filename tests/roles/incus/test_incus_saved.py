@@ -1,0 +1,70 @@
+"""Which settings of an archive reach existing objects, and which images are from one moment."""
+
+from dataclasses import replace
+
+from meshctl.roles.incus.saved import merging
+from meshctl.roles.incus.saved.catalog import Item
+from meshctl.roles.incus.saved.moments import moments
+from meshctl.topology.settings import Incus
+from tests.roles import golden
+
+TOPOLOGY = replace(
+    golden.topology("triangle"),
+    incus=Incus(
+        networks={"open": {}, "fixed": {"address": "10.2.0.1/24"}},
+        profiles={"default": {"config": {"limits.cpu": "2"}}},
+    ),
+)
+
+
+def network(name, config, used_by=()):
+    return Item("network", "default", "networks", name, {"type": "ovn", "config": config, "used_by": used_by})
+
+
+def profile(config):
+    return Item("profile", "default", "profiles", "default", {"config": config, "devices": {}, "used_by": []})
+
+
+def instance(name, *volumes, status="Running"):
+    devices = {one: {"pool": "remote", "source": one} for one in volumes}
+    return Item("instance", "default", "instances", name, {"expanded_devices": devices, "status": status})
+
+
+def volume(name):
+    return Item("volume", "default", "storage-pools/remote/volumes/custom", name, {})
+
+
+def config_after(saved, there, *started):
+    return (merging.completed(TOPOLOGY, saved, there, started) or there).body["config"]
+
+
+def test_a_new_network_gets_its_acl_and_only_a_subnet_that_incus_chose():
+    archived = {"security.acls": "web", "ipv4.address": "10.1.0.1/24", "volatile.network.ipv4.address": "old"}
+    present = {"ipv4.address": "10.2.0.1/24", "volatile.network.ipv4.address": "new"}
+    assert config_after(network("fixed", archived), network("fixed", present)) == present | {"security.acls": "web"}
+    assert config_after(network("open", archived), network("open", present))["ipv4.address"] == "10.1.0.1/24"
+
+
+def test_a_network_that_an_instance_has_run_on_stays_and_its_difference_is_known():
+    saved, there = network("open", {"security.acls": "web"}), network("open", {}, ["/1.0/instances/a"])
+    assert config_after(saved, there, instance("a")) == {}
+    assert merging.differences(saved, there) == ["security.acls"]
+    assert config_after(saved, there, instance("other")) == {"security.acls": "web"}
+
+
+def test_values_of_a_profile_are_replaced_only_in_a_new_cluster_and_never_those_of_the_topology():
+    saved, there = (
+        profile({"limits.cpu": "1", "limits.memory": "4GiB"}),
+        profile({"limits.cpu": "2", "limits.memory": "1GiB"}),
+    )
+    assert config_after(saved, there) == {"limits.cpu": "2", "limits.memory": "4GiB"}
+    assert merging.completed(TOPOLOGY, saved, there, [instance("other")]) is None
+
+
+def test_instances_that_share_a_volume_are_frozen_together_and_one_without_volumes_is_not():
+    items = [volume("x"), volume("y"), instance("a", "x"), instance("b", "x", "y"), instance("c")]
+    found = moments([*items, instance("off", "y", status="Stopped")])
+    assert [(sorted(one.name for one in each.items), sorted(one.name for one in each.frozen)) for each in found] == [
+        (["a", "b", "off", "x", "y"], ["a", "b"]),
+        (["c"], []),
+    ]
