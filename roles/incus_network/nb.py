@@ -1,6 +1,7 @@
 """What Incus wrote into OVN's northbound database, read over TLS from all of its addresses."""
 
 import json
+from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -32,6 +33,13 @@ def command(host: Host, topology: Topology, without: str = "") -> list[str]:
 def objects(host: Host, topology: Topology) -> list[str]:
     """Lists what forwards, load balancers and ACLs are in OVN."""
     return [*_listing(host, topology), *_BALANCERS, "--", *_PORT_GROUPS]
+
+
+def acl_command(host: Host, topology: Topology) -> list[str]:
+    """Return the command that lists the switch ports, the port groups and the ACL rules."""
+    ports = ("--columns=_uuid,name", "list", "Logical_Switch_Port")
+    groups, rules = ("--columns=name,ports", "list", "Port_Group"), ("--columns=_uuid,external_ids", "list", "ACL")
+    return [*_listing(host, topology), *ports, "--", *groups, "--", *rules]
 
 
 def _listing(host: Host, topology: Topology, without: str = "") -> list[str]:
@@ -96,6 +104,30 @@ def names(output: str) -> frozenset[str]:
     return frozenset(
         str(row["name"]) for line in output.splitlines() if line.strip() for row in _rows(json.loads(line))
     )
+
+
+@dataclass(frozen=True, slots=True)
+class Port:
+    """A logical switch port, its port groups, and the ids of the ACL rules that belong to it alone."""
+
+    name: str
+    uuid: str
+    groups: tuple[str, ...] = ()
+    default_rules: tuple[str, ...] = ()
+
+
+@parser
+def ports(output: str) -> list[Port]:
+    """Parse the output of `acl_command`."""
+    listed, groups, rules = (_rows(json.loads(line)) for line in output.splitlines() if line.strip())
+    member_of, owned = defaultdict(list), defaultdict(list)
+    for group in groups:
+        for member in _many(group["ports"]):
+            member_of[_one(member)].append(str(group["name"]))
+    for rule in rules:
+        owned[dict(rule["external_ids"][1]).get("incus_switch_port")].append(_one(rule["_uuid"]))
+    named = ((str(row["name"]), _one(row["_uuid"])) for row in listed)
+    return [Port(name, uuid, tuple(member_of[uuid]), tuple(owned[name])) for name, uuid in named]
 
 
 def _rows(table: Any) -> list[dict[str, Any]]:

@@ -17,7 +17,7 @@ from meshctl.services.incus import Resource
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
 
-from . import bgp, declaring, further, gateways, judge, managed, nb, wanted
+from . import acl_ports, bgp, declaring, further, gateways, judge, managed, nb, wanted
 from .judge import Answers
 from .making import ensure
 
@@ -67,6 +67,7 @@ class IncusNetworkRole(Role):
         await ensure(host, self.topology, overlay, seen.networks.get(overlay.name))
         await self._nic(host, cluster, seen.devices)
         await declaring.converge(host, cluster, seen.networks)
+        await acl_ports.converge(host, self.topology)
         await self._gateways(host, cluster)
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:
@@ -93,8 +94,13 @@ class IncusNetworkRole(Role):
         listed = host.query(nb.command(host, self.topology), ok=None)
         named = (wanted.uplink(self.topology), wanted.overlay(self.topology), *further.networks(self.topology))
         started = unavailable.problems(host, [one for one in named if one])
-        seen, listing, answers, unheard, unusable = await asyncio.gather(
-            _look(host), listed, cluster.each(self._gateway), bgp.problems(cluster), started
+        seen, listing, answers, unheard, unusable, open_ports = await asyncio.gather(
+            _look(host),
+            listed,
+            cluster.each(self._gateway),
+            bgp.problems(cluster),
+            started,
+            acl_ports.problems(host, self.topology),
         )
         others = await declaring.problems(host, self.topology, seen.networks, listing)
         return [
@@ -106,6 +112,7 @@ class IncusNetworkRole(Role):
             *judge.uplink(self.topology, answers),
             *unheard,
             *others,
+            *open_ports,
         ]
 
     async def _gateway(self, node: Node, host: Host) -> Answers:

@@ -17,6 +17,7 @@ CREATE TABLE profiles_config (profile_id, key, value);
 CREATE TABLE profiles_devices (id, profile_id, name, type);
 CREATE TABLE profiles_devices_config (profile_device_id, key, value);
 CREATE TABLE storage_pools (name, driver);
+CREATE TABLE networks_acls (id, project_id, name);
 CREATE TABLE cluster_groups (id, name);
 CREATE TABLE nodes_cluster_groups (node_id, group_id);
 

@@ -30,13 +30,14 @@ WHERE key LIKE 'boot.%' OR key LIKE '%cluster.%' OR key LIKE 'user.meshctl%' OR 
 OR key LIKE 'volatile.%last_state.%' OR key LIKE 'volatile.%.hwaddr'
 OR key IN ('volatile.evacuate.origin', 'volatile.uuid', 'limits.memory', 'migration.stateful')
 ORDER BY apply_order"""
-_DEVICES = """SELECT instance_id, name, type, apply_order, COALESCE(key, ''), COALESCE(value, '') FROM (
+_SETTINGS_OF_DEVICES = "(key IN ('pool', 'network', 'source', 'path') OR key LIKE 'security.acls%')"
+_DEVICES = f"""SELECT instance_id, name, type, apply_order, COALESCE(key, ''), COALESCE(value, '') FROM (
 SELECT instance_id, name, type, key, value, apply_order FROM instances_profiles
 JOIN profiles_devices d USING (profile_id)
-LEFT JOIN profiles_devices_config ON profile_device_id = d.id AND key IN ('pool', 'network', 'source', 'path')
+LEFT JOIN profiles_devices_config ON profile_device_id = d.id AND {_SETTINGS_OF_DEVICES}
 UNION ALL SELECT instance_id, name, type, key, value, 1000000 FROM instances_devices d
-LEFT JOIN instances_devices_config ON instance_device_id = d.id AND key IN ('pool', 'network', 'source', 'path'))
-ORDER BY apply_order"""
+LEFT JOIN instances_devices_config ON instance_device_id = d.id AND {_SETTINGS_OF_DEVICES})
+ORDER BY apply_order"""  # noqa: S608  (a constant)
 _INSTANCES = """SELECT i.id, i.name, p.name, n.name, i.type, i.ephemeral,
 COALESCE((SELECT MIN(name) FROM instances_backups WHERE instance_id = i.id), '') FROM instances i
 JOIN projects p ON p.id = i.project_id JOIN nodes n ON n.id = i.node_id ORDER BY i.name"""

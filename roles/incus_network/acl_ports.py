@@ -1,0 +1,142 @@
+"""Make the ACLs of a network apply to the ports of its running instances.
+
+Before 6.0.6, Incus stops updating ports at the first instance of a project that has other networks
+(UsedByInstanceDevices in internal/server/network/network_utils.go). The remaining instances keep their earlier ACLs
+until they restart. This module writes to OVN what Incus has left out.
+"""
+
+import asyncio
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from meshctl.contract.role import Problem
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services.incus_database import read_inventory, select
+from meshctl.services.instances.inventory import Instance
+from meshctl.services.parsing import parse_output
+from meshctl.topology import Topology
+
+from . import nb
+
+FIXED_IN = (6, 0, 6)
+
+_ACLS = "SELECT project_id, name, id FROM networks_acls"
+_NETWORKS = """SELECT n.id, n.project_id, p.name, COALESCE(key, ''), COALESCE(value, '') FROM networks n
+JOIN projects p ON p.id = n.project_id LEFT JOIN networks_config ON network_id = n.id AND key LIKE 'security.acls%'"""
+_PORT = re.compile(r"incus-net(\d+)-instance-([0-9a-f-]{36})-(.+)")
+_GROUP = re.compile(r"incus_acl\d+")
+_DEFAULT_RULES = {"ingress": ("outport", 100), "egress": ("inport", 111)}
+"""The field and the priority of the two rules that Incus gives each port with ACLs (acl/acl_ovn.go)."""
+
+
+@dataclass
+class Network:
+    """A network's project, its ACL settings, and the port group of each ACL of that project."""
+
+    project: str
+    groups: Mapping[str, str]
+    settings: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class Stale:
+    """A NIC whose port does not have the configured ACLs, and the commands of ovn-nbctl that correct it."""
+
+    instance: Instance
+    device: str
+    project: str
+    """The project of its network."""
+    commands: tuple[tuple[str, ...], ...]
+
+
+async def look(host: Host, topology: Topology) -> list[Stale]:
+    """Return the stale ports. There are none without ACLs, and none are known while OVN does not answer."""
+    acls = await select(host, _ACLS)
+    if not acls or await incusapi.read(host, "/1.0", _version) >= FIXED_IN:
+        return []
+    rows, found, told = await asyncio.gather(
+        select(host, _NETWORKS), read_inventory(host), host.query(nb.acl_command(host, topology), ok=None)
+    )
+    if not told.ok:
+        return []
+    ports = parse_output(host.name, told.argv, nb.ports, told.stdout)
+    return list(stale(_networks(rows, acls), found.instances, ports))
+
+
+def _version(server: Any) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", server["environment"]["server_version"])))
+
+
+def _networks(rows: Sequence[Any], acls: Sequence[Any]) -> dict[int, Network]:
+    networks: dict[int, Network] = {}
+    for number, project_id, project, key, value in rows:
+        groups = {name: f"incus_acl{acl}" for owner, name, acl in acls if owner == project_id}
+        networks.setdefault(number, Network(project, groups)).settings[key] = value
+    return networks
+
+
+def stale(networks: Mapping[int, Network], instances: Sequence[Instance], ports: Sequence[nb.Port]) -> Iterator[Stale]:
+    """Compare each instance's port with the ACLs of its network and its NIC."""
+    by_uuid = {one.config.get("volatile.uuid"): one for one in instances}
+    for port in ports:
+        named = _PORT.fullmatch(port.name)
+        if named and (one := by_uuid.get(named[2])) and named[3] in one.devices and int(named[1]) in networks:
+            network = networks[int(named[1])]
+            if commands := tuple(_corrections(port, network, one.devices[named[3]].settings, f"incus_net{named[1]}")):
+                yield Stale(one, named[3], network.project, commands)
+
+
+def _corrections(
+    port: nb.Port, network: Network, nic: Mapping[str, str], switch_group: str
+) -> Iterator[tuple[str, ...]]:
+    listed = f"{network.settings.get('security.acls', '')},{nic.get('security.acls', '')}"
+    wanted = {network.groups[name] for name in map(str.strip, listed.split(",")) if name in network.groups}
+    present = set(filter(_GROUP.fullmatch, port.groups))
+    yield from (("add", "Port_Group", group, "ports", port.uuid) for group in sorted(wanted - present))
+    yield from (("remove", "Port_Group", group, "ports", port.uuid) for group in sorted(present - wanted))
+    if not wanted:
+        yield from (("remove", "Port_Group", switch_group, "acls", rule) for rule in port.default_rules)
+    elif not port.default_rules:
+        for direction in _DEFAULT_RULES:
+            yield _default_rule(port, direction, {**network.settings, **nic}, switch_group)
+            yield "add", "Port_Group", switch_group, "acls", f"@{direction}"
+
+
+def _default_rule(port: nb.Port, direction: str, settings: Mapping[str, str], switch_group: str) -> tuple[str, ...]:
+    side, priority = _DEFAULT_RULES[direction]
+    action = settings.get(f"security.acls.default.{direction}.action") or "reject"
+    logged = settings.get(f"security.acls.default.{direction}.logged", "").lower() in {"true", "1", "yes", "on"}
+    return (
+        *(f"--id=@{direction}", "create", "ACL", "direction=to-lport", f"priority={priority}"),
+        *(f"action={action}", f"log={str(logged).lower()}", "match=" + json.dumps(f'{side} == "{port.name}"')),
+        f"external_ids:incus_port_group={switch_group}",
+        f"external_ids:incus_switch_port={json.dumps(port.name)}",
+    )
+
+
+async def converge(host: Host, topology: Topology) -> None:
+    """Correct each stale port in one transaction, also those of tenants."""
+    for one in await look(host, topology):
+        words = [word for command in one.commands for word in ("--", *command)]
+        reason = f"Incus has not applied the ACLs of its network to {one.device} of {one.instance}"
+        await host.run(["ovn-nbctl", *nb.client(topology), f"--timeout={host.patience(30)}", *words], reason=reason)
+
+
+async def problems(host: Host, topology: Topology) -> list[Problem]:
+    """Return the stale ports on the cluster's own networks. A tenant must not be able to fail a gate."""
+    return [
+        Problem(
+            one.instance.member,
+            f"the ACLs of its network do not apply to {one.device} of {one.instance}",
+            "the port groups of the configured ACLs",
+            "those from when the instance started",
+            "ovn-nbctl --no-leader-only list Port_Group",
+            f"`meshctl bootstrap {topology.source}` applies them without a restart.",
+        )
+        for one in await look(host, topology)
+        if one.project == "default"
+    ]
