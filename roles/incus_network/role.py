@@ -12,7 +12,7 @@ from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services import unavailable
+from meshctl.services import oversized, unavailable
 from meshctl.services.incus import Resource
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
@@ -68,6 +68,7 @@ class IncusNetworkRole(Role):
         await self._nic(host, cluster, seen.devices)
         await declaring.converge(host, cluster, seen.networks)
         await acl_ports.converge(host, self.topology)
+        await oversized.note_restarts(cluster)
         await self._gateways(host, cluster)
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:

@@ -1,8 +1,8 @@
 """The instances role: a guard on every host, placement by free memory, and live migration by default."""
 
 import asyncio
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
@@ -29,6 +29,8 @@ class HostFacts:
     shutdown: Unit
     running: frozenset[str] = frozenset()
     """The directory names of the instances that have processes on the host."""
+    oversized: Mapping[str, int] = field(default_factory=dict)
+    """The ports whose MTU does not fit through the cables. Only `status` asks for them."""
 
     @property
     def has_guard(self) -> bool:

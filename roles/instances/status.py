@@ -2,18 +2,20 @@
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error, host_parts, split
 from meshctl.errors import HostError
-from meshctl.services import virtualization
+from meshctl.host.base import Host
+from meshctl.services import oversized, virtualization
 from meshctl.services.distributions import MACHINES
 from meshctl.services.incus_database import read_inventory
 from meshctl.services.instances import marks, mobility, placement
 from meshctl.services.instances.capacity import shown
 from meshctl.services.instances.inventory import Instance, Inventory
-from meshctl.topology import Topology
+from meshctl.topology import Node, Topology
 
 from . import presence, role
 from .role import HostFacts
@@ -33,12 +35,17 @@ AWAY = KnownIssue(
 
 async def condition(cluster: Cluster) -> Condition | None:
     """Return None when Incus does not answer: that is the subject of its own layer."""
-    hosts, _ = split(await cluster.each(lambda node, host: answer_or_error(role.look(node, host))))
+    hosts, _ = split(await cluster.each(lambda node, host: answer_or_error(_look(cluster.topology, node, host))))
     if len(hosts) <= len(cluster.hosts) // 2:
         return None
     host = cluster.hosts[next(iter(hosts))]
     told = await answer_or_error(asyncio.gather(read_inventory(host), presence.failures(host)))
     return None if isinstance(told, HostError) else judge(cluster.topology, hosts, *told)
+
+
+async def _look(topology: Topology, node: Node, host: Host) -> HostFacts:
+    facts, ports = await asyncio.gather(role.look(node, host), oversized.ports_on(topology, host))
+    return replace(facts, oversized=ports)
 
 
 def judge(
@@ -52,6 +59,7 @@ def judge(
     findings = [*_memory_findings(topology, short), *_not_started(found), *_together(found), *_away(topology, found)]
     running = {name for one in hosts.values() for name in one.running}
     findings += presence.missing(found, running, hosts, failed)
+    findings += (one for facts in hosts.values() for one in oversized.findings(topology, found, facts.oversized))
     details = [presence.counted(found, running, hosts), _memory_detail(found, short)]
     if topology.incus.virtual_machines:
         findings += [*_host_findings(topology, hosts), *_restarting(found)]
@@ -191,5 +199,15 @@ def _away(topology: Topology, found: Inventory) -> Iterator[Finding]:
 
 STATUS = Status(
     condition=condition,
-    known_issues=(SHORT, NOT_STARTED, presence.NOT_RUNNING, NO_VMS, VENDORS, RESTARTS, TOGETHER, AWAY),
+    known_issues=(
+        SHORT,
+        NOT_STARTED,
+        presence.NOT_RUNNING,
+        oversized.TOO_LARGE,
+        NO_VMS,
+        VENDORS,
+        RESTARTS,
+        TOGETHER,
+        AWAY,
+    ),
 )

@@ -8,7 +8,7 @@ import yaml
 
 from meshctl.host.base import File, Files, text
 from meshctl.host.managed import HEADER
-from meshctl.services import deadman, instances, resident, tls
+from meshctl.services import deadman, instances, overlay, resident, tls
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology, endpoint
 from meshctl.topology.model import Port
@@ -78,6 +78,7 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "watches": node in rules.watchers(topology),
         "ports": [_port(node, port) for port in node.ports],
         "routers": sorted({daemon for family, daemon in routers.items() if family in topology.families}),
+        "mtu": overlay.mtu(topology),
         "ups": topology.ups_address,
         "pending": deadman.PENDING,
         "disks": topology.devices(node.name),

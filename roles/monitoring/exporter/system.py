@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from meshctl.services.instances import expected, marks, moving, placement
+from meshctl.services.instances import expected, marks, moving, mtu, placement
 from meshctl.services.onhost import HEALING, Daemons, operated
 
 from .sample import Settings, sample
@@ -38,6 +38,8 @@ def instances(settings: Settings, daemons: Daemons) -> Iterator[str]:
     failed_at_boot = [row[0] for row in daemons.sql(expected.FAILED_AT_BOOT)[0]]
     for one in expected.missing(found, [settings["host"]], running, failed_at_boot):
         yield sample("instance_not_running", 1, name=one)
+    for one, size in mtu.instances(found, mtu.ports(daemons.run(*mtu.command(settings["mtu"])))):
+        yield sample("instance_oversized_mtu", size, name=one)
 
 
 def ups(settings: Settings, daemons: Daemons) -> Iterator[str]:

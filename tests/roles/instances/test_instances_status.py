@@ -10,7 +10,7 @@ from meshctl.contract.condition import State
 from meshctl.roles.instances import live_default, presence, settings, status
 from meshctl.roles.instances.role import HostFacts, InstancesRole
 from meshctl.services import virtualization
-from meshctl.services.instances import marks, moving
+from meshctl.services.instances import marks, moving, mtu
 from meshctl.services.instances.capacity import GIB
 from meshctl.services.units import Unit
 from meshctl.services.virtualization import Support
@@ -177,3 +177,10 @@ def test_an_instance_that_should_run_and_does_not_is_named(daemons):
 def test_a_host_whose_shutdown_unit_is_stopped_fails_the_gate(daemons):
     (problem,) = judged(daemons, node2=replace(ABLE, shutdown=Unit("shutdown", enabled=True))).problems
     assert (problem.host, problem.what) == ("node2", "its instances would not shut down before Ceph")
+
+
+def test_an_instance_with_the_mtu_of_earlier_cables_is_named(daemons):
+    daemons.configure("db", {"volatile.uuid": "1234"})
+    listed = '{"data": [[65000, ["map", []]], [8942, ["map", [["iface-id", "incus-net2-instance-1234-eth0"]]]]]}'
+    (finding,) = judged(daemons, node3=replace(ABLE, oversized=mtu.ports(listed))).findings
+    assert finding.evidence == "db has the MTU 8942, and the cables allow 1442"
