@@ -35,7 +35,20 @@ Ability = Callable[[Cluster], Awaitable[Condition | None]]
 PATIENCE = 5.0
 """Seconds for all answers together; only a daemon that hangs takes more than one."""
 
-ORDER = ("links", "frr", "uplink", "time", "ovn", "ceph_mon", "ceph_health", "incus", "instances", "pki", "system")
+ORDER = (
+    "links",
+    "frr",
+    "uplink",
+    "time",
+    "ovn",
+    "gateway_watch",
+    "ceph_mon",
+    "ceph_health",
+    "incus",
+    "instances",
+    "pki",
+    "system",
+)
 """From the cables upwards; layers that aren't in it come last."""
 
 

@@ -31,6 +31,8 @@ class Facts:
     """By layer: why it can't say what it survives."""
     lacks: tuple[Callable[[Collection[str]], str], ...] = ()
     """Each says which memory is missing without some hosts."""
+    uplinks: frozenset[str] = frozenset()
+    """The hosts with a working uplink."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +40,7 @@ class Reason:
     """Why something may not fail."""
 
     about: str
-    """A quorum's name, "Ceph's data", "the mesh", "memory", or a layer that doesn't answer."""
+    """A quorum's name, "Ceph's data", "the mesh", "memory", "the uplink", or a layer that doesn't answer."""
     text: str
 
     def __str__(self) -> str:
@@ -56,6 +58,7 @@ def stakes(topology: Topology, up: Collection[str], conditions: Mapping[str, Con
         tuple(group for condition in conditions.values() for group in condition.placement),
         {layer: condition.unknown for layer, condition in conditions.items() if condition.unknown},
         tuple(condition.lacks for condition in conditions.values() if condition.lacks),
+        frozenset(host for condition in conditions.values() for host in condition.uplinks),
     )
 
 
@@ -73,6 +76,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
         *_placement(facts.placement, gone),
         *_links(facts, gone, frozenset()),
         *(Reason("memory", text) for lacks in facts.lacks if (text := lacks(gone))),
+        *([Reason("the uplink", "no other host has a working one")] if facts.uplinks and facts.uplinks <= gone else []),
     ]
 
 

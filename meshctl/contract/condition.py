@@ -134,6 +134,8 @@ class Condition:
     """Why the layer can't say how many failures it survives; empty when it can."""
     lacks: Callable[[Collection[str]], str] | None = None
     """Says which memory the other hosts lack for the instances of these hosts, or returns an empty text."""
+    uplinks: frozenset[str] = frozenset()
+    """The hosts that could be the gateway of the instances; empty where the layer does not know."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

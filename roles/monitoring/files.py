@@ -78,6 +78,7 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "watches": node in rules.watchers(topology),
         "ports": [_port(node, port) for port in node.ports],
         "routers": sorted({daemon for family, daemon in routers.items() if family in topology.families}),
+        "uplink": node.uplink_plug,
         "mtu": overlay.mtu(topology),
         "ups": topology.ups_address,
         "pending": deadman.PENDING,

@@ -93,6 +93,7 @@ def test_above_the_hosts_nobody_sleeps() -> None:
                 "meshctl/host/",
                 "meshctl/cli/",
                 "meshctl/services/onhost.py",
+                "roles/gateway_watch/watcher/",
                 "roles/healing/agent/",
                 "roles/instances/guard/",
                 "roles/monitoring/exporter/",

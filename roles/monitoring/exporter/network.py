@@ -27,6 +27,9 @@ def links(settings: Settings, daemons: Daemons) -> Iterator[str]:
         for nic in port["strands"]:
             state = Path("/sys/class/net", nic, "operstate")
             yield sample("strand_up", state.exists() and state.read_text() == "up\n", cable=port["cable"], device=nic)
+    if nic := settings["uplink"]:
+        state = Path("/sys/class/net", nic, "operstate")
+        yield sample("uplink_up", state.exists() and "down" not in state.read_text())
     yield sample("network_change_pending", Path(settings["pending"]).exists())
 
 

@@ -68,7 +68,9 @@ async def test_every_layer_bears_that_all_hosts_are_away() -> None:
     names = [node.name for node in TRIANGLE.nodes]
     away: dict[str, HostError] = {name: ConnectError(name, "off") for name in names}
     found = await examine(cluster({}), away)
-    layers = tuple(layer for layer in ORDER if layer not in {"uplink", "instances"})  # these need BGP, or Incus
+    layers = tuple(
+        layer for layer in ORDER if layer not in {"uplink", "gateway_watch", "instances"}
+    )  # these need an answer
     assert tuple(found.conditions)[: len(layers)] == layers
     assert {one.state for one in found.conditions.values()} == {State.BROKEN}
     assert all(condition.unknown for name, condition in found.conditions.items() if name not in {"links", "frr"})

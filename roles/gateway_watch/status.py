@@ -1,0 +1,55 @@
+"""Which hosts have an uplink with a carrier, and could be the gateway."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import Condition, KnownIssue, State, Status, answer_or_error, host_parts, split
+from meshctl.contract.role import Problem
+from meshctl.host.base import Host
+from meshctl.topology import Node, Topology
+
+from . import role
+from .watcher.loop import DOWN
+
+UPLINK_DOWN = KnownIssue("uplink-down", "A host's uplink has no carrier: it cannot be the gateway of the instances.")
+
+
+async def condition(cluster: Cluster) -> Condition | None:
+    """Return None when there is nothing to say. Hosts that are down are the subject of the lower layers."""
+    if not role.is_needed(cluster.topology):
+        return None
+    looks, _ = split(await cluster.each(lambda node, host: answer_or_error(_look(node, host))))
+    if not looks:
+        return None
+    problems = [one for _, own in looks.values() for one in own]
+    return judge(cluster.topology, {name: carrier for name, (carrier, _) in looks.items()}, problems)
+
+
+async def _look(node: Node, host: Host) -> tuple[bool, list[Problem]]:
+    state, problems = await asyncio.gather(
+        host.read(f"/sys/class/net/{node.uplink_plug}/operstate"), role.problems(host)
+    )
+    return state is not None and state.strip() not in DOWN, problems
+
+
+def judge(topology: Topology, carriers: Mapping[str, bool], problems: Sequence[Problem]) -> Condition:
+    """Return what the carriers mean. Without any, the instances are cut off from the outside."""
+    working = frozenset(name for name, carrier in carriers.items() if carrier)
+    effect = "Another host is the gateway meanwhile." if working else "No instance reaches the outside."
+    fix = f"Check the cable and the switch port. {effect}"
+    nics = {name: topology.node(name).uplink_plug for name, carrier in carriers.items() if not carrier}
+    findings = tuple(
+        UPLINK_DOWN.on(name, f"{nic} has no carrier", fix, f"ip link show {nic}") for name, nic in nics.items()
+    )
+    return Condition(
+        State.BROKEN if not working else State.DEGRADED if findings or problems else State.HEALTHY,
+        f"{len(working)} of {len(topology.nodes)} uplinks have a carrier",
+        host_parts(carriers, problems, {}),
+        findings=findings,
+        problems=tuple(problems),
+        uplinks=working,
+    )
+
+
+STATUS = Status(condition=condition, known_issues=(UPLINK_DOWN,))

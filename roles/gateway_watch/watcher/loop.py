@@ -1,0 +1,77 @@
+"""`meshctl-gateway-watch.service`: give this host the lowest priority as a gateway while its uplink has no carrier.
+
+OVN chooses the gateway by the tunnels between the hosts, and does not look at the uplink. Arguments: the host's name,
+its uplink NIC, and `timeouts.slow`.
+"""
+
+import json
+import logging
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from meshctl.services.onhost import Daemons
+
+DOWN = frozenset({"down", "lowerlayerdown", "notpresent"})
+"""The operational states of a NIC without a carrier."""
+
+SETTLED = {False: 2, True: 30}
+"""Seconds that the carrier must be lost, and back, before the gateway moves. Each move interrupts connections."""
+RECHECK = 5
+"""Seconds between two checks without a carrier: Incus sets the priority when it starts or creates a network."""
+
+_SAVED = "meshctl-priority"
+_NBCTL = ("ovn-nbctl", "--no-leader-only")
+
+_log = logging.getLogger(__name__)
+
+
+def has_carrier(nic: str) -> bool:
+    """Return whether the NIC exists and has a link."""
+    try:
+        return Path("/sys/class/net", nic, "operstate").read_text().strip() not in DOWN
+    except FileNotFoundError:
+        return False
+
+
+def changes(listing: str, *, carrier: bool) -> Iterator[str]:
+    """Yield the arguments of ovn-nbctl that lower the listed priorities, or restore them."""
+    for (_, uuid), priority, (_, ids) in json.loads(listing)["data"]:
+        saved = dict(ids).get(_SAVED)
+        if carrier and saved:
+            yield from ("--", "set", "HA_Chassis", uuid, f"priority={saved}")
+            yield from ("--", "remove", "HA_Chassis", uuid, "external_ids", _SAVED)
+        elif priority and not carrier:
+            yield from ("--", "set", "HA_Chassis", uuid, "priority=0", f'external_ids:{_SAVED}="{priority}"')
+
+
+def adjust(daemons: Daemons, name: str, *, carrier: bool) -> None:
+    """Set this host's priority for all OVN networks. Raises OSError."""
+    find = ("--format=json", "--columns=_uuid,priority,external_ids", "find", "HA_Chassis", f'chassis_name="{name}"')
+    if words := list(changes(daemons.run(*_NBCTL, *find), carrier=carrier)):
+        daemons.run(*_NBCTL, *words)
+        _log.warning("the uplink is back" if carrier else "the uplink has no carrier: other hosts become the gateway")
+
+
+def main() -> None:
+    """Run until the service is stopped. Each new error is logged once."""
+    logging.basicConfig(format="%(message)s")
+    name, nic, slow = sys.argv[1:]
+    daemons, carrier, due, last = Daemons(float(slow)), None, 0.0, ""
+    while True:
+        if (now := has_carrier(nic)) != carrier:
+            carrier, due = now, time.monotonic() + SETTLED[now]
+        if time.monotonic() >= due:
+            due = time.monotonic() + RECHECK
+            try:
+                adjust(daemons, name, carrier=now)
+                due, last = float("inf") if now else due, ""
+            except OSError as error:
+                if str(error) != last:
+                    _log.warning("%s", last := str(error))
+        time.sleep(1)
+
+
+if __name__ == "__main__":
+    main()

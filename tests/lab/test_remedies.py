@@ -1,0 +1,64 @@
+"""Failures that owners report: each is recognised, and ends by itself or with the remedy as doctor prints it."""
+
+import os
+import time
+
+import pytest
+
+from tests.lab.conftest import running_lab
+from tests.lab.guests import wait_for
+from tests.lab.servers import launch_servers, succeeds
+from tests.unit.cli.schemas import check
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NODES = ("node1", "node2", "node3")
+
+
+@pytest.fixture(scope="module")
+def lab():
+    for lab in running_lab(f"cure{os.getpid()}"):
+        assert lab.bootstrap()["ok"]
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def server(lab):
+    lab.there("node1", "incus delete -f server")
+    launch_servers(lab, server="--target node1")
+    return "server"
+
+
+def doctor(lab, seconds=20):
+    return check(lab.call("-o", "json", "doctor", lab.topology, f"--timeout={seconds}").stdout, "meshctl/doctor/1")
+
+
+def issue(lab, name):
+    return wait_for(name, lambda: next((one for one in doctor(lab)["issues"] if one["issue"] == name), None), 120)
+
+
+def follow(lab, host, advice):
+    """Run the commands of a piece of advice in turn: meshctl's on this machine, all others on the host."""
+    for command in advice.split("`")[1::2]:
+        if command.startswith("meshctl "):
+            lab.ok(*command.split()[1:])
+        else:
+            lab.ssh(host, command)
+
+
+def gateway(lab):
+    chassis = "ovn-sbctl --no-leader-only --bare --columns=chassis find Port_Binding type=chassisredirect"
+    return lab.ssh("node1", f"ovn-sbctl --no-leader-only get Chassis $({chassis}) name").strip()
+
+
+def test_the_gateway_leaves_a_host_without_an_uplink_and_returns(lab, server):
+    ping, host = "ping -c 1 -W 1 203.0.113.1", gateway(lab)
+    wait_for("the outside", lambda: succeeds(lab, server, ping), 30)
+    lab.ssh(host, "ip link set eth3 down")
+    began = time.monotonic()
+    wait_for("the outside through another host", lambda: succeeds(lab, server, ping), 60)
+    print(f"the instance reaches the outside again after {time.monotonic() - began:.1f} s")
+    assert issue(lab, "uplink-down")["host"] == host != gateway(lab)
+    lab.ssh(host, "ip link set eth3 up")
+    wait_for("the gateway's return", lambda: gateway(lab) == host, 60)
+    wait_for("the outside", lambda: succeeds(lab, server, ping), 30)

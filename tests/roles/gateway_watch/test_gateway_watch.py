@@ -1,0 +1,35 @@
+"""The priorities of a host without an uplink, and the uplinks in the failure margin."""
+
+import json
+
+from meshctl.condition.margin import may_fail, stakes
+from meshctl.contract.condition import State
+from meshctl.roles.gateway_watch import status
+from meshctl.roles.gateway_watch.watcher.loop import changes, has_carrier
+from tests.roles import golden
+
+TRIANGLE = golden.topology("triangle")
+
+
+def changed(priority, saved, *, carrier):
+    listing = {"data": [[["uuid", "U"], priority, ["map", [["meshctl-priority", saved]] if saved else []]]]}
+    return " ".join(changes(json.dumps(listing), carrier=carrier))
+
+
+def test_the_priority_is_saved_once_and_restored():
+    assert changed(700, "", carrier=False) == '-- set HA_Chassis U priority=0 external_ids:meshctl-priority="700"'
+    assert changed(0, "700", carrier=False) == changed(700, "", carrier=True) == ""
+    assert changed(0, "700", carrier=True).startswith("-- set HA_Chassis U priority=700 -- remove")
+
+
+def test_a_nic_that_was_unplugged_has_no_carrier():
+    assert not has_carrier("no-such-nic")
+
+
+def test_the_last_host_with_an_uplink_may_not_fail():
+    carriers = {"node1": True, "node2": False, "node3": False}
+    condition = status.judge(TRIANGLE, carriers, [])
+    facts = stakes(TRIANGLE, carriers, {"gateway_watch": condition})
+    assert (condition.state, [one.host for one in condition.findings]) == (State.DEGRADED, ["node2", "node3"])
+    assert [name for name in carriers if may_fail(facts, name)] == ["node1"]
+    assert status.judge(TRIANGLE, dict.fromkeys(carriers, False), []).state is State.BROKEN
