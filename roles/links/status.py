@@ -24,7 +24,7 @@ from meshctl.services.parsing import parse_output
 from meshctl.topology import End, Node, Topology
 from meshctl.topology.connectivity import parts
 
-from . import bonds, direction
+from . import bonds, direction, loss
 from .bonds import Bond
 from .cables import SMALL, Way, check
 from .parse import Link, links
@@ -45,6 +45,8 @@ class Look:
     bonds: Mapping[str, Bond] = field(default_factory=dict)
     known: Mapping[str, str] = field(default_factory=dict)
     """The names of its NICs at the last bootstrap, with their MAC addresses."""
+    lost: Mapping[int, int] = field(default_factory=dict)
+    """By cable, the percentage of packets that it loses."""
 
 
 async def condition(cluster: Cluster) -> Condition:
@@ -62,11 +64,13 @@ async def condition(cluster: Cluster) -> Condition:
 async def _look(topology: Topology, node: Node, host: Host) -> Look:
     ways = [Way(topology.cables[port.cable], node, port) for port in node.ports]
     asking = [_answers(host, way.ping(size)) for way in ways for size in (SMALL, way.size)]
-    shown, unconfirmed, found, known, pings = await asyncio.gather(
-        host.query(LOOK), deadman.unconfirmed(host), bonds.ask(node, host), names(node, host), asyncio.gather(*asking)
+    measuring = asyncio.gather(asyncio.gather(*asking), asyncio.gather(*(loss.percent(host, way) for way in ways)))
+    shown, unconfirmed, found, known, (pings, losses) = await asyncio.gather(
+        host.query(LOOK), deadman.unconfirmed(host), bonds.ask(node, host), names(node, host), measuring
     )
+    lost = {way.port.cable: percent for way, percent in zip(ways, losses, strict=True) if percent}
     answers = {way.port.cable: (pings[2 * n], pings[2 * n + 1]) for n, way in enumerate(ways)}
-    return Look(parse_output(host.name, LOOK, links, shown.stdout), answers, unconfirmed, found, known)
+    return Look(parse_output(host.name, LOOK, links, shown.stdout), answers, unconfirmed, found, known, lost)
 
 
 async def _answers(host: Host, argv: list[str]) -> bool:
@@ -85,14 +89,17 @@ def judge(
     problems += [direction.problem(topology.cables[cable], end) for cable, end in deaf.items()]
     silence = sorted((dead | narrow) - deaf.keys())
     problems += [_problem(topology, looks, cable, narrow=cable in narrow) for cable in silence]
+    lossy = _lossy(topology, looks)
+    problems += lossy.values()
     pieces = [piece for piece in parts(topology, without_cables=dead) if piece & looks.keys()]
-    count, whole = len(topology.cables), len(topology.cables) - len(dead | narrow)
+    count, whole = len(topology.cables), len(topology.cables) - len(dead | narrow | lossy.keys())
     details = {name: f"{sum(full for _, full in look.answers.values())} cables" for name, look in looks.items()}
     return Condition(
         State.BROKEN if len(pieces) > 1 else State.DEGRADED if problems else State.HEALTHY,
         f"{whole} of {count} cables carry their MTU"
         + _names(topology, dead, "dead")
-        + _names(topology, narrow, "too narrow"),
+        + _names(topology, narrow, "too narrow")
+        + _names(topology, set(lossy), "losing packets"),
         nodes={**host_parts(looks, problems, details), **silent},
         findings=tuple(_unconfirmed(name) for name, look in looks.items() if look.unconfirmed),
         dead_cables=frozenset(dead),
@@ -103,13 +110,24 @@ def judge(
 def _cables(topology: Topology, looks: Mapping[str, Look]) -> tuple[set[int], set[int]]:
     """Those over which no reachable host gets an answer, and those that only small packets pass."""
     dead, narrow = set(), set()
-    for cable in range(len(topology.cables)):
+    for cable in set(range(len(topology.cables))).difference(*(look.lost for look in looks.values())):
         answers = [look.answers[cable] for look in looks.values() if cable in look.answers]
         if answers and not any(small for small, _ in answers):
             dead.add(cable)
         elif not all(full for _, full in answers):
             narrow.add(cable)
     return dead, narrow
+
+
+def _lossy(topology: Topology, looks: Mapping[str, Look]) -> dict[int, Problem]:
+    """Return one problem for each cable that loses packets."""
+    ends = ((topology.node(name), look.lost) for name, look in reversed([*looks.items()]))
+    return {
+        port.cable: loss.problem(topology, Way(topology.cables[port.cable], node, port), lost[port.cable])
+        for node, lost in ends
+        for port in node.ports
+        if port.cable in lost
+    }
 
 
 def _problem(topology: Topology, looks: Mapping[str, Look], index: int, *, narrow: bool) -> Problem:

@@ -62,3 +62,14 @@ def test_the_gateway_leaves_a_host_without_an_uplink_and_returns(lab, server):
     lab.ssh(host, "ip link set eth3 up")
     wait_for("the gateway's return", lambda: gateway(lab) == host, 60)
     wait_for("the outside", lambda: succeeds(lab, server, ping), 30)
+
+
+def test_a_cable_that_loses_packets_is_named_at_every_look(lab):
+    chain = "chain in { type filter hook ingress device eth1 priority -500; numgen random mod 100 < 10 drop; }"
+    lab.ssh("node1", "nft -f -", given=f"table netdev loss {{ {chain}; }}\n")
+    try:
+        found = [[one["what"] for one in doctor(lab)["problems"] if one["layer"] == "links"] for _ in range(5)]
+    finally:
+        lab.ssh("node1", "nft delete table netdev loss")
+    assert found == [["node1:eth1 <-> node2:eth2 loses packets"]] * 5
+    assert [doctor(lab)["problems"] for _ in range(3)][1:] == [[], []]

@@ -1,6 +1,7 @@
 """Cables that carry nothing, or only small packets, or only one way."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from ipaddress import IPv4Interface
 
 import pytest
@@ -58,3 +59,11 @@ def test_a_change_that_waits_for_its_confirmation() -> None:
     said["node2"] = Look(said["node2"].links, said["node2"].answers, unconfirmed=True)
     (finding,) = judge(MESH, said, {}, {}).findings
     assert (finding.issue, finding.host, finding.leftover) == ("unconfirmed-network-change", "node2", True)
+
+
+def test_a_lost_ping_on_a_cable_that_loses_packets_is_not_taken_for_its_mtu():
+    said = looks(cable0=SMALL)
+    said["node2"] = replace(said["node2"], lost={0: 10})
+    found = judge(MESH, said, {}, {})
+    assert found.detail == "2 of 3 cables carry their MTU; losing packets: node1:eth1 <-> node2:eth2"
+    assert [one.seen for one in found.problems] == ["10 % get none"]
