@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from meshctl.contract.ability import Ability
+from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.host.base import Host
 
@@ -29,3 +30,5 @@ class Certificates(Ability):
     """The role whose daemons serve with the certificates; its gate has to pass before each host."""
     copied_by: str
     """The role that keeps a copy of the first host's."""
+    repair: Callable[[Cluster], Awaitable[None]] | None = None
+    """Runs before a renewal, and replaces expired certificates of other issuers that would make it fail."""

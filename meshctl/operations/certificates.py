@@ -6,7 +6,7 @@ from meshctl.contract.certificates import Certificates
 from meshctl.engine.abilities import layers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Step
-from meshctl.engine.steps import apply, in_turn, prepare, verify, when
+from meshctl.engine.steps import apply, for_cluster, in_turn, on, prepare, verify, when
 from meshctl.topology import Node, Topology
 
 
@@ -18,6 +18,7 @@ def renewal(topology: Topology, nodes: Sequence[Node]) -> list[Step]:
     return in_turn(
         verify(serves),
         prepare(new),
+        [on(topology.nodes[0], "expired", for_cluster(pki.repair), shown="replace expired")] if pki.repair else [],
         *(step for node in nodes for step in (apply(new, node), when(verify(serves), f" after {node.name}"))),
         apply(copies, topology.nodes[0]),
         verify(copies),

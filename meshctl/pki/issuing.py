@@ -46,6 +46,20 @@ def leaf(ca: x509.Certificate, signer: SigningKey, name: str, addresses: Sequenc
     return Leaf(pem(certificate), key_pem(key).decode())
 
 
+def self_signed(name: str) -> Leaf:
+    """Return a server certificate without a CA for ten years, as Incus creates its own."""
+    key, now = new_key(), datetime.now(UTC)
+    certificate = (
+        _builder(_name(name), _name(name), key.public_key(), now, now + CA_LIFE)
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        .add_extension(_key_usage(ca=False), critical=True)
+        .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
+        .add_extension(x509.SubjectAlternativeName([x509.DNSName(name)]), critical=False)
+        .sign(key, hashes.SHA256())
+    )
+    return Leaf(pem(certificate), key_pem(key).decode())
+
+
 def root(key: ec.EllipticCurvePrivateKey, name: str, life: timedelta) -> x509.Certificate:
     """The certificate of a new CA."""
     now = datetime.now(UTC)

@@ -2,6 +2,7 @@
 
 from meshctl.contract.certificates import Certificates
 
+from .incus_certificate import replace_expired
 from .renewal import Renewal, certificates
 from .takeover import Clear, Cross, Trust
 
@@ -13,4 +14,5 @@ CERTIFICATES = Certificates(
     clear=Clear,
     served_by="ovn",
     copied_by="incus_network",
+    repair=replace_expired,
 )

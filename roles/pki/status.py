@@ -18,6 +18,7 @@ from meshctl.contract.condition import (
 from meshctl.pki.certs import inspect
 from meshctl.topology import Topology
 
+from .incus_certificate import CERTIFICATE as CLUSTER_CERTIFICATE
 from .renewal import INCUS, certificates
 
 SOON = timedelta(days=14)
@@ -72,7 +73,9 @@ def _when(end: datetime, now: datetime) -> str:
 
 def _finding(topology: Topology, host: str, path: str, end: datetime, now: datetime) -> Finding:
     fix = f"`meshctl certs renew {topology.source}`: host by host, without an outage."
-    if path in INCUS:
+    if path == CLUSTER_CERTIFICATE and end <= now:
+        fix = f"`meshctl certs renew {topology.source}` replaces it and restarts Incus; instances keep running."
+    elif path in INCUS:
         fix = "Incus made it, and meshctl doesn't renew it: `incus cluster update-certificate --help`."
     return Finding(
         EXPIRING.name,

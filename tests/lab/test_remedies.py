@@ -8,6 +8,7 @@ import pytest
 from tests.lab.conftest import running_lab
 from tests.lab.guests import wait_for
 from tests.lab.servers import launch_servers, succeeds
+from tests.lab.test_bootstrap import wait_until_healthy
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -73,3 +74,14 @@ def test_a_cable_that_loses_packets_is_named_at_every_look(lab):
         lab.ssh("node1", "nft delete table netdev loss")
     assert found == [["node1:eth1 <-> node2:eth2 loses packets"]] * 5
     assert [doctor(lab)["problems"] for _ in range(3)][1:] == [[], []]
+
+
+def test_an_expired_cluster_certificate_is_replaced_while_instances_run(lab, server):
+    process = f"incus info {server} | grep ^PID"
+    before = lab.ssh("node1", process)
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -nodes -keyout k -out c -subj /CN=x"
+    request += " -addext subjectAltName=DNS:x -not_after $(date -u -d +20sec +%Y%m%d%H%M%SZ)"
+    lab.ssh("node1", f"{request} && incus cluster update-certificate c k && sleep 25")
+    follow(lab, "node1", issue(lab, "certificate-expiring")["fix"])
+    wait_until_healthy(lab, 120)
+    assert lab.ssh("node2", process) == before

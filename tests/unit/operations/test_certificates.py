@@ -13,7 +13,7 @@ def test_one_host_at_a_time_with_the_gate_in_between() -> None:
     hosts = [step for step in order if step.startswith(("pki@", "ovn"))]
     assert hosts == ["ovn.verify", "pki@node1", "ovn.verify after node1", "pki@node3", "ovn.verify after node3"]
     assert plan.ancestors("incus_network@node1") >= set(hosts)
-    assert plan.ancestors("pki@node1") == {"ovn.verify", "pki.prepare"}
+    assert plan.ancestors("pki@node1") == {"ovn.verify", "pki.prepare", "expired@node1"}
 
 
 def test_every_host_trusts_both_cas_before_any_has_a_certificate_of_the_new_one() -> None:
