@@ -14,7 +14,7 @@ from meshctl.services.together import together
 from meshctl.services.units import start_units, units
 from meshctl.topology import Node, Topology
 
-from . import api, census, early, firmware, joining, judge, late, own, strays
+from . import api, census, damaged, early, firmware, joining, judge, late, own, strays
 from .census import SERVICE, STARTUP, Census, State
 from .sockets import Api, closed_address
 
@@ -72,6 +72,8 @@ class IncusRole(Role):
     async def _belong(self, node: Node, host: Host, cluster: Cluster, found: Census) -> None:
         state = found.states[node.name]
         seed, there = cluster.hosts[self._seed] if self._seed else None, found.apis.get(node.name)
+        if seed and there is None and state is State.MEMBER:
+            await damaged.repair(host, seed, cluster)
         if state is not State.MEMBER:
             there = await self._take_in(state, node, host, cluster, seed) or there
         if idle := found.disabled[node.name]:

@@ -3,7 +3,7 @@
 import asyncio
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
@@ -27,7 +27,7 @@ from meshctl.services.incus import Member, Resource
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Topology
 
-from . import entrance, evacuation, parse, sql
+from . import damaged, entrance, evacuation, parse, sql
 from . import judge as gate
 from .joining import address
 
@@ -73,11 +73,24 @@ class Shared:
 
 async def condition(cluster: Cluster) -> Condition:
     """First what answers without a leader; the shared database only when most of its voters are there."""
-    looks, silent = split(await cluster.each(lambda _node, host: answer_or_error(_daemon(host))))
-    if not looks:
-        return no_answer(silent)
-    shared = await _shared(cluster, looks)
-    return judge(cluster.topology, looks, silent, shared)
+    journals = asyncio.create_task(cluster.each(lambda _node, host: answer_or_error(damaged.reason(host))))
+    asked = {
+        node.name: asyncio.create_task(answer_or_error(_daemon(cluster.host(node)))) for node in cluster.topology.nodes
+    }
+    reasons = {name: line for name, line in split(await journals)[0].items() if line}
+    for name in reasons:  # it will not answer, and waiting for it would leave no time for the shared database
+        asked.pop(name).cancel()
+    looks, silent = split({name: await task for name, task in asked.items()})
+    silent |= dict.fromkeys(reasons, Part(State.BROKEN, "its database is damaged"))
+    found = judge(cluster.topology, looks, silent, await _shared(cluster, looks)) if looks else no_answer(silent)
+    return replace(found, findings=(*found.findings, *_damaged(cluster.topology, reasons, found)))
+
+
+def _damaged(topology: Topology, reasons: Mapping[str, str], found: Condition) -> Iterator[Finding]:
+    fix = f"`meshctl bootstrap {topology.source}` sets that copy aside, and the other hosts send a new one."
+    if found.state is State.BROKEN:
+        fix = "Keep the file: no majority of the hosts has an intact copy. See docs/operations/recover.md."
+    return (damaged.DAMAGED.on(name, line, fix, damaged.JOURNAL) for name, line in reasons.items())
 
 
 async def _daemon(host: Host) -> Daemon:
@@ -266,4 +279,4 @@ def _half_joined(topology: Topology, host: str, evidence: str) -> Finding:
     )
 
 
-STATUS = Status(condition=condition, known_issues=(HALF_JOINED, EVACUATED))
+STATUS = Status(condition=condition, known_issues=(HALF_JOINED, damaged.DAMAGED, EVACUATED))

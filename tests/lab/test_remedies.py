@@ -85,3 +85,16 @@ def test_an_expired_cluster_certificate_is_replaced_while_instances_run(lab, ser
     follow(lab, "node1", issue(lab, "certificate-expiring")["fix"])
     wait_until_healthy(lab, 120)
     assert lab.ssh("node2", process) == before
+
+
+def test_a_damaged_database_of_one_member_is_named_and_replaced(lab):
+    segment = "$(ls 0*-0* | tail -1)"
+    lab.ssh(
+        "node3", f"systemctl stop incus.socket incus; cd /var/lib/incus/database/global; truncate -s 1000 {segment}"
+    )
+    lab.ssh("node3", "systemctl start --no-block incus.socket incus")
+    found = issue(lab, "damaged-incus-database")
+    assert (found["host"], "load closed segment" in found["evidence"]) == ("node3", True)
+    follow(lab, "node3", found["fix"])
+    lab.ssh("node3", "incus profile create written-here </dev/null && incus profile delete written-here")
+    wait_until_healthy(lab, 120)

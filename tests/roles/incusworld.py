@@ -505,7 +505,7 @@ def hosts(topology: Topology, incus: World) -> dict[str, IncusHost]:
     """A host for every node; its units run, as meshctl wants them, and there are no leftovers on its disk."""
     answers = {"test *": Answer(status=1), "systemctl show *": Answer(UNITS)}
     answers |= {"sh -c *cpuinfo*": Answer("vendor=GenuineIntel\n"), "sh -c *ovmf.list*": Answer()}
-    answers |= {"ovs-vsctl * find Interface mtu>*": Answer('{"data": []}')}
+    answers |= {"ovs-vsctl * find Interface mtu>*": Answer('{"data": []}'), "sh -c *raft_start*": Answer()}
     role = IncusRole(topology)
     return {
         node.name: IncusHost(node.name, answers=dict(answers), files=dict(role.render(node)), world=incus)

@@ -1,0 +1,46 @@
+"""A member whose copy of the shared database is damaged, as after a loss of power, gets a new one from the others."""
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import KnownIssue
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services.units import start_units
+
+from .census import HOME, SERVICE, SOCKET, STARTUP
+
+DAMAGED = KnownIssue(
+    "damaged-incus-database", "A host's copy of Incus' database is damaged: its Incus and its instances do not start."
+)
+
+JOURNAL = f"journalctl -b -u {SERVICE} -g raft_start"
+
+_DIRECTORY = f"{HOME}/database/global"
+# Only a recent error of a daemon that has not come up since counts.
+_REASON = f"""systemctl -q is-active {SERVICE} ||
+journalctl -q -b -u {SERVICE} --since=-2min -o cat | grep -E 'raft_start\\(\\): (io|corrupt)' | tail -n 1"""
+_SET_ASIDE = f"""set -e
+systemctl stop --no-block {STARTUP} {SOCKET} {SERVICE}
+systemctl kill --kill-whom=main --signal=KILL {SERVICE} 2>/dev/null || :
+systemctl stop {STARTUP} {SOCKET} {SERVICE}
+mv {_DIRECTORY} {_DIRECTORY}.damaged-$(date -u +%Y%m%dT%H%M%SZ)
+systemctl reset-failed {SOCKET} {SERVICE}
+systemctl start --no-block {SOCKET} {SERVICE} {STARTUP}"""
+_START = 300.0
+
+
+async def reason(host: Host) -> str:
+    """Return the line of the journal that says that the database cannot be read, or an empty text."""
+    return (await host.query(["sh", "-c", _REASON], ok=None)).stdout.strip()
+
+
+async def repair(host: Host, seed: Host, cluster: Cluster) -> None:
+    """Set the damaged copy aside. `seed` is a member that reads the database, so a majority has intact copies."""
+    if not (line := await reason(host)):
+        return
+    members = await incusapi.read(seed, incusapi.MEMBERS, incusapi.members)
+    await host.run(["sh", "-c", _SET_ASIDE], reason=f"its copy of Incus' database is damaged: {line}", timeout=_START)
+    for name in (name for name, one in members.items() if "database-leader" in one.roles):
+        why = f"the leader still assumes that {host.name} has the log, and would not send it again"
+        await start_units(cluster.hosts[name], SERVICE, reason=why, restart=True, timeout=_START)
+    await start_units(host, SERVICE, reason="it gets the database from the leader", timeout=_START)
+    cluster.note(f"{host.name} has a new copy of Incus' database; the damaged one is in {_DIRECTORY}.damaged-*")
