@@ -21,6 +21,7 @@ STRAY = KnownIssue(
     "osd-of-no-host", "CRUSH has an OSD below a host that doesn't exist: two copies may end up on the same host."
 )
 
+_FAILSAFE = 97
 _PAUSES = frozenset({"pauserd", "pausewr"})
 _SKEW, _FULL = "MON_CLOCK_SKEW", ("OSD_NEARFULL", "OSD_BACKFILLFULL", "OSD_FULL", "POOL_FULL", "POOL_NEARFULL")
 
@@ -106,8 +107,22 @@ def _full(look: Look, check: str, summary: str) -> Finding:
         FULL_OSD.name,
         look.host,
         f"{check}: {summary}" + (f" ({used})" if used else ""),
-        "Delete what isn't needed (`rbd -p POOL du`), or add disks; never raise full_ratio but to delete.",
+        _make_room(look)
+        if check == "OSD_FULL"
+        else "Delete instances or snapshots that you do not need, or add disks.",
         "ceph osd df tree; ceph health detail",
+    )
+
+
+def _make_room(look: Look) -> str:
+    """Deleting writes, too, so it works only below the limit. An OSD that reaches 97 % refuses to work by itself."""
+    fullest = max(look.utilization.values(), default=95)
+    if fullest >= _FAILSAFE - 1:
+        return "Add disks to the topology and run bootstrap: there is no room left to raise the limit."
+    return (
+        f"Raise the limit a little, so that instances can stop and delete: `ceph osd set-full-ratio "
+        f"{min(_FAILSAFE - 0.5, fullest + 1.5) / 100:.3f}`. Then delete instances or snapshots, or add disks to the "
+        "topology and run bootstrap. Then put the limit back: `ceph osd set-full-ratio 0.95`."
     )
 
 

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from tests.lab.conftest import running_lab
-from tests.lab.guests import wait_for
+from tests.lab.guests import launch_containers, wait_for
 from tests.lab.servers import launch_servers, succeeds
 from tests.lab.test_bootstrap import wait_until_healthy
 from tests.unit.cli.schemas import check
@@ -97,4 +97,20 @@ def test_a_damaged_database_of_one_member_is_named_and_replaced(lab):
     assert (found["host"], "load closed segment" in found["evidence"]) == ("node3", True)
     follow(lab, "node3", found["fix"])
     lab.ssh("node3", "incus profile create written-here </dev/null && incus profile delete written-here")
+    wait_until_healthy(lab, 120)
+
+
+def test_a_full_ceph_does_not_hang_lvm_and_its_remedy_makes_room(lab):
+    launch_containers(lab, hog="--target node1")
+    fill = "incus exec -T hog -- sh -c 'head -c {}000000 /dev/urandom >>/root/fill; sync /root/fill'"
+    lab.ssh("node1", fill.format(300))
+    for ratio, value in (("nearfull", 0.01), ("backfillfull", 0.02), ("full", 0.03)):
+        lab.ssh("node1", f"ceph osd set-{ratio}-ratio {value}")
+    full = wait_for("a full OSD", lambda: [one for one in doctor(lab)["issues"] if "OSD_FULL" in one["evidence"]], 90)
+    lab.ssh("node1", f"systemd-run -q {fill.format(1)}")
+    scanned = lab.ssh("node1", "ls /dev/rbd* >&2 && timeout 20 lvmdiskscan")
+    assert "/dev/rbd" not in scanned
+    raise_limit, put_back = full[0]["fix"].split("`")[1::2]
+    lab.ssh("node1", f"{raise_limit} && timeout 120 incus delete -f hog && {put_back}")
+    lab.ssh("node1", "ceph osd set-backfillfull-ratio 0.9 && ceph osd set-nearfull-ratio 0.85")
     wait_until_healthy(lab, 120)

@@ -147,7 +147,7 @@ def test_every_file_of_a_package_that_is_replaced_has_something_to_come_back(
     packages = {"/etc/frr/frr.conf", "/etc/frr/daemons", "/etc/default/ovn-central"}
     others = {"/etc/ceph/ceph.conf", "/etc/openvswitch/system-id.conf", "/etc/hostname"}  # no package has them
     rendered = {path for role in roles for path in role.render(topology.nodes[0]) if "meshctl" not in path}
-    assert rendered == packages | others
+    assert rendered == packages | others | {"/etc/lvm/lvmlocal.conf"}  # LVM works without it
     removals = [offered(role.name, Removal) for role in roles]
     assert {path for removal in removals if removal for path in removal.defaults()} == packages
 

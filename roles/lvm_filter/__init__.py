@@ -1,0 +1,1 @@
+"""Keeps the hosts' LVM away from the disks of instances on Ceph."""

@@ -1,0 +1,60 @@
+"""A filter that keeps LVM from scanning RBD devices."""
+
+import asyncio
+from typing import ClassVar
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.role import Problem, Role
+from meshctl.host.base import Files, Host, text
+from meshctl.host.managed import HEADER
+from meshctl.topology import Node
+
+PATH = "/etc/lvm/lvmlocal.conf"
+PATTERN = "r|^/dev/rbd|"
+
+_FILE = text(f'# {HEADER}\ndevices {{\n    global_filter = [ "{PATTERN}" ]\n}}\n')
+_FILTER = ("lvmconfig", "devices/global_filter")
+
+
+class LvmFilterRole(Role):
+    """It leaves a filter of the owner, and the owner's own lvmlocal.conf, as they are."""
+
+    name: ClassVar[str] = "lvm_filter"
+    summary: ClassVar[str] = "LVM on the hosts does not scan the disks of instances on Ceph"
+    needs: ClassVar[frozenset[str]] = frozenset({"ceph_packages"})
+    carries: ClassVar[bool] = False
+
+    def render(self, node: Node) -> Files:
+        """Return the file with the filter."""
+        del node
+        return {PATH: _FILE}
+
+    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        """Write the file, unless it would replace or override settings of the owner."""
+        cluster.harmless()
+        content, active = await _look(host)
+        if HEADER in content or not (active or has_settings(content)):
+            await host.put(self.render(node))
+        elif "rbd" not in active:
+            cluster.note(f'{node.name}: LVM hangs while Ceph is full; add "{PATTERN}" to your devices/global_filter')
+
+    async def verify(self, cluster: Cluster) -> list[Problem]:
+        """LVM has read the filter wherever meshctl has written it."""
+        found = await cluster.each(lambda _node, host: _look(host))
+        what, advice = "LVM scans the disks of instances", "Run bootstrap: it writes the filter."
+        return [
+            Problem(name, what, PATTERN, active or "no filter", " ".join(_FILTER), advice, final=True)
+            for name, (content, active) in found.items()
+            if HEADER in content and PATTERN not in active
+        ]
+
+
+async def _look(host: Host) -> tuple[str, str]:
+    """Return the file and the filter that LVM uses. lvmconfig fails when there is none."""
+    content, told = await asyncio.gather(host.read(PATH), host.query(_FILTER, ok=None))
+    return content or "", told.stdout.strip()
+
+
+def has_settings(content: str) -> bool:
+    """Return whether a configuration file of LVM sets anything. The package's own has only comments."""
+    return any("=" in line.partition("#")[0] for line in content.splitlines())
