@@ -1,8 +1,8 @@
 """The section `monitoring`: where messages go."""
 
-from typing import Literal
+from typing import Literal, Self
 
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from meshctl.topology.section import Section
 from meshctl.topology.values import AddressOrName, LocalPath, Mailbox, Port, Room, Url, UserName
@@ -26,8 +26,17 @@ class Mail(Section):
 class Endpoint(Section):
     """Messages by HTTP."""
 
-    url: Url = Field(description="Where they are posted; for ntfy with the topic.")
+    url: Url | None = Field(None, description="Where they are posted; for ntfy with the topic. Or `url_file`.")
+    url_file: LocalPath | None = Field(
+        None, description="A file beside the topology with that address, where the topic or a token in it is secret."
+    )
     secret: LocalPath | None = Field(None, description="A file beside the topology with a bearer token.")
+
+    @model_validator(mode="after")
+    def _one_address(self) -> Self:
+        if (self.url is None) == (self.url_file is None):
+            raise ValueError("exactly one of the keys 'url' and 'url_file' is needed here")
+        return self
 
 
 class Matrix(Section):

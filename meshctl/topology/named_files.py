@@ -36,6 +36,8 @@ def named_files(topology: Topology) -> Iterator[NamedFile]:
 def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]:
     if monitoring := topology.monitoring:
         yield from ((("monitoring", name, "secret"), one.secret) for name, one in monitoring.channels.items())
+        for name, endpoint in (("ntfy", monitoring.ntfy), ("webhook", monitoring.webhook)):
+            yield ("monitoring", name, "url_file"), endpoint.url_file if endpoint else None
         yield ("monitoring", "zabbix", "secret"), monitoring.zabbix.secret if monitoring.zabbix else None
     yield ("ups", "secret"), topology.ups.secret if topology.ups else None
 

@@ -12,6 +12,7 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6
 from typing import Annotated, Any, Literal
 
 from pydantic import (
+    AfterValidator,
     BeforeValidator,
     Field,
     IPvAnyAddress,
@@ -278,7 +279,10 @@ HostKey = Annotated[
 ]
 AgeRecipient = Annotated[
     str,
-    StringConstraints(pattern=r"^(age1[02-9ac-hj-np-z]{58}|ssh-(ed25519|rsa) [A-Za-z0-9+/]{60,1400}={0,2})$"),
+    StringConstraints(
+        pattern=r"^(age1[02-9ac-hj-np-z]{58}|ssh-(ed25519|rsa) [A-Za-z0-9+/]{60,1400}={0,2}( [ -~]{0,255})?)$"
+    ),
+    AfterValidator(lambda key: " ".join(key.split()[:2])),  # without the comment of an SSH key
     _like("an age recipient (`age1…`) or an SSH public key (`ssh-ed25519 AAAA…`)"),
 ]
 ImageName = Annotated[

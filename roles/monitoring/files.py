@@ -25,6 +25,8 @@ SERVICES = ("exporter", "node", "alertmanager", "prometheus", "zabbix")
 PSK = f"{FOLDER}/zabbix/psk"
 
 _COLLECTORS = ("cpu", "diskstats", "filesystem", "loadavg", "meminfo", "netdev", "pressure", "stat")
+_PRIVATE = {"secret", "url", "url_file"}
+"""The settings of a channel that go into SECRETS. An address may contain a topic or a token."""
 _ROUTERS = {"ospf": {4: "ospfd", 6: "ospf6d"}, "openfabric": {4: "fabricd", 6: "fabricd"}, "static": {}}
 
 
@@ -84,14 +86,14 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "pending": deadman.PENDING,
         "disks": topology.devices(node.name),
         "certificates": [tls.CA, tls.CERTIFICATE, "/var/lib/incus/cluster.crt"],
-        "channels": {name: one.model_dump(mode="json", exclude={"secret"}) for name, one in section.channels.items()},
+        "channels": {name: one.model_dump(mode="json", exclude=_PRIVATE) for name, one in section.channels.items()},
     }
     folder = f"{FOLDER}/exporter"
     command = [f"/usr/bin/python3 -BS -m {program.__name__}.server settings.json {SECRETS}"]
     return {
         **_unit("exporter", "Metrics of links, FRR, OVN, Ceph and Incus", command, f"WorkingDirectory={folder}"),
         **resident.program(program, folder, instances),
-        f"{folder}/settings.json": text(f"{json.dumps(settings, indent=1)}\n", mode=0o600),  # a topic is a password
+        f"{folder}/settings.json": text(f"{json.dumps(settings, indent=1)}\n", mode=0o600),
     }
 
 

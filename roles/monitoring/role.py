@@ -15,7 +15,7 @@ from meshctl.services.distributions import MONITORING, ZABBIX
 from meshctl.services.secret_files import read_secret
 from meshctl.services.units import units
 from meshctl.topology import Node
-from meshctl.topology.monitoring import ALERTMANAGER, PROMETHEUS
+from meshctl.topology.monitoring import ALERTMANAGER, PROMETHEUS, Endpoint, Mail, Matrix
 
 from . import files
 from .ask import ask, failing, peers, request, unscraped
@@ -56,7 +56,17 @@ class MonitoringRole(Role):
         for name, one in section.channels.items() if section and node in watchers(self.topology) else ():
             if one.secret:
                 found[name] = read_secret(self.topology, node, f"monitoring.{name}.secret", one.secret)
+            if not isinstance(one, Mail):
+                found[f"{name}.url"] = one.url or self._url_in_file(node, name, one)
         return text(json.dumps(found), mode=0o600, secret=True)
+
+    def _url_in_file(self, node: Node, name: str, channel: Endpoint | Matrix) -> str:
+        key, file = f"monitoring.{name}.url_file", getattr(channel, "url_file", "")
+        url = read_secret(self.topology, node, key, file)
+        if not re.fullmatch(r"https?://[A-Za-z0-9._:\[\]-]+(/\S*)?", url):
+            advice = "Write an address like https://ntfy.example.net/TOPIC there, and nothing else."
+            raise RefusedError(node.name, f"{key}: {file} does not contain an HTTP address", advice=advice)
+        return url
 
     def _psk(self, node: Node) -> Files:
         section = self.topology.monitoring

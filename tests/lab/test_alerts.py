@@ -26,7 +26,7 @@ monitoring:
   mail: {{to: me@example.net, server: {HERE}, port: 25, tls: none, secret: token}}
   ntfy: {{url: "http://{HERE}/topic", secret: token}}
   matrix: {{url: "http://{HERE}", room: "!room:example.net", secret: token}}
-  webhook: {{url: "http://{HERE}/hook"}}
+  webhook: {{url_file: hook}}
   prometheus: http://{HERE}/api/v1/write
 """
 WITHIN = 90
@@ -71,6 +71,7 @@ def lab(tmp_path_factory):
     topology = tmp_path_factory.mktemp("alerts") / "my.yaml"
     topology.write_text((ROOT / TRIANGLE).read_text() + SECTION)
     topology.with_name("token").write_text("s3cret\n")
+    topology.with_name("hook").write_text(f"http://{HERE}/hook\n")
     yield from running_lab(f"alert{os.getpid()}", topology=str(topology))
 
 

@@ -14,7 +14,7 @@ def secret_in_clear(topology: Topology) -> Iterator[Hit]:
     Whoever sees the packets on their way could read them.
     """
     for name, one in topology.monitoring.channels.items() if topology.monitoring else ():
-        if one.secret and (one.tls == "none" if isinstance(one, Mail) else one.url.startswith("http:")):
+        if one.secret and (one.tls == "none" if isinstance(one, Mail) else (one.url or "").startswith("http:")):
             yield ("monitoring", name, "secret"), "it is sent without TLS"
 
 

@@ -232,3 +232,20 @@ def project_pools(topology: Topology) -> Iterator[Hit]:
     for name, project in topology.incus.projects.items():
         if not project.pools:
             yield (*PROJECTS, name), "may use no storage pool; name one in `pools`"
+
+
+@rule(Severity.WARNING)
+def project_shares_network(topology: Topology) -> Iterator[Hit]:
+    """A network that a tenant shares with others has an ACL.
+
+    Without one, the tenant's instances reach every port of the other instances on it. Your own instances are on
+    `incus.network`; give the tenant a network of its own instead.
+    """
+    incus = topology.incus
+    for name, project in incus.projects.items():
+        for network in project.networks:
+            others = [other for other, one in incus.projects.items() if other != name and network in one.networks]
+            others += [DEFAULT] if network == incus.network else []
+            section = incus.networks.get(network)
+            if others and not (section and (section.acls or section.config.get("security.acls"))):
+                yield (*PROJECTS, name, "networks"), f"{network} has no ACL, and is shared with {', '.join(others)}"

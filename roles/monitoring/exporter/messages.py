@@ -9,12 +9,14 @@ from collections.abc import Mapping
 from email.message import EmailMessage
 from email.utils import formatdate, make_msgid
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
 from .sample import Settings
 
 SECONDS = 8
 """Less than Alertmanager waits."""
+NTFY = 3900
+"""Bytes of text for ntfy, which turns a message of 4096 into an attachment, or refuses it."""
 
 
 def wording(notification: Mapping[str, Any]) -> tuple[str, str]:
@@ -26,6 +28,15 @@ def wording(notification: Mapping[str, Any]) -> tuple[str, str]:
     return f"{alerts[0]['labels']['cluster']}: {parts[0].splitlines()[0]}{more}", "\n\n".join(parts)
 
 
+def shortened(text: str) -> str:
+    """Leave out the last alerts of a text that is too long for ntfy, and say how many."""
+    parts = text.split("\n\n")
+    kept = len(parts)
+    while kept > 1 and len(json.dumps("\n\n".join(parts[:kept]))) > NTFY:
+        kept -= 1
+    return "\n\n".join([*parts[:kept], *([f"… and {len(parts) - kept} more"] if parts[kept:] else [])])
+
+
 def send(kind: str, channel: Settings, secret: str, notification: Mapping[str, Any]) -> None:
     """Raises OSError when the server doesn't take it."""
     title, text = wording(notification)
@@ -35,7 +46,12 @@ def send(kind: str, channel: Settings, secret: str, notification: Mapping[str, A
     elif kind == "ntfy":
         server, _, topic = channel["url"].rstrip("/").rpartition("/")
         urgent = notification["status"] == "firing" and notification["commonLabels"].get("severity") == "critical"
-        _http("POST", f"{server}/", secret, {"topic": topic, "title": title, "message": text, "priority": 3 + urgent})
+        _http(
+            "POST",
+            f"{server}/",
+            secret,
+            {"topic": topic, "title": title, "message": shortened(text), "priority": 3 + urgent},
+        )
     elif kind == "matrix":
         room = f"{channel['url'].rstrip('/')}/_matrix/client/v3/rooms/{quote(channel['room'])}"
         _http("PUT", f"{room}/send/m.room.message/{uuid.uuid4()}", secret, {"msgtype": "m.text", "body": whole})
@@ -50,7 +66,7 @@ def _http(method: str, url: str, token: str, body: object) -> None:
         request.add_unredirected_header("Authorization", f"Bearer {token}")
     with urllib.request.urlopen(request, timeout=SECONDS) as answer:  # noqa: S310  (the same)
         if answer.url != url:  # and was asked there without the message
-            raise OSError(f"it redirects to {answer.url}")
+            raise OSError(f"it redirects to another address on {urlsplit(answer.url).netloc}")
 
 
 def _mail(channel: Settings, password: str, title: str, text: str) -> None:

@@ -80,7 +80,8 @@ class Exporter(ThreadingTCPServer):
     def send(self, kind: str, notification: dict[str, Any]) -> str:
         """Why the message was not taken; Alertmanager tries again then."""
         try:
-            messages.send(kind, self.settings["channels"][kind], self._secrets.get(kind, ""), notification)
+            channel = {"url": self._secrets.get(f"{kind}.url"), **self.settings["channels"][kind]}
+            messages.send(kind, channel, self._secrets.get(kind, ""), notification)
             failure = ""
         except (OSError, HTTPException) as error:
             _log.warning("no message by %s: %s", kind, failure := str(error) or repr(error))

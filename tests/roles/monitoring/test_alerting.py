@@ -14,10 +14,12 @@ from meshctl.errors import RefusedError
 from meshctl.roles.healing import agent
 from meshctl.roles.instances import guard
 from meshctl.roles.monitoring import exporter, files, rules
+from meshctl.roles.monitoring.exporter.messages import shortened
 from meshctl.roles.monitoring.exporter.network import adjacent
 from meshctl.roles.monitoring.exporter.server import Exporter
 from meshctl.roles.monitoring.role import MonitoringRole
 from meshctl.services import instances, resident
+from meshctl.services.distributions import MONITORING
 from meshctl.topology.monitoring import Mail, Monitoring
 from tests.clusters import cluster_of
 from tests.inbox import Inbox
@@ -116,3 +118,22 @@ def test_adjacencies_are_found_in_what_frr_says(name):
     told = (Path(__file__).parents[1] / f"frr/data/{name}.json").read_text()
     assert sorted(adjacent(json.loads(told))) == ["eth1", "eth2"]
     assert not list(adjacent(json.loads(told.replace('"Full', '"Init').replace('"Up', '"Init'))))
+
+
+async def test_addresses_are_in_no_file_that_plan_shows(tmp_path):
+    (tmp_path / "hook").write_text("https://a.example/hooks/T0KEN?key=1\n")
+    mesh = monitored("triangle", ntfy={"url": "https://a.example/T0PIC"}, webhook={"url_file": f"{tmp_path}/hook"})
+    cluster = cluster_of(mesh)
+    cluster.leader.on("dpkg-query *", "".join(f"{one}\tinstalled\tok\n" for one in MONITORING))
+    cluster.leader.on("systemctl *").on("sh -c *")
+    await MonitoringRole(mesh).apply(mesh.nodes[0], cluster.leader, cluster)
+    holders = [
+        file for file in cluster.leader.files.values() if b"T0KEN?key=1" in file.content or b"T0PIC" in file.content
+    ]
+    assert [(file.secret, file.content.count(b"T0")) for file in holders] == [(True, 2)]
+
+
+def test_a_message_about_many_disks_fits_ntfy():
+    text = shortened("\n\n".join(f"osd.{number} is down{'.' * 250}" for number in range(24)))
+    assert (len(text.encode()) < 4096, text.count("is down"), text[-13:]) == (True, 14, "… and 10 more")
+    assert shortened(TEXT) == TEXT

@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 import yaml
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from meshctl.topology import Finding, TopologyError, load, loads, warnings
 from meshctl.topology.lint import RULES, Severity
@@ -18,6 +20,7 @@ def findings(text: str, tmp_path: Path) -> list[Finding]:
     """Errors if there are any, warnings otherwise."""
     file = tmp_path / "t.yaml"
     file.write_text(text)
+    (tmp_path / "token").touch(0o600)
     try:
         load(file)
     except TopologyError as error:
@@ -71,6 +74,8 @@ CASES = {
     "healing-impossible": TRIANGLE + "ceph: {replicas: 1}\nincus: {healing: on}\n",
     "secret-in-clear": TRIANGLE + "monitoring: {ntfy: {url: 'http://a.example/b', secret: token}}\n",
     "ups-host-unknown": TRIANGLE + "ups: {host: node9}\n",
+    "named-file": TRIANGLE + "monitoring: {ntfy: {url_file: missing}}\n",
+    "project-shares-network": tenant("shop: {pools: [remote], networks: [overlay]}"),
     "short-window": TRIANGLE + "reboot: {window: 02:00-02:10}\nmonitoring: {}\n",
     "reboot-without-quorum": "cluster: a\nnodes: {a: {address: 192.0.2.1, disks: [/dev/sdb]}}\nreboot: {}\n"
     "mesh: {loopbacks: 10.50.1.0/24, links: 192.168.11.0/24}\n",
@@ -97,7 +102,7 @@ CASES = {
     "project-default": tenant("default: {pools: [remote]}"),
     "project-instance": tenant("shop: {pools: {remote: 1TiB}, limits: {memory: 512MiB}}"),
     "project-on-host": tenant("shop: {pools: [remote], allow: [snapshots, devices.unix-block]}"),
-    "project-pools": tenant("shop: {networks: [overlay]}"),
+    "project-pools": tenant("shop: {}"),
     "certificate-projects": tenant(
         "shop: {pools: [remote]}", f"eve: {{certificate: {json.dumps(PEM)}, projects: [shap]}}"
     ),
@@ -406,3 +411,16 @@ def test_settings_that_the_protocol_has_not(sections: str, place: str, tmp_path:
     text = TRIANGLE.replace("mesh:\n", "mesh:\n  loopbacks6: fd00::/64\n") if "DUAL" in sections else TRIANGLE
     found = findings(text + sections.replace("DUAL", "") + "\n", tmp_path)
     assert [(one.rule, one.path) for one in found] == [("routing-options", place)]
+
+
+def test_a_secret_that_others_can_read(tmp_path):
+    (tmp_path / "password").touch()
+    (tmp_path / "password").chmod(0o644)
+    (finding,) = findings(TRIANGLE + "ups: {server: nas, secret: password}\n", tmp_path)
+    assert (finding.path, "has mode 0644" in finding.message) == ("ups.secret", True)
+
+
+def test_the_line_of_a_public_ssh_key_is_a_recipient_with_its_comment():
+    key = Ed25519PrivateKey.generate().public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
+    topology = loads(f"{TRIANGLE}secrets: {{age_recipients: ['{key} me@laptop']}}\n", Path("t.yaml"))
+    assert topology.secrets.age_recipients == [key]
