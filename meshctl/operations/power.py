@@ -19,6 +19,7 @@ BOOT_ID = ("cat", "/proc/sys/kernel/random/boot_id")
 
 # One reason a line. The newest kernel is the last of the installed images by version; containers have none.
 # A mapped library that was replaced is listed as deleted (proc(5)); memfds and files below /tmp are no libraries.
+# Processes of containers have another PID namespace. Sandboxed daemons have only another mount namespace.
 REASONS = r"""
 if [ -e /run/reboot-required ]; then
 packages=$(sort -u /run/reboot-required.pkgs 2>/dev/null | head -5 | tr '\n' ' ')
@@ -27,7 +28,8 @@ fi
 running=$(uname -r)
 newest=$(ls /boot/vmlinuz-* 2>/dev/null | sed 's|^/boot/vmlinuz-||' | sort -V | tail -n 1)
 if [ -n "$newest" ] && [ "$newest" != "$running" ]; then echo "kernel $newest is installed, $running runs"; fi
-stale=$(grep -lE ' /(usr/)?lib.*\.so[^ ]* \(deleted\)$' /proc/[0-9]*/maps 2>/dev/null | wc -l)
+stale=$(grep -lE ' /(usr/)?lib.*\.so[^ ]* \(deleted\)$' /proc/[0-9]*/maps 2>/dev/null |
+while read -r maps; do [ ! "${maps%maps}ns/pid" -ef /proc/self/ns/pid ] || echo; done | wc -l)
 if [ "$stale" != 0 ]; then echo "processes that use replaced libraries: $stale"; fi
 """
 

@@ -230,7 +230,7 @@ def diagnose(
         counted = address(topology, node) in daemons[teller].raft
         if evidence := _half(teller, own=own, listed=node.name in view, counted=counted):
             yield _half_joined(topology, node.name, evidence)
-        if (member := view.get(node.name)) and member.status in evacuation.AWAY:
+        if own != _ABSENT and (member := view.get(node.name)) and member.status in evacuation.AWAY:
             yield Finding(
                 EVACUATED.name,
                 node.name,

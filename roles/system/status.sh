@@ -19,7 +19,8 @@ section() { printf '\n@@ %s\n' "$1"; }
     # Libraries that were replaced while a daemon had them open: it runs the old code until it starts again.
     section replaced
     for maps in /proc/[0-9]*/maps; do
-        grep -qE '/(usr/)?lib/.*\.so[^ ]* \(deleted\)$' "$maps" && cat "${maps%maps}comm"
+        grep -qE '/(usr/)?lib/.*\.so[^ ]* \(deleted\)$' "$maps" &&
+            [ "${maps%maps}ns/pid" -ef /proc/self/ns/pid ] && cat "${maps%maps}comm"
     done | sort -u
     section dns
     # RFC 6761: every resolver answers "no such name" to .invalid at once. 124: it took longer.

@@ -1,6 +1,7 @@
 """meshctl on every host, started by a timer of systemd, where the topology has `reboot`, `backup` or `renewal`."""
 
 import asyncio
+from collections.abc import Collection
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
@@ -84,17 +85,11 @@ class TimersRole(Role):
         found = await cluster.each(self.problems) if self.topology.timers else {}
         return [one for own in found.values() for one in own]
 
-    async def problems(self, node: Node, host: Host) -> list[Problem]:
-        """Units, a program for its Python, and a login on the next host."""
-        nodes = self.topology.nodes
-        login = [
-            "ssh",
-            "-F",
-            SSH_CONFIG,
-            f"-oConnectTimeout={host.patience(3)}",
-            nodes[nodes.index(node) - 1].name,
-            ":",
-        ]
+    async def problems(self, node: Node, host: Host, down: Collection[str] = ()) -> list[Problem]:
+        """Check the units, the program, and a login on the previous host that is not `down`."""
+        nodes = [one for one in self.topology.nodes if one == node or one.name not in down]
+        timeout = f"-oConnectTimeout={host.patience(3)}"
+        login = ["ssh", "-F", SSH_CONFIG, timeout, nodes[nodes.index(node) - 1].name, ":"]
         seen, (platform, mark), let_in = await asyncio.gather(
             units(host, TIMER, SOCKET), program.look(host), host.query(login, ok=None)
         )

@@ -22,8 +22,9 @@ async def condition(cluster: Cluster) -> Condition | None:
     topology, role = cluster.topology, TimersRole(cluster.topology)
     if not topology.timers:
         return Condition(State.HEALTHY, _detail(topology, {})) if topology.ceph.scrub else None
+    _, down = split(await cluster.each(lambda _node, host: answer_or_error(host.query(["true"]))))
     gates, dumps = await asyncio.gather(
-        cluster.each(lambda node, host: answer_or_error(role.problems(node, host))),
+        cluster.each(lambda node, host: answer_or_error(role.problems(node, host, down))),
         cluster.each(lambda _node, host: answer_or_error(look(host))),
     )
     said, silent = split(gates)

@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+from meshctl.operations.power import REASONS
 from tests.lab.conftest import running_lab
 from tests.lab.guests import launch_containers, wait_for
 from tests.lab.servers import launch_servers, succeeds
@@ -114,3 +115,15 @@ def test_a_full_ceph_does_not_hang_lvm_and_its_remedy_makes_room(lab):
     lab.ssh("node1", f"{raise_limit} && timeout 120 incus delete -f hog && {put_back}")
     lab.ssh("node1", "ceph osd set-backfillfull-ratio 0.9 && ceph osd set-nearfull-ratio 0.85")
     wait_until_healthy(lab, 120)
+
+
+def test_a_replaced_library_in_a_container_is_no_reason_to_reboot_its_host(lab):
+    program = (
+        "cp /bin/busybox /usr/lib/busybox.so; (exec /usr/lib/busybox.so sleep 60) & sleep 1; rm /usr/lib/busybox.so"
+    )
+    counts = []
+    for namespace in ("--pid --fork", ""):
+        lab.ssh("node1", f"systemd-run -q unshare --mount {namespace} sh -c '{program}; wait'; sleep 3")
+        counts.append(lab.ssh("node1", "sh -s", given=REASONS).strip())
+    lab.ssh("node1", "pkill -KILL -x busybox.so")
+    assert counts == ["", "processes that use replaced libraries: 1"]

@@ -18,7 +18,9 @@ from meshctl.state import StateFolder
 from tests.inbox import Inbox
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.test_alerts import awaited
+from tests.lab.test_bootstrap import wait_until_healthy
 from tests.lab.test_fencing import until
+from tests.lab.test_healing import without_power
 from tests.lab.test_reboot import boot
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -103,6 +105,14 @@ def test_the_backup_is_written_once_its_place_is_there(lab, inbox, tmp_path):
     awaited(inbox, began, ["timer-failed"], "resolved")
     notes = json.loads(lab.call("-o", "json", "status", lab.topology, "--timeout=30").stdout)["notes"]
     assert "the data of cache on the pool local (" in {one["issue"]: one["evidence"] for one in notes}["not-in-backup"]
+
+
+def test_a_host_that_is_off_is_no_fault_of_the_other_hosts_timers(lab):
+    with without_power(lab, "node3"):
+        told = json.loads(lab.call("-o", "json", "doctor", lab.topology, "--timeout=30").stdout)
+    assert [one["host"] for one in told["unreachable"]] == ["node3"]
+    assert "it can't run the timers" not in [one["what"] for one in told["problems"]]
+    wait_until_healthy(lab, 300)
 
 
 def test_certificates_that_end_soon_are_renewed(lab):

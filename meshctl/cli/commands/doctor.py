@@ -50,6 +50,8 @@ def lines(found: "Examination", expected: "Prognosis", *, style: Style, columns:
     yield style(f"{found.topology.cluster} is {found.state}", COLOURS[found.state]) + f": {expected}"
     for name, error in found.unreachable.items():
         yield from hanging(f"  {name} is down: ", error.message, columns)
+        fix = "Switch it on, or check its management network. If it is permanently lost: "
+        yield from hanging("    fix: ", f"{fix}`meshctl replace {found.topology.source} {name}`", columns)
     for name, reasons in expected.nodes.items():
         yield from _verdict(name, reasons, style, columns, _carried(found, name))
     for name, reasons in expected.cables.items():

@@ -89,7 +89,8 @@ def lines(found: "Examination", *, style: Style, columns: int | None, doctor: st
     for layer, condition in found.conditions.items():
         label = f"  {layer.ljust(wide)}  {condition.state.ljust(8)}  "
         shown = f"  {layer.ljust(wide)}  {style(condition.state.ljust(8), COLOURS[condition.state])}  "
-        yield from hanging(shown, condition.detail, columns, visible=len(label))
+        unseen = ", ".join(name for name in away if name in condition.nodes)
+        yield from hanging(shown, condition.detail + (unseen and f" ({unseen} not seen)"), columns, visible=len(label))
     wide = max(len(node.name) for node in nodes)
     for node in nodes:
         yield from hanging(f"  {node.name.ljust(wide)}  ", _host(found, node.name), columns)

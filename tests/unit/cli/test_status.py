@@ -78,7 +78,7 @@ def test_a_healthy_cluster_on_a_screen() -> None:
 def test_hosts_away_and_leftovers_are_on_the_screen() -> None:
     assert screen(AWAY) == [
         "triangle is degraded  2 of 3 hosts answer",
-        "  ovn          degraded  nb 2/3 voters, led by node1",
+        "  ovn          degraded  nb 2/3 voters, led by node1 (node3 not seen)",
         "  ceph_health  degraded  HEALTH_WARN",
         "  time         degraded",
         "  node1  nb leader · no answer in time: time",
@@ -121,9 +121,11 @@ def test_a_doctor_s_report() -> None:
         "  cable node2:eth1 <-> node3:eth2 may fail",
         "  cable node1:eth2 <-> node3:eth1 may fail",
     ]
+    replace_it = f"meshctl replace {AWAY.topology.source} node3"
     assert report(AWAY) == [
         "triangle is degraded: no host may fail",
         "  node3 is down: port 22 of 172.31.0.13 does not answer",
+        f"    fix: Switch it on, or check its management network. If it is permanently lost: `{replace_it}`",
         "  node1 may not fail:",
         "    OVN's northbound database: 1 of 3 voters would be left, 2 are needed",
         "  node2 may not fail:",

@@ -1,5 +1,6 @@
 """Which hosts need a reboot, and one seen from outside."""
 
+import shutil
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -113,6 +114,10 @@ def test_every_reason(tmp_path: Path) -> None:
     for kernel in ("6.12.6-amd64", "6.12.10-amd64"):
         (tmp_path / f"boot/vmlinuz-{kernel}").touch()
     (tmp_path / "proc/1/maps").write_text("7f00 r-xp 0 08:01 1  /usr/lib/x86_64-linux-gnu/libc.so.6 (deleted)\n")
+    (tmp_path / "proc/self").symlink_to("1")
+    shutil.copytree(tmp_path / "proc/1", tmp_path / "proc/9")  # the same in a container
+    for process in ("1", "7", "9"):
+        (tmp_path / "proc" / process / "ns/pid").mkdir(parents=True)
     (tmp_path / "proc/7/maps").write_text("7f00 rw-p 0 00:01 2  /memfd:x (deleted)\n7f01 r 0 0 3 /tmp/a.so (deleted)\n")
     assert look(tmp_path).splitlines() == [
         "the system asks for it (/run/reboot-required: dbus linux-image-amd64 )",
