@@ -13,7 +13,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import RESTORE_TIMEOUT, any_other_host
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
-from meshctl.services import watchdog
+from meshctl.services import copying, watchdog
 from meshctl.services.ceph import Answer, Command, ask, tell
 from meshctl.services.osdmap import addresses, buckets, homes
 from meshctl.services.parsing import parser
@@ -24,7 +24,7 @@ PEERING = 60.0
 """Seconds for the placement groups to serve without these OSDs; it takes one."""
 
 CATCH_UP = 3600.0
-"""Seconds for the OSDs to recover what they missed."""
+"""Seconds for the OSDs to recover what they missed. It restarts while they make progress."""
 
 STAY, WAIT = "noout", "noup"
 
@@ -80,7 +80,7 @@ async def finish(node: Node, cluster: Cluster, osds: Collection[int], seconds: f
     other = any_other_host(node, cluster)
     if osds:
         await other.until("its OSDs", lambda: _down(other, osds), timeout=seconds)
-        await other.until("clean placement groups", lambda: unclean(other), timeout=CATCH_UP)
+        await copying.wait(other, "clean placement groups", lambda: unclean(other), seconds=CATCH_UP)
     if STAY in await _flags(node, other):
         await tell(other, [group("unset", node, STAY)], reason="its OSDs are back")
     await together(*(watchdog.stop(one, _watchdog(node)) for one in _staying(node, cluster)))

@@ -9,7 +9,7 @@ from meshctl.contract.maintenance import any_other_host
 from meshctl.contract.membership import BACKFILL_TIMEOUT, FAILURE_DETECTION, Membership, despite_errors
 from meshctl.errors import ConnectError, ConnectionLost, RefusedError, WaitError
 from meshctl.host.base import Host
-from meshctl.services import osd_outage
+from meshctl.services import copying, osd_outage
 from meshctl.services.ceph import CONFIG_DUMP, Command, Setting, ask, tell
 from meshctl.services.disks import read_disks
 from meshctl.services.osdmap import buckets, osds_by_uuid
@@ -53,9 +53,8 @@ async def wait_recovered(node: Node, host: Host, cluster: Cluster) -> None:
     """Wait until every placement group is clean."""
     del host
     other = any_other_host(node, cluster)
-    await other.until(
-        "clean placement groups", despite_errors(lambda: osd_outage.unclean(other)), timeout=BACKFILL_TIMEOUT, every=1
-    )
+    unclean = despite_errors(lambda: osd_outage.unclean(other))
+    await copying.wait(other, "clean placement groups", unclean, seconds=BACKFILL_TIMEOUT, every=1)
 
 
 async def blockers(node: Node, cluster: Cluster) -> list[str]:
@@ -90,12 +89,8 @@ async def leave(node: Node, host: Host, cluster: Cluster) -> None:
     ]
     if light:
         await tell(other, light, reason=f"{node.name} is being removed: its data moves to the others")
-    await other.until(
-        f"the data of {node.name} to move",
-        despite_errors(lambda: _draining(other, osds)),
-        timeout=BACKFILL_TIMEOUT,
-        every=1,
-    )
+    draining = despite_errors(lambda: _draining(other, osds))
+    await copying.wait(other, f"the data of {node.name} to move", draining, seconds=BACKFILL_TIMEOUT, every=1)
     asked: Command = {"prefix": "osd safe-to-destroy", "ids": [str(osd) for osd in osds], "to": "mgr"}
     (told,) = await ask(other, asked, ok=None)
     if told.status:

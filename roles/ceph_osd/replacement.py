@@ -9,7 +9,7 @@ from meshctl.contract.membership import BACKFILL_TIMEOUT, FAILURE_DETECTION, des
 from meshctl.contract.replacement import Place, Replacement
 from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
-from meshctl.services import osd_outage
+from meshctl.services import copying, osd_outage
 from meshctl.services.ceph import OSD_DUMP, OSD_TREE, Command, ask, tell
 from meshctl.services.disks import DiskFacts, Verdict, describe, judge_disk, read_disks, smart_faults
 from meshctl.services.osdmap import Osd, addresses, buckets, destroyed, homes, osds_by_uuid
@@ -153,9 +153,8 @@ async def _drain(node: Node, host: Host, osds: Sequence[int]) -> None:
     names = ", ".join(f"osd.{osd}" for osd in osds)
     out: Command = {"prefix": "osd out", "ids": [str(osd) for osd in osds]}
     await tell(host, [out], reason=f"the disk of {names} is being replaced: its data moves to others")
-    await host.until(
-        f"the data of {names} to move", despite_errors(lambda: _moving(node, host, osds)), timeout=BACKFILL_TIMEOUT
-    )
+    moving = despite_errors(lambda: _moving(node, host, osds))
+    await copying.wait(host, f"the data of {names} to move", moving, seconds=BACKFILL_TIMEOUT)
 
 
 _WAIT = "`ceph -s` shows what Ceph copies: wait for it, and run it again. `ceph health detail` says what is missing."
