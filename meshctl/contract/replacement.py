@@ -39,3 +39,7 @@ class Replacement(Ability):
     """What would be replaced; only looks. RefusedError when nothing has to be, or the new disk has to come first."""
     retire: Callable[[Node, Disk, Host, Cluster], Awaitable[None]]
     """Take the old disk out of service, once its data is elsewhere or served without it. RefusedError when it isn't."""
+    leaving: Callable[[Node, Disk, Host, Cluster], Awaitable[Place]] | None = None
+    """Say what `remove` would remove, and change nothing. Raises RefusedError when the layer needs the disk."""
+    remove: Callable[[Node, Disk, Host, Cluster], Awaitable[None]] | None = None
+    """Move the disk's data to the other disks, and remove it from the layer for good."""

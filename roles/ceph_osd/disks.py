@@ -4,6 +4,7 @@ from collections.abc import Collection
 
 from meshctl.errors import FormerSelfError, HostError, RefusedError
 from meshctl.services.disks import DiskFacts, Verdict, describe, judge_disk, obstacle
+from meshctl.topology import Node
 
 from .parse import Known
 
@@ -55,3 +56,15 @@ def refuse_moved(host: str, disks: Collection[DiskFacts], known: Known) -> None:
         raise FormerSelfError(
             host, f"{empty.title} is empty, and {osds} runs on a disk that the topology doesn't name", advice=MOVED
         )
+
+
+def unlisted(node: Node, disks: Collection[DiskFacts], known: Known) -> list[str]:
+    """Return a note for each OSD that runs on a disk which the topology does not name."""
+    named = {osd.uuid for disk in disks for osd in disk.osds}
+    running = (osd.id for uuid, osd in known.osds.items() if osd.up and uuid not in named and not node.vm_disks)
+    return [
+        f"osd.{osd} runs on a disk of {node.name} that the topology does not name. To remove it, add the disk again "
+        f"(`ceph osd metadata {osd}` shows it) and run `meshctl disk remove`"
+        for osd in sorted(running)
+        if known.hosts.get(osd) == node.name
+    ]

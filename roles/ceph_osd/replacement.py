@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.membership import BACKFILL_TIMEOUT, FAILURE_DETECTION, despite_errors
@@ -10,15 +9,13 @@ from meshctl.contract.replacement import Place, Replacement
 from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services import copying, osd_outage
-from meshctl.services.ceph import OSD_DUMP, OSD_TREE, Command, ask, tell
-from meshctl.services.disks import DiskFacts, Verdict, describe, judge_disk, read_disks, smart_faults
-from meshctl.services.osdmap import Osd, addresses, buckets, destroyed, homes, osds_by_uuid
+from meshctl.services.ceph import OSD_DUMP, Command, ask, tell
+from meshctl.services.disks import Verdict, describe, smart_faults
 from meshctl.services.units import units
 from meshctl.topology import Disk, Node
 
-from . import lost, parse, purge
-from .successor import METADATA
-from .zapping import free_databases
+from . import purge, shrinking
+from .finding import Found, find, stop
 
 _MOVING = frozenset(
     {"backfilling", "backfill_wait", "recovering", "recovery_wait", "remapped", "peering", "activating", "unknown"}
@@ -28,36 +25,17 @@ _MOVING = frozenset(
 _STUCK = frozenset({"backfill_toofull", "recovery_toofull", "backfill_unfound", "recovery_unfound"})
 
 
-@dataclass(frozen=True, slots=True)
-class Found:
-    """What is at a path of the topology, and the OSDs whose place it is."""
-
-    disk: DiskFacts
-    verdict: Verdict
-    osds: tuple[Osd, ...]
-    """On the disk; where it has none, the one that misses its disk."""
-    here: bool
-    """Whether they are on the disk."""
-    former: parse.Former
-    """Where the first of them ran last."""
-
-    @property
-    def numbers(self) -> tuple[int, ...]:
-        """The OSDs' numbers."""
-        return tuple(osd.id for osd in self.osds)
-
-
 async def place(node: Node, disk: Disk, host: Host, cluster: Cluster) -> Place:
     """The OSD at this path, or the one that lost the disk which was there.
 
     Raises RefusedError when none did, and when the new disk isn't there yet.
     """
-    found = await _find(node, disk, host)
+    found = await find(node, disk, host)
     wiped = disk.path in cluster.wiped(node) and found.verdict not in {Verdict.MISSING, Verdict.UNUSABLE}
     names = tuple(f"osd.{osd}" for osd in found.numbers)
     if found.here:
         signs = await _signs(host, found)
-        return Place(names, _named(found), signs or ("nothing shows that it fails",), ready=wiped, works=not signs)
+        return Place(names, found.title, signs or ("nothing shows that it fails",), ready=wiped, works=not signs)
     if not found.osds:
         raise RefusedError(
             node.name,
@@ -79,7 +57,7 @@ async def retire(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
     Nothing is left to do where the disk is missing already: the new one's OSD sees to it.
     """
     del cluster
-    found = await _find(node, disk, host)
+    found = await find(node, disk, host)
     if not found.here:
         return
     running = [osd.id for osd in found.osds if osd.up]
@@ -88,32 +66,8 @@ async def retire(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
     else:
         await _served(node, host, found.numbers)
     reason = f"{disk.path} is being replaced"
-    labels = [label for label in found.disk.osds if label.osd in found.numbers]
-    records = [purge.Record("lvm" if one.lvm else "raw", one.osd, one.uuid) for one in labels if one.osd is not None]
-    await free_databases(node, host, records)
-    await purge.clear_records(host, records, ())
-    await host.until("its OSDs to be down", lambda: _up(host, found.numbers), timeout=FAILURE_DETECTION)
+    await stop(node, host, found)
     await purge.purge(host, found.numbers, reason=reason, keep=found.numbers)
-
-
-async def _find(node: Node, disk: Disk, host: Host) -> Found:
-    looked = read_disks(host, [one.path for one in node.disks])
-    disks, (dump, tree, metadata) = await asyncio.gather(looked, ask(host, OSD_DUMP, OSD_TREE, METADATA))
-    osds, crush, former = dump.read(osds_by_uuid), tree.read(buckets), metadata.read(parse.former_disks)
-    where = homes([node], dump.read(addresses), crush)
-    known = parse.Known(dump.read(parse.fsid), osds, where, {}, dump.read(destroyed))
-    at = disks[disk.path]
-    on_it = tuple(osds[label.uuid] for label in at.osds if label.uuid in osds)
-    verdict = judge_disk(at, known.fsid, osds)
-    if on_it:
-        return Found(at, verdict, on_it, True, former.get(on_it[0].id, parse.Former()))
-    named = {label.uuid for one in disks.values() for label in one.osds}
-    missing_disk = {osd.id for uuid, osd in osds.items() if not (osd.up or osd.new or uuid in named)}
-    own = sorted(osd for osd in missing_disk if where.get(osd) == node.name)
-    missing = [*lost.waiting_numbers(node.name, disks.values(), known, crush), *own]
-    likely = sorted(missing, key=lambda osd: not (osd in former and former[osd].was_at(disk.path)))[:1]
-    osd = tuple(Osd(number, up=False, in_=False, new=False) for number in likely)
-    return Found(at, verdict, osd, False, former.get(likely[0], parse.Former()) if likely else parse.Former())
 
 
 async def _signs(host: Host, found: Found) -> tuple[str, ...]:
@@ -125,11 +79,6 @@ async def _signs(host: Host, found: Found) -> tuple[str, ...]:
     signs = [f"SMART: {fault}" for fault in told.get(found.disk.path, ())]
     signs += [f"{name} fails whenever it starts" for unit, name in services.items() if seen[unit].state == "failed"]
     return (*signs, *(f"osd.{osd.id} was taken out" for osd in found.osds if not osd.in_))
-
-
-def _named(found: Found) -> str:
-    slot = f" in slot {found.former.slot}" if found.former.slot else ""
-    return f"{found.disk.title}{slot}"
 
 
 def _insert(node: Node, disk: Disk, found: Found, source: str) -> str:
@@ -182,13 +131,10 @@ async def _served(node: Node, host: Host, osds: Collection[int]) -> None:
         raise RefusedError(node.name, f"not all data is served without it: {error.seen}", advice=_WAIT) from None
 
 
-async def _up(host: Host, osds: Collection[int]) -> str:
-    (dump,) = await ask(host, OSD_DUMP)
-    return ", ".join(f"osd.{osd} is up" for osd in sorted(dump.read(osd_outage.up_osds) & {*osds}))
-
-
 REPLACEMENT = Replacement(
     uses=frozenset({"ceph_mgr"}),  # it counts the placement groups
     place=place,
     retire=retire,
+    leaving=shrinking.leaving,
+    remove=shrinking.remove,
 )

@@ -128,6 +128,8 @@ class CephOsdRole(Role):
             for disk in found:
                 self._judge(node, disk)
             disks.refuse_moved(node.name, found, self._known)
+            for line in disks.unlisted(node, found, self._known):
+                cluster.note(line)
         for name, target in self._targets().items():
             if target < ADVISED_OSD_MEMORY:
                 size = f"{target / 2**30:.1f} GiB of memory for each OSD"

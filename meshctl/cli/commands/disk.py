@@ -1,5 +1,5 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
-"""`disk replace`: whose disk it is, how it is, and then its successor in one run."""
+"""`disk replace` and `disk remove`: show the disk and its OSDs, ask, and run."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from meshctl.topology import Disk, Node, Topology
 
 
-@click.group("disk", cls=Group, short_help="Replace a disk that has failed or will.")
+@click.group("disk", cls=Group, short_help="Replace or remove a disk.")
 def group() -> None:
     """Disks of the topology."""
 
@@ -94,3 +94,43 @@ def _steps(place: "Place", daemons: str) -> Iterator[str]:
         yield f"The new disk gets {daemons} with all data, which Ceph copies again."
     else:
         yield f"{daemons} is taken out of service. Then you can exchange the disk."
+
+
+@group.command("remove", short_help="Remove a disk for good, after moving its data.")
+@topology_argument
+@click.argument("name", metavar="NODE:DISK")
+@click.option("--yes", metavar="NODE:DISK", help="Don't ask: remove this disk.")
+@click.pass_obj
+def remove(options: Options, topology: Path, name: str, *, yes: str | None) -> int:
+    """Let Ceph copy a disk's data to the other disks, then remove its OSD. Afterwards, delete it from the topology.
+
+    Refused (exit code 6) when the other disks are too few or too small for all copies. The disk is not erased. Safe to
+    run again after an interruption.
+    """
+    import asyncio
+
+    from meshctl.cli import converge
+    from meshctl.operations.disk_removal import RemoveDisk
+    from meshctl.topology import load
+
+    loaded = load(topology)
+    refuse_vm_disks(loaded, "disk remove")
+    node, disk = disk_of(loaded, name)
+    operation = RemoveDisk(node, disk, asyncio.run(_consent_to_removal(options, loaded, node, disk, yes)))
+    verdicts = (f"{name} is removed", f"{name} is not removed yet")
+    return converge.run(converge.Job("disk remove", loaded, options, operation, f" {name}", verdicts))
+
+
+async def _consent_to_removal(
+    options: Options, topology: "Topology", node: "Node", disk: "Disk", yes: str | None
+) -> "Place":
+    from meshctl.cli.converge import looking
+    from meshctl.operations.disk_removal import leaving
+
+    async with looking(options, topology) as cluster:
+        place, name = await leaving(node, disk, cluster), f"{node.name}:{disk.path}"
+        click.echo(
+            "\n  ".join([f"{', '.join(place.daemons) or 'nothing'} at {name}: {place.old}", *place.state]), err=True
+        )
+        await confirm_by_name(name, yes, "remove it", "disk")
+        return place

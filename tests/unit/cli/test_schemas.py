@@ -11,6 +11,7 @@ RUNS = [
         "bootstrap",
         "certs-renew",
         "destroy",
+        "disk-remove",
         "disk-replace",
         "evacuate",
         "reboot",

@@ -1,0 +1,49 @@
+"""`disk remove`: a disk leaves the cluster, and no other takes its place."""
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.replacement import Place, Replacement
+from meshctl.engine.abilities import layers
+from meshctl.engine.discovery import roles_of
+from meshctl.engine.events import Report
+from meshctl.engine.steps import on
+from meshctl.errors import RefusedError
+from meshctl.host.base import Host
+from meshctl.operations.operation import Operation, Session, Steps
+from meshctl.topology import Disk, Node
+
+
+@dataclass
+class RemoveDisk(Operation):
+    """Remove the OSDs that the operator has agreed to."""
+
+    node: Node
+    disk: Disk
+    place: Place
+
+    async def run(self, session: Session) -> Report:
+        """Check again, now that the hosts are locked, and remove the disk."""
+        report = await Steps([on(self.node, "remove-disk", self._remove, shown="remove disk")]).run(session)
+        source = session.cluster.topology.source
+        then = f"delete {self.disk.path} from the disks of {self.node.name} in {source}, and run `meshctl bootstrap "
+        then += f"{source}`. The disk was not erased"
+        return replace(report, notes=(*report.notes, then)) if report.ok and not report.interrupted else report
+
+    async def _remove(self, node: Node, host: Host, cluster: Cluster) -> None:
+        if (await leaving(node, self.disk, cluster)).daemons != self.place.daemons:
+            raise RefusedError(node.name, f"{self.disk.path} has changed since you were asked", advice="Run it again.")
+        for layer in layers(roles_of(cluster.topology), Replacement):
+            if layer.offers.remove:
+                await layer.offers.remove(node, self.disk, host, cluster)
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the disk and its OSDs."""
+        return {"node": self.node.name, "disk": self.disk.path, "daemons": list(self.place.daemons)}
+
+
+async def leaving(node: Node, disk: Disk, cluster: Cluster) -> Place:
+    """Ask the one layer that has the topology's disks."""
+    (ask,) = (one.offers.leaving for one in layers(roles_of(cluster.topology), Replacement) if one.offers.leaving)
+    return await ask(node, disk, cluster.host(node), cluster)

@@ -1,0 +1,117 @@
+"""Remove a disk for good: Ceph first copies its data to the remaining disks."""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.membership import despite_errors
+from meshctl.contract.replacement import Place
+from meshctl.errors import RefusedError, WaitError
+from meshctl.host.base import Host
+from meshctl.services import copying, osd_outage
+from meshctl.services.ceph import OSD_DUMP, OSD_TREE, Command, ask, tell
+from meshctl.services.disks import Verdict
+from meshctl.services.movement import amount
+from meshctl.services.osdmap import buckets, osds_by_uuid
+from meshctl.topology import Disk, Node, Topology, cephpools
+
+from . import parse, purge
+from .finding import Found, find, stop
+from .membership import NEARFULL, pool_sizes, usage
+
+STALLED = 1800.0
+"""Seconds without progress after which the wait ends."""
+
+
+async def leaving(node: Node, disk: Disk, host: Host, cluster: Cluster) -> Place:
+    """Return the OSDs that would be removed. Raises RefusedError when the other disks cannot hold all copies."""
+    found = await _find(node, disk, host)
+    if not found.osds:
+        return Place((), found.disk.title, ("it has no OSD of this cluster",), ready=True)
+    dump, tree, sizes = await ask(host, OSD_DUMP, OSD_TREE, {"prefix": "osd df", "to": "mgr"})
+    serving = {one.id for one in dump.read(osds_by_uuid).values() if one.up and one.in_} - {*found.numbers}
+    homes, used, copies = tree.read(buckets), sizes.read(usage), dump.read(pool_sizes)
+    staying = {osd: name for osd, name in homes.items() if osd in serving}
+    reasons = [*too_few(without(cluster.topology, node, disk), copies, staying)]
+    reasons = reasons or [*too_full(node.name, homes, staying, used, max(copies.values(), default=1))]
+    if reasons:
+        advice = f"Add a disk first, or exchange this one: `meshctl disk replace {cluster.topology.source} "
+        advice += f"{node.name}:{disk.path} --working`."
+        raise RefusedError(node.name, f"{disk.path} cannot be removed: {'; '.join(reasons)}", advice=advice)
+    size = amount(1024 * sum(used.get(osd, (0, 0))[0] for osd in found.numbers))
+    state = f"it holds {size}" if all(osd.up for osd in found.osds) else "its OSD is down"
+    return Place(tuple(f"osd.{osd}" for osd in found.numbers), found.title, (state,), ready=True)
+
+
+async def _find(node: Node, disk: Disk, host: Host) -> Found:
+    """A disk that was removed already must not be taken for the place of another OSD that is down."""
+    found = await find(node, disk, host)
+    return replace(found, osds=()) if found.verdict is Verdict.PURGED and not found.here else found
+
+
+def without(topology: Topology, node: Node, disk: Disk) -> Topology:
+    """Return the topology without one disk."""
+    smaller = replace(node, disks=tuple(one for one in node.disks if one != disk))
+    return replace(topology, nodes=tuple(smaller if one == node else one for one in topology.nodes))
+
+
+def too_few(rest: Topology, copies: Mapping[str, int], staying: Mapping[int, str]) -> Iterator[str]:
+    """Yield the pools that would have fewer places than copies. `staying` has the host of each OSD that serves."""
+    for pool in cephpools.pools(rest):
+        by_disk = pool.stated.failure_domain == "osd"
+        places = min(cephpools.places(rest, pool), len(staying) if by_disk else len({*staying.values()}))
+        if places < copies.get(pool.name, 0):
+            left = f"{places} {'disks' if by_disk else 'hosts'}"
+            yield f"pool {pool.name} keeps {copies[pool.name]} copies, and {left} would be left for them"
+
+
+def too_full(
+    host: str, homes: Mapping[int, str], staying: Mapping[int, str], used: Mapping[int, tuple[int, int]], copies: int
+) -> Iterator[str]:
+    """Yield the reason if the data does not fit. While every host has one copy, it must fit on the same host."""
+    hosts = {*staying.values()}
+    receivers = {host} if host in hosts and len(hosts) <= copies else {host, *hosts}
+    needed = 1024 * sum(used.get(osd, (0, 0))[0] for osd, name in homes.items() if name in receivers)
+    room = int(1024 * NEARFULL * sum(used.get(osd, (0, 0))[1] for osd, name in staying.items() if name in receivers))
+    if needed > room:
+        yield f"{amount(needed)} would have to fit into {amount(room)} on {', '.join(sorted(receivers))}"
+
+
+async def remove(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
+    """Move the data away while the OSDs serve, and purge them once Ceph says that no copy depends on them."""
+    del cluster
+    found = await _find(node, disk, host)
+    if not found.osds:
+        return
+    (tree,) = await ask(host, OSD_TREE)
+    weights, reason = tree.read(parse.weights), f"{disk.path} is being removed"
+    # With `osd out`, the host would keep its weight in CRUSH until the purge, and data would move twice.
+    lighter: list[Command] = [
+        {"prefix": "osd crush reweight", "name": f"osd.{osd}", "weight": 0.0}
+        for osd in found.numbers
+        if weights.get(osd)
+    ]
+    if lighter:
+        await tell(host, lighter, reason=f"{reason}: its data moves to the other disks")
+    await _wait_until_unused(host, found)
+    await stop(node, host, found)
+    await purge.purge(host, found.numbers, reason=reason)
+
+
+async def _wait_until_unused(host: Host, found: Found) -> None:
+    needed = despite_errors(lambda: _needed(host, found.numbers))
+    try:
+        await copying.wait(host, "its data to move", needed, seconds=STALLED, every=1)
+    except WaitError as error:
+        weight = found.disk.size / len(found.numbers) / 2**40
+        undo = " && ".join(f"ceph osd crush reweight osd.{osd} {weight:.4f}" for osd in found.numbers)
+        advice = "`ceph health detail` says why; then run the same command again."
+        advice += f" To keep the disk: `{undo}`." if found.here else ""
+        raise RefusedError(host.name, f"Ceph has stopped moving its data: {error.seen}", advice=advice) from None
+
+
+async def _needed(host: Host, osds: Collection[int]) -> str:
+    (told,) = await ask(
+        host, {"prefix": "osd safe-to-destroy", "ids": [str(osd) for osd in osds], "to": "mgr"}, ok=None
+    )
+    return (told.error.strip() or "Ceph still needs it") if told.status else await osd_outage.unclean(host)
