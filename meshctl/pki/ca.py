@@ -109,7 +109,7 @@ class Authority:
             raise _damaged(self.where)
         return key
 
-    def issue(self, name: str, addresses: Sequence[IPv4Address | IPv6Address]) -> Leaf:
+    def issue(self, name: str, addresses: Sequence[IPv4Address | IPv6Address | str]) -> Leaf:
         """A certificate for servers and clients with these names; it never outlives the CA. Raises as `unlock` does."""
         return issuing.leaf(self._certificate(), self.unlock(), name, addresses)
 

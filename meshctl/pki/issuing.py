@@ -28,11 +28,15 @@ class Leaf:
     key: str = field(repr=False)
 
 
-def leaf(ca: x509.Certificate, signer: SigningKey, name: str, addresses: Sequence[IPv4Address | IPv6Address]) -> Leaf:
+def leaf(
+    ca: x509.Certificate, signer: SigningKey, name: str, addresses: Sequence[IPv4Address | IPv6Address | str]
+) -> Leaf:
     """A certificate for servers and clients with these names; it never outlives the CA."""
     key = new_key()
     now = datetime.now(UTC)
-    names = [x509.DNSName(name), *(x509.IPAddress(address) for address in addresses)]
+    names = [
+        x509.DNSName(one) if isinstance(one, str) else x509.IPAddress(one) for one in dict.fromkeys([name, *addresses])
+    ]
     usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
     certificate = (
         _builder(_name(name), ca.subject, key.public_key(), now, min(now + LEAF_LIFE, ca.not_valid_after_utc))

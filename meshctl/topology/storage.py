@@ -6,7 +6,18 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from meshctl.topology.section import Section
-from meshctl.topology.values import MOST_ENTRIES, SIZED, Address, DiskPath, Hours, Name, NodeName, Port, Quota
+from meshctl.topology.values import (
+    MOST_ENTRIES,
+    SIZED,
+    Address,
+    AddressOrName,
+    DiskPath,
+    Hours,
+    Name,
+    NodeName,
+    Port,
+    Quota,
+)
 
 DeviceClass = Literal["hdd", "ssd", "nvme"]
 Affinity = Annotated[float, Field(ge=0, le=1)]
@@ -101,13 +112,19 @@ class GatewaySection(Section):
 
     port: Port = Field(7480, description="Where each gateway listens, on all addresses of its host.")
     tls: bool = Field(False, description="HTTPS with the host's certificate, from the cluster's own CA.")
+    names: list[AddressOrName] = Field(
+        default_factory=list,
+        max_length=MOST_ENTRIES,
+        description="DNS names or addresses by which clients reach any of the gateways. With `tls`, the certificates "
+        "have them.",
+    )
     nodes: list[NodeName] = Field(
         default_factory=list, max_length=MOST_ENTRIES, description="Hosts with a gateway; default: all."
     )
     users: list[Name] = Field(
         default_factory=list,
         max_length=MOST_ENTRIES,
-        description="Users with keys of their own, which `radosgw-admin user info --uid=NAME` shows to root.",
+        description="Users with keys of their own, which `meshctl access --s3 NAME` prints.",
     )
     metadata: CephPoolSection = Field(
         default_factory=CephPoolSection, description="Users, and what is in which bucket: best on fast disks."

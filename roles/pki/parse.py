@@ -1,6 +1,6 @@
 """The certificates on a host, and what is wrong with them. Pure functions."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -27,15 +27,15 @@ class Carried:
         return bundle(self.ca)
 
 
-def fault(carried: Carried, node: Node, cas: Sequence[str], now: datetime) -> str:
-    """Why the host needs another certificate; "" if it doesn't."""
+def fault(carried: Carried, node: Node, cas: Sequence[str], now: datetime, names: Collection[str] = ()) -> str:
+    """Why the host needs another certificate; "" if it doesn't. `names` are needed beside its own."""
     facts = inspect(carried.certificate)
     if facts is None:
         return "its certificate can't be read" if carried.certificate.strip() else "it has no certificate"
     issuer = issuer_of(carried.certificate, cas)
     if issuer is None:
         return "its certificate is not from this cluster's CA"
-    return _certificate_fault(facts, node, issuer, now) or _key_fault(carried, facts)
+    return _certificate_fault(facts, {node.name, str(node.loopback), *names}, issuer, now) or _key_fault(carried, facts)
 
 
 def issuer_of(certificate: str, cas: Sequence[str]) -> str | None:
@@ -54,8 +54,8 @@ def in_common(hosts: Sequence[Carried]) -> tuple[str, ...]:
     return tuple(ca for ca in first.trusts if all(holds(other.trusts, ca) for other in others))
 
 
-def _certificate_fault(facts: Facts, node: Node, issuer: str, now: datetime) -> str:
-    if missing := {node.name, str(node.loopback)} - facts.names:
+def _certificate_fault(facts: Facts, names: set[str], issuer: str, now: datetime) -> str:
+    if missing := names - facts.names:
         return f"its certificate does not name {', '.join(sorted(missing))}"
     if facts.usages != {"server", "client"}:
         return "its certificate is not for servers and clients"

@@ -14,6 +14,7 @@ from meshctl.pki.issuing import Leaf
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node, Topology, bracketed
 
+from . import names
 from .role import Pki, leaf_files
 
 SERVED = 30.0
@@ -62,7 +63,7 @@ class Renewal(Pki):
                 "the CA's key was removed from the state folder while certificates were renewed",
                 advice="Restore the state folder from its backup and run the same command again: it continues there.",
             )
-        await install(node, host, self.topology, authority.issue(node.name, [node.loopback]), authority.certificate)
+        await install(node, host, self.topology, names.issue(authority, self.topology, node), authority.certificate)
 
 
 def no_key(cluster: Cluster) -> SecretsError:

@@ -15,6 +15,7 @@ from meshctl.pki.issuing import Leaf
 from meshctl.services.tls import CA, CERTIFICATE, FOLDER, KEY
 from meshctl.topology import Node, Topology
 
+from . import names
 from .parse import Carried, fault, holds, in_common, issuer_of
 
 TAKE_OVER_BEFORE = timedelta(days=730)
@@ -63,9 +64,9 @@ class Pki(Role):
         own = authorities(cluster.state) or (Authority.create(cluster.state, self.topology.cluster),)
         certificate = carried.certificate
         files: Files = {}
-        if reason := fault(carried, node, _pems(own), datetime.now(UTC)):
+        if reason := fault(carried, node, _pems(own), datetime.now(UTC), names.required(self.topology, node)):
             # During a takeover all hosts still trust the first; the second only once each has it.
-            leaf = own[0].issue(node.name, [node.loopback])
+            leaf = names.issue(own[0], self.topology, node)
             certificate = leaf.certificate
             files = leaf_files(leaf)
             if carried.certificate:
@@ -103,7 +104,10 @@ class Pki(Role):
     def _unfit(self, carried: Mapping[str, Carried], cas: Sequence[str]) -> dict[str, str]:
         """The hosts that need another certificate, and why."""
         now = datetime.now(UTC)
-        reasons = {node.name: fault(carried[node.name], node, cas, now) for node in self.topology.nodes}
+        reasons = {
+            node.name: fault(carried[node.name], node, cas, now, names.required(self.topology, node))
+            for node in self.topology.nodes
+        }
         return {name: reason for name, reason in reasons.items() if reason}
 
 

@@ -15,6 +15,7 @@ from meshctl.pki.ca import CA_FILE, NEXT_FILE, Authority, authorities, succeed
 from meshctl.pki.certs import common_name
 from meshctl.topology import Node, Topology
 
+from . import names
 from .parse import fault, holds
 from .renewal import SERVED, install, knocking, lagging, no_key, stale
 from .role import Pki, look, trust
@@ -79,7 +80,7 @@ class Cross(Pki):
         unfit = fault(carried, node, [successor], datetime.now(UTC))
         # A killed run, or a busy server, may have left the file in place and the old one in use.
         if unfit or await stale(node, host, self.topology, carried.certificate):
-            leaf = own[-1].issue(node.name, [node.loopback])
+            leaf = names.issue(own[-1], self.topology, node)
             cas = trust(leaf.certificate, [one.certificate for one in own])
             await install(node, host, self.topology, leaf, cas)
 

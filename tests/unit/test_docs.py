@@ -79,7 +79,7 @@ def test_the_table_of_commands_is_the_command_line():
             words = usage.split()
             command = root.commands.get(words[0])
             group = isinstance(command, click.Group)
-            stated.setdefault(" ".join(words[: 1 + group]), set()).update(re.findall(r"--[a-z-]+", usage))
+            stated.setdefault(" ".join(words[: 1 + group]), set()).update(re.findall(r"--[a-z0-9-]+", usage))
     there = dict(leaves(root))
     assert stated.keys() == there.keys()
     for path, options in stated.items():

@@ -38,6 +38,7 @@ def _word(_ctx: click.Context, _param: click.Parameter, name: str | None) -> str
 @click.option("--certificate", type=_FILE, help="Trust this client certificate, instead of making a token.")
 @click.option("--revoke", metavar="NAME", help="End a client's access.")
 @click.option("--list", "listing", is_flag=True, help="List who has access.")
+@click.option("--s3", metavar="USER", help="Instead, print rclone's configuration for this S3 user, with its keys.")
 @click.pass_obj
 def access(
     options: Options,
@@ -48,6 +49,7 @@ def access(
     certificate: Path | None,
     revoke: str | None,
     listing: bool,
+    s3: str | None,
 ) -> int:
     """Let a laptop, or any other machine, use Incus: prints the line to type there.
 
@@ -56,15 +58,18 @@ def access(
     """
     import asyncio
 
+    from meshctl.cli import s3_access
     from meshctl.errors import UsageError
     from meshctl.topology import load
 
-    asked = [bool(name or projects or certificate), revoke is not None, listing]
+    asked = [bool(name or projects or certificate), revoke is not None, listing, s3 is not None]
     if sum(asked) > 1:
-        raise UsageError("--list and --revoke have no other options", advice="Leave out one of them.")
+        raise UsageError("--list, --revoke and --s3 have no other options", advice="Leave out one of them.")
     loaded = load(topology)
     if listing:
         work = _list(options, loaded)
+    elif s3 is not None:
+        work = s3_access.show(options, loaded, s3)
     elif revoke is not None:
         work = _revoke(options, loaded, revoke)
     else:

@@ -67,8 +67,8 @@ def test_lists_are_what_their_schemas_say(capsys: Captured) -> None:
     [
         (["--name", "my laptop"], "is no name like laptop"),
         (["--name", "-x"], "is no name like laptop"),
-        (["--list", "--revoke", "laptop"], "--list and --revoke have no other options"),
-        (["--revoke", "laptop", "--project", "shop"], "--list and --revoke have no other options"),
+        (["--list", "--revoke", "laptop"], "--list, --revoke and --s3 have no other options"),
+        (["--revoke", "laptop", "--project", "shop"], "--list, --revoke and --s3 have no other options"),
         (["--certificate", str(FILE)], "has no certificate in PEM form"),
         (["--certificate", "client.crt"], "client.crt is not there"),
     ],

@@ -1,0 +1,28 @@
+"""The names and addresses in a host's certificate. The S3 gateway serves the same certificate as OVN."""
+
+from ipaddress import IPv4Address, IPv6Address
+
+from meshctl.pki.ca import Authority
+from meshctl.pki.issuing import Leaf
+from meshctl.topology import Node, Topology
+
+
+def for_clients(topology: Topology, node: Node) -> list[IPv4Address | IPv6Address | str]:
+    """Return the names and addresses by which S3 clients reach the host over TLS."""
+    gateway = topology.ceph.gateway
+    serves = gateway is not None and gateway.tls and gateway.on(node.name)
+    return [*gateway.names, node.management_address or node.management] if gateway and serves else []
+
+
+def required(topology: Topology, node: Node) -> set[str]:
+    """Return those without which a certificate is replaced.
+
+    Certificates of earlier releases lack the management address. They stay valid until the topology has `names`.
+    """
+    gateway = topology.ceph.gateway
+    return set(map(str, for_clients(topology, node))) if gateway and gateway.names else set()
+
+
+def issue(authority: Authority, topology: Topology, node: Node) -> Leaf:
+    """Issue a host's certificate. Raises SecretsError when the CA's key cannot be opened."""
+    return authority.issue(node.name, [node.loopback, *for_clients(topology, node)])
