@@ -118,7 +118,8 @@ class CommandTimeout(HostError):  # noqa: N818  (same as above)
         self.argv = tuple(argv)
         self.seconds = seconds
         hangs = "Run it on that host: what should answer it hangs, or the host is too busy."
-        super().__init__(host, f"{_named(argv)} did not finish within {seconds:g} s", advice=advice or hangs)
+        late = f"did not finish within {seconds:g} s" if seconds else "was not run, because no time was left"
+        super().__init__(host, f"{_named(argv)} {late}", advice=advice or hangs)
 
 
 class ParseError(HostError):

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from meshctl.condition.gather import Examination
     from meshctl.topology import Topology
 
-COLOURS = {"healthy": "green", "degraded": "yellow", "broken": "red"}
+COLOURS = {"healthy": "green", "degraded": "yellow", "broken": "red", "unknown": "yellow"}
 
 _KNOCK, _LEAST = 1.0, 0.5
 """Seconds for a host to take a connection, asked once; and for the questions, however long the logins took."""

@@ -10,6 +10,7 @@ from meshctl.condition.margin import Facts, stakes
 from meshctl.contract.activity import Activity, Fact
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
+    TOO_SLOW,
     Condition,
     Finding,
     KnownIssue,
@@ -34,6 +35,8 @@ Ability = Callable[[Cluster], Awaitable[Condition | None]]
 
 PATIENCE = 5.0
 """Seconds for all answers together; only a daemon that hangs takes more than one."""
+
+UNKNOWN = "unknown"
 
 ORDER = (
     "links",
@@ -74,6 +77,24 @@ class Examination:
         away = State.DEGRADED if self.unreachable else State.HEALTHY
         return worst(away, *(condition.state for condition in self.conditions.values()), *self._found())
 
+    @property
+    def headline(self) -> str:
+        """The cluster's name and its verdict."""
+        subject = "the state of " if self.verdict() == UNKNOWN else ""
+        return f"{subject}{self.topology.cluster} is {self.verdict()}"
+
+    @property
+    def timed_out(self) -> tuple[str, ...]:
+        """The layers that count as broken only because answers came too late."""
+        return tuple(layer for layer, one in self.conditions.items() if _timed_out(one))
+
+    def verdict(self, layer: str | None = None) -> str:
+        """Return the word for the state of a layer or of the cluster: "unknown" where no answer shows it is broken."""
+        if layer is not None:
+            return UNKNOWN if layer in self.timed_out else self.conditions[layer].state
+        verdicts = {self.verdict(name) for name in self.conditions}
+        return UNKNOWN if UNKNOWN in verdicts and State.BROKEN not in verdicts else self.state
+
     def _found(self) -> list[State]:
         return [State.DEGRADED for _ in self.findings]
 
@@ -104,6 +125,11 @@ class Examination:
         """What the failure margin depends on."""
         up = [node.name for node in self.topology.nodes if node.name not in self.unreachable]
         return stakes(self.topology, up, self.conditions)
+
+
+def _timed_out(condition: Condition) -> bool:
+    reasons = {part.detail for part in condition.nodes.values() if part.state is State.BROKEN}
+    return condition.state is State.BROKEN and (reasons or {condition.unknown}) == {TOO_SLOW}
 
 
 async def examine(
@@ -170,7 +196,8 @@ async def complaints(
 async def _ask(ability: Ability, cluster: Cluster) -> Condition | None:
     answer = await answer_or_error(ability(cluster))
     if isinstance(answer, HostError):
-        return Condition(State.BROKEN, str(answer), unknown=why(answer), problems=(problem_of(answer, answer.host),))
+        detail = TOO_SLOW if why(answer) == TOO_SLOW else str(answer)
+        return Condition(State.BROKEN, detail, unknown=why(answer), problems=(problem_of(answer, answer.host),))
     return answer
 
 

@@ -4,13 +4,13 @@ from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime
 
-from meshctl.condition.gather import Examination
+from meshctl.condition.gather import UNKNOWN, Examination
 from meshctl.condition.prognosis import by_cause, prognosis
 from meshctl.contract.activity import RECENT, Event, Instance, Traffic
 from meshctl.contract.condition import State, worst
 from meshctl.services.pages import environment, picture
 
-VERDICTS = {State.HEALTHY: "pass", State.DEGRADED: "warn", State.BROKEN: "fail"}
+VERDICTS = {State.HEALTHY: "pass", State.DEGRADED: "warn", State.BROKEN: "fail", UNKNOWN: "warn"}
 
 BUSY = 0.8
 """The share of its speed from which a cable is drawn as a warning."""

@@ -176,7 +176,8 @@ def why(error: HostError) -> str:
 
 def no_answer(silent: Mapping[str, Part]) -> Condition:
     """The condition of a layer of which no host says anything."""
-    return Condition(State.BROKEN, "no host answers", nodes=silent, unknown="no host answers")
+    reason = TOO_SLOW if any(part.detail == TOO_SLOW for part in silent.values()) else "no host answers"
+    return Condition(State.BROKEN, reason, nodes=silent, unknown=reason)
 
 
 def host_parts(hosts: Collection[str], problems: Sequence[Problem], details: Mapping[str, str]) -> dict[str, Part]:

@@ -47,7 +47,8 @@ def doctor(options: Options, topology: Path, *, timeout: float) -> int:
 
 def lines(found: "Examination", expected: "Prognosis", *, style: Style, columns: int | None) -> Iterator[str]:
     """The report."""
-    yield style(f"{found.topology.cluster} is {found.state}", COLOURS[found.state]) + f": {expected}"
+    headline = style(found.headline, COLOURS[found.verdict()])
+    yield from hanging(f"{headline}: ", str(expected), columns, visible=len(found.headline) + 2)
     for name, error in found.unreachable.items():
         yield from hanging(f"  {name} is down: ", error.message, columns)
         fix = "Switch it on, or check its management network. If it is permanently lost: "
@@ -73,7 +74,8 @@ def _complaints(found: "Examination", style: Style, columns: int | None) -> Iter
     causes, effects = by_cause(found)
     for layer, problem in causes:
         yield ""
-        yield style(f"{layer}", "yellow") + f" on {problem.host}: {problem.what}"
+        where = f" on {problem.host}: "
+        yield from hanging(style(layer, "yellow") + where, problem.what, columns, visible=len(layer + where))
         for label in ("expected", "seen", "command", "advice"):
             if text := getattr(problem, label):
                 yield from hanging(f"  {label + ':':<10}", text, columns)

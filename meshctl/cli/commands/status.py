@@ -83,12 +83,12 @@ def _look(topology: "Topology", options: Options, timeout: float, html: Path | N
 def lines(found: "Examination", *, style: Style, columns: int | None, doctor: str) -> Iterator[str]:
     """The screen."""
     nodes, away = found.topology.nodes, found.unreachable
-    headline = f"{found.topology.cluster} is {found.state}"
-    yield style(headline, COLOURS[found.state]) + f"  {len(nodes) - len(away)} of {len(nodes)} hosts answer"
+    yield style(found.headline, COLOURS[found.verdict()]) + f"  {len(nodes) - len(away)} of {len(nodes)} hosts answer"
     wide = max(map(len, found.conditions), default=0)
     for layer, condition in found.conditions.items():
-        label = f"  {layer.ljust(wide)}  {condition.state.ljust(8)}  "
-        shown = f"  {layer.ljust(wide)}  {style(condition.state.ljust(8), COLOURS[condition.state])}  "
+        verdict = found.verdict(layer)
+        label = f"  {layer.ljust(wide)}  {verdict.ljust(8)}  "
+        shown = f"  {layer.ljust(wide)}  {style(verdict.ljust(8), COLOURS[verdict])}  "
         unseen = ", ".join(name for name in away if name in condition.nodes)
         yield from hanging(shown, condition.detail + (unseen and f" ({unseen} not seen)"), columns, visible=len(label))
     wide = max(len(node.name) for node in nodes)
@@ -120,7 +120,8 @@ def _remarks(found: "Examination", columns: int | None, doctor: str) -> Iterator
         remedy = f". {finding.remedy}" if finding.remedy else ""
         yield from hanging(f"  {finding.issue}: ", f"{finding.host}: {finding.evidence}{remedy}", columns)
     yield from _notes(found, columns)
-    if any(part.detail == TOO_SLOW for one in found.conditions.values() for part in one.nodes.values()):
+    parts = (part for one in found.conditions.values() for part in one.nodes.values())
+    if found.timed_out or any(part.detail == TOO_SLOW for part in parts):
         yield from hanging("  ", "Hosts or daemons are slow or hang: --timeout 30 waits longer for them.", columns)
     if found.state != "healthy":
         yield from hanging("  What to do: ", doctor, columns)
@@ -143,6 +144,7 @@ def as_json(found: "Examination") -> dict[str, Any]:
         "state": found.state,
         "seconds": round(found.seconds, 3),
         "layers": {name: {"state": one.state, "detail": one.detail} for name, one in found.conditions.items()},
+        "timed_out": list(found.timed_out),
         "nodes": {node.name: _node(found, node.name) for node in found.topology.nodes},
         "lock": [
             {"host": name, "holder": str(lock.holder), "run": lock.holder.run} for name, lock in found.locks.items()

@@ -12,7 +12,7 @@ from meshctl.cli.main import run
 from meshctl.cli.view.summary import EFFECTS
 from meshctl.condition.gather import Examination
 from meshctl.condition.prognosis import prognosis
-from meshctl.contract.condition import Condition, Finding, Part, Quorum, State
+from meshctl.contract.condition import TOO_SLOW, Condition, Finding, Part, Quorum, State, no_answer
 from meshctl.contract.role import Problem
 from meshctl.errors import ConnectError
 from meshctl.host.clusterlock import Shown
@@ -187,3 +187,26 @@ def test_a_cluster_that_is_all_away_is_broken_and_no_error(
     assert told["state"] == "broken"
     said = told["nodes"]["node1"]["error"] if command == "status" else told["unreachable"][0]["what"]
     assert said == "port 1 of 127.0.0.11 can't be reached: Connection refused"
+
+
+def test_late_answers_are_unknown_and_not_broken():
+    late = dict.fromkeys(sorted(THREE), Part(State.BROKEN, TOO_SLOW))
+    found = Examination(TRIANGLE, {"ovn": OVN, "frr": no_answer(late)})
+    assert screen(found)[0] == "the state of triangle is unknown  3 of 3 hosts answer"
+    assert "  frr  unknown   no answer in time" in screen(found)
+    assert report(found)[0].startswith("the state of triangle is unknown: ")
+    told = check(json.dumps({"schema": "meshctl/status/1", **status.as_json(found)}), "meshctl/status/1")
+    assert (told["state"], told["timed_out"]) == ("broken", ["frr"])
+
+
+def test_an_answer_that_shows_a_fault_outweighs_late_ones():
+    parts = {"node1": Part(State.BROKEN, TOO_SLOW), "node2": Part(State.BROKEN, "no quorum")}
+    found = Examination(
+        TRIANGLE, {"frr": no_answer({"node1": parts["node1"]}), "ovn": Condition(State.BROKEN, "", parts)}
+    )
+    assert (found.headline, found.timed_out) == ("triangle is broken", ("frr",))
+
+
+def test_the_headings_of_doctor_wrap_between_words():
+    long = Condition(State.DEGRADED, "", problems=(Problem("node1", "many words " * 12, "", ""),))
+    assert max(map(len, report(Examination(TRIANGLE, {"ovn": OVN, "frr": long}), 60))) <= 60

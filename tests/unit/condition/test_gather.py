@@ -106,7 +106,7 @@ async def test_an_impatient_host_names_the_command() -> None:
     host = ImpatientHost(Mute("node1"), time.monotonic() + 0.3)
     with pytest.raises(CommandTimeout, match="`ip addr` did not finish"):
         await host.query(["ip", "addr"])
-    with pytest.raises(CommandTimeout, match="within 0 s"):
+    with pytest.raises(CommandTimeout, match="was not run, because no time was left"):
         await host.query(["ip", "addr"])
 
 
