@@ -49,7 +49,8 @@ async def _boot(lab: LabPlan, host: HostPlan, power: asyncio.Event) -> int:
     process = await asyncio.create_subprocess_exec(
         *boot_argv(lab, host, cgroup, attached), stdin=asyncio.subprocess.DEVNULL, env=boot_environment()
     )
-    shim = asyncio.create_task(_emulate(lab, host)) if lab.userspace_ovs and host.mesh else None
+    has_ovs = bool(host.mesh) or host == lab.hosts[0]  # routers have none; a cluster of one host has no cables
+    shim = asyncio.create_task(_emulate(lab, host)) if lab.userspace_ovs and has_ovs else None
     status = await _until_off(process, power, cgroup)
     if shim:
         shim.cancel()
