@@ -5,7 +5,7 @@ counts as a change is decided here and nowhere else: every `run`, and every file
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from meshctl.errors import CommandError
@@ -16,6 +16,10 @@ QUERY_TIMEOUT = 20.0
 
 RUN_TIMEOUT = 60.0
 """Seconds for a command that changes something and names no other deadline; SshHost takes the topology's."""
+
+
+STREAM_SILENCE = 6 * 3600.0
+"""Seconds for which a stream may carry nothing: its command may list millions of files first, or unpack them last."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +142,17 @@ class Host(ABC):
     @abstractmethod
     async def differing(self, files: Files) -> frozenset[str]:
         """The paths that `put` would write; only looks."""
+
+    async def receive(self, argv: Sequence[str]) -> AsyncGenerator[bytes, None]:
+        """Yield what a command prints, in any amount. The command leaves no change behind but caches.
+
+        Raises as `query` does, after the last bytes. Closing the generator ends the command.
+        """
+        yield (await self.query(argv, timeout=STREAM_SILENCE)).stdout.encode()
+
+    async def send(self, argv: Sequence[str], chunks: AsyncIterator[bytes], *, reason: str) -> None:
+        """As `run`, with a standard input of any size. If `chunks` raises, the command sees its input end early."""
+        await self.run(argv, reason=reason, stdin=b"".join([one async for one in chunks]), timeout=STREAM_SILENCE)
 
     async def read(self, path: str) -> str | None:
         """A file's text; None when there is no such file."""

@@ -43,7 +43,15 @@ class _Session(asyncssh.SSHClientSession[bytes]):
         self.stderr = bytearray()
         self.status: int | None = None
         self.closed = asyncio.get_running_loop().create_future()
+        self.writable = asyncio.Event()
+        self.writable.set()
         self._on_data = on_data or self.stdout.extend
+
+    def pause_writing(self) -> None:
+        self.writable.clear()
+
+    def resume_writing(self) -> None:
+        self.writable.set()
 
     def data_received(self, data: bytes, datatype: asyncssh.DataType) -> None:
         if datatype == asyncssh.EXTENDED_DATA_STDERR:
@@ -66,6 +74,7 @@ class _Session(asyncssh.SSHClientSession[bytes]):
         self._close(None)
 
     def _close(self, error: Exception | None) -> None:
+        self.writable.set()
         if self.closed.done():
             return
         if error:
@@ -101,10 +110,26 @@ class Dialogue:
         with suppress(OSError):  # BrokenPipeError, from asyncssh
             self._channel.write(data)
 
-    async def end(self, seconds: float) -> None:
-        """Close its stdin and give it some time to end by itself."""
+    async def drain(self) -> None:
+        """Wait until the command has taken most of what was written, or has ended."""
+        await self._session.writable.wait()
+
+    def pause(self) -> None:
+        """Take no more of its output until `resume`, so that the command waits."""
+        self._channel.pause_reading()
+
+    def resume(self) -> None:
+        """Take its output again."""
+        self._channel.resume_reading()
+
+    def close_input(self) -> None:
+        """Close its stdin."""
         with suppress(OSError):
             self._channel.write_eof()
+
+    async def end(self, seconds: float) -> None:
+        """Close its stdin and give it some time to end by itself."""
+        self.close_input()
         await asyncio.wait({self.closed}, timeout=seconds)
         self._channel.abort()
 

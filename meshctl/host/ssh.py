@@ -2,8 +2,8 @@
 
 import asyncio
 import secrets
-from collections.abc import Awaitable, Callable, Collection, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Sequence
+from contextlib import aclosing, suppress
 from functools import partial
 from types import TracebackType
 from typing import Protocol, Self
@@ -11,7 +11,7 @@ from typing import Protocol, Self
 import asyncssh
 
 from meshctl.errors import CommandError, HostError
-from meshctl.host import batch, filing, quoting
+from meshctl.host import batch, filing, quoting, streams
 from meshctl.host.base import QUERY_TIMEOUT, RUN_TIMEOUT, Files, Host, Result
 from meshctl.host.channel import Channels, Dialogue
 from meshctl.host.commands import GRACE, Commands, Queries
@@ -118,6 +118,23 @@ class SshHost(Host):
         del reason  # for those who watch
         seconds = self._usual if timeout == RUN_TIMEOUT else timeout * self.slow
         return self._judge(argv, await self._change(argv, stdin or b"", seconds), ok)
+
+    async def receive(self, argv: Sequence[str]) -> AsyncGenerator[bytes, None]:
+        """See Host."""
+        commands = self._commands
+        async with commands.change_slots, commands.slots, aclosing(streams.receive(commands, argv)) as chunks:
+            async for chunk in chunks:
+                yield chunk
+
+    async def send(self, argv: Sequence[str], chunks: AsyncIterator[bytes], *, reason: str) -> None:
+        """See Host."""
+        del reason  # for those who watch
+        async with self._commands.change_slots, self._commands.slots:
+            guard = self.guard
+            answer = await streams.send(self._commands, argv, chunks, await guard.admit() if guard else ())
+        if guard:
+            guard.judge(answer)
+        self._judge(argv, answer, (0,))
 
     async def put(self, files: Files) -> frozenset[str]:
         """See Host. Written files are looked at again: HostError when one is still not as it should be.

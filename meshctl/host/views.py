@@ -1,7 +1,7 @@
 """A host as one part of a run may use it: no change allowed, every change recorded, or every question asked once."""
 
 import asyncio
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
 
 from meshctl.errors import CommandError, HostError
@@ -58,6 +58,10 @@ class ReadOnlyHost(Host):
         """Pass on; see Host."""
         return await self._host.differing(files)
 
+    def receive(self, argv: Sequence[str]) -> AsyncGenerator[bytes, None]:
+        """Pass on; see Host."""
+        return self._host.receive(argv)
+
 
 class RecordingHost(ReadOnlyHost):
     """For `apply`: passes everything on and tells `record` about every change."""
@@ -89,6 +93,11 @@ class RecordingHost(ReadOnlyHost):
     ) -> Result | None:
         """Pass on; no change."""
         return await self._host.safeguard(argv, stdin=stdin, timeout=timeout, fresh=fresh)
+
+    async def send(self, argv: Sequence[str], chunks: AsyncIterator[bytes], *, reason: str) -> None:
+        """Pass on and record."""
+        self._record(HostChange(self.name, kind_of(argv), " ".join(argv), reason))
+        await self._host.send(argv, chunks, reason=reason)
 
     async def put(self, files: Files) -> frozenset[str]:
         """Pass on and record what was written."""
