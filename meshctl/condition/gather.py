@@ -21,7 +21,7 @@ from meshctl.contract.condition import (
     why,
     worst,
 )
-from meshctl.contract.role import Role, problem_of
+from meshctl.contract.role import Role, Scope, problem_of
 from meshctl.contract.trust import Entrance
 from meshctl.engine.abilities import offered
 from meshctl.engine.discovery import discover, roots
@@ -170,7 +170,8 @@ async def _conditions(cluster: Cluster) -> dict[str, Condition]:
     layers = abilities()
     conditions = await asyncio.gather(*(_ask(ability, cluster) for ability in layers.values()))
     found = {layer: one for layer, one in zip(layers, conditions, strict=True) if one}
-    return found | await complaints(cluster, found, [role for name, role in discover().items() if name not in layers])
+    judged = {name for name, status in _statuses() if not status.with_gate}
+    return found | await complaints(cluster, found, [role for name, role in discover().items() if name not in judged])
 
 
 async def _going_on(cluster: Cluster, asked: Sequence[Activity]) -> tuple[tuple[Fact, ...], dict[str, str]]:
@@ -209,7 +210,7 @@ async def complaint(role: Role, cluster: Cluster) -> tuple[str, Condition | None
         return role.name, None
     if not problems:
         return role.name, None
-    hosts = [node.name for node in cluster.topology.nodes]
+    hosts = [node.name for node in cluster.topology.nodes if role.scope is not Scope.CLUSTER]
     more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
     parts = {name: part for name, part in host_parts(hosts, problems, {}).items() if part.detail}
     return role.name, Condition(State.DEGRADED, f"{problems[0].what}{more}", parts, problems=tuple(problems))

@@ -148,6 +148,8 @@ class Status(Ability):
     """None: the topology has no such layer."""
     known_issues: tuple[KnownIssue, ...] = ()
     """All that it may find, for the list of `meshctl doctor`."""
+    with_gate: bool = False
+    """The condition only adds to the layer's gate, which is looked at as for a layer without a `Status`."""
 
 
 TOO_SLOW = "no answer in time"

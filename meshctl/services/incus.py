@@ -25,6 +25,7 @@ from meshctl.services.confidential import holds_private, told
 from meshctl.services.instances import marks
 from meshctl.services.parsing import parser
 from meshctl.services.together import together
+from meshctl.services.uplink_routes import without_added
 
 T = TypeVar("T")
 
@@ -205,7 +206,7 @@ def _resource(entry: Any, kind: str) -> Resource:
         kind=kind,
         status=entry["status"],
         locations=frozenset(entry["locations"] or ()),
-        config=dict(entry["config"]),
+        config=without_added(entry["config"]),
         used_by=tuple(entry["used_by"] or ()),
         description=str(entry.get("description", "")),
     )

@@ -11,6 +11,7 @@ from pydantic import BeforeValidator, Field
 from meshctl.topology.section import Section
 from meshctl.topology.values import (
     MOST_ENTRIES,
+    EitherNetwork,
     Interface4,
     Interface6,
     Name,
@@ -142,6 +143,12 @@ class ProjectSection(Section):
         default_factory=dict,
         max_length=MOST_ENTRIES,
         description="With `uplinks`: networks that it has from the start.",
+    )
+    addresses: list[EitherNetwork] | None = Field(
+        None,
+        max_length=MOST_ENTRIES,
+        description="Addresses or subnets on its uplinks that it may use for forwards, load balancers and networks "
+        "without NAT. Default: none but those that it uses already.",
     )
     groups: list[Name] | None = Field(
         None,

@@ -14,7 +14,7 @@ from meshctl.services.virtualization import STATEFUL
 from meshctl.topology import Topology
 from meshctl.topology.projects import CertificateSection, ProjectSection
 
-from . import describing, own, rights, wanted
+from . import addresses, describing, own, rights, wanted
 from .look import Look, look
 
 Json = Any
@@ -60,7 +60,11 @@ def _project(there: Look, name: str, networks: Mapping[str, Inventory]) -> Inven
         first, *others = found.omitted
         found = Inventory(omitted=(replace(first, keys={**first.keys, **inside.keys}), *others))
         inside = Inventory(omitted=inside.omitted)
-    beside = Inventory(omitted=tuple(Omission(f"{key} of {thing}", NO_KEY) for key in describing.beside(config)))
+    beside = Inventory(
+        omitted=tuple(
+            Omission(f"{key} of {thing}", NO_KEY) for key in describing.beside(addresses.without_managed(config))
+        )
+    )
     secret = Inventory(omitted=tuple(_secrets(f"the profile default of {thing}", profile)))
     return together([found, beside, secret, inside])
 

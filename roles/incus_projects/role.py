@@ -17,7 +17,7 @@ from meshctl.services.virtualization import STATEFUL
 from meshctl.topology import Node, Topology
 from meshctl.topology.projects import ProjectSection
 
-from . import authorization, groups, own, wanted
+from . import addresses, authorization, groups, own, wanted
 from .look import Look, look
 
 Json = Any
@@ -52,10 +52,12 @@ class IncusProjectsRole(Role):
         certificates = self._certificates(host.name, there)
         for line in _undeclared(self.topology.incus.projects, there):
             cluster.note(line)
+        subnets = await addresses.restrictions(host, cluster, there)
+        await addresses.add_routes(host, subnets)
         await declared.converge(host, places, grouped)
         seen = there.seen()
         for project in wanted.projects(self.topology, there.pools):
-            await _converge(host, project, self.topology, there, seen)
+            await _converge(host, addresses.restricted(project, subnets), self.topology, there, seen)
         await declared.converge(host, wanted.profiles(self.topology), seen)
         await declared.converge(host, certificates, seen)
         for old in wanted.replaced(self.topology.incus.certificates, there.certificates):
@@ -83,8 +85,9 @@ class IncusProjectsRole(Role):
         host, incus = cluster.leader, self.topology.incus
         places = groups.wanted(self.topology)
         there, grouped = await asyncio.gather(look(host), groups.look(host, places))
+        subnets = addresses.configured(self.topology)
         all_ = [
-            *wanted.projects(self.topology, there.pools),
+            *(addresses.restricted(one, subnets) for one in wanted.projects(self.topology, there.pools)),
             *wanted.profiles(self.topology),
             *(wanted.certificate(name, one) for name, one in incus.certificates.items() if one.der),
         ]

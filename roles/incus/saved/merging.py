@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Any
 from urllib.parse import parse_qs, unquote, urlsplit
 
+from meshctl.services.uplink_routes import NOTHING, split, with_added
 from meshctl.topology import Topology
 
 from .catalog import Item
@@ -31,8 +32,20 @@ def completed(topology: Topology, saved: Item, there: Item, started: Collection[
         archived, present = _settings(saved, name), there.body[name] or {}
         open_keys = () if started else _left_open(topology, saved, name, archived)
         body[name] = {**archived, **present, **{key: archived[key] for key in open_keys}}
+    if saved.kind == "network":
+        body["config"] |= _routes(saved.body["config"], there.body["config"])
     changed = replace(there, body=body)
     return changed if differences(changed, there) else None
+
+
+def _routes(archived: Mapping[str, str], present: Mapping[str, str]) -> dict[str, str]:
+    """Return the archive's routes for an uplink that has only those that meshctl added for tenants."""
+    pairs = {key: (split(key, archived.get(key, "")), split(key, present.get(key, ""))) for key in NOTHING}
+    return {
+        key: with_added(key, archived[key], now[0])
+        for key, (old, now) in pairs.items()
+        if any(old) and now[0] and not now[1]
+    }
 
 
 def differences(saved: Item, there: Item) -> list[str]:

@@ -27,6 +27,8 @@ class Tenancy(FakeHost):
     certificates: dict[str, Json] = field(default_factory=dict)
     networks: dict[tuple[str, str], Json] = field(default_factory=dict)
     """Projects' own, by project and name."""
+    uplinks: dict[str, Json] = field(default_factory=dict)
+    """The settings of the project default's networks."""
     groups: dict[str, Json] = field(default_factory=dict)
     config: dict[str, str] = field(default_factory=dict)
     guarded: list[list[str]] = field(default_factory=list)
@@ -37,6 +39,8 @@ class Tenancy(FakeHost):
         if list(argv[:2]) != ["incus", "query"]:
             return await super().query(argv, **more)
         self.queried.append(" ".join(argv))
+        if argv[-1] == "/internal/sql":
+            return Result(tuple(argv), 0, json.dumps({"Results": [{"rows": None}]}), "")
         return Result(tuple(argv), 0, json.dumps(self._get(urlsplit(argv[2]))), "")
 
     async def safeguard(self, argv, **more):
@@ -54,6 +58,9 @@ class Tenancy(FakeHost):
 
     async def run(self, argv, *, reason, **more):
         assert reason
+        if list(argv[:3]) == ["incus", "network", "set"]:
+            self.uplinks.setdefault(argv[3], {}).update(one.split("=") for one in argv[4:])
+            return Result(tuple(argv), 0, "", "")
         method, body = argv[4], json.loads(argv[6]) if "-d" in argv else {}
         url = urlsplit(argv[-1])
         self.ran.append(f"{method} {argv[-1]}")
@@ -63,11 +70,13 @@ class Tenancy(FakeHost):
             raise CommandError(self.name, argv, 1, f"Error: {no}") from no
         return Result(tuple(argv), 0, "", "")
 
-    def _get(self, url: SplitResult) -> Json:
+    def _get(self, url: SplitResult) -> Json:  # noqa: PLR0911  (one per collection)
         path = url.path
         if path == "/1.0/networks":
             (own,) = parse_qs(url.query)["project"]
             assert own in self.projects
+            if own == "default":
+                return [{"name": name, "config": config} for name, config in self.uplinks.items()]
             known = {"managed": True, "status": "Created", "locations": [], "used_by": []}
             return [{**known, "name": name, **one} for (project, name), one in self.networks.items() if project == own]
         if path == "/1.0":

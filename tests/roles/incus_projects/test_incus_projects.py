@@ -218,3 +218,13 @@ async def test_a_project_stays_in_its_groups_until_the_file_lets_it_out():
     assert await apply(topology(), host) == []
     assert await apply(topology({**SHOP, "groups": []}), host) == ["PUT /1.0/projects/shop"]
     assert "restricted.cluster.groups" not in host.projects["shop"]["config"]
+
+
+async def test_a_project_gets_the_addresses_that_are_granted_and_loses_them_with_the_key() -> None:
+    host = Tenancy(uplinks={"UPLINK": {"ipv4.routes": "192.0.2.0/24"}})
+    project = {"pools": ["local"], "uplinks": ["UPLINK"]}
+    await apply(topology(project | {"addresses": ["203.0.113.50"]}), host)
+    assert host.projects["shop"]["config"]["restricted.networks.subnets"] == "UPLINK:0.0.0.0/32,UPLINK:203.0.113.50/32"
+    assert host.uplinks["UPLINK"] == {"ipv4.routes": "203.0.113.50/32,0.0.0.0/32,192.0.2.0/24"}
+    await apply(topology(project), host)
+    assert host.projects["shop"]["config"]["restricted.networks.subnets"] == "UPLINK:0.0.0.0/32"

@@ -1,0 +1,84 @@
+"""Which addresses on the uplinks the projects use, from Incus' database."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from typing import Any
+
+from meshctl.host.base import Host
+from meshctl.services.incus_database import select
+from meshctl.services.uplink_routes import listed
+
+Subnet = IPv4Network | IPv6Network
+
+# Rows of project, kind of object, its name, and a setting of it with its value.
+_OF_NETWORK = "FROM networks n JOIN projects p ON p.id = n.project_id JOIN networks_{} x ON x.network_id = n.id"
+_OF_NIC = """SELECT p.name, '{0}', o.name || '/' || d.name, x.key, x.value FROM {0}s_devices_config x
+JOIN {0}s_devices d ON d.id = x.{0}_device_id JOIN {0}s o ON o.id = d.{0}_id JOIN projects p ON p.id = o.project_id
+WHERE x.key LIKE 'ipv_.routes.external'"""
+_SETTINGS = " UNION ALL ".join(
+    (
+        f"SELECT p.name, 'network', n.name, x.key, x.value {_OF_NETWORK.format('config')}",
+        f"SELECT p.name, 'forward', n.name, '', x.listen_address {_OF_NETWORK.format('forwards')}",
+        f"SELECT p.name, 'load balancer', n.name, '', x.listen_address {_OF_NETWORK.format('load_balancers')}",
+        *map(_OF_NIC.format, ("instance", "profile")),
+    )
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """An address or subnet on an uplink that a project uses."""
+
+    project: str
+    subnet: Subnet
+    by: str
+    """What uses it, in words."""
+    release: str
+    """The command that gives it up."""
+    router: bool = False
+    """It is the address of a network's router, which Incus does not check."""
+
+    def within(self, subnets: Sequence[Subnet]) -> bool:
+        """Return whether one of the subnets contains it."""
+        first, last = self.subnet[0], self.subnet[-1]
+        return any(first in one and last in one for one in subnets)
+
+
+async def claims(host: Host) -> list[Claim]:
+    """Return those of all projects but `default`."""
+    return list(from_rows(await select(host, _SETTINGS)))
+
+
+def from_rows(rows: Sequence[Any]) -> Iterator[Claim]:
+    """Yield the claims in the rows of the statement."""
+    networks: dict[tuple[str, str], dict[str, str]] = {}
+    for project, kind, name, key, value in rows:
+        if kind == "network":
+            networks.setdefault((project, name), {})[key] = value
+        elif project != "default":
+            owner, _, device = name.partition("/")
+            nic = f"incus {'config' if kind == 'instance' else 'profile'} device unset {owner} {device} {key}"
+            release = nic if device else f"incus network {kind.replace(' ', '-')} delete {name} {value}"
+            by = f"the {kind} {owner}" if device else f"a {kind} of the network {name}"
+            subnets = (ip_network(one, strict=False) for one in listed(value))
+            yield from (Claim(project, one, by, f"{release} --project {project}") for one in subnets)
+    for (project, name), config in networks.items():
+        if project != "default" and (uplink := networks.get(("default", config.get("network", "")))):
+            yield from _of_network(project, name, config, uplink)
+
+
+def _of_network(project: str, name: str, config: Mapping[str, str], uplink: Mapping[str, str]) -> Iterator[Claim]:
+    def claim(value: str, setting: str, *, router: bool = False) -> Claim:
+        release = f"incus network set {name} {setting} --project {project}"
+        return Claim(project, ip_network(value, strict=False), f"the network {name}", release, router)
+
+    for family in ("ipv4", "ipv6"):
+        subnet, own = config.get(f"{family}.address", ""), f"volatile.network.{family}.address"
+        if "/" in subnet and config.get(f"{family}.nat", "").lower() not in {"true", "1", "yes", "on"}:
+            yield claim(subnet, f"{family}.nat=true")
+        if source := config.get(f"{family}.nat.address"):
+            yield claim(source, f"{family}.nat.address=")
+        ranges = [tuple(map(ip_address, one.split("-"))) for one in listed(uplink.get(f"{family}.ovn.ranges", ""))]
+        if config.get(own) and ranges and not any(int(a) <= int(ip_address(config[own])) <= int(b) for a, b in ranges):
+            yield claim(config[own], f"{own}=", router=True)

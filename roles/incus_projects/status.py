@@ -1,0 +1,31 @@
+"""Addresses on the uplinks that tenants have taken without a grant."""
+
+from collections.abc import Iterator
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error
+from meshctl.errors import HostError
+from meshctl.topology import Topology
+
+from . import addresses
+from .claims import Claim, claims
+
+TAKEN = KnownIssue(
+    "tenant-address", "A project uses an address on an uplink that the topology does not grant it.", advisory=True
+)
+
+
+async def condition(cluster: Cluster) -> Condition | None:
+    """Return None when there is nothing to say. The lower layers report an Incus that does not answer."""
+    found = await answer_or_error(claims(cluster.leader)) if cluster.topology.incus.projects else []
+    findings = () if isinstance(found, HostError) else tuple(_findings(cluster.topology, found))
+    return Condition(State.HEALTHY, "tenants use addresses without a grant", findings=findings) if findings else None
+
+
+def _findings(topology: Topology, found: list[Claim]) -> Iterator[Finding]:
+    for one in addresses.beyond(topology, found):
+        fix = f"Add it to `incus.projects.{one.project}.addresses`, or run `{one.release}` on a host."
+        yield TAKEN.on(topology.nodes[0].name, f"{one.by} of {one.project} uses {one.subnet}", fix)
+
+
+STATUS = Status(condition=condition, known_issues=(TAKEN,), with_gate=True)
