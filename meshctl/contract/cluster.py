@@ -44,6 +44,9 @@ class Cluster:
     wipe: frozenset[tuple[str, str]] = frozenset()
     """Disks (node, path as in the topology) whose content may be destroyed in this run (`--wipe`)."""
 
+    progress: Callable[[str], None] = _ignore
+    """Tell the operator how far a long step is. Each text replaces the one before, and the report has none of them."""
+
     @property
     def leader(self) -> Host:
         """The first host, where clusters are created."""

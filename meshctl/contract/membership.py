@@ -19,7 +19,7 @@ FAILURE_DETECTION = 120.0
 """Seconds until the others have seen a host fail: OSDs 24, managers 30, members of Incus 20, on a quiet machine."""
 
 BACKFILL_TIMEOUT = 24 * 3600.0
-"""Seconds for Ceph to backfill what a whole host had. `copying.wait` restarts it while Ceph makes progress."""
+"""Seconds for Ceph to backfill what a whole host had. `Copying.wait` restarts it while Ceph makes progress."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -180,6 +180,15 @@ class GateWaits:
 
 
 @dataclass(frozen=True, slots=True)
+class Progressed:
+    """A long step says how far it is."""
+
+    step: Step
+    text: str
+    at: float
+
+
+@dataclass(frozen=True, slots=True)
 class Noted:
     """A role tells the operator something that is neither a change nor a problem."""
 
@@ -203,4 +212,4 @@ class RunFinished:
     report: Report
 
 
-Event = RunStarted | StepStarted | Changed | GateWaits | Noted | StepFinished | RunFinished
+Event = RunStarted | StepStarted | Changed | GateWaits | Progressed | Noted | StepFinished | RunFinished

@@ -22,6 +22,7 @@ from meshctl.engine.events import (
     GateWaits,
     Kind,
     Noted,
+    Progressed,
     Report,
     RunFinished,
     RunStarted,
@@ -175,6 +176,7 @@ class Executor:
             changed=partial(self._changed_before, step),
             harmless=partial(self._harmless.add, step.id),
             note=lambda text: self._note(step, text),
+            progress=lambda text: self._emit(Progressed(step, text, self._now())),
         )
 
     def _recorder(self, step: Step) -> Record:

@@ -1,36 +1,87 @@
 """Wait while Ceph copies data. That may take days, so such a wait ends only when the copying makes no progress."""
 
 import json
-from collections.abc import Awaitable, Callable
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
 from math import inf
 
+from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error
 from meshctl.errors import HostError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import ask
 from meshctl.services.parsing import parser
+from meshctl.services.passive import passive
+
+SHORT = 120.0
+"""Seconds of a wait for which healing and alerts stay off, so that an ordinary reboot sends no message."""
+REPORT = 30.0
+"""Seconds between two reports of progress."""
+_AVERAGED = 20
+"""Reports over which the rate is taken."""
 
 
-async def wait(
-    host: Host, what: str, probe: Callable[[], Awaitable[str]], *, seconds: float, every: float = 0.2
-) -> None:
-    """Wait as `Host.until` does. The deadline restarts while fewer objects are left to copy than at the last one."""
-    before = inf
-    while True:
+@dataclass
+class Copying:
+    """One wait. `probe` returns "" when it is over, and until then what it still sees."""
+
+    cluster: Cluster
+    host: Host
+    what: str
+    probe: Callable[[], Awaitable[str]]
+    every: float = 0.2
+    clock: Callable[[], float] = time.monotonic
+    _counts: list[tuple[float, int]] = field(default_factory=list)
+    _reported: float = 0.0
+
+    async def wait(self, seconds: float) -> None:
+        """Wait as `Host.until` does. The deadline restarts while fewer objects are left than at the last one."""
+        self._reported = self.clock()
         try:
-            await host.until(what, probe, timeout=seconds, every=every)
+            await self.host.until(self.what, self._look, timeout=min(SHORT, seconds), every=self.every)
         except WaitError:
-            left = await answer_or_error(_left(host))
-            if isinstance(left, HostError) or not 0 < left < before:
-                raise
-            before = left
-        else:
-            return
+            async with passive(self.cluster):
+                await self._while_it_progresses(seconds)
+
+    async def _while_it_progresses(self, seconds: float) -> None:
+        before = inf
+        while True:
+            try:
+                await self.host.until(self.what, self._look, timeout=seconds, every=self.every)
+            except WaitError:
+                left = await answer_or_error(self._left())
+                if isinstance(left, HostError) or not 0 < left < before:
+                    raise
+                before = left
+            else:
+                return
+
+    async def _look(self) -> str:
+        seen = await self.probe()
+        if seen and self.clock() - self._reported >= REPORT:
+            self._reported, left = self.clock(), await answer_or_error(self._left())
+            if not isinstance(left, HostError):
+                self._counts = [*self._counts[-_AVERAGED:], (self._reported, left)]
+                self.cluster.progress(estimate(self._counts) if left else seen)
+        return seen
+
+    async def _left(self) -> int:
+        (answer,) = await ask(self.host, {"prefix": "status"})
+        return answer.read(objects_to_copy)
 
 
-async def _left(host: Host) -> int:
-    (answer,) = await ask(host, {"prefix": "status"})
-    return answer.read(objects_to_copy)
+def estimate(counts: Sequence[tuple[float, int]]) -> str:
+    """Return what is left, and how long it takes at the rate between the first and the last of these counts.
+
+    >>> estimate([(0, 9000), (60, 8900)]), estimate([(0, 50), (30, 50)])
+    ('Ceph has 8900 objects to copy, about 1 h 29 min left', 'Ceph has 50 objects to copy')
+    """
+    (began, first), (now, left) = counts[0], counts[-1]
+    if left >= first:
+        return f"Ceph has {left} objects to copy"
+    hours, minutes = divmod(max(1, round(left * (now - began) / (first - left) / 60)), 60)
+    return f"Ceph has {left} objects to copy, about {f'{hours} h ' if hours else ''}{minutes} min left"
 
 
 @parser

@@ -15,6 +15,8 @@ from typing import Any
 INCUS = "/var/lib/incus/unix.socket"
 CEPH = "/usr/local/lib/meshctl/ceph-ask"
 HOLDER = Path("/run/meshctl/holder")
+PASSIVE = Path("/run/meshctl/passive")
+"""A copy of HOLDER while that run only waits or reads (meshctl/services/passive.py)."""
 HEALING = "/run/meshctl-healing/state"
 """A word for how the healing agent finds its host, and why."""
 TIMERS = "meshctl/timers/"
@@ -34,6 +36,14 @@ def database_is_busy(error: str) -> bool:
 
 
 def operated() -> bool:
+    """Return whether a run of meshctl is changing the cluster, so that healing and new alerts wait."""
+    try:
+        return lock_is_held() and PASSIVE.read_bytes() != HOLDER.read_bytes()
+    except FileNotFoundError:
+        return lock_is_held()
+
+
+def lock_is_held() -> bool:
     """Whether a run of meshctl holds this host's lock (meshctl/host/lockscripts.py)."""
     try:
         _, pid, start = HOLDER.read_text().split()[:3]

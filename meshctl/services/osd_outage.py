@@ -80,7 +80,7 @@ async def finish(node: Node, cluster: Cluster, osds: Collection[int], seconds: f
     other = any_other_host(node, cluster)
     if osds:
         await other.until("its OSDs", lambda: _down(other, osds), timeout=seconds)
-        await copying.wait(other, "clean placement groups", lambda: unclean(other), seconds=CATCH_UP)
+        await copying.Copying(cluster, other, "clean placement groups", lambda: unclean(other)).wait(seconds=CATCH_UP)
     if STAY in await _flags(node, other):
         await tell(other, [group("unset", node, STAY)], reason="its OSDs are back")
     await together(*(watchdog.stop(one, _watchdog(node)) for one in _staying(node, cluster)))

@@ -54,7 +54,7 @@ async def wait_recovered(node: Node, host: Host, cluster: Cluster) -> None:
     del host
     other = any_other_host(node, cluster)
     unclean = despite_errors(lambda: osd_outage.unclean(other))
-    await copying.wait(other, "clean placement groups", unclean, seconds=BACKFILL_TIMEOUT, every=1)
+    await copying.Copying(cluster, other, "clean placement groups", unclean, every=1).wait(seconds=BACKFILL_TIMEOUT)
 
 
 async def blockers(node: Node, cluster: Cluster) -> list[str]:
@@ -90,7 +90,9 @@ async def leave(node: Node, host: Host, cluster: Cluster) -> None:
     if light:
         await tell(other, light, reason=f"{node.name} is being removed: its data moves to the others")
     draining = despite_errors(lambda: _draining(other, osds))
-    await copying.wait(other, f"the data of {node.name} to move", draining, seconds=BACKFILL_TIMEOUT, every=1)
+    await copying.Copying(cluster, other, f"the data of {node.name} to move", draining, every=1).wait(
+        seconds=BACKFILL_TIMEOUT
+    )
     asked: Command = {"prefix": "osd safe-to-destroy", "ids": [str(osd) for osd in osds], "to": "mgr"}
     (told,) = await ask(other, asked, ok=None)
     if told.status:

@@ -56,13 +56,12 @@ async def retire(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
 
     Nothing is left to do where the disk is missing already: the new one's OSD sees to it.
     """
-    del cluster
     found = await find(node, disk, host)
     if not found.here:
         return
     running = [osd.id for osd in found.osds if osd.up]
     if running:
-        await _drain(node, host, running)
+        await _drain(cluster, node, host, running)
     else:
         await _served(node, host, found.numbers)
     reason = f"{disk.path} is being replaced"
@@ -93,7 +92,7 @@ def _insert(node: Node, disk: Disk, found: Found, source: str) -> str:
     )
 
 
-async def _drain(node: Node, host: Host, osds: Sequence[int]) -> None:
+async def _drain(cluster: Cluster, node: Node, host: Host, osds: Sequence[int]) -> None:
     """Let Ceph copy what it can elsewhere while they serve. Where no other disk may have it, the other copies do."""
     (told,) = await ask(host, {"prefix": "osd ok-to-stop", "ids": [str(osd) for osd in osds], "to": "mgr"}, ok=None)
     if told.status:
@@ -103,7 +102,7 @@ async def _drain(node: Node, host: Host, osds: Sequence[int]) -> None:
     out: Command = {"prefix": "osd out", "ids": [str(osd) for osd in osds]}
     await tell(host, [out], reason=f"the disk of {names} is being replaced: its data moves to others")
     moving = despite_errors(lambda: _moving(node, host, osds))
-    await copying.wait(host, f"the data of {names} to move", moving, seconds=BACKFILL_TIMEOUT)
+    await copying.Copying(cluster, host, f"the data of {names} to move", moving).wait(seconds=BACKFILL_TIMEOUT)
 
 
 _WAIT = "`ceph -s` shows what Ceph copies: wait for it, and run it again. `ceph health detail` says what is missing."

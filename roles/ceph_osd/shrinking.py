@@ -79,7 +79,6 @@ def too_full(
 
 async def remove(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
     """Move the data away while the OSDs serve, and purge them once Ceph says that no copy depends on them."""
-    del cluster
     found = await _find(node, disk, host)
     if not found.osds:
         return
@@ -93,15 +92,15 @@ async def remove(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
     ]
     if lighter:
         await tell(host, lighter, reason=f"{reason}: its data moves to the other disks")
-    await _wait_until_unused(host, found)
+    await _wait_until_unused(cluster, host, found)
     await stop(node, host, found)
     await purge.purge(host, found.numbers, reason=reason)
 
 
-async def _wait_until_unused(host: Host, found: Found) -> None:
+async def _wait_until_unused(cluster: Cluster, host: Host, found: Found) -> None:
     needed = despite_errors(lambda: _needed(host, found.numbers))
     try:
-        await copying.wait(host, "its data to move", needed, seconds=STALLED, every=1)
+        await copying.Copying(cluster, host, "its data to move", needed, every=1).wait(seconds=STALLED)
     except WaitError as error:
         weight = found.disk.size / len(found.numbers) / 2**40
         undo = " && ".join(f"ceph osd crush reweight osd.{osd} {weight:.4f}" for osd in found.numbers)

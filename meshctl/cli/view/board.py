@@ -9,6 +9,7 @@ from meshctl.engine.events import (
     GateWaits,
     Kind,
     Noted,
+    Progressed,
     RunFinished,
     RunStarted,
     State,
@@ -91,6 +92,8 @@ class Board:
                 first = problems[0]
                 more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
                 self.waits[step.id] = f"{f'{first.host}: ' if first.host else ''}{first.what}{more}"
+            case Progressed(step, text):
+                self.waits[step.id] = text
             case Changed():
                 self.changes += 1
             case Noted(_, text):

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from meshctl.cli.view.output import one_line
-from meshctl.engine.events import Changed, Event, GateWaits, Kind, Noted, State, StepFinished
+from meshctl.engine.events import Changed, Event, GateWaits, Kind, Noted, Progressed, State, StepFinished
 
 
 class PlainLines:
@@ -27,6 +27,8 @@ class PlainLines:
                 self._line(at, step.id, f"note         {text}")
             case Changed(change, at) if self._verbose:
                 self._line(at, change.step, f"{change.kind:<11}  {change.target}  ({change.reason})")
+            case Progressed(step, text, at):
+                self._line(at, step.id, f"waits        {text}")
             case GateWaits(step, problems, at) if self._verbose:
                 self._line(at, step.id, f"waits        {problems[0].what}")
 

@@ -18,6 +18,7 @@ from meshctl.engine.events import (
     Event,
     GateWaits,
     Noted,
+    Progressed,
     RunFinished,
     RunStarted,
     StepFinished,
@@ -94,6 +95,8 @@ class RunLog:
                 self.note("changed", at=round(at, 3), **asdict(change))
             case GateWaits(step, problems, at):
                 self.note("gate_waits", step=step.id, at=round(at, 3), problems=[asdict(p) for p in problems])
+            case Progressed(step, text, at):
+                self.note("progress", step=step.id, at=round(at, 3), text=text)
             case Noted(step, text, at):
                 self.note("noted", step=step.id, at=round(at, 3), text=text)
             case StepFinished():

@@ -1,26 +1,45 @@
-"""A wait for Ceph outlasts its deadline exactly while the copying makes progress."""
+"""A wait for Ceph outlasts its deadline exactly while the copying makes progress, and says how far it is."""
+
+from dataclasses import replace
+from itertools import count
 
 import pytest
 
 from meshctl.errors import WaitError
-from meshctl.services import copying
+from meshctl.services.copying import Copying
+from tests.clusters import cluster_of
+from tests.roles import golden
 from tests.roles.maintenancehost import MaintenanceHost
 
 
-async def wait_with(*counts):
-    """Wait on a Ceph that reports these counts at successive deadlines, and is clean after the last."""
-    left = list(counts)
-    host = MaintenanceHost(ceph={"status": lambda _: {"pgmap": {"misplaced_objects": left.pop(0)}}})
+class Host(MaintenanceHost):
+    passive = False
+
+    async def safeguard(self, argv, **_more):
+        self.passive = argv[0] == "cp"
+
+
+async def wait_with(*counts, seconds=0.01, clock=lambda: 0):
+    """Wait on a Ceph that reports these counts in turn, and is clean after the last. Returns what was told and seen."""
+    left, told, passive = list(counts), [], []
+    host = Host(ceph={"status": lambda _: {"pgmap": {"misplaced_objects": left.pop(0)}}})
+    cluster = replace(cluster_of(golden.topology("triangle"), {"node1": host}), progress=told.append)
 
     async def probe():
+        passive.append(host.passive)
         return "backfilling" if left else ""
 
-    await copying.wait(host, "clean placement groups", probe, seconds=0.01, every=0.001)
-    return left
+    await Copying(cluster, host, "clean placement groups", probe, every=0.001, clock=clock).wait(seconds)
+    return told, [passive[0], passive[-1], host.passive]
 
 
-async def test_it_continues_while_fewer_objects_are_left():
-    assert await wait_with(900, 500, 20) == []
+async def test_it_continues_while_fewer_objects_are_left_and_lets_healing_work_meanwhile():
+    assert await wait_with(900, 500, 20) == ([], [False, True, False])
+
+
+async def test_it_tells_the_time_left():
+    told, _ = await wait_with(900, 800, seconds=60, clock=count(step=60).__next__)
+    assert told == ["Ceph has 900 objects to copy", "Ceph has 800 objects to copy, about 16 min left"]
 
 
 @pytest.mark.parametrize("counts", [(900, 900, 1), (0, 1)])
