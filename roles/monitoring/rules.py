@@ -20,6 +20,12 @@ LOOKBACK = "75s"
 than its quiet first minute and LASTS."""
 
 _LABEL = re.compile(r"<(\w+)>")
+_INSTANCES = (
+    """{{ range $i, $one := printf "max by (name) (max_over_time(meshctl_instance_running{host='%s'}[3m]))" """
+    '$labels.host | query | sortByLabel "name" }}{{ if eq $i 0 }} It ran {{ else if le $i 10 }}, {{ end }}'
+    "{{ if lt $i 10 }}{{ $one.Labels.name }}{{ else if eq $i 10 }}and more{{ end }}{{ end }}"
+)
+"""In Prometheus' template language: the first ten instances that the alert's host ran last."""
 _RECORDED = {
     # No run takes six hours. A Prometheus that has just booted with its host may have no routes yet.
     "meshctl:quiet": "count(max_over_time(meshctl_locked[20s]) == 1 unless sum_over_time(meshctl_locked[7h]) > 6 * 360"
@@ -39,7 +45,15 @@ def alerts(topology: Topology) -> dict[str, dict[str, Any]]:
     """By name. Commands say TOPOLOGY: the file's name differs between operators."""
     template, names = environment(__package__).get_template("alerts.yaml.j2"), [one.name for one in watchers(topology)]
     told = template.render(source="TOPOLOGY", hosts=len(topology.nodes), heals=topology.heals, watchers=names)
-    return dict(yaml.safe_load(told))
+    address = "".join(
+        f'{{{{ if eq $labels.host "{one.name}" }}}}{one.management}{{{{ end }}}}' for one in topology.nodes
+    )
+    found = dict(yaml.safe_load(told))
+    for alert in found.values():
+        alert["risk"] = alert["risk"].replace("<instances>", _INSTANCES)
+        alert["fix"] = alert["fix"].replace("<address>", address)
+        alert["fix"] += " TOPOLOGY is your topology file." if "TOPOLOGY" in alert["fix"] else ""
+    return found
 
 
 def rules(stated: Mapping[str, Mapping[str, Any]], node: Node) -> dict[str, Any]:

@@ -14,6 +14,7 @@ from meshctl.lab.network.netns import call_in
 from meshctl.roles.monitoring.files import SERVICES, unit
 from tests.inbox import Inbox
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import launch_containers
 from tests.lab.test_bootstrap import wait_until_healthy
 from tests.lab.test_healing import NODES, populate, restored, taken_over, without_power
 from tests.lab.test_reboot import reboot
@@ -152,7 +153,9 @@ def test_each_fault_is_told_and_so_is_its_end(lab, inbox, kind):
 
 
 def test_a_host_that_is_down_is_one_message(lab, inbox):
+    launch_containers(lab, web="--target node1")
     calm(lab)
+    time.sleep(30)  # until the exporter has looked, and Prometheus has asked it
     with without_power(lab, "node1"):
         began = time.monotonic()
         print(awaited(inbox, began, ["host-down"]))
@@ -161,6 +164,8 @@ def test_a_host_that_is_down_is_one_message(lab, inbox):
     calm(lab)
     mails = [one.body["Subject"] for one in inbox.received if one.path == "mail" and one.at > began]
     assert mails == ["triangle: node1 does not answer", "triangle: Over: node1 does not answer"]
+    text = next(one.body["text"] for one in inbox.received if one.path == "/hook" and one.at > began)
+    assert ("It ran web\n" in text, "its address is 172.31.0.11)" in text) == (True, True), text
 
 
 def test_reboots_are_no_message(lab, inbox):

@@ -10,6 +10,8 @@ from meshctl.topology import Node, Topology
 
 _MARGIN = (110, 50)
 """Pixels beside and above the middles of hosts."""
+_LABEL = (300, 36)
+"""The width and height that the label of a cable may take on a phone."""
 _BOW = 64.0
 """Pixels between the middles of two cables of the same pair."""
 
@@ -67,7 +69,9 @@ def picture(topology: Topology, cables: Mapping[int, tuple[str, str]], hosts: Ma
     for index, (verdict, label) in cables.items():
         pair = ends[index]
         bow = (ends[:index].count(pair) - (ends.count(pair) - 1) / 2) * _BOW
-        lines.append(Line(str(topology.cables[index]), verdict, label, *_curve(boxes[pair[0]], boxes[pair[1]], bow)))
+        path, x, y = _curve(boxes[pair[0]], boxes[pair[1]], bow)
+        covers = any(abs(x - one.x) < _LABEL[0] and abs(y - one.y) < _LABEL[1] for one in lines)
+        lines.append(Line(str(topology.cables[index]), verdict, label, path, x, y + _LABEL[1] * covers))
     half, low = wide + _MARGIN[0], max(box.y for box in boxes.values()) + 2 * _MARGIN[1]
     return Picture(f"{-half:.0f} {-_MARGIN[1]} {2 * half:.0f} {low:.0f}", tuple(boxes.values()), tuple(lines))
 

@@ -35,6 +35,8 @@ def instances(settings: Settings, daemons: Daemons) -> Iterator[str]:
     for one in (*stranded, *failed):
         yield sample("instance_not_started", 1, name=one)
     running = daemons.run("sh", "-c", expected.PROCESSES).split()
+    for one in (one for one in found.instances if one.member == settings["host"] and one.running):
+        yield sample("instance_running", 1, name=one)
     failed_at_boot = [row[0] for row in daemons.sql(expected.FAILED_AT_BOOT)[0]]
     for one in expected.missing(found, [settings["host"]], running, failed_at_boot):
         yield sample("instance_not_running", 1, name=one)
