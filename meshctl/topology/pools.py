@@ -16,8 +16,10 @@ class PoolSection(Section):
 
     ceph: Name | None = Field(None, description="Ceph's pool for its images; no other storage pool may use it.")
     cephfs: Name | None = Field(None, description="CephFS that holds its volumes, which several instances can share.")
-    driver: Literal["dir", "btrfs", "lvm", "zfs"] | None = Field(
-        None, description="Each host's own: a folder (dir), or a file system or volume group that Incus makes."
+    driver: Literal["dir", "btrfs", "lvm", "zfs", "cephobject"] | None = Field(
+        None,
+        description="Each host's own directory (dir), file system or volume group. Or `cephobject`: a pool for "
+        "`incus storage bucket`, on `ceph.gateway`.",
     )
     source: PoolSource | None = Field(
         None,

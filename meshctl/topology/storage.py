@@ -135,6 +135,10 @@ class GatewaySection(Section):
         """Whether a host has a gateway."""
         return not self.nodes or node in self.nodes
 
+    def endpoint(self, name: str) -> str:
+        """Return the URL of the gateway at a DNS name or address."""
+        return f"{'https' if self.tls else 'http'}://{f'[{name}]' if ':' in name else name}:{self.port}"
+
 
 class Ceph(Section):
     """Ceph's daemons and pools."""

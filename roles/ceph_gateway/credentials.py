@@ -41,8 +41,7 @@ async def credentials(cluster: Cluster, user: str) -> Credentials:
     if gateway.tls and not ((facts := inspect(certificate or "")) and name in facts.names):
         advice = f"Run `meshctl certs renew {topology.source}`, then {bootstrap}."
         raise HostError(node.name, f"its certificate does not name {name}", advice=advice)
-    endpoint = f"{'https' if gateway.tls else 'http'}://{f'[{name}]' if ':' in name else name}:{gateway.port}"
-    return Credentials(endpoint, *keys, ca=ca or "" if gateway.tls else "")
+    return Credentials(gateway.endpoint(name), *keys, ca=ca or "" if gateway.tls else "")
 
 
 async def _keys(host: Host, user: str) -> tuple[str, str]:

@@ -15,7 +15,7 @@ from meshctl.services.storagepools.sources import members_own, source
 from meshctl.topology.pools import MEMBERS_OWN
 
 _PLACES = {"ceph": ("ceph.osd.pool_name", "source"), "cephfs": ("cephfs.path", "source")}
-_DRIVERS = ("dir", "btrfs", "lvm", "zfs")
+_DRIVERS = ("dir", "btrfs", "lvm", "zfs", "cephobject")
 _USUAL = {"ceph.osd.pg_num": "32", "ceph.cluster_name": "ceph", "cephfs.cluster_name": "ceph"}
 """What Incus itself takes."""
 _CHOSEN = MEMBERS_OWN | _USUAL.keys() | {key for keys in _PLACES.values() for key in keys}

@@ -11,7 +11,7 @@ from meshctl.services import unavailable
 from meshctl.services.storagepools import judge, making, wanted
 from meshctl.topology import Node
 
-from . import local
+from . import buckets, local
 
 
 class IncusPoolsRole(Role):
@@ -21,6 +21,11 @@ class IncusPoolsRole(Role):
     summary: ClassVar[str] = "Incus' further storage pools, on every member"
     needs: ClassVar[frozenset[str]] = frozenset({"incus_storage"})
     scope: ClassVar[Scope] = Scope.CLUSTER
+
+    def further_needs(self) -> frozenset[str]:
+        """The gateway, for a pool of buckets."""
+        kinds = {pool.kind for pool in self.topology.incus.storage.values()}
+        return frozenset({"ceph_gateway"} if "cephobject" in kinds else ())
 
     async def foresee(self, cluster: Cluster) -> None:
         """Refuse pools that a host can't have, before the first change."""
@@ -46,4 +51,5 @@ class IncusPoolsRole(Role):
             return []
         listed = incusapi.read(host, incusapi.POOLS, incusapi.pools)
         pools, unusable = await asyncio.gather(listed, unavailable.problems(host, further))
-        return [*(problem for pool in further for problem in judge.pool(host.name, pool, pools)), *unusable]
+        judged = [problem for pool in further for problem in judge.pool(host.name, pool, pools)]
+        return [*judged, *unusable, *await buckets.problems(cluster, further)]

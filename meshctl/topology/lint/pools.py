@@ -22,6 +22,8 @@ def pool_place(topology: Topology) -> Iterator[Hit]:
         stated = [key for key in ("ceph", "cephfs", "driver") if getattr(pool, key)]
         if len(stated) != 1:
             yield where, f"{' and '.join(stated) or 'neither'} stated; state one of ceph, cephfs and driver"
+        elif pool.driver == "cephobject" and (pool.source or pool.nodes):
+            yield where, "a pool for buckets is on `ceph.gateway`; delete `source` and `nodes`"
         elif pool.driver is None and (pool.source or pool.nodes):
             yield where, f"source and nodes are for pools with a driver; this one is on {pool.place('')}"
         else:
@@ -74,6 +76,8 @@ def pool_on_ceph(topology: Topology) -> Iterator[Hit]:
     that was made by hand there, too.
     """
     for name, pool in topology.incus.storage.items():
+        if pool.driver == "cephobject" and topology.ceph.gateway is None:
+            yield (*STORAGE, name, "driver"), "buckets need an S3 gateway; add `ceph: {gateway: {}}`"
         for key, there in (("ceph", topology.ceph.pools), ("cephfs", topology.ceph.filesystems)):
             place = getattr(pool, key)
             if place and place not in there and place != topology.ceph.pool:
