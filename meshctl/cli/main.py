@@ -23,6 +23,7 @@ from meshctl.cli.commands import (
     disk,
     doctor,
     evacuate,
+    extract,
     importing,
     init,
     lab,
@@ -85,7 +86,7 @@ for _command in (
     *(plan.plan, bootstrap.bootstrap, bootstrap.verify, status.status, doctor.doctor, access.access, unlock.unlock),
     *(evacuate.evacuate, evacuate.restore, reboot.reboot, replace.replace, disk.group, add.add, remove.remove),
     *(shutdown.shutdown, upgrade.upgrade, metrics.metrics, alerts.group),
-    *(backup.backup, restore.restore_backup, recover.recover, destroy.destroy),
+    *(backup.backup, restore.restore_backup, extract.extract, recover.recover, destroy.destroy),
     *(certify.certify, certs.group, state.group, lab.group, completion.completion),
 ):
     root.add_command(_command)

@@ -6,7 +6,7 @@ is here may be a secret, so none of it goes through parsers that quote in their 
 
 import base64
 import binascii
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import ClassVar
@@ -61,6 +61,12 @@ class Lost:
     """In an operator's words."""
     restore: Callable[[Cluster], Awaitable[None]]
     """Makes all of it, and overwrites nothing."""
+    differences: Sequence[str] = ()
+    """What a restored cluster does not have as the original had it, each with its reason."""
+
+
+Data = Callable[[Cluster, str, str], AsyncIterator[Piece | str]]
+"""Saves one kind of data. Gets the stamps as `Backup.volumes` does. A text names data that it has to leave out."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -77,8 +83,10 @@ class Backup(Ability):
     """What can only be copied while a daemon is stopped: only on request, and everything runs again at its end."""
     volumes: Callable[[Cluster, str, str], AsyncIterator[Piece]] | None = None
     """Instances' data, on request. Gets the stamps of this archive and of the one that it builds on, if any."""
-    left_out: Callable[[Cluster, bool], Awaitable[list[str]]] | None = None
-    """Names the layer's data that an archive does not hold, with sizes. Is told whether the archive has volumes."""
+    data: Mapping[str, Data] = field(default_factory=dict)
+    """Further data that is saved with the volumes, by the name with which `--without` leaves it out."""
+    left_out: Callable[[Cluster, Collection[str]], Awaitable[list[str]]] | None = None
+    """Names the layer's data that an archive does not hold, with sizes. Gets the kinds in it: "volumes", and `data`."""
     lost: Callable[[Cluster, Sequence[Saved], Sequence[str]], Awaitable[Lost]] | None = None
     """Only looks. Gets a chain of archives, oldest first, and the names that the operator has chosen, if any."""
 

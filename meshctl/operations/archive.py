@@ -12,14 +12,15 @@ import os
 import tarfile
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import asdict, dataclass, field
-from pathlib import Path
+from functools import partial
 from typing import IO, Any, Self
 
 from meshctl.contract.backup import Piece
 from meshctl.errors import MeshctlError, UsageError
 from meshctl.operations.envelope import DamagedError, Envelope
+from meshctl.services.offsite import Location, reading, size_of, writing
 
 LIST = "MANIFEST.json"
 _BLOCK = 512
@@ -59,24 +60,27 @@ class Contents:
 class Archive:
     """An archive being written. `async with` makes a draft beside `path`; `finish` gives it its name."""
 
-    path: Path
+    path: Location
     envelope: Envelope
     members: list[Member] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
+    one_stream: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Keeps the parts of each stream together (`meshctl/services/archived.py`)."""
     _adding: asyncio.Lock = field(default_factory=asyncio.Lock)
     _failure: MeshctlError | None = None
 
     async def __aenter__(self) -> Self:
         self._draft = self.path.with_name(f".{self.path.name}.{os.getpid()}")
+        opened = ExitStack()
         try:
-            descriptor = os.open(self._draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+            sealed = opened.enter_context(writing(self._draft))
         except OSError as error:
             raise UsageError(
                 f"{self.path} can't be written: {error.strerror}", advice="Choose another --out."
             ) from error
-        reading, writing = os.pipe2(os.O_CLOEXEC)
-        self._plain = os.fdopen(writing, "wb", buffering=0)
-        self._thread = threading.Thread(target=self._seal, args=(reading, descriptor), daemon=True)
+        source, sink = os.pipe2(os.O_CLOEXEC)
+        self._plain = os.fdopen(sink, "wb", buffering=0)
+        self._thread = threading.Thread(target=self._seal, args=(source, sealed, opened), daemon=True)
         self._thread.start()
         return self
 
@@ -84,14 +88,12 @@ class Archive:
         if not self._plain.closed:
             self._plain.close()
         await asyncio.to_thread(self._thread.join)
-        self._draft.unlink(missing_ok=True)
+        await asyncio.to_thread(self._draft.unlink, missing_ok=True)
 
-    def _seal(self, reading: int, descriptor: int) -> None:
+    def _seal(self, source: int, sealed: IO[bytes], opened: ExitStack) -> None:
         try:
-            with os.fdopen(reading, "rb") as plain, os.fdopen(descriptor, "wb") as sealed:
+            with os.fdopen(source, "rb") as plain, opened:
                 self.envelope.encrypt(plain, sealed)
-                sealed.flush()
-                os.fsync(sealed.fileno())
         except MeshctlError as error:
             self._failure = error
         except OSError as error:  # what was left to be written when the file was closed
@@ -134,8 +136,11 @@ class Archive:
         await asyncio.to_thread(self._thread.join)
         if self._failure:
             raise self._failure
-        size = self._draft.stat().st_size
-        self._draft.replace(self.path)
+        return await asyncio.to_thread(self._name)
+
+    def _name(self) -> int:
+        size = size_of(self._draft)
+        self._draft.replace(self.path)  # type: ignore[arg-type]  # both are of one kind
         return size
 
 
@@ -151,7 +156,7 @@ def _all(stream: IO[bytes], data: bytes) -> None:
         view = view[stream.write(view) :]
 
 
-def inspect(path: Path, envelope: Envelope, files: dict[str, bytes] | None = None) -> Contents:
+def inspect(path: Location, envelope: Envelope, files: dict[str, bytes] | None = None) -> Contents:
     """Read an archive from end to end, and prove that it is whole. `files` gets all but the compressed ones.
 
     Raises UsageError when it can't be read, SecretsError when it can't be opened, DamagedError when it is damaged.
@@ -170,7 +175,7 @@ def inspect(path: Path, envelope: Envelope, files: dict[str, bytes] | None = Non
     return contents
 
 
-def compressed(path: Path, envelope: Envelope) -> Iterator[tuple[str, bytes]]:
+def compressed(path: Location, envelope: Envelope) -> Iterator[tuple[str, bytes]]:
     """The files that `inspect` leaves out, one at a time. Raises as it does."""
     with _opened(path, envelope) as plain:
         try:
@@ -202,7 +207,7 @@ def _walk(plain: IO[bytes], files: dict[str, bytes] | None) -> tuple[list[Member
     return seen, listed
 
 
-def _contents(path: Path, listed: bytes) -> Contents:
+def _contents(path: Location, listed: bytes) -> Contents:
     try:
         told: dict[str, Any] = json.loads(listed)
         members = tuple(Member(one["name"], one["size"], one["sha256"]) for one in told["members"])
@@ -213,18 +218,21 @@ def _contents(path: Path, listed: bytes) -> Contents:
 
 
 @contextmanager
-def _opened(path: Path, envelope: Envelope) -> Iterator[IO[bytes]]:
+def _opened(path: Location, envelope: Envelope) -> Iterator[IO[bytes]]:
     """What is in it, while a thread decrypts; the thread's error comes first, because it says more."""
     failures: list[MeshctlError] = []
+    opened = ExitStack()
     try:
-        sealed = path.open("rb")
+        size_of(path)  # rclone prints nothing for a missing file on S3, and all files for a directory
+        sealed = opened.enter_context(reading(path))
     except OSError as error:
         raise UsageError(f"{path} can't be read: {error.strerror}") from error
-    reading, writing = os.pipe2(os.O_CLOEXEC)
-    thread = threading.Thread(target=_decrypt, args=(envelope, sealed, writing, path, failures.append), daemon=True)
+    source, sink = os.pipe2(os.O_CLOEXEC)
+    decrypt = partial(envelope.decrypt, sealed, what=str(path))
+    thread = threading.Thread(target=_decrypt, args=(decrypt, opened, sink, failures.append), daemon=True)
     thread.start()
     damage: DamagedError | None = None
-    with os.fdopen(reading, "rb") as plain:
+    with os.fdopen(source, "rb") as plain:
         try:
             yield plain
         except DamagedError as found:
@@ -237,13 +245,12 @@ def _opened(path: Path, envelope: Envelope) -> Iterator[IO[bytes]]:
 
 
 def _decrypt(
-    envelope: Envelope, sealed: IO[bytes], writing: int, path: Path, fail: Callable[[MeshctlError], None]
+    decrypt: Callable[[IO[bytes]], None], opened: ExitStack, sink: int, fail: Callable[[MeshctlError], None]
 ) -> None:
-    with sealed, os.fdopen(writing, "wb") as plain:
-        try:
-            envelope.decrypt(sealed, plain, str(path))
-            plain.flush()
-        except MeshctlError as error:
-            fail(error)
-        except BrokenPipeError:
-            return
+    try:
+        with os.fdopen(sink, "wb") as plain, opened:
+            decrypt(plain)
+    except MeshctlError as error:
+        fail(error)
+    except BrokenPipeError:  # the reader has seen enough
+        return

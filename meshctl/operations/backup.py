@@ -1,16 +1,16 @@
 """`backup`: every layer's pieces into one archive, of a cluster that continues to work or of what is left of it."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import asdict, dataclass, replace
-from pathlib import Path
 from typing import Any
 
 from meshctl.contract.ability import OnHost
-from meshctl.contract.backup import Backup, Piece, piece
+from meshctl.contract.backup import Backup, Data, Piece, piece
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import Layer, layers
 from meshctl.engine.events import Report, Step
 from meshctl.engine.executor import Executor
 from meshctl.engine.plan import Plan
@@ -21,6 +21,8 @@ from meshctl.operations.archive import Archive, Contents, inspect
 from meshctl.operations.envelope import Envelope
 from meshctl.operations.operation import Operation, Session
 from meshctl.services import series
+from meshctl.services.offsite import Location
+from meshctl.services.passive import passive
 from meshctl.services.series import Entry
 from meshctl.topology import Node
 from meshctl.topology.standalone import standalone
@@ -32,12 +34,14 @@ Ask = Callable[[Node, Host, Cluster], AsyncIterator[Piece]]
 class BackupCluster(Operation):
     """One backup; afterwards it knows what is in it."""
 
-    path: Path
+    path: Location
     envelope: Envelope
     standstill: bool = False
     """Whether daemons may be stopped, one host's at a time, for what can't be copied otherwise."""
     volumes: Entry | None = None
     """Its place among the archives with instances' data, if it is to be one."""
+    without: Collection[str] = ()
+    """The kinds of data that an archive with volumes leaves out."""
     contents: Contents | None = None
     size: int = 0
 
@@ -49,9 +53,12 @@ class BackupCluster(Operation):
         cluster = session.cluster
         source = cluster.topology.source
         reached = [node for node in cluster.topology.nodes if node.name in cluster.hosts]
-        async with Archive(self.path, self.envelope) as archive:
+        reading = passive(cluster) if self.volumes and not self.standstill else nullcontext()
+        async with reading, Archive(self.path, self.envelope) as archive:
             await archive.add(piece(f"topology/{source.name}", standalone(source).encode()))
-            steps = collecting(session.roles, reached, archive, standstill=self.standstill, volumes=self.volumes)
+            steps = collecting(
+                session.roles, reached, archive, standstill=self.standstill, volumes=self.volumes, without=self.without
+            )
             report = await Executor(Plan(steps), cluster, session.emit).run()
             if report.interrupted:
                 return report
@@ -62,7 +69,8 @@ class BackupCluster(Operation):
         if self.volumes:
             series.record_size(self.path.parent, self.volumes)
         if self.envelope.opens:
-            await asyncio.to_thread(inspect, self.path, self.envelope)
+            async with passive(cluster) if self.volumes else nullcontext():
+                await asyncio.to_thread(inspect, self.path, self.envelope)
         return report
 
     def as_json(self) -> dict[str, Any]:
@@ -79,7 +87,13 @@ class BackupCluster(Operation):
 
 
 def collecting(
-    roles: Sequence[Role], nodes: Sequence[Node], archive: Archive, *, standstill: bool, volumes: Entry | None = None
+    roles: Sequence[Role],
+    nodes: Sequence[Node],
+    archive: Archive,
+    *,
+    standstill: bool,
+    volumes: Entry | None = None,
+    without: Collection[str] = (),
 ) -> list[Step]:
     """All layers' pieces from all hosts that were reached, at the same time; what needs a standstill comes last."""
 
@@ -100,22 +114,47 @@ def collecting(
             together += [step(layer.name, "own", node, has.own) for node in nodes]
         if has.volumes and volumes:
             together.append(step(layer.name, "volumes", nodes[0], _since(has.volumes, volumes)))
-        if has.left_out:
-            together.append(of_layer(layer.name, "left out", nodes[0], _naming(has.left_out, archive, volumes)))
+        together += _data_steps(layer, nodes[0], archive, volumes, without)
         if has.standstill and standstill:
             last.append(step(layer.name, "standstill", nodes[-1], _of_cluster(has.standstill)))
     return in_turn(together, last)
+
+
+def _data_steps(
+    layer: Layer[Backup], node: Node, archive: Archive, volumes: Entry | None, without: Collection[str]
+) -> Iterator[Step]:
+    """Yield a step for each further kind of data, and one that names what is left out."""
+    has, included = layer.offers, []
+    if volumes:
+        included = ["volumes", *(kind for kind in has.data if kind not in without)]
+        yield from (
+            of_layer(layer.name, kind, node, _saving(has.data[kind], archive, volumes)) for kind in included[1:]
+        )
+    if has.left_out:
+        yield of_layer(layer.name, "left out", node, _naming(has.left_out, archive, included))
 
 
 def _through_any(shared: Callable[[Host, Cluster], AsyncIterator[Piece]]) -> Ask:
     return lambda _node, host, cluster: shared(host, cluster)
 
 
+def _saving(data: Data, archive: Archive, entry: Entry) -> OnHost:
+    async def save(_node: Node, _host: Host, cluster: Cluster) -> None:
+        async with archive.one_stream:
+            async for one in data(cluster, entry.stamp, entry.base):
+                if isinstance(one, str):
+                    archive.left_out.append(one)
+                else:
+                    await archive.add(one)
+
+    return save
+
+
 def _naming(
-    left_out: Callable[[Cluster, bool], Awaitable[list[str]]], archive: Archive, volumes: Entry | None
+    left_out: Callable[[Cluster, Collection[str]], Awaitable[list[str]]], archive: Archive, included: Collection[str]
 ) -> OnHost:
     async def name(_node: Node, _host: Host, cluster: Cluster) -> None:
-        archive.left_out.extend(await left_out(cluster, volumes is not None))
+        archive.left_out.extend(await left_out(cluster, included))
 
     return name
 

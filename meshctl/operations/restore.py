@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from meshctl.contract.backup import Backup, Lost, Saved
@@ -17,6 +16,7 @@ from meshctl.operations.archive import Contents, compressed, inspect
 from meshctl.operations.envelope import DamagedError, Envelope
 from meshctl.operations.operation import Operation, Session, Steps
 from meshctl.services import series
+from meshctl.services.offsite import Location
 
 
 @dataclass
@@ -26,6 +26,8 @@ class RestoreBackup(Operation):
     chain: Sequence[Saved]
     only: Sequence[str] = ()
     lacking: list[str] = field(default_factory=list)
+    differences: list[str] = field(default_factory=list)
+    """What is not as in the cluster that was backed up."""
 
     async def run(self, session: Session) -> Report:
         """Look again, now that the hosts are locked, and restore one layer after the other."""
@@ -33,6 +35,9 @@ class RestoreBackup(Operation):
         lost, first = await self.survey(session.cluster, notes.append), session.cluster.topology.nodes[0]
         steps = in_turn(*(of_layer(name, "restore", first, for_cluster(one.restore)) for name, one in lost.items()))
         report = await Steps(steps).run(session)
+        self.differences = [
+            line for one in lost.values() if one.what and report.ok and not self.only for line in one.differences
+        ]
         return replace(report, notes=(*notes, *report.notes))
 
     async def survey(self, cluster: Cluster, note: Callable[[str], None]) -> dict[str, Lost]:
@@ -44,30 +49,35 @@ class RestoreBackup(Operation):
 
     def as_json(self) -> dict[str, Any]:
         """What the run set out to make."""
-        return {"lacking": self.lacking}
+        return {"lacking": self.lacking, "differences": self.differences}
 
 
-def opened(path: Path, envelope: Envelope) -> tuple[Contents, Saved]:
+def opened(path: Location, envelope: Envelope) -> tuple[Contents, Saved]:
     """An archive, read from end to end. Raises as `inspect` does."""
     files: dict[str, bytes] = {}
     return inspect(path, envelope, files), Saved(files, partial(_parts, path, envelope))
 
 
-def bases(path: Path, contents: Contents, envelope: Envelope) -> list[Saved]:
+def bases(path: Location, contents: Contents, envelope: Envelope) -> list[Saved]:
     """Those that an archive builds on, oldest first. Raises DamagedError when one isn't beside it."""
+    return [saved for _, saved in base_files(path, contents, envelope)]
+
+
+def base_files(path: Location, contents: Contents, envelope: Envelope) -> list[tuple[Location, Saved]]:
+    """Return the same with their files."""
     if not contents.base:
         return []
     if entry := series.entries(path.parent, contents.cluster).get(contents.base):
         before, saved = opened(file := path.with_name(entry.name), envelope)
         if before.stamp == contents.base:
-            return [*bases(file, before, envelope), saved]
+            return [*base_files(file, before, envelope), (file, saved)]
     raise DamagedError(
         f"{path} builds on {contents.cluster}-{contents.base}.*.tar.age, which is not beside it",
         advice="Put that archive there under its own name, or take an earlier one.",
     )
 
 
-async def _parts(path: Path, envelope: Envelope) -> AsyncIterator[tuple[str, bytes]]:
+async def _parts(path: Location, envelope: Envelope) -> AsyncIterator[tuple[str, bytes]]:
     files = compressed(path, envelope)
     while one := await asyncio.to_thread(next, files, None):
         yield one

@@ -87,6 +87,10 @@ TOOLS = ("iperf3", "tcpdump")
 """`certify` measures throughput with the first, and advice about the uplink uses the second."""
 GATEWAY = ("radosgw",)
 """For hosts of clusters with object storage."""
+FUSE, BOTO = "ceph-fuse", "python3-boto3"
+"""Backups read CephFS with the first, and S3 with the second."""
+RCLONE = "rclone"
+"""For hosts whose timer writes backups to S3 or SFTP."""
 MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager")
 """For hosts of clusters that look at themselves."""
 ZABBIX = ("zabbix-agent2",)

@@ -9,9 +9,9 @@ NAME-STAMP.after-STAMP.tar.age   what has changed in them since that one
 import re
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from pathlib import Path
 
 from meshctl.errors import MeshctlError
+from meshctl.services.offsite import Location, reading, size_of
 
 LONGEST = 7
 """Archives in a chain: one that is damaged takes all later ones with it."""
@@ -47,13 +47,13 @@ def now() -> str:
     return f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
 
 
-def entries(folder: Path, cluster: str) -> dict[str, Entry]:
+def entries(folder: Location, cluster: str) -> dict[str, Entry]:
     """By stamp, oldest first."""
-    found = (_NAME.fullmatch(file.name) for file in sorted(folder.glob("*.tar.age")))
+    found = map(_NAME.fullmatch, sorted(file.name for file in folder.glob("*.tar.age")))
     return {one[2]: Entry(cluster, one[2], bool(one[3]), one[4] or "") for one in found if one and one[1] == cluster}
 
 
-def following(folder: Path, cluster: str) -> Entry:
+def following(folder: Location, cluster: str) -> Entry:
     """The next archive with volumes: it builds on the newest, while that one's chain is whole and not too long."""
     there = entries(folder, cluster)
     newest = max((stamp for stamp, one in there.items() if one.volumes), default="")
@@ -62,31 +62,42 @@ def following(folder: Path, cluster: str) -> Entry:
     return Entry(cluster, now(), volumes=True, base=newest if whole else "")
 
 
-def record_size(folder: Path, entry: Entry) -> None:
+def record_size(folder: Location, entry: Entry) -> None:
     """Record the size of an archive that was just written. Raises MeshctlError when that fails."""
     try:
-        (folder / entry.size_record).write_text(f"{(folder / entry.name).stat().st_size}\n")
+        (folder / entry.size_record).write_text(f"{size_of(folder / entry.name)}\n")
     except OSError as error:
         raise MeshctlError(f"{folder / entry.size_record} cannot be written: {error.strerror}") from error
 
 
-def _looks_intact(folder: Path, entry: Entry) -> bool:
+def _looks_intact(folder: Location, entry: Entry) -> bool:
     """Check what can be checked without the key. Archives of earlier releases have no record of their size."""
     archive, record = folder / entry.name, folder / entry.size_record
     try:
-        with archive.open("rb") as stream:
+        with reading(archive) as stream:
             encrypted = stream.read(len(_AGE)) == _AGE
-        return encrypted and (not record.exists() or record.read_bytes().strip() == b"%d" % archive.stat().st_size)
+        return encrypted and (not record.exists() or record.read_bytes().strip() == b"%d" % size_of(archive))
     except OSError:  # a new full archive depends on nothing
         return False
 
 
-def surplus(folder: Path, cluster: str, keep: int) -> list[Path]:
+def surplus(folder: Location, cluster: str, keep: int) -> list[Location]:
     """All but the newest ones and those that they build on."""
     there = entries(folder, cluster)
     needed = {one for stamp in list(there)[-keep:] for one in _chain(there, stamp)}
     files = (folder / name for one in there.values() if one not in needed for name in (one.name, one.size_record))
     return [file for file in files if file.exists()]
+
+
+def prune(folder: Location, cluster: str, keep: int) -> list[Location]:
+    """Delete the surplus archives, newest first, so that an interruption leaves whole chains. Returns the files."""
+    files = surplus(folder, cluster, keep)[::-1]
+    for file in files:
+        try:
+            file.unlink()
+        except OSError as error:
+            raise MeshctlError(f"{file} cannot be deleted: {error.strerror}") from error
+    return files
 
 
 def _chain(there: dict[str, Entry], stamp: str) -> list[Entry]:

@@ -40,7 +40,8 @@ def wanted(topology: Topology, release: Distribution) -> tuple[str, ...]:
     """All packages of a host, in a stable order."""
     drivers = {pool.kind for pool in topology.incus.storage.values()}
     tools = {package for driver in drivers for package in distributions.POOLS.get(driver, ())}
-    gateway = distributions.GATEWAY if topology.ceph.gateway else ()
+    gateway = (*distributions.GATEWAY, distributions.BOTO) if topology.ceph.gateway else ()
+    tools |= {distributions.FUSE} if topology.ceph.filesystems else set()
     machines = release.machines if topology.incus.virtual_machines else ()
     return tuple(
         sorted({*release.packages, *topology.packages.extra, *tools, *gateway, *machines, *distributions.TOOLS})
@@ -48,8 +49,9 @@ def wanted(topology: Topology, release: Distribution) -> tuple[str, ...]:
 
 
 def essential(packages: Sequence[str], topology: Topology) -> list[str]:
-    """Leave out the tools and the packages for virtual machines: a cluster of an earlier version works without them."""
-    optional = {*distributions.TOOLS, *(() if topology.vm_disks else distributions.MACHINES)}
+    """Leave out the packages for tools, backups and virtual machines: a cluster of an earlier version lacks them."""
+    optional = {*distributions.TOOLS, distributions.FUSE, distributions.BOTO}
+    optional |= set(() if topology.vm_disks else distributions.MACHINES)
     return [package for package in packages if package in topology.packages.extra or package not in optional]
 
 
@@ -74,6 +76,12 @@ def missing(packages: Sequence[str], listing: str) -> list[str]:
     rows = [line.split("\t") for line in listing.splitlines()]
     installed = {row[0] for row in rows if row[1:3] == ["installed", "ok"]}
     return [package for package in packages if package not in installed]
+
+
+async def installed(host: Host, package: str) -> bool:
+    """Return whether the host has a package."""
+    told = await host.query(["dpkg-query", "-W", "-f", "${db:Status-Status}", package], ok=(0, 1))
+    return told.stdout == "installed"
 
 
 async def install(

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from meshctl.topology.model import Topology
+from meshctl.topology.timers import BackupTimer
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +40,8 @@ def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]
         for name, endpoint in (("ntfy", monitoring.ntfy), ("webhook", monitoring.webhook)):
             yield ("monitoring", name, "url_file"), endpoint.url_file if endpoint else None
         yield ("monitoring", "zabbix", "secret"), monitoring.zabbix.secret if monitoring.zabbix else None
+    backup = topology.timers.get("backup")
+    yield ("backup", "rclone_config"), backup.rclone_config if isinstance(backup, BackupTimer) else None
     yield ("ups", "secret"), topology.ups.secret if topology.ups else None
 
 

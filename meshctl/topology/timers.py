@@ -7,7 +7,7 @@ from typing import Literal, get_args
 from pydantic import Field
 
 from meshctl.topology.section import Section
-from meshctl.topology.values import Folder, Window
+from meshctl.topology.values import Destination, Window
 
 SSH = 9486
 """The port on the loopbacks by which the hosts' own runs log in."""
@@ -62,6 +62,22 @@ class RebootTimer(Timer):
 class BackupTimer(Timer):
     """One host writes a backup, encrypted to `secrets.age_recipients` (docs/operations/timers.md)."""
 
-    to: Folder = Field(description="A folder that you have mounted on the hosts from outside of the cluster.")
+    to: Destination = Field(
+        description="`rclone:REMOTE:PATH` for S3 or SFTP, or a directory that is mounted on the hosts from outside."
+    )
+    rclone_config: str | None = Field(
+        None,
+        min_length=1,
+        max_length=255,
+        description="rclone's configuration with that remote: a file beside this one.",
+    )
     keep: int = Field(14, ge=1, le=10000, description="How many archives stay there, with those that they build on.")
-    volumes: bool = Field(default=False, description="Also the data of instances and volumes on Ceph.")
+    volumes: bool = Field(default=False, description="Also the data: instances, volumes, images, CephFS and S3.")
+    without: list[Literal["local", "images", "cephfs", "s3"]] = Field(
+        default_factory=list, max_length=4, description="With `volumes`: the kinds of data to leave out."
+    )
+
+    @property
+    def remote(self) -> bool:
+        """Whether the archives go to a remote of rclone."""
+        return not self.to.startswith("/")

@@ -112,10 +112,12 @@ PoolSource = Annotated[
     StringConstraints(pattern=r"^(/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+$", max_length=255),
     _like("a disk like /dev/disk/by-id/… or a folder like /srv/fast"),
 ]
-Folder = Annotated[
+REMOTE = r"rclone:[A-Za-z0-9_][A-Za-z0-9_.-]*:[^\x00-\x1f]*"
+"""A remote of rclone's configuration, and a path on it."""
+Destination = Annotated[
     str,
-    StringConstraints(pattern=r"^(/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+/?$", max_length=255),
-    _like("a folder like /mnt/nas"),
+    StringConstraints(pattern=rf"^((/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+/?|{REMOTE})$", max_length=255),
+    _like("a directory like /mnt/nas, or a remote like rclone:nas:backups"),
 ]
 _TIME = "([01][0-9]|2[0-3]):[0-5][0-9]"
 Window = Annotated[str, StringConstraints(pattern=f"^{_TIME}-{_TIME}$"), _like("hours like 02:00-05:00")]

@@ -1,17 +1,101 @@
-"""A backup does not hold the files in CephFS, and says so."""
+"""The files in CephFS into an archive and back, through ceph-fuse and tar on a host."""
 
-from meshctl.contract.backup import Backup
+import json
+from collections.abc import AsyncIterator, Collection, Sequence
+from functools import partial
+from pathlib import Path
+
+from meshctl.contract.backup import Backup, Lost, Piece, Saved
 from meshctl.contract.cluster import Cluster
+from meshctl.errors import CommandError, HostsError, RefusedError
+from meshctl.host.base import Host
+from meshctl.services import archived, restoring
 from meshctl.services.ceph_usage import size, stored
+from meshctl.services.distributions import FUSE
+from meshctl.services.restoring import CEPHFS
+from meshctl.services.software import installed
 from meshctl.topology.cephpools import filesystem_pools
 
+DIFFERENCES = (
+    "CephFS has no snapshots, quotas or layouts of directories, because tar does not see them.",
+    "Ceph has a new identity and new keys, so clients outside of Incus need a new ceph.conf and keyring.",
+)
+_SCRIPT = Path(__file__).with_name("files.sh").read_text()
+_MOUNT = 330.0
+"""Seconds after which ceph-fuse itself gives up (`client_mount_timeout`), and a few more."""
 
-async def left_out(cluster: Cluster, _volumes: bool) -> list[str]:  # noqa: FBT001  (a callback's argument)
+
+def _command(*words: str) -> list[str]:
+    return [
+        "unshare",
+        "--mount",
+        "--pid",
+        "--fork",
+        "--mount-proc",
+        "--kill-child",
+        "bash",
+        "-c",
+        _SCRIPT,
+        "bash",
+        *words,
+    ]
+
+
+async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece | str]:
+    """Save each file system from a snapshot, where it allows them. One that fails does not keep the others out."""
+    filesystems, host = cluster.topology.ceph.filesystems, next(iter(cluster.hosts.values()))
+    if filesystems and not await installed(host, FUSE):
+        for line in await left_out(cluster, ()):
+            yield f"{line}: {host.name} lacks {FUSE}, which bootstrap installs"
+        return
+    failures = []
+    for name, section in filesystems.items():
+        argv = _command("save", name, json.dumps(section.snapshots))
+        try:
+            async for one in archived.changes(host, f"{CEPHFS}/{name}", argv, stamp, base):
+                yield one
+        except CommandError as error:
+            failures.append(error)
+    if failures:
+        raise HostsError(failures)
+
+
+async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
     """Name each file system with its size."""
-    names = cluster.topology.ceph.filesystems
+    names = () if CEPHFS in included else cluster.topology.ceph.filesystems
     used = await stored(next(iter(cluster.hosts.values()))) if names else {}
     pools = {name: filesystem_pools(cluster.topology, name)[1].name for name in names}
     return [f"the files in the CephFS {name} ({size(used.get(pool, 0))})" for name, pool in pools.items()]
 
 
-BACKUP = Backup(left_out=left_out)
+async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) -> Lost:
+    """Find the file systems of the archive that have no files now, or whose restore was interrupted."""
+    host, lacking = cluster.leader, []
+    saved = [one.partition("/")[2] for one in archived.directories(chain[-1], f"{CEPHFS}/")]
+    for name in restoring.chosen(CEPHFS, saved, only):
+        archived.first(chain, f"{CEPHFS}/{name}")
+        if name not in cluster.topology.ceph.filesystems:
+            cluster.note(f"the CephFS {name} is not restored: add it to `ceph.filesystems`, and run bootstrap")
+        elif await _is_empty(host, name) or name in await restoring.unfinished(host, CEPHFS):
+            lacking.append(name)
+        else:
+            cluster.note(f"the CephFS {name} has files, and is not overwritten: `meshctl extract` gets single ones")
+    return Lost([f"files of the CephFS {name}" for name in lacking], partial(_restore, chain, lacking), DIFFERENCES)
+
+
+async def _is_empty(host: Host, name: str) -> bool:
+    if not await installed(host, FUSE):
+        raise RefusedError(host.name, f"restoring a CephFS needs {FUSE}", advice="Run bootstrap: it installs it.")
+    return not (await host.query(_command("first", name), timeout=_MOUNT)).stdout
+
+
+async def _restore(chain: Sequence[Saved], names: Sequence[str], cluster: Cluster) -> None:
+    async def load(name: str, stream: archived.Stream) -> None:
+        await cluster.leader.send(_command("load", name), stream.with_removed(), reason=f"the files of {name}")
+
+    async with restoring.marked(cluster.leader, CEPHFS, names):
+        await archived.replay(chain, {f"{CEPHFS}/{name}": partial(load, name) for name in names})
+
+
+# Incus creates the directories of its volumes, and refuses those that exist.
+BACKUP = Backup(uses=frozenset({"incus"}), data={CEPHFS: save}, left_out=left_out, lost=lost)

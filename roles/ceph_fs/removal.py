@@ -3,6 +3,7 @@
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.host.base import Host
+from meshctl.services.archived import LISTINGS
 from meshctl.services.removal import erase, present, stop
 from meshctl.topology import Node
 
@@ -21,7 +22,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     if made := await present(host, folder(node)):
         reason = "the cluster is being destroyed"
         await stop(host, "ceph-mds.target", "ceph-mds@*", reason=reason)
-        await erase(host, *made, reason=reason)
+        await erase(host, LISTINGS, *made, reason=reason)
 
 
 REMOVAL = Removal(holdings=holdings, remove=remove)

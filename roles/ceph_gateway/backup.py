@@ -1,17 +1,177 @@
-"""A backup does not hold the object storage, and says so."""
+"""S3 users, buckets and objects into an archive and back, through the gateway of a host (`objects.py`)."""
 
-from meshctl.contract.backup import Backup
+import json
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from meshctl.contract.backup import Backup, Lost, Piece, Saved, piece
 from meshctl.contract.cluster import Cluster
+from meshctl.errors import CommandError, HostError, HostsError, RefusedError
+from meshctl.host.base import Host
+from meshctl.services import archived, restoring
 from meshctl.services.ceph_usage import size, stored
+from meshctl.services.distributions import BOTO
+from meshctl.services.parsing import parse_output, parser
+from meshctl.services.restoring import S3
+from meshctl.services.software import installed
+from meshctl.services.tls import CA
 from meshctl.topology.cephpools import BUCKETS
 
+from . import parse
+from .objects import OWN_USERS
+from .users import LIST
 
-async def left_out(cluster: Cluster, _volumes: bool) -> list[str]:  # noqa: FBT001  (a callback's argument)
+FILE = f"{S3}.json"
+DIFFERENCES = (
+    "S3 objects have the time of the restore, and large ones another ETag, because they are uploaded again.",
+    "S3 objects have no earlier versions, tags, locks or ACLs of their own, because only their content is saved.",
+)
+_PROGRAM = Path(__file__).with_name("objects.py").read_text()
+_STATS = ("radosgw-admin", "bucket", "stats")
+_SECONDS = 900.0
+
+
+@dataclass(frozen=True, slots=True)
+class Gateway:
+    """The host that runs `objects.py`, and the way to its gateway."""
+
+    host: Host
+    endpoint: str
+    ca: str
+
+    def command(self, *words: str) -> list[str]:
+        """Return the command for a verb."""
+        return ["python3", "-c", _PROGRAM, self.endpoint, self.ca, *words]
+
+    async def change(self, *words: str, given: object, reason: str) -> None:
+        """Run a verb that reads JSON."""
+        await self.host.run(self.command(*words), stdin=json.dumps(given).encode(), reason=reason, timeout=_SECONDS)
+
+
+def _gateway(cluster: Cluster) -> Gateway | None:
+    """Raises HostError when no host with a gateway was reached."""
+    section = cluster.topology.ceph.gateway
+    if section is None:
+        return None
+    nodes = [node for node in cluster.topology.nodes if section.on(node.name)]
+    node = next((one for one in nodes if one.name in cluster.hosts), None)
+    if node is None:
+        raise HostError(nodes[0].name, "no host with an S3 gateway answers", advice="Switch one on.")
+    return Gateway(cluster.host(node), section.endpoint(str(node.loopback)), CA if section.tls else "")
+
+
+async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece | str]:
+    """Save users, settings and objects. A bucket that fails does not keep the others out."""
+    if (gateway := _gateway(cluster)) is None:
+        return
+    if not await installed(gateway.host, BOTO):
+        yield f"{(await left_out(cluster, ()))[0]}: {gateway.host.name} lacks {BOTO}, which bootstrap installs"
+        return
+    described, failures = b"".join([one async for one in gateway.host.receive(gateway.command("describe"))]), []
+    yield piece(FILE, described)
+    for name, bucket in json.loads(described)["buckets"].items():
+        if "/" in name:
+            yield f"the S3 bucket {name}, which belongs to a tenant of the gateway ({size(bucket['size'])})"
+            continue
+        if bucket["versions"] > 0:
+            yield f"earlier versions of the objects in the S3 bucket {name} ({size(bucket['versions'])})"
+        try:
+            async for one in archived.changes(gateway.host, f"{S3}/{name}", gateway.command("save", name), stamp, base):
+                yield one
+        except CommandError as error:
+            failures.append(error)
+    if failures:
+        raise HostsError(failures)
+
+
+async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
     """Name the objects with their size, and the keys, which a new cluster creates anew."""
-    if cluster.topology.ceph.gateway is None:
+    if cluster.topology.ceph.gateway is None or S3 in included:
         return []
     used = await stored(next(iter(cluster.hosts.values())))
     return [f"the S3 objects ({size(used.get(BUCKETS, 0))}) and the keys of the S3 users"]
 
 
-BACKUP = Backup(left_out=left_out)
+async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) -> Lost:
+    """Find the users that are missing, and the buckets that are missing or empty.
+
+    Existing users get their old keys back only where no bucket exists: elsewhere a key may have been revoked.
+    """
+    saved = json.loads(chain[-1].files.get(FILE, b'{"users": {}, "buckets": {}}'))
+    names = restoring.chosen(S3, [one.partition("/")[2] for one in archived.directories(chain[-1], f"{S3}/")], only)
+    users = {name: one for name, one in saved["users"].items() if not only or _owns(name, names, saved["buckets"])}
+    if not (users or names) or (gateway := _gateway(cluster)) is None:
+        if users or names:
+            cluster.note("the S3 users and buckets are not restored: add `ceph.gateway`, and run bootstrap")
+        return Lost((), _nothing)
+    host = gateway.host
+    if not await installed(host, BOTO):
+        raise RefusedError(host.name, f"restoring S3 needs {BOTO}", advice="Run bootstrap: it installs it.")
+    counts = parse_output(host.name, _STATS, _counts, (await host.query(_STATS, timeout=_SECONDS)).stdout)
+    there = parse_output(host.name, LIST, parse.users, (await host.query(LIST)).stdout)
+    users = {name: one for name, one in users.items() if name not in there or not counts}
+    buckets = _lacking(
+        cluster, {name: saved["buckets"][name] for name in names}, counts, await _begun(host, chain, names)
+    )
+    what = [*(f"keys of the S3 user {name}" for name in users), *(f"S3 bucket {name}" for name in buckets)]
+    return Lost(what, partial(_restore, chain, users, "keep" if counts else "add", buckets), DIFFERENCES)
+
+
+def _owns(user: str, names: Sequence[str], buckets: Mapping[str, Any]) -> bool:
+    return any(buckets[name]["owner"] == user for name in names)
+
+
+async def _begun(host: Host, chain: Sequence[Saved], names: Sequence[str]) -> set[str]:
+    """Return the buckets whose restore was interrupted. Raises UsageError for one that the chain has only in part."""
+    for name in names:
+        archived.first(chain, f"{S3}/{name}")
+    return await restoring.unfinished(host, S3)
+
+
+def _lacking(
+    cluster: Cluster, saved: Mapping[str, Any], counts: Mapping[str, int], begun: Collection[str]
+) -> dict[str, Any]:
+    lacking = {
+        name: one
+        for name, one in saved.items()
+        if name in begun or name not in counts or (one["size"] and not counts[name])
+    }
+    if kept := [name for name in saved if name not in lacking and counts[name]]:
+        cluster.note(f"S3 buckets that have objects, and are not overwritten: {', '.join(kept)}")
+    return lacking
+
+
+@parser
+def _counts(output: str) -> dict[str, int]:
+    """Parse `bucket stats` into the number of objects in each of the owner's buckets."""
+    owned = (one for one in json.loads(output) if one["owner"] not in OWN_USERS and not one["tenant"])
+    return {one["bucket"]: one["usage"].get("rgw.main", {}).get("num_objects", 0) for one in owned}
+
+
+async def _nothing(_cluster: Cluster) -> None:
+    return
+
+
+async def _restore(
+    chain: Sequence[Saved], users: Mapping[str, Any], keys: str, buckets: Mapping[str, Any], cluster: Cluster
+) -> None:
+    if not (users or buckets) or (gateway := _gateway(cluster)) is None:
+        return
+
+    async def load(name: str, stream: archived.Stream) -> None:
+        await gateway.host.send(gateway.command("load", name), stream.with_removed(), reason=f"the objects of {name}")
+
+    await gateway.change("users", keys, given=users, reason="clients keep their S3 keys")
+    async with restoring.marked(gateway.host, S3, buckets):
+        for name, bucket in buckets.items():
+            await gateway.change("create", name, given=bucket, reason=f"the cluster lacks the S3 bucket {name}")
+        await archived.replay(chain, {f"{S3}/{name}": partial(load, name) for name in buckets})
+        for name, bucket in buckets.items():
+            await gateway.change("configure", name, given=bucket, reason=f"the settings of the S3 bucket {name}")
+
+
+# Incus creates its own buckets and their users, and refuses those that exist.
+BACKUP = Backup(uses=frozenset({"incus"}), data={S3: save}, left_out=left_out, lost=lost)

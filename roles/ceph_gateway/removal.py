@@ -3,6 +3,7 @@
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.host.base import Host
+from meshctl.services.archived import LISTINGS
 from meshctl.services.removal import erase, give_back, present, stop
 from meshctl.topology import Node
 
@@ -22,7 +23,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         reason = "the cluster is being destroyed"
         await stop(host, "ceph-radosgw.target", service(node), reason=reason)
         await give_back(host, [drop_in(node)], reason=reason)  # also where the topology has no gateways any more
-        await erase(host, *made, reason=reason)  # last: by these an interrupted run is continued
+        await erase(host, LISTINGS, *made, reason=reason)  # last: by these an interrupted run is continued
 
 
 REMOVAL = Removal(holdings=holdings, remove=remove)

@@ -13,6 +13,7 @@ from meshctl.topology import Node
 
 from .census import HOME
 from .saved import catalog
+from .saved.exports import IMAGES, LOCAL, exports, images
 from .saved.lacking import lost
 from .saved.left_out import left_out
 from .saved.volumes import volumes
@@ -26,7 +27,7 @@ async def shared(host: Host, cluster: Cluster) -> AsyncIterator[Piece]:
     """The database that all members share. Needs a quorum."""
     del cluster
     yield await output(host, "incus/global.sql", [*_SQL, "global", ".dump"], seconds=_LEADERLESS)
-    yield piece(catalog.FILE, catalog.encode(await catalog.look(host)))
+    yield piece(catalog.FILE, catalog.encode(await catalog.with_snapshots(host, await catalog.look(host))))
 
 
 async def own(node: Node, host: Host, cluster: Cluster) -> AsyncIterator[Piece]:
@@ -38,4 +39,6 @@ async def own(node: Node, host: Host, cluster: Cluster) -> AsyncIterator[Piece]:
         yield one
 
 
-BACKUP = Backup(shared=shared, own=own, volumes=volumes, left_out=left_out, lost=lost)
+BACKUP = Backup(
+    shared=shared, own=own, volumes=volumes, data={LOCAL: exports, IMAGES: images}, left_out=left_out, lost=lost
+)

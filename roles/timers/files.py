@@ -13,6 +13,7 @@ from meshctl.topology.timers import SSH
 FOLDER = "/usr/local/lib/meshctl/timers"
 PROGRAM = f"{FOLDER}/program"
 TOPOLOGY = f"{FOLDER}/topology.yaml"
+RCLONE_CONFIG = f"{FOLDER}/rclone.conf"
 SSH_CONFIG = f"{FOLDER}/ssh_config"
 STATE = "/var/lib/meshctl-timers"
 KEY = "/etc/ssh/ssh_host_ed25519_key"

@@ -8,9 +8,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from meshctl.errors import LockedError
+from meshctl.errors import LockedError, MeshctlError
 from meshctl.services import series, tls
-from meshctl.services.onhost import Daemons, operated
+from meshctl.services.offsite import Location, location
+from meshctl.services.onhost import Daemons, lock_is_held
 from meshctl.topology import Topology
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
 
@@ -60,7 +61,7 @@ class Jobs:
     host: str
     daemons: Daemons
     command: Callable[..., dict[str, Any]] = meshctl
-    busy: Callable[[], bool] = operated
+    busy: Callable[[], bool] = lock_is_held
 
     def run(self, timer: Timer, done: tuple[str, ...]) -> Outcome | None:
         """None: what is left is for another host. `done`: from the earlier tries in this window."""
@@ -90,16 +91,24 @@ class Jobs:
 
     def _backup(self, timer: BackupTimer) -> Outcome:
         """Old archives go only after a complete one; an earlier cluster of this name has another folder."""
-        self._check_outside(timer.to)
+        if not timer.remote:
+            self._check_outside(timer.to)
         (ceph,) = self.daemons.ceph({"prefix": "fsid", "format": "json"})
-        folder = Path(timer.to, f"meshctl-{self.topology.cluster}-{ceph['fsid'][:8]}")
+        try:
+            return self._write(timer, location(timer.to) / f"meshctl-{self.topology.cluster}-{ceph['fsid'][:8]}")
+        except MeshctlError as error:
+            raise OSError(error.message) from error
+
+    def _write(self, timer: BackupTimer, folder: Location) -> Outcome:
         folder.mkdir(mode=0o700, exist_ok=True)
-        drafts = list(folder.glob(".*.tar.age.*"))
-        told = self.command("backup", f"--out={folder}", *(["--volumes"] if timer.volumes else []))
+        drafts: list[Location] = list(folder.glob(".*.tar.age.*"))
+        data = ["--volumes", *(f"--without={kind}" for kind in timer.without)] if timer.volumes else []
+        told = self.command("backup", f"--out={folder}", *data)
         if not told.get("complete"):
             return Outcome(bool(told.get("steps")), "; ".join(told.get("missing", ())) or _failure(told))
-        for file in (*drafts, *series.surplus(folder, self.topology.cluster, timer.keep)):
+        for file in drafts:
             file.unlink(missing_ok=True)
+        series.prune(folder, self.topology.cluster, timer.keep)
         return Outcome(over=True, left_out=tuple(told.get("left_out", ())))
 
     def _check_outside(self, folder: str) -> None:
@@ -109,7 +118,7 @@ class Jobs:
             own = {Path(one).stat().st_dev for one in ("/", "/var/lib")}
             if Path(folder).stat().st_dev not in own and not any(word.startswith(_INSIDE) for word in told[-2:]):
                 return
-        raise OSError(f"nothing from outside of the cluster is mounted at {folder}")
+        raise OSError(f"nothing from outside of the cluster is mounted at {folder}: mount it on all hosts")
 
     def _renewal(self) -> Outcome:
         told = self.command("certs", "list")

@@ -14,7 +14,7 @@ from meshctl.services.units import units
 from meshctl.topology import Node, Topology
 from meshctl.topology.standalone import standalone
 
-from . import authority, files, program
+from . import authority, files, program, remote
 from .files import FOLDER, KEY, RUNNER, SOCKET, SSH_CONFIG, STATE, TIMER
 from .record import DUMP, Record, records, removed
 from .removal import retire
@@ -41,6 +41,7 @@ class TimersRole(Role):
 
     async def foresee(self, cluster: Cluster) -> None:
         """The CA's key can be opened where hosts are to get it, and the libraries can be had."""
+        remote.configuration(self.topology, cluster.leader.name)
         await self.prepare(cluster)
         for name, keys in self._keys.items():
             await authority.wanted(cluster.hosts[name], cluster, keys[0])
@@ -68,6 +69,9 @@ class TimersRole(Role):
         await authority.give(host, ca)
         await program.install(host)
         await self._forget(node, host)
+        await remote.converge(host, cluster)
+        for one in await remote.unreachable(host, self.topology) if await present(host, files.RCLONE_CONFIG) else ():
+            cluster.note(f"{one.host}: {one.what}, so its backups will fail: {one.seen}. {one.advice}")
         await self._arm(node, host)
         await resident.keep_running(host, TIMER, timer)
 

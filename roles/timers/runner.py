@@ -2,6 +2,7 @@
 
 import json
 import logging
+import os
 import subprocess
 import sys
 import time
@@ -12,7 +13,7 @@ from pathlib import Path
 from meshctl.services.onhost import Daemons
 from meshctl.topology import load
 
-from .files import TOPOLOGY
+from .files import RCLONE_CONFIG, TOPOLOGY
 from .jobs import BusyError, Jobs, Outcome
 from .record import DUMP, Record, records
 
@@ -61,6 +62,7 @@ def main() -> None:
     """All timers, one after the other."""
     logging.basicConfig(format="%(message)s")
     verb, host = sys.argv[1:]
+    os.environ["RCLONE_CONFIG"] = RCLONE_CONFIG
     topology = load(Path(TOPOLOGY))
     jobs = Jobs(topology, host, Daemons(topology.timeouts.stretched(1)))
     if verb == "run":

@@ -1,6 +1,7 @@
 """All hosts are switched off and on in three ways, with a writing container and virtual machine on each."""
 
 import os
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -121,8 +122,10 @@ def test_without_its_section_the_ups_is_not_watched(lab):
         lab.ssh(node, "! pgrep 'upsmon|upsd|dummy-ups' && ! grep -rl meshctl /etc/nut")
 
 
-def test_a_single_host_reboots_and_names_what_does_not_start_again():
-    for lab in running_lab(f"one{os.getpid()}", topology="topologies/homelab-single.yaml"):
+def test_a_single_host_reboots_and_names_what_does_not_start_again(tmp_path):
+    shutil.copy(ROOT / "topologies/anna.crt", tmp_path)
+    (tmp_path / "my.yaml").write_text((ROOT / "topologies/homelab-single.yaml").read_text().replace("admin,", "root,"))
+    for lab in running_lab(f"one{os.getpid()}", topology=str(tmp_path / "my.yaml")):
         assert lab.bootstrap()["ok"]
         launch_containers(lab, media="")
         lab.ssh("node1", "mkdir /run/nas && incus config device add media nas disk source=/run/nas path=/mnt")

@@ -77,7 +77,9 @@ def inbox(lab):
 
 
 def test_what_is_refused_or_missed_is_told(lab, inbox):
-    stated(lab, f"backup: {{to: /mnt, volumes: true, keep: 1, {window()}}}\nreboot: {{{window(6)}}}\n")
+    stated(
+        lab, f"backup: {{to: /mnt, volumes: true, without: [local], keep: 1, {window()}}}\nreboot: {{{window(6)}}}\n"
+    )
     began, missed = time.monotonic(), record(lab, "reboot") | {"due": time.time()}
     lab.ssh("node1", f"ceph config-key set meshctl/timers/reboot -i - && {NOW}", given=json.dumps(missed))
     awaited(inbox, began, ["timer-failed", "timer-missed"])
@@ -105,6 +107,22 @@ def test_the_backup_is_written_once_its_place_is_there(lab, inbox, tmp_path):
     awaited(inbox, began, ["timer-failed"], "resolved")
     notes = json.loads(lab.call("-o", "json", "status", lab.topology, "--timeout=30").stdout)["notes"]
     assert "the data of cache on the pool local (" in {one["issue"]: one["evidence"] for one in notes}["not-in-backup"]
+
+
+def test_the_backup_goes_to_s3_with_the_remote_of_the_topology(lab):
+    """The cluster's own gateway stands in for a provider's."""
+    gateway = "ceph: {gateway: {users: [safe], nodes: [node1]}}\n"
+    stated(lab, gateway)
+    Path(lab.topology).with_name("rclone.conf").write_text(remote := lab.ok("access", lab.topology, "--s3=safe"))
+    name = remote.split("[")[1].split("]")[0]
+    target = f"to: 'rclone:{name}:safe', rclone_config: rclone.conf, keep: 1"
+    stated(lab, f"{gateway}backup: {{{window()}, {target}}}\n")
+    done(lab, "backup")
+    rclone = "rclone -q --config /usr/local/lib/meshctl/timers/rclone.conf"
+    (archive,) = lab.ssh("node3", f"{rclone} lsf -R --files-only {name}:safe").split()
+    file = Path(lab.topology).with_name("archive")
+    file.write_bytes(bytes.fromhex(lab.ssh("node3", f"{rclone} cat {name}:safe/{archive} | basenc --base16")))
+    assert lab.report("backup", lab.topology, f"--verify={file}", f"--age-identity={key(lab)}")["complete"]
 
 
 def test_a_host_that_is_off_is_no_fault_of_the_other_hosts_timers(lab):

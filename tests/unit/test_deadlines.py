@@ -25,8 +25,8 @@ ABOVE = sorted(
 )
 HOSTS = (Host, ssh.SshHost, dryrun.DryRunHost, views.RememberingHost, views.ReadOnlyHost, views.RecordingHost)
 WAITS = {"query", "run", "safeguard", "until", "timeout", "wait_for"}
-NO_HOST = ("meshctl/host/", "meshctl/cli/prompt/asking.py", "meshctl/engine/executor.py")
-"""The layer that keeps the deadlines (`tests/ssh`), the operator's key press, and steps, which end by their own."""
+NO_HOST = ("meshctl/host/", "meshctl/cli/prompt/asking.py", "meshctl/engine/executor.py", "meshctl/services/offsite.py")
+"""The layer that keeps the deadlines (`tests/ssh`), the operator's key press, and steps and rclone, with their own."""
 
 
 @pytest.mark.parametrize("host", [*HOSTS, fake.FakeHost], ids=lambda host: host.__name__)

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from meshctl.operations.archive import Contents
     from meshctl.operations.backup import BackupCluster
     from meshctl.operations.envelope import Envelope
+    from meshctl.services.offsite import Location
     from meshctl.services.series import Entry
     from meshctl.topology import Topology
 
@@ -41,12 +42,30 @@ recipient_option = click.option(
 
 @click.command(short_help="Write one encrypted archive of what can't be recreated.")
 @topology_argument
-@click.option("--out", type=click.Path(path_type=Path), help="A new file, or a folder for one; default: here.")
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path),
+    help="A new file, a directory, or rclone:REMOTE:DIRECTORY for S3 or SFTP; default: the current directory.",
+)
+@click.option(
+    "--keep",
+    type=click.IntRange(1),
+    metavar="N",
+    help="After a complete backup, delete all but the cluster's newest N archives there and those that they build on.",
+)
 @recipient_option
 @passphrase_option
 @click.option("--mon-store", is_flag=True, help="Also copy one monitor's store; that monitor is stopped meanwhile.")
 @click.option(
-    "--volumes", is_flag=True, help="Also instances and volumes on Ceph; builds on the last archive in --out."
+    "--volumes",
+    is_flag=True,
+    help="Also the data: instances, volumes, snapshots, images, CephFS and S3. Builds on the last archive in --out.",
+)
+@click.option(
+    "--without",
+    multiple=True,
+    type=click.Choice(["local", "images", "cephfs", "s3"]),
+    help="With --volumes, leave out local pools, images, CephFS or S3; may be repeated.",
 )
 @click.option(
     "--verify",
@@ -72,33 +91,59 @@ def backup(
     cluster keeps running. Data of instances is only included with --volumes.
     """
     from meshctl.operations.backup import BackupCluster
+    from meshctl.services.series import prune
     from meshctl.topology import load
 
     loaded = load(topology)
     envelope = envelope_of(options, loaded, who["recipients"], who["passphrase_file"], again=archive is None)
     if archive:
-        return _verify(options, loaded, archive, envelope)
-    folder = _local(out or Path())
-    entry = _following(folder, loaded, envelope) if volumes else None
-    path = chosen(folder / entry.name if entry else out, loaded.cluster)
-    return _write(options, loaded, BackupCluster(path, envelope, standstill=mon_store, volumes=entry))
+        return _verify(options, loaded, located(archive, loaded), envelope)
+    target = _destination(out, loaded)
+    entry = _following(target or Path(), loaded, envelope) if volumes else None
+    operation = BackupCluster(_file(target, loaded, entry), envelope, mon_store, entry, who["without"])
+    code = _write(options, loaded, operation, who["keep"])
+    if who["keep"] and not code:
+        for file in prune(operation.path.parent, loaded.cluster, who["keep"]):
+            click.echo(f"deleted: {file}", err=True)
+    return code
 
 
-def _local(out: Path) -> Path:
+def located(path: Path, topology: "Topology | None") -> "Location":
+    """Return a local or a remote path. A remote is looked up in the topology's `backup.rclone_config` if it exists."""
+    from meshctl.services.offsite import location
+    from meshctl.topology.named_files import named_files
+
+    files = (one.path for one in (named_files(topology) if topology else ()) if one.key == "backup.rclone_config")
+    return location(str(path), next((str(file) for file in files if file.exists()), ""))
+
+
+def _destination(out: Path | None, topology: "Topology") -> "Location | None":
     """Raise UsageError for a destination that would silently become a file of that name in the current directory."""
     from meshctl.errors import UsageError
 
-    if _REMOTE.match(str(out)) and not out.is_dir():
-        advice = "For S3 or SFTP, mount it with `rclone mount` and name the mount point."
-        raise UsageError(f"--out must be a file or directory on this machine, not {out}", advice=advice)
-    return out
+    target = out and located(out, topology)
+    if isinstance(target, Path) and _REMOTE.match(str(target)) and not target.is_dir():
+        advice = "For S3 or SFTP, create a remote with `rclone config`, and write --out rclone:REMOTE:DIRECTORY."
+        raise UsageError(f"--out must be a file, a directory or a remote of rclone, not {out}", advice=advice)
+    return target
 
 
-def _following(folder: Path, topology: "Topology", envelope: "Envelope") -> "Entry":
+def _file(target: "Location | None", topology: "Topology", entry: "Entry | None") -> "Location":
+    """Return the archive to write. A remote directory is created, which also shows that the remote answers."""
+    from meshctl.services.offsite import RemotePath
+    from meshctl.services.series import Entry, now
+
+    if isinstance(target, RemotePath):
+        target.mkdir()
+        return target / (entry or Entry(topology.cluster, now())).name
+    return chosen((target or Path()) / entry.name if entry else target, topology.cluster)
+
+
+def _following(folder: "Location", topology: "Topology", envelope: "Envelope") -> "Entry":
     from meshctl.errors import UsageError
     from meshctl.services.series import following
 
-    if not folder.is_dir():
+    if isinstance(folder, Path) and not folder.is_dir():
         raise UsageError(
             f"{folder} is no directory",
             advice="With --volumes, --out must be a directory, because backups are incremental.",
@@ -109,11 +154,12 @@ def _following(folder: Path, topology: "Topology", envelope: "Envelope") -> "Ent
     return following(folder, topology.cluster)
 
 
-def _write(options: Options, topology: "Topology", operation: "BackupCluster") -> int:
+def _write(options: Options, topology: "Topology", operation: "BackupCluster", keep: int | None) -> int:
     from meshctl.cli import converge
 
     path = operation.path
     words = f" --volumes --out {shlex.quote(str(path.parent))}" if operation.volumes else ""
+    words += "".join(f" --without {kind}" for kind in operation.without) + (f" --keep {keep}" if keep else "")
     code = converge.run(converge.Job("backup", topology, options, operation, words, verdicts=VERDICTS, some=True))
     contents = operation.contents
     if contents and not options.json:
@@ -125,7 +171,7 @@ def _write(options: Options, topology: "Topology", operation: "BackupCluster") -
     return code or (UNHEALTHY if contents and contents.missing else 0)
 
 
-def _verify(options: Options, topology: "Topology", path: Path, envelope: "Envelope") -> int:
+def _verify(options: Options, topology: "Topology", path: "Location", envelope: "Envelope") -> int:
     from meshctl.errors import UsageError
     from meshctl.operations.archive import inspect
     from meshctl.operations.restore import bases
@@ -198,10 +244,14 @@ def chosen(out: Path | None, cluster: str) -> Path:
     return path
 
 
-def lines(path: Path, contents: "Contents") -> Iterator[str]:
+def lines(path: "Location", contents: "Contents") -> Iterator[str]:
     """For people."""
     yield f"{path} is intact: {contents.cluster}, {contents.at}, by {contents.by}"
-    rows = [[one.name, str(one.size), one.sha256[:12]] for one in contents.members if not one.name.endswith(".diff.gz")]
+    rows = [
+        [one.name, str(one.size), one.sha256[:12]]
+        for one in contents.members
+        if not one.name.endswith((".diff.gz", ".part.gz"))
+    ]
     yield columns(sorted(rows))
     if contents.stamp:
         base = f", what has changed since the archive of {contents.base}" if contents.base else ""
@@ -210,7 +260,7 @@ def lines(path: Path, contents: "Contents") -> Iterator[str]:
     yield from (f"{LEFT_OUT}{one_line(line)}" for line in contents.left_out)
 
 
-def as_json(path: Path, contents: "Contents") -> dict[str, Any]:
+def as_json(path: "Location", contents: "Contents") -> dict[str, Any]:
     """All keys but `schema`."""
     return {
         "ok": True,

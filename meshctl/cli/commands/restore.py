@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.commands.backup import LEFT_OUT, envelope_of
+from meshctl.cli.commands.backup import LEFT_OUT, envelope_of, located
 from meshctl.cli.files import write_new
 from meshctl.cli.options import Options, topology_argument
 from meshctl.cli.prompt.consent import ask, must_ask, yes_option
@@ -26,14 +26,19 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 @click.command("restore-backup", short_help="Make again what an archive has and the cluster lacks.")
 @topology_argument
 @click.argument("archive", metavar="ARCHIVE", type=_FILE)
-@click.option("--only", multiple=True, metavar="[PROJECT/]NAME", help="Only this instance, volume, …; may be repeated.")
+@click.option(
+    "--only",
+    multiple=True,
+    metavar="[PROJECT/]NAME",
+    help="Only this instance or volume, or cephfs:NAME or s3:BUCKET; may be repeated.",
+)
 @click.option("--passphrase-file", type=_FILE, help="Open it with the passphrase in this file.")
 @yes_option
 @click.pass_obj
 def restore_backup(
     options: Options, topology: Path, archive: Path, *, only: tuple[str, ...], passphrase_file: Path | None, yes: bool
 ) -> int:
-    """Restore projects, networks, profiles, volumes and instances into a cluster that works. Overwrites nothing.
+    """Restore instances, volumes, networks, projects, CephFS and S3 into a cluster that works. Overwrites nothing.
 
     Where there is no file TOPOLOGY, it writes that and the cluster's CA instead, and touches no host: bootstrap, then
     run it again.
@@ -48,7 +53,7 @@ def restore_backup(
     loaded = load(topology) if topology.exists() else None
     asking = loaded and must_ask(options, yes=yes)
     envelope = envelope_of(options, loaded, (), passphrase_file, again=False)
-    contents, saved = opened(archive, envelope)
+    contents, saved = opened(file := located(archive, loaded), envelope)
     for line in contents.missing:
         click.echo(f"missing in the archive: {one_line(line)}", err=True)
     for line in contents.left_out:
@@ -59,10 +64,13 @@ def restore_backup(
         return _unpack(options, topology, saved, words)
     if contents.cluster != loaded.cluster:
         raise UsageError(f"{archive} is a backup of {contents.cluster}, not of {loaded.cluster}")
-    operation = RestoreBackup([*bases(archive, contents, envelope), saved], only)
+    operation = RestoreBackup([*bases(file, contents, envelope), saved], only)
     if asking and asyncio.run(_show(options, loaded, operation)):
         ask(options, loaded, f"Make these as they were at {contents.at} in")
-    return converge.run(converge.Job("restore-backup", loaded, options, operation, words, VERDICTS))
+    code = converge.run(converge.Job("restore-backup", loaded, options, operation, words, VERDICTS))
+    if operation.differences and not options.json:
+        click.echo("\n  * ".join(("A cluster that was built anew differs from the original:", *operation.differences)))
+    return code
 
 
 async def _show(options: Options, topology: "Topology", operation: "RestoreBackup") -> bool:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from meshctl.lab.errors import LabError
 from meshctl.lab.releases import NEWEST, RELEASES
-from meshctl.services.distributions import MACHINES, MONITORING, NUT_CLIENT, NUT_SERVER, ZABBIX
+from meshctl.services.distributions import BOTO, FUSE, MACHINES, MONITORING, NUT_CLIENT, NUT_SERVER, RCLONE, ZABBIX
 
 RELEASE = NEWEST
 
@@ -22,7 +22,7 @@ STACK = (
     *("frr", "frr-pythontools"),
     *("openvswitch-switch", "ovn-central", "ovn-host"),
     *("ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume", "ceph-common", "lvm2"),
-    "radosgw",
+    *("radosgw", FUSE, BOTO, RCLONE),
     *("python3", "python3-bcrypt", "python3-cherrypy3", "python3-dateutil", "python3-openssl"),
     *("python3-prettytable", "python3-requests", "python3-yaml"),
     *("incus", "incus-client", "dnsmasq-base", "btrfs-progs"),

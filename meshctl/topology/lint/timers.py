@@ -38,6 +38,19 @@ def backup_without_recipient(topology: Topology) -> Iterator[Hit]:
         yield ("backup",), "state secrets.age_recipients: what `age-keygen` prints, or your public SSH key"
 
 
+@rule(Severity.ERROR)
+def backup_remote(topology: Topology) -> Iterator[Hit]:
+    """A backup to a remote of rclone names the configuration that defines the remote.
+
+    The hosts get a copy of that file, because they have no configuration of their own.
+    """
+    if topology.backup and topology.backup.remote and not topology.backup.rclone_config:
+        yield (
+            ("backup", "to"),
+            "add `rclone_config: rclone.conf`, and create it with `rclone --config rclone.conf config`",
+        )
+
+
 @rule(Severity.WARNING)
 def timer_unheard(topology: Topology) -> Iterator[Hit]:
     """Somebody hears of a timer that fails.

@@ -1,7 +1,6 @@
 """Which objects of an archive the cluster lacks, and which of these can be made. Only looks."""
 
 import asyncio
-import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -10,41 +9,61 @@ from meshctl.contract.backup import Lost, Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, RefusedError, UsageError
 from meshctl.host.base import Host
+from meshctl.services import archived
+from meshctl.services.restoring import PREFIXES
 
-from . import catalog, merging
+from . import catalog, layers, merging
 from .catalog import Item
-from .making import ADDRESSES, UNFINISHED, Disk, restore
-from .volumes import INDEX, OSD_POOL, Image
+from .layers import Image
+from .making import ADDRESSES, UNFINISHED, Disk, Work, restore
+from .volumes import OSD_POOL
 
 Pools = Mapping[str, Mapping[str, str]]
 
 _UUID = "volatile.uuid"
 
 
+DIFFERENCES = (
+    "Routers of OVN networks may have other addresses on the uplink, because Incus assigns the first free one.",
+    "Clients of Incus need `meshctl access` again, because the cluster has a new certificate and trust store.",
+    "Images of image servers are missing, because Incus downloads them again when they are needed.",
+    "Pools, bridges, uplinks and server settings that the topology lacks are missing, because they depend on hosts.",
+)
+
+
 async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) -> Lost:
     """Raises UsageError for a name that the archive lacks, RefusedError where Ceph has data that Incus doesn't know."""
-    wanted, images = _chosen(chain[-1], only), [_images(one) for one in chain]
-    there, pools = await _look(cluster)
-    lacking = {one for one in wanted if one not in there or _unfinished(there[one])}
+    wanted, images = _chosen(chain[-1], only), [layers.images(one) for one in chain]
+    there, pools, drivers = await _look(cluster)
+    lacking = [one for one in wanted if one not in there or _unfinished(there[one])]
     merged = _merged(cluster, [one for one in wanted if one not in lacking], there, named=bool(only))
-    newest = {(one.pool, one.name): one for one in images[-1].values()}
-    with_data = {one for one in lacking if all((one.pool, name) in newest for name in one.images)}
-    disks: dict[Item, list[Disk]] = {}
-    for item in wanted:
-        if item in merged:
-            disks[merged[item]] = []
-        elif item in with_data and item.kind == "network" and item.body["type"] != "ovn":
+    exported, newest = archived.directories(chain[-1]), {(one.pool, one.name): one for one in images[-1].values()}
+    imports = [_unique(one, there) for one in lacking if one.export in exported]
+    with_data = {one for one in lacking if one in imports or _has_data(one, newest, [*there, *imports])}
+    disks: dict[Item, list[Disk]] = {merged[one]: [] for one in wanted if one in merged}
+    for item in (one for one in lacking if one not in imports):
+        if item.kind == "network" and item.body["type"] != "ovn":
             cluster.note(f"{item} is not restored: add it to the topology, with what each host has of it")
         elif item in with_data:
             disks[_unique(item, there)] = [_disk(item, newest[item.pool, name], images, pools) for name in item.images]
-        elif item in lacking and _is_attached(item, with_data):
+        elif drivers.get(item.pool) == "cephfs":
+            cluster.note(f"{item} is created empty; its files are restored with all of its CephFS")
+            disks[item] = []
+        elif _is_attached(item, with_data):
             cluster.note(f"{item} is created empty, because an instance needs it: the archive lacks its data")
             disks[item] = []
-        elif item in lacking:
+        elif item.kind != "image alias":
             cluster.note(f"{item} is not restored: the archive lacks its data")
     await _refuse_unknown(cluster.leader, [disk for item, own in disks.items() if item not in there for disk in own])
-    told = [f"settings of the {one}" if one in merged else str(one) for one in disks]
-    return Lost(told, partial(restore, chain, disks, frozenset(there)))
+    told = [f"settings of the {one}" if one in merged else str(one) for one in (*disks, *imports)]
+    return Lost(told, partial(restore, chain, Work(disks, imports, frozenset(there))), DIFFERENCES)
+
+
+def _has_data(item: Item, newest: Mapping[tuple[str, str], Image], present: Sequence[Item]) -> bool:
+    """Return whether an object that was not exported can be restored in full."""
+    if item.kind == "image alias":
+        return any((one.kind, one.project, one.name) == ("image", item.project, item.body["target"]) for one in present)
+    return item.kind != "image" and all((item.pool, name) in newest for name in item.images)
 
 
 def _merged(cluster: Cluster, existing: Sequence[Item], there: Mapping[Item, Item], *, named: bool) -> dict[Item, Item]:
@@ -72,24 +91,25 @@ def _is_attached(volume: Item, restored: Iterable[Item]) -> bool:
     return used and volume.kind == "volume" and volume.body["content_type"] != "iso"
 
 
-async def _look(cluster: Cluster) -> tuple[dict[Item, Item], Pools]:
+async def _look(cluster: Cluster) -> tuple[dict[Item, Item], Pools, dict[str, str]]:
     try:
         items, pools = await asyncio.gather(catalog.look(cluster.leader), catalog.rbd_pools(cluster.leader))
     except CommandError as error:
         advice = f"A backup is restored into a cluster that works: `meshctl bootstrap {cluster.topology.source}`."
         raise HostError(error.host, error.message, advice=advice) from error
-    return {one: one for one in items}, pools
+    return {one: one for one in items}, pools, await catalog.drivers(cluster.leader)
 
 
 def _chosen(saved: Saved, only: Sequence[str]) -> list[Item]:
     if catalog.FILE not in saved.files:
         advice = "It is from meshctl 0.1.0, or Incus had no quorum. docs/operations/backup.md has the way by hand."
         raise UsageError(f"the archive has no {catalog.FILE}", advice=advice)
-    items, names = catalog.decode(saved.files[catalog.FILE]), {name.removeprefix("default/") for name in only}
+    items = catalog.decode(saved.files[catalog.FILE])
+    names = {name.removeprefix("default/") for name in only if not name.startswith(PREFIXES)}
     if unknown := sorted(names - {one.full_name for one in items}):
         known = ", ".join(one.full_name for one in items if one.images) or "none"
         raise UsageError(f"the archive has no {', '.join(unknown)}", advice=f"Its instances and volumes: {known}.")
-    return [one for one in items if not names or one.full_name in names]
+    return [one for one in items if not only or one.full_name in names]
 
 
 def _unfinished(there: Item) -> bool:
@@ -111,21 +131,13 @@ def _unique(item: Item, there: Iterable[Item]) -> Item:
     return replace(item, body={**item.body, "config": {key: config[key] for key in config if key not in dropped}})
 
 
-def _images(saved: Saved) -> dict[str, Image]:
-    found = (Image(**json.loads(content)) for name, content in saved.files.items() if name.endswith(f"/{INDEX}"))
-    return {one.folder: one for one in found}
-
-
 def _disk(item: Item, image: Image, images: Sequence[Mapping[str, Image]], pools: Pools) -> Disk:
     if image.pool not in pools:
         advice = "State it in the topology and run bootstrap, or choose others with --only."
         raise UsageError(f"{item} was on the pool {image.pool}, which the cluster lacks", advice=advice)
-    for first in reversed(range(len(images))):
-        if image.folder not in images[first]:
-            break
-        if not images[first][image.folder].base:
-            return Disk(image, first, pools[image.pool])
-    raise UsageError(f"an earlier archive lacks its share of {item}", advice="Choose others with --only.")
+    if (first := layers.first(images, image)) is None:
+        raise UsageError(f"an earlier archive lacks its share of {item}", advice="Choose others with --only.")
+    return Disk(image, first, pools[image.pool])
 
 
 async def _refuse_unknown(host: Host, disks: Sequence[Disk]) -> None:

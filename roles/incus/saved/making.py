@@ -9,13 +9,17 @@ from meshctl.contract.backup import Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, HostsError
 from meshctl.host.base import Host
+from meshctl.services import archived
 from meshctl.services import incus as incusapi
 from meshctl.services.incus_database import while_busy
 from meshctl.services.instances.marks import literal
 from meshctl.services.virtualization import STATEFUL
 
+from . import snapshots
 from .catalog import Item
-from .volumes import OSD_POOL, SECONDS, Image
+from .exports import importer
+from .layers import SECONDS, Image
+from .volumes import OSD_POOL
 
 UNFINISHED = "user.meshctl.restoring"
 """A setting of an instance or volume that has yet to get its data."""
@@ -30,8 +34,13 @@ _IDENTITY = (
     "volatile.last_state.idmap",
 )
 """What makes an instance the same as before. The API takes none of these in a restricted project."""
-_TOLD = ("used_by", "location", "locations", "status", "status_code", "expanded_config", "expanded_devices", "stateful")
-_REMOVE = 'if rbd info "$1" >/dev/null 2>&1; then rbd rm --no-progress "$1" || exit; fi; '
+_TOLD = (
+    *("used_by", "location", "locations", "status", "status_code", "expanded_config", "expanded_devices"),
+    *("stateful", "snapshots"),
+)
+_CUSTOM = 2
+"""The type of custom volumes in Incus' database."""
+_REMOVE = 'if rbd info "$1" >/dev/null 2>&1; then { rbd snap purge "$1" && rbd rm --no-progress "$1"; } || exit; fi; '
 # Incus leaves a new block volume mapped where /sys doesn't list it, as in a lab.
 _REPLACE = f'rbd unmap "$1" 2>/dev/null; {_REMOVE}rbd rename "$2" "$1"'
 _IMPORT = 'gunzip | rbd import-diff --no-progress - "$1"'
@@ -59,24 +68,57 @@ class Disk:
         return f"{self.pool[OSD_POOL]}/meshctl-restoring_{self.image.name}"
 
 
-async def restore(
-    chain: Sequence[Saved], disks: Mapping[Item, Sequence[Disk]], there: Collection[Item], cluster: Cluster
-) -> None:
+@dataclass(frozen=True, slots=True)
+class Work:
+    """What to restore."""
+
+    disks: Mapping[Item, Sequence[Disk]]
+    """The objects to create or complete through the API, with their images on Ceph."""
+    imports: Sequence[Item]
+    """The objects that Incus creates from an export."""
+    there: Collection[Item]
+
+
+async def restore(chain: Sequence[Saved], work: Work, cluster: Cluster) -> None:
     """What Incus refuses is tried again after the rest, which it may name. Raises HostsError for what is left then."""
-    host, left = cluster.leader, dict.fromkeys(disks, "")
+    host, disks = cluster.leader, work.disks
     await _fill(host, chain, [disk for own in disks.values() for disk in own])
-    while left:
-        before = len(left)
-        left = {one: why for one in left if (why := await _make(cluster, one, disks[one], begun=one in there))}
-        if len(left) == before:
-            break
-    if made := [one.full_name for one in disks if one.kind == "instance" and one not in left]:
+    later = [one for one in disks if one.kind in {"instance", "image alias"}]
+    left = await _make_all(cluster, work, [one for one in disks if one not in later])
+    refused = await _import_all(cluster, chain, work.imports)
+    left = await _make_all(cluster, work, [*left, *later]) | refused
+    if made := [one.full_name for one in (*disks, *work.imports) if one.kind == "instance" and one not in left]:
         cluster.note(f"restored, and stopped until you run `incus start`: {', '.join(made)}")
-    for disk in (disk for one in left for disk in disks[one]):
+    for disk in (disk for one in left for disk in disks.get(one, ())):
         await host.run(["sh", "-c", _REMOVE, "sh", disk.draft], reason="Incus has no use for it", timeout=_REMOVING)
     if left:
-        advice = "Make what it lacks; the same command restores the rest."
+        advice = "Create what it lacks; the same command restores the rest."
         raise HostsError([HostError(host.name, f"{one}: {why}", advice=advice) for one, why in left.items()])
+
+
+async def _make_all(cluster: Cluster, work: Work, items: Sequence[Item]) -> dict[Item, str]:
+    """Return Incus' reasons for what it refuses in the end."""
+    left = dict.fromkeys(items, "")
+    while left:
+        before = len(left)
+        left = {
+            one: why for one in left if (why := await _make(cluster, one, work.disks[one], begun=one in work.there))
+        }
+        if len(left) == before:
+            break
+    return left
+
+
+async def _import_all(cluster: Cluster, chain: Sequence[Saved], items: Sequence[Item]) -> dict[Item, str]:
+    """Return Incus' reasons for what it refuses."""
+    refused: dict[Item, str] = {}
+    await archived.replay(chain, {one.export: importer(cluster, one, refused) for one in items})
+    for item in (one for one in items if one not in refused):
+        if item.kind == "image":
+            await incusapi.change(cluster.leader, *_update(item), reason=f"the properties of the {item}")
+        elif item.kind == "instance":
+            await _execute(cluster.leader, item, _as_before(item))
+    return refused
 
 
 async def _fill(host: Host, chain: Sequence[Saved], disks: Sequence[Disk]) -> None:
@@ -105,16 +147,30 @@ async def _make(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: b
             if item.kind == "network" and not begun and "already" not in told.stderr:  # it would stay, as "Errored"
                 await incusapi.change(host, "DELETE", item.url(item.path), None, reason="it is half made", ok=(0, 1))
             return told.stderr.strip().removeprefix("Error: ") or "Incus refuses it"
+    if disks or item.kind == "instance":
+        await _complete(host, item, disks)
+    return ""
+
+
+async def _complete(host: Host, item: Item, disks: Sequence[Disk]) -> None:
+    """Give the empty instance or volume its snapshots, its data and its identity. The mark goes last."""
+    saved = item.body.get("snapshots", ())
+    names = [snapshots.name_of(one) for one in saved]
+    wanted = [name for name in names if all(name in disk.image.snapshots.values() for disk in disks)]
+    kept = [await snapshots.name_layers(host, disk.draft, disk.image, wanted) for disk in disks]
+    if saved := [one for one in saved if all(snapshots.name_of(one) in own for own in kept)]:
+        await snapshots.create(host, item, saved)
     for disk in disks:
         argv = ["sh", "-c", _REPLACE, "sh", disk.final, disk.draft]
         await host.run(argv, reason="its data takes the place of the empty image", timeout=_REMOVING)
-    if item.kind == "instance":
-        argv = ["incus", "admin", "sql", "global", _as_before(item)]
-        await while_busy()(host.run, argv, reason=f"the {item} is whole")
-    elif disks:
-        argv = ["incus", "storage", "volume", "unset", "--project", item.project, item.pool, item.name, UNFINISHED]
-        await host.run(argv, reason=f"the {item} is whole")
-    return ""
+    last = _as_before(item) if item.kind == "instance" else _volume_as_before(item)
+    await _execute(host, item, [*snapshots.statements(item, _id(item), saved), *last])
+
+
+async def _execute(host: Host, item: Item, statements: Sequence[str]) -> None:
+    """The statements travel by standard input, because settings may be secrets."""
+    argv, stdin = ["incus", "admin", "sql", "global", "-"], "; ".join(statements).encode()
+    await while_busy()(host.run, argv, stdin=stdin, reason=f"the {item} is whole")
 
 
 def _update(item: Item) -> tuple[str, str, dict[str, Any]]:
@@ -138,15 +194,39 @@ def _request(item: Item, members: Collection[str], *, with_data: bool) -> tuple[
     return "POST", url, body | ({"source": {"type": "none"}} if item.kind == "instance" else {})
 
 
-def _as_before(item: Item) -> str:
-    """Without `volatile.apply_template` the first start leaves /etc/hosts and the like alone."""
-    project = f"(SELECT id FROM projects WHERE name = {literal(item.project)})"
-    instance = f"(SELECT id FROM instances WHERE name = {literal(item.name)} AND project_id = {project})"
-    config, template = item.body["config"], "volatile.apply_template"
-    kept = (key for key in config if key in {*_IDENTITY, template} or key.endswith(ADDRESSES))
-    rows = ", ".join(f"({instance}, {literal(key)}, {literal(config[key])})" for key in kept)
-    surplus = ", ".join(f"'{key}'" for key in (UNFINISHED, *({template} - config.keys())))
-    return (
-        f"INSERT OR REPLACE INTO instances_config (instance_id, key, value) VALUES {rows}; "
-        f"DELETE FROM instances_config WHERE instance_id = {instance} AND key IN ({surplus})"
+def _id(item: Item) -> str:
+    """Return the SQL that selects the id of an instance, or of a volume on Ceph."""
+    named = (
+        f"name = {literal(item.name)} AND project_id = (SELECT id FROM projects WHERE name = {literal(item.project)})"
     )
+    if item.kind == "instance":
+        return f"(SELECT id FROM instances WHERE {named})"
+    pool = f"(SELECT id FROM storage_pools WHERE name = {literal(item.pool)})"
+    return f"(SELECT id FROM storage_volumes WHERE {named} AND type = {_CUSTOM} AND storage_pool_id = {pool})"
+
+
+def _as_before(item: Item) -> list[str]:
+    """Without `volatile.apply_template` the first start leaves /etc/hosts and the like alone.
+
+    An imported instance loses the addresses that `item` no longer has, because another instance has them now.
+    """
+    instance, config, template = _id(item), item.body["config"], "volatile.apply_template"
+    kept = [key for key in config if key in {*_IDENTITY, template} or key.endswith((ADDRESSES, ".hwaddr"))]
+    rows = ", ".join(f"({instance}, {literal(key)}, {literal(config[key])})" for key in kept)
+    surplus = (
+        f"key IN ('{UNFINISHED}', '{template}') OR key LIKE 'volatile.%{ADDRESSES}' OR key LIKE 'volatile.%.hwaddr'"
+    )
+    surplus += "" if _IDENTITY[0] in config else " OR key LIKE 'volatile.uuid%'"
+    names = ", ".join(map(literal, kept))
+    return [
+        f"UPDATE instances SET creation_date = {literal(item.body['created_at'])} WHERE id = {instance}",
+        *([f"INSERT OR REPLACE INTO instances_config (instance_id, key, value) VALUES {rows}"] if rows else []),
+        f"DELETE FROM instances_config WHERE instance_id = {instance} AND ({surplus}) AND key NOT IN ({names})",
+    ]
+
+
+def _volume_as_before(item: Item) -> list[str]:
+    return [
+        f"UPDATE storage_volumes SET creation_date = {literal(item.body['created_at'])} WHERE id = {_id(item)}",
+        f"DELETE FROM storage_volumes_config WHERE storage_volume_id = {_id(item)} AND key = '{UNFINISHED}'",
+    ]

@@ -1,47 +1,24 @@
 """Instances and volumes on Ceph into an archive: from snapshots, and only what has changed since the last archive."""
 
 import asyncio
-import base64
 import json
 from collections.abc import AsyncIterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
-from pathlib import Path
+from dataclasses import asdict
+from functools import partial
+from itertools import count
 
 from meshctl.contract.backup import Piece, piece
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import CommandError, HostError, HostsError, ParseError
+from meshctl.errors import CommandError, HostError, HostsError
 from meshctl.host.base import Host
-from meshctl.services.parsing import parse_output, parser
+from meshctl.services.parsing import parse_output
 from meshctl.services.together import together
 
 from . import catalog
+from .layers import INDEX, READER, SECONDS, Begun, Image, diffs
 from .moments import Moment, frozen, moments
-from .reader import PART
 
-INDEX = "image.json"
-"""Beside an image's parts, once all are there."""
 OSD_POOL = "ceph.osd.pool_name"
-SECONDS = 300.0
-"""For a part to travel."""
-
-_READER = Path(__file__).with_name("reader.py").read_bytes()
-
-
-@dataclass(frozen=True, slots=True)
-class Image:
-    """An RBD image in an archive. `base`: the stamp of the archive that has the rest of it."""
-
-    pool: str
-    """Incus' name."""
-    name: str
-    id: str
-    size: int
-    base: str
-
-    @property
-    def folder(self) -> str:
-        """Of its parts: the same after it was renamed."""
-        return f"volumes/{self.pool}/{self.id}"
 
 
 async def volumes(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece]:
@@ -57,7 +34,7 @@ async def volumes(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piec
             failures.append(error)
     for image in images:
         try:
-            async for one in _pieces(hosts, pools[image.pool][OSD_POOL], image, stamp):
+            async for one in _pieces(hosts, image, stamp):
                 yield one
         except CommandError as error:
             failures.append(error)
@@ -65,47 +42,31 @@ async def volumes(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piec
         raise HostsError(failures)
 
 
-async def _snapshots(host: Host, moment: Moment, pools: Mapping[str, Mapping[str, str]], base: str) -> list[Image]:
+async def _snapshots(host: Host, moment: Moment, pools: Mapping[str, Mapping[str, str]], base: str) -> list[Begun]:
     images = []
 
     async def one(pool: str, name: str) -> None:
-        images.append(Image(pool, name, *await _snapshot(host, pools[pool][OSD_POOL], name, base)))
+        osd_pool = pools[pool][OSD_POOL]
+        argv = ["python3", "-", "begin", osd_pool, name, base]
+        told = await host.run(argv, stdin=READER, reason="a snapshot for the backup", timeout=SECONDS)
+        images.append(parse_output(host.name, argv, partial(_begun, pool, osd_pool, name), told.stdout))
 
     async with frozen(host, moment.frozen):
         await together(*(one(item.pool, name) for item in moment.items for name in item.images))
     return images
 
 
-async def _snapshot(host: Host, pool: str, name: str, base: str) -> tuple[str, int, str]:
-    argv = ["python3", "-", "begin", pool, name, base]
-    told = await host.run(argv, stdin=_READER, reason="a snapshot for the backup", timeout=SECONDS)
-    return parse_output(host.name, argv, _begun, told.stdout)
-
-
-@parser
-def _begun(output: str) -> tuple[str, int, str]:
+def _begun(pool: str, osd_pool: str, name: str, output: str) -> Begun:
     told = json.loads(output)
-    return told["id"], told["size"], told["base"]
+    image = Image(pool, name, told["id"], told["size"], told["base"], told["snapshots"])
+    return Begun(image, osd_pool, told["since"], [(number, size) for number, size in told["layers"]])
 
 
-async def _pieces(hosts: Sequence[Host], pool: str, image: Image, stamp: str) -> AsyncIterator[Piece]:
-    """Three hosts read and compress a third each."""
-    share = (image.size // PART // min(len(hosts), 3) + 1) * PART
-    left = [(start, min(start + share, image.size)) for start in range(0, image.size, share)]
-    while left:
-        read = await asyncio.gather(*(_part(host, pool, image, *one) for host, one in zip(hosts, left, strict=False)))
-        for _, one in read:
-            yield one
-        left = [(at, end) for (at, _), (_, end) in zip(read, left, strict=True) if at < end]
+async def _pieces(hosts: Sequence[Host], begun: Begun, stamp: str) -> AsyncIterator[Piece]:
+    """The parts are numbered, because they must be applied in this order."""
+    image, numbers = begun.image, count()
+    async for content in diffs(hosts, begun):
+        yield piece(f"{image.folder}/{next(numbers):06}.diff.gz", content)
     yield piece(f"{image.folder}/{INDEX}", json.dumps(asdict(image)).encode())
-    argv = ["python3", "-", "finish", pool, image.name, stamp]
-    await hosts[0].run(argv, stdin=_READER, reason="the next backup builds on this snapshot")
-
-
-async def _part(host: Host, pool: str, image: Image, start: int, end: int) -> tuple[int, Piece]:
-    argv = ["python3", "-", "part", pool, image.name, image.base, str(start), str(end)]
-    at, _, data = (await host.query(argv, stdin=_READER, timeout=SECONDS)).stdout.partition(" ")
-    try:
-        return int(at), piece(f"{image.folder}/{start}.diff.gz", base64.b64decode(data, validate=True))
-    except ValueError:
-        raise ParseError(host.name, argv, "a part of the image", "(not shown: it may hold secrets)") from None
+    argv = ["python3", "-", "finish", begun.osd_pool, image.name, stamp]
+    await hosts[0].run(argv, stdin=READER, reason="the next backup builds on this snapshot")

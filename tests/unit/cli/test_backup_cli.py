@@ -29,7 +29,7 @@ def folder(tmp_path: Path) -> Path:
         ("--passphrase-file {}/pass --out {}/t.yaml", "is there already, and is not overwritten"),
         ("--passphrase-file {}/pass --out {}/no/where", "there is no such folder"),
         *(
-            (f"--passphrase-file {{}}/pass --out {place}", "--out must be a file or directory on this machine")
+            (f"--passphrase-file {{}}/pass --out {place}", "--out must be a file, a directory or a remote")
             for place in ("-", "nas@host:backups", "s3://bucket/d")
         ),
         ("--verify {}/t.yaml", "there is no key or passphrase to open the archive with"),

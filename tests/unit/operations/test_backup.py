@@ -132,9 +132,9 @@ async def fill(archive: Archive) -> None:
 
 def _full(envelope: Envelope) -> Archive:
     class Full(Archive):
-        def _seal(self, reading: int, descriptor: int) -> None:
-            os.close(descriptor)
-            super()._seal(reading, os.open("/dev/full", os.O_WRONLY))
+        def _seal(self, source, _sealed, opened) -> None:
+            with Path("/dev/full").open("wb", buffering=0) as full:
+                super()._seal(source, full, opened)
 
     return Full(Path("/tmp") / f"never-{os.getpid()}", envelope)
 

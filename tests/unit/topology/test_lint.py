@@ -66,6 +66,7 @@ def tenant(project: str, certificate: str = "") -> str:
     return f"{TRIANGLE}incus:\n  projects: {{{project}}}\n  certificates: {{{certificate}}}\n"
 
 
+AGE = "age1jysr4nsa8x6u38yzfs97dul0kmrc98ud9keu8gtv0s0x4j82rp7q9l4dr6"
 CASES = {
     "pool-place": TRIANGLE + "incus: {storage: {fast: {driver: dir, source: /dev/sdc}}}\n",
     "pool-on-ceph": TRIANGLE + "incus: {storage: {ssd: {ceph: ssd}}}\n",
@@ -80,6 +81,8 @@ CASES = {
     "reboot-without-quorum": "cluster: a\nnodes: {a: {address: 192.0.2.1, disks: [/dev/sdb]}}\nreboot: {}\n"
     "mesh: {loopbacks: 10.50.1.0/24, links: 192.168.11.0/24}\n",
     "backup-without-recipient": TRIANGLE + "backup: {to: /mnt}\nmonitoring: {}\n",
+    "backup-remote": TRIANGLE
+    + f"backup: {{to: 'rclone:nas:a'}}\nmonitoring: {{}}\nsecrets: {{age_recipients: [{AGE}]}}\n",
     "timer-unheard": TRIANGLE + "renewal: {}\n",
     "monitoring-open": TRIANGLE + "monitoring: {}\nfirewall: {enabled: false}\n",
     "gateway-names": TRIANGLE + "ceph: {gateway: {users: [meshctl]}}\n",

@@ -1,0 +1,59 @@
+"""Rebuild a disk from the diffs of an archive in a local file, and read one file from its ext2, ext3 or ext4."""
+
+import gzip
+import io
+import os
+import struct
+import subprocess
+from typing import IO
+
+from meshctl.errors import UsageError
+
+_SECTOR = 512
+
+
+def apply_diff(disk: IO[bytes], content: bytes) -> None:
+    """Apply one compressed diff of `roles/incus/saved/reader.py`. Snapshots are not kept."""
+    diff = io.BytesIO(gzip.decompress(content))
+    diff.readline()
+    while (tag := diff.read(1)) in {b"t", b"s", b"w"}:
+        if tag == b"t":
+            diff.read(struct.unpack("<I", diff.read(4))[0])
+        elif tag == b"s":
+            disk.truncate(struct.unpack("<Q", diff.read(8))[0])
+        else:
+            offset, length = struct.unpack("<QQ", diff.read(16))
+            disk.seek(offset)
+            disk.write(diff.read(length))
+
+
+def copy_file(disk: IO[bytes], path: str, out: IO[bytes]) -> bool:
+    """Copy a regular file from the first partition that has it; return whether one has. Replays journals first."""
+    disk.flush()
+    name, quoted = f"/proc/self/fd/{disk.fileno()}", '"{}"'.format(path.replace('"', '""'))
+    for start in (b"0", *_run(disk, "partx", "-rgo", "START", name).stdout.split()):
+        device = f"{name}?offset={int(start) * _SECTOR}"
+        if _run(disk, "debugfs", "-cR", "stats -h", device).stdout:
+            _run(disk, "e2fsck", "-y", "-E", "journal_only", device)
+            if b"Type: regular" in _run(disk, "debugfs", "-R", f"stat {quoted}", device).stdout:
+                told = _run(disk, "debugfs", "-R", f"cat {quoted}", device, out=out)
+                if complaints := told.stderr.decode(errors="replace").splitlines()[1:]:  # after its version
+                    raise UsageError(f"{path} cannot be read: {complaints[0]}", advice="Take another archive.")
+                return True
+    return False
+
+
+def _run(disk: IO[bytes], *argv: str, out: IO[bytes] | None = None) -> "subprocess.CompletedProcess[bytes]":
+    environment = {"PATH": f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin", "LC_ALL": "C"}
+    try:
+        return subprocess.run(
+            argv,
+            stdout=out or subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            pass_fds=[disk.fileno()],
+            env=environment,
+            check=False,
+        )
+    except FileNotFoundError:
+        advice = "apt-get install e2fsprogs util-linux"
+        raise UsageError(f"reading a disk needs {argv[0]}, which is not installed", advice=advice) from None

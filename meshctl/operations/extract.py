@@ -1,0 +1,150 @@
+"""`extract`: one file, object or disk from a chain of archives. No host is needed."""
+
+import gzip
+import io
+import json
+import posixpath
+import shutil
+import tarfile
+import tempfile
+from collections import Counter
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any
+
+from meshctl.contract.backup import Saved
+from meshctl.errors import UsageError
+from meshctl.operations import disk_files
+from meshctl.operations.archive import compressed
+from meshctl.operations.envelope import Envelope
+from meshctl.roles.ceph_gateway.objects import HEADER
+from meshctl.roles.incus.saved import catalog, layers
+from meshctl.roles.incus.saved.catalog import Item
+from meshctl.services import archived
+from meshctl.services.offsite import Location
+from meshctl.services.restoring import CEPHFS, PREFIXES
+
+
+@dataclass(frozen=True)
+class Extraction:
+    """A chain of archives, oldest first, and the directory for a temporary copy of a disk."""
+
+    files: Sequence[Location]
+    chain: Sequence[Saved]
+    envelope: Envelope
+    scratch: Path
+
+    def names(self) -> dict[str, str | Item]:
+        """Return what the newest archive has data of: a stream's directory, or an instance or volume."""
+        newest = self.chain[-1]
+        streams, images = archived.directories(newest), {(one.pool, one.name) for one in layers.images(newest).values()}
+        items = (one for one in catalog.decode(newest.files.get(catalog.FILE, b"[]")) if one.images)
+        saved = [one for one in items if one.export in streams or (one.pool, one.images[-1]) in images]
+        uses = Counter(one.full_name for one in saved)
+        found: dict[str, str | Item] = {_label(one, uses[one.full_name]): one for one in saved}
+        return found | {name: one for one in streams if (name := one.replace("/", ":", 1)).startswith(PREFIXES)}
+
+    def extract(self, name: str, path: str, out: IO[bytes]) -> None:
+        """Write the file, or without a path the whole disk. Raises UsageError when the archive has no such thing."""
+        names = self.names()
+        if (source := names.get(name.removeprefix("default/"))) is None:
+            known = ", ".join(names) or "none, because it was written without --volumes"
+            raise UsageError(f"the archive has no data of {name}", advice=f"It has data of: {known}.")
+        inside = posixpath.normpath(f"/{path.lstrip('/')}")
+        if not path and (isinstance(source, str) or not _is_disk(source, self.chain[-1])):
+            raise UsageError(f"{name} is not a disk", advice="Name the file or object that you want after it.")
+        if isinstance(source, Item):
+            self._from_item(source, inside if path else "", out)
+        elif not self._from_streams(source, f".{inside}" if source.startswith(CEPHFS) else path, out):
+            raise UsageError(f"{name} has no {path} in this archive", advice="An older archive may have it.")
+
+    def _from_item(self, item: Item, path: str, out: IO[bytes]) -> None:
+        inside = f"/rootfs{path}" if item.body["type"] == "container" else path
+        advice = "Name a regular file, not a directory or a link."
+        if not _is_disk(item, self.chain[-1]):
+            found = self._from_streams(item.export, f"backup/{_export_name(item)}{inside}", out)
+        elif not path:
+            found = self._disk(item, out)
+        else:
+            with tempfile.TemporaryFile(dir=self.scratch) as disk:
+                found = self._disk(item, disk) and disk_files.copy_file(disk, inside, out)
+            advice += " For LVM or a file system other than ext4, leave out the path: that writes the whole disk."
+        if not found:
+            raise UsageError(f"the {item} has no file {path} in this archive", advice=advice)
+
+    def _disk(self, item: Item, disk: IO[bytes]) -> bool:
+        if item.export in archived.directories(self.chain[-1]):
+            return self._from_streams(item.export, f"backup/{_export_name(item)}.img", disk)
+        images = [layers.images(one) for one in self.chain]
+        image = next(one for one in images[-1].values() if (one.pool, one.name) == (item.pool, item.images[-1]))
+        if (first := layers.first(images, image)) is None:
+            raise UsageError(f"an earlier archive lacks its share of {item}", advice="Take an older archive.")
+        for file in self.files[first:]:
+            for content in self._parts(file, image.folder):
+                disk_files.apply_diff(disk, content)
+        return True
+
+    def _from_streams(self, directory: str, member: str, out: IO[bytes]) -> bool:
+        """Copy the newest version, unless a newer archive lists it as removed."""
+        for number in reversed(range(archived.first(self.chain, directory), len(self.chain))):
+            if self._from_stream(self.files[number], directory, member, out):
+                return True
+            if member.encode(errors="surrogateescape") in archived.removed(self.chain[number], directory).split(b"\0"):
+                break
+        return False
+
+    def _from_stream(self, file: Location, directory: str, member: str, out: IO[bytes]) -> bool:
+        with (
+            closing(self._parts(file, directory)) as parts,
+            gzip.GzipFile(fileobj=io.BufferedReader(_Joined(parts)), mode="rb") as plain,
+            tarfile.open(fileobj=plain, mode="r|") as tar,
+        ):
+            info = next((one for one in tar if _name(one) == member), None)
+            if info and info.isreg() and (content := tar.extractfile(info)):
+                shutil.copyfileobj(content, out)
+                return True
+        if info and not info.islnk():
+            what = f"a link to {info.linkname}" if info.issym() else "not a regular file"
+            raise UsageError(f"{posixpath.basename(member)} is {what}", advice="Name a regular file.")
+        return info is not None and self._from_stream(file, directory, info.linkname, out)
+
+    def _parts(self, file: Location, directory: str) -> Generator[bytes, None, None]:
+        return (content for name, content in compressed(file, self.envelope) if name.rpartition("/")[0] == directory)
+
+
+def _label(item: Item, uses: int) -> str:
+    """Return its name. A volume that shares the name with something else also has its pool and member."""
+    place = f"@{item.pool}/{item.member}".rstrip("/")
+    return item.full_name + (place if item.kind == "volume" and uses > 1 else "")
+
+
+def _is_disk(item: Item, saved: Saved) -> bool:
+    """Return whether the archive has it as a block device. Incus exports containers and file systems as files."""
+    files = item.body["type"] == "container" or item.body.get("content_type") == "filesystem"
+    return not (files and item.export in archived.directories(saved))
+
+
+def _export_name(item: Item) -> str:
+    return "volume" if item.kind == "volume" else str(item.body["type"])
+
+
+def _name(member: tarfile.TarInfo) -> str:
+    """Return the name of a file, or the key of an object."""
+    return str(json.loads(member.pax_headers[HEADER])[0]) if HEADER in member.pax_headers else member.name
+
+
+class _Joined(io.RawIOBase):
+    """Parts, read as one file."""
+
+    def __init__(self, parts: Iterator[bytes]) -> None:
+        self._parts, self._part = parts, io.BytesIO()
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        while not (count := self._part.readinto(buffer)) and (part := next(self._parts, None)) is not None:
+            self._part = io.BytesIO(part)
+        return count

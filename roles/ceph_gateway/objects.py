@@ -1,0 +1,199 @@
+"""Runs on a host: `python3 -c PROGRAM ENDPOINT CA VERB …`. Saves and restores the buckets of the local gateway.
+
+describe                   prints the users and the buckets' settings as JSON
+save BUCKET OLD NEW        prints a tar.gz of the objects that differ from the listing OLD
+users KEYS                 reads what `describe` printed of users; KEYS `add` also gives existing users their keys
+create BUCKET              reads what `describe` printed of a bucket, and creates it if it is missing
+load BUCKET                reads the length of a list of removed keys, that list, and a tar.gz
+configure BUCKET           reads what `describe` printed of a bucket, and applies its settings
+"""
+
+import gzip
+import json
+import subprocess
+import sys
+import tarfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+ADMIN = "meshctl-backup"
+"""A user that may read every bucket. It exists only while this program needs it."""
+OWN_USERS = frozenset({"meshctl", ADMIN, "incus-admin"})
+"""Users without data of the owner's, which meshctl and Incus create by themselves."""
+HEADER = "MESHCTL.object"
+"""The pax header with an object's key and HTTP headers."""
+
+_HEADERS = ("CacheControl", "ContentDisposition", "ContentEncoding", "ContentLanguage", "ContentType", "Metadata")
+_SETTINGS = {
+    "bucket_acl": "AccessControlPolicy",
+    "bucket_cors": "CORSConfiguration",
+    "bucket_lifecycle_configuration": "LifecycleConfiguration",
+    "bucket_tagging": "Tagging",
+    "bucket_versioning": "VersioningConfiguration",
+    "bucket_policy": "",
+    "public_access_block": "",
+}
+"""The settings of a bucket, with the parameter that takes back what was read. The last ones may lock the owner out."""
+_NOT_FOUND = 404
+
+
+def admin(*words: str, given: Any = None) -> Any:
+    """Run radosgw-admin, and return its JSON."""
+    stdin = json.dumps(given).encode()
+    done = subprocess.run(["radosgw-admin", *words], input=stdin, capture_output=True, check=False)
+    if done.returncode:
+        sys.exit(f"radosgw-admin {' '.join(words)}: {done.stderr.decode(errors='replace').strip()}")
+    return json.loads(done.stdout or "null")
+
+
+def client(user: Any) -> Any:
+    """Return an S3 client with a user's first key."""
+    import boto3  # type: ignore[import-not-found]  # noqa: PLC0415  (only hosts have it)
+
+    keys = [one for one in user["keys"] if one["user"] == user["user_id"]]
+    if not keys:
+        sys.exit(f"the S3 user {user['user_id']} has no key: radosgw-admin key create --uid={user['user_id']}")
+    session = boto3.Session(keys[0]["access_key"], keys[0]["secret_key"], region_name="us-east-1")
+    return session.client("s3", endpoint_url=sys.argv[1], verify=sys.argv[2] or None)
+
+
+@contextmanager
+def as_admin() -> Iterator[Any]:
+    """Yield a client that may use every bucket."""
+    there = ADMIN in admin("user", "list")
+    verb = ("info",) if there else ("create", f"--display-name={ADMIN}", "--admin")
+    try:
+        yield client(admin("user", *verb, f"--uid={ADMIN}"))
+    finally:
+        for bucket in admin("bucket", "list", f"--uid={ADMIN}"):  # of an interrupted `create`, so without objects
+            admin("bucket", "rm", f"--bucket={bucket}")
+        admin("user", "rm", f"--uid={ADMIN}")
+
+
+def as_owner(bucket: str) -> Any:
+    """Return a client of the bucket's owner, to whom new objects then belong."""
+    return client(admin("user", "info", f"--uid={admin('bucket', 'stats', f'--bucket={bucket}')['owner']}"))
+
+
+def found(s3: Any, operation: str, **parameters: str) -> Any:
+    """Return the answer to a request, or None if the gateway has no such thing."""
+    try:
+        answer = getattr(s3, operation)(**parameters)
+    except s3.exceptions.ClientError as error:
+        if error.response["ResponseMetadata"]["HTTPStatusCode"] != _NOT_FOUND:
+            raise
+        return None
+    return {key: value for key, value in answer.items() if key != "ResponseMetadata"}
+
+
+def describe() -> None:
+    """Buckets of a tenant have names that S3 libraries refuse, so these are described without settings."""
+    names = [name for name in admin("user", "list") if name not in OWN_USERS]
+    users, buckets = {name: admin("metadata", "get", f"user:{name}")["data"] for name in names}, {}
+    with as_admin() as s3:
+        for one in (one for one in admin("bucket", "stats") if one["owner"] not in OWN_USERS):
+            name, asked = f"{one['tenant']}/{one['bucket']}".removeprefix("/"), () if one["tenant"] else _SETTINGS
+            settings = {setting: found(s3, f"get_{setting}", Bucket=name) for setting in asked}
+            size = one["usage"].get("rgw.main", {}).get("size", 0)
+            buckets[name] = {"owner": one["owner"], "size": size, "quota": one["bucket_quota"], "settings": settings}
+            versioned = settings.get("bucket_versioning")
+            buckets[name]["versions"] = size - sum(entry["Size"] for entry in _objects(s3, name)) if versioned else 0
+    json.dump({"users": users, "buckets": buckets}, sys.stdout, default=str)
+
+
+def _objects(s3: Any, bucket: str) -> Iterator[Any]:
+    for page in s3.get_paginator("list_objects_v2").paginate(Bucket=bucket):
+        yield from page.get("Contents", ())
+
+
+def save(bucket: str, old: str, new: str) -> None:
+    """An object that is deleted between the listing and its turn counts as removed."""
+    before, listed = json.loads(Path(old).read_text()) if old else {}, {}
+    with (
+        as_admin() as s3,
+        gzip.GzipFile(fileobj=sys.stdout.buffer, mode="wb", compresslevel=1) as compressed,
+        tarfile.open(fileobj=compressed, mode="w|", format=tarfile.PAX_FORMAT) as tar,
+    ):
+        for entry in _objects(s3, bucket):
+            key, version = entry["Key"], f"{entry['ETag']} {entry['LastModified']}"
+            if before.get(key) == version or _add(tar, key, found(s3, "get_object", Bucket=bucket, Key=key)):
+                listed[key] = version
+    Path(new).write_text(json.dumps(listed))
+    Path(f"{new}.removed").write_bytes(b"".join(f"{key}\0".encode() for key in before if key not in listed))
+
+
+def _add(tar: tarfile.TarFile, key: str, answer: Any) -> bool:
+    if answer:
+        info = tarfile.TarInfo(key)
+        info.size, info.mtime = answer["ContentLength"], int(answer["LastModified"].timestamp())
+        info.pax_headers = {HEADER: json.dumps([key, {name: answer[name] for name in _HEADERS if answer.get(name)}])}
+        tar.addfile(info, answer["Body"])
+    return bool(answer)
+
+
+def users(keys: str) -> None:
+    """The keys of the archive come first, because `meshctl access` prints the first one."""
+    there = admin("user", "list")
+    for name, saved in json.load(sys.stdin).items():
+        if name in there and keys != "add":
+            continue
+        now = admin("metadata", "get", f"user:{name}")["data"]["keys"] if name in there else []
+        merged = {**saved, "keys": saved["keys"] + [one for one in now if one not in saved["keys"]]}
+        admin("metadata", "put", f"user:{name}", given={"key": f"user:{name}", "ver": {}, "data": merged})
+
+
+def create(bucket: str) -> None:
+    """The owner itself may not be allowed to create buckets."""
+    owner = json.load(sys.stdin)["owner"]
+    with as_admin() as s3:
+        if bucket not in admin("bucket", "list"):
+            s3.create_bucket(Bucket=bucket)
+        if bucket in admin("bucket", "list", f"--uid={ADMIN}"):
+            admin("bucket", "link", f"--bucket={bucket}", f"--uid={owner}")
+
+
+def load(bucket: str) -> None:
+    """Large objects are uploaded in parts."""
+    s3, stdin = as_owner(bucket), sys.stdin.buffer
+    for key in stdin.read(int(stdin.readline())).decode().split("\0")[:-1]:
+        s3.delete_object(Bucket=bucket, Key=key)
+    with gzip.GzipFile(fileobj=stdin, mode="rb") as plain, tarfile.open(fileobj=plain, mode="r|") as tar:
+        for info in tar:
+            key, headers = json.loads(info.pax_headers[HEADER])
+            s3.upload_fileobj(_Unseekable(tar.extractfile(info)), bucket, key, ExtraArgs=headers)
+
+
+class _Unseekable:
+    """A member of a tar stream, which would fail when boto3 asks whether it can seek."""
+
+    def __init__(self, member: Any) -> None:
+        self.read = member.read
+
+
+def configure(bucket: str) -> None:
+    """Comes after the objects, so that none of them gets versions and no policy keeps them out."""
+    saved, s3 = json.load(sys.stdin), as_owner(bucket)
+    for setting, parameter in _SETTINGS.items():
+        if value := saved["settings"].get(setting):
+            getattr(s3, f"put_{setting}")(Bucket=bucket, **({parameter: value} if parameter else value))
+    if (quota := saved["quota"])["enabled"]:
+        limits = (f"--max-size={quota['max_size']}", f"--max-objects={quota['max_objects']}")
+        admin("quota", "set", "--quota-scope=bucket", f"--bucket={bucket}", *limits)
+        admin("quota", "enable", "--quota-scope=bucket", f"--bucket={bucket}")
+
+
+def main() -> None:
+    """Run one verb. An error of the S3 library is one line, not a traceback."""
+    from botocore.exceptions import BotoCoreError, ClientError  # type: ignore[import-not-found]  # noqa: PLC0415
+
+    verbs: dict[str, Any] = {one.__name__: one for one in (describe, save, users, create, load, configure)}
+    try:
+        verbs[sys.argv[3]](*sys.argv[4:])
+    except (BotoCoreError, ClientError, OSError, EOFError, tarfile.TarError) as error:
+        sys.exit(f"{' '.join(sys.argv[3:5])}: {error}")
+
+
+if __name__ == "__main__":
+    main()

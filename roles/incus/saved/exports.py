@@ -1,0 +1,144 @@
+"""Data that is not on Ceph into an archive and back: local instances and volumes as Incus exports them, and images."""
+
+import json
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from meshctl.contract.backup import Piece
+from meshctl.contract.cluster import Cluster
+from meshctl.errors import CommandError, HostError, HostsError
+from meshctl.host.base import Host
+from meshctl.services import archived
+from meshctl.services import incus as incusapi
+from meshctl.services.ceph_usage import size
+from meshctl.services.incus_database import select
+from meshctl.services.parsing import parse_output
+
+from . import catalog
+from .catalog import Item
+from .permissions import allowed
+from .sizes import LOCAL_DRIVERS, free_for_exports, volumes_of
+
+LOCAL, IMAGES = "local", "images"
+
+_NAME = "meshctl"
+_LONGEST = timedelta(days=1)
+"""For an export. Incus deletes one that a killed run has left after that time."""
+_HOME = "/var/lib/incus"
+_HOLDERS = """SELECT i.fingerprint, n.name FROM images_nodes h JOIN images i ON i.id = h.image_id
+JOIN nodes n ON n.id = h.node_id"""
+_PACK_IMAGE = f'set -o pipefail; cd {_HOME}/images && tar -c "$1"* | gzip -1'
+_IMPORT_IMAGE = f"""set -e; d=$(mktemp -d {_HOME}/images/incus_build_XXXXXX); trap 'rm -rf "$d"' EXIT
+tar -xz -C "$d"; incus image import -q --project "$1" "$d"/* </dev/null"""
+
+
+async def exports(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece | str]:
+    """Export each instance and volume on a local pool, with its snapshots. Volumes come first, as a restore needs."""
+    first = next(iter(cluster.hosts.values()))
+    drivers, failures = await catalog.drivers(first), []
+    for item in (one for one in await catalog.look(first) if drivers.get(one.pool) in LOCAL_DRIVERS):
+        try:
+            async for one in _export(cluster, item):
+                yield one
+        except HostError as error:
+            failures.append(error)
+    if failures:
+        raise HostsError(failures)
+
+
+async def _export(cluster: Cluster, item: Item) -> AsyncIterator[Piece | str]:
+    """Incus writes the whole export to the member's disk first, where a monitor stops if less than 5 % are free."""
+    member = item.body["location"]
+    if (host := cluster.hosts.get(member)) is None:
+        raise HostError(member, f"the {item} cannot be read, because its host was not reached")
+    needed, free = await volumes_of(cluster, item), await free_for_exports(host)
+    if needed > free:
+        advice = "set Incus' storage.backups_volume there"
+        yield f"the {item} ({size(needed)}): its export needs more than the {size(free)} free on {member}; {advice}"
+        return
+    backup = _on_member(item, f"{item.path}/backups/{_NAME}")
+    await incusapi.change(host, "DELETE", backup, None, reason="an interrupted backup may have left it", ok=(0, 1))
+    await _write_export(host, item)
+    try:
+        async for one in archived.whole(host, item.export, ["cat", _file(item)]):
+            yield one
+    finally:
+        await incusapi.change(host, "DELETE", backup, None, reason="the archive has it")
+
+
+def _on_member(item: Item, path: str) -> str:
+    return item.url(path) + (f"&target={item.member}" if item.member else "")
+
+
+async def _write_export(host: Host, item: Item) -> None:
+    body = {"name": _NAME, "compression_algorithm": "gzip", "expires_at": (datetime.now(UTC) + _LONGEST).isoformat()}
+    argv = ["incus", "query", "-X", "POST", "-d", json.dumps(body), _on_member(item, f"{item.path}/backups")]
+    async with allowed(host, item.project, "backups"):
+        told = await host.run(argv, reason=f"the {item} is on a local pool")
+    operation = parse_output(host.name, argv, lambda output: str(json.loads(output)["id"]), told.stdout)
+    failure = await incusapi.read(host, f"/1.0/operations/{operation}/wait", _failure, timeout=_LONGEST.total_seconds())
+    if failure:
+        raise HostError(host.name, f"Incus cannot export the {item}: {failure}")
+
+
+def _failure(operation: Any) -> str:
+    return str(operation["err"])
+
+
+def _file(item: Item) -> str:
+    """Return where Incus keeps the export (cmd/incusd/backup.go). Its client would hold a download in memory."""
+    name = f"{item.project}_{item.name}"
+    if item.kind == "volume":
+        return f"{_HOME}/backups/custom/{item.pool}/{name}/{_NAME}"
+    return f"{_HOME}/backups/instances/{item.name if item.project == 'default' else name}/{_NAME}"
+
+
+async def images(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece | str]:
+    """Save the images that were imported or published, from a member that has their files."""
+    first = next(iter(cluster.hosts.values()))
+    holders = {image: cluster.hosts[name] for image, name in await select(first, _HOLDERS) if name in cluster.hosts}
+    for item in (one for one in await catalog.look(first) if one.kind == "image"):
+        if item.name not in holders:
+            yield f"the {item} ({size(item.body['size'])}): no host that was reached has its files"
+            continue
+        async for one in archived.whole(
+            holders[item.name], item.export, ["bash", "-c", _PACK_IMAGE, "bash", item.name]
+        ):
+            yield one
+
+
+def importer(cluster: Cluster, item: Item, refusals: dict[Item, str]) -> Callable[[archived.Stream], Awaitable[None]]:
+    """Return the loader that creates the item from its stream, on its own member if the cluster has that.
+
+    Incus creates all of it or nothing. Its reason for a refusal goes into `refusals`.
+    """
+    host = cluster.hosts.get(item.body.get("location", ""), cluster.leader)
+
+    async def load(stream: archived.Stream) -> None:
+        try:
+            await host.send(_import(item, host), stream.chunks, reason=f"the cluster lacks the {item}")
+        except CommandError as error:
+            refusals[item] = error.stderr.strip().removeprefix("Error: ") or error.message
+
+    return load
+
+
+def _import(item: Item, host: Host) -> Sequence[str]:
+    if item.kind == "image":
+        return ["bash", "-c", _IMPORT_IMAGE, "bash", item.project]
+    options = ["-q", "--project", item.project]
+    if item.kind == "volume":
+        return [
+            "incus",
+            "storage",
+            "volume",
+            "import",
+            *options,
+            "--target",
+            host.name,
+            item.pool,
+            "/dev/stdin",
+            item.name,
+        ]
+    return ["incus", "import", *options, "--storage", item.pool, "-", item.name]

@@ -1,0 +1,160 @@
+"""A full cluster is backed up over SFTP, loses all hosts, and is restored. Everything is compared."""
+
+import hashlib
+import json
+import os
+import shutil
+import socket
+import subprocess
+from pathlib import Path
+
+import pyrage
+import pytest
+
+from meshctl.roles.incus.saved import lacking
+from tests.lab import filled
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import wait_for
+from tests.lab.test_fencing import IMAGE
+from tests.unit.cli.schemas import check
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.long,
+    pytest.mark.skipif(not shutil.which("rclone"), reason="this machine needs rclone for a backup over SFTP"),
+]
+
+REMOTE = "rclone:nas:backups/home"
+OF_THE_MOMENT = {"last_used_at", "uploaded_at", "used_by", "locations", "members"}
+"""Times of use, and lists whose order varies. What the lists name is compared by itself, or follows from it."""
+ALLOWED = {
+    "volatile.eth0.host_name": "each start gives the NIC another name on the host",
+    "volatile.network.ipv4.address": lacking.DIFFERENCES[0],
+}
+
+
+@pytest.fixture(scope="module")
+def directory(tmp_path_factory):
+    made, identity = tmp_path_factory.mktemp("trip"), pyrage.x25519.Identity.generate()
+    (made / "key").touch(0o600)
+    (made / "key").write_text(str(identity))
+    recipients = f"secrets: {{age_recipients: [{identity.to_public()}]}}"
+    (made / "my.yaml").write_text((ROOT / TRIANGLE).read_text() + recipients + filled.SECTIONS)
+    return made
+
+
+@pytest.fixture(scope="module")
+def nas(directory):
+    """An SFTP server on this machine, and rclone's configuration for it."""
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    (served := directory / "nas").mkdir()
+    password = subprocess.check_output(["rclone", "obscure", "secret"], text=True)
+    (directory / "rclone.conf").write_text(f"[nas]\ntype=sftp\nhost=127.0.0.1\nport={port}\nuser=me\npass={password}")
+    options = [f"--addr=127.0.0.1:{port}", "--user=me", "--pass=secret", f"--cache-dir={directory}"]
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        subprocess.Popen(["rclone", "-q", "serve", "sftp", *options, served]) as server,
+    ):
+        patch.setenv("RCLONE_CONFIG", str(directory / "rclone.conf"))
+        wait_for("the SFTP server", lambda: not subprocess.call(["rclone", "-q", "lsd", "nas:"]), 60)
+        yield served / "backups/home"
+        server.terminate()
+
+
+@pytest.fixture(scope="module")
+def lab(directory):
+    for lab in running_lab(f"trip{os.getpid()}", topology=str(directory / "my.yaml")):
+        lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={directory}/key")
+        yield lab
+
+
+def run(lab, shell, files, objects):
+    return [
+        lab.ssh("node1", shell),
+        lab.ssh("node1", filled.MOUNTED + files),
+        lab.ssh("node1", "python3 -", given=filled.S3 + objects),
+    ]
+
+
+def flat(value, path=""):
+    if not isinstance(value, dict):
+        return {path: value}
+    kept = (key for key in value if key not in {*OF_THE_MOMENT, *ALLOWED})
+    return {name: one for key in kept for name, one in flat(value[key], f"{path} {key}").items()}
+
+
+def everything(lab):
+    settings = flat(json.loads(lab.ssh("node1", "python3 -", given=filled.INCUS)))
+    return settings, "".join(run(lab, filled.CONTENTS, filled.ALL_FILES, filled.ALL_OBJECTS)).splitlines()
+
+
+@pytest.fixture(scope="module")
+def saved(lab, nas, directory):
+    """All that the cluster holds, and the arguments that name its newest archive."""
+    lab.ssh("node1", "sh -s default box box", given=IMAGE)
+    run(lab, filled.BY_HAND, filled.FILES, filled.OBJECTS)
+    plain = lab.report("backup", lab.topology, f"--out={REMOTE}")
+    print(*plain["left_out"], sep="\n")
+    assert len(plain["left_out"]) == 5
+    full = lab.report("backup", lab.topology, "--volumes", f"--out={REMOTE}")
+    run(lab, filled.LATER, filled.LATER_FILES, filled.LATER_OBJECTS)
+    more = lab.report("backup", lab.topology, "--volumes", f"--out={REMOTE}", "--keep=1", "--without=images")
+    assert full["size"] - more["size"] > 70e6
+    newest = lab.report("backup", lab.topology, "--volumes", f"--out={REMOTE}")
+    print(*(f"{one['size'] / 1e6:.1f} MB in {one['wall_s']:.0f} s" for one in (full, more, newest)), sep=", then ")
+    assert [line.split(" (")[0] for line in newest["left_out"]] == [
+        "earlier versions of the objects in the S3 bucket photos"
+    ]
+    assert sorted(one.name for one in nas.glob("*.age")) == [Path(one["file"]).name for one in (full, more, newest)]
+    return everything(lab), (lab.topology, newest["file"], f"--age-identity={directory}/key")
+
+
+@pytest.mark.parametrize(
+    ("name", "path", "original"),
+    [
+        ("web", "/root/c", "incus file pull -q web/root/c -"),
+        ("data", "a", "incus file pull -q web/data/a -"),
+        ("blog/draft", "/root/a", "incus file pull -q --project blog draft/root/a -"),
+        ("raw", "", "rbd export --no-progress incus/custom_default_raw.block -"),
+        ("cephfs:shared", "hard", "cat docs/big"),
+        ("cephfs:shared", "/docs/big", "cat docs/big"),
+        ("s3:photos", "changed", "printf 22"),
+    ],
+)
+def test_a_single_file_is_fetched(lab, saved, tmp_path, name, path, original):  # noqa: PLR0917
+    check(lab.ok("-o", "json", "extract", *saved[1], name, path, f"--out={tmp_path}/a"), "meshctl/extract/1")
+    expected = lab.ssh("node1", f"{filled.MOUNTED}{original} | sha256sum").split()[0]
+    assert hashlib.sha256((tmp_path / "a").read_bytes()).hexdigest() == expected
+
+
+@pytest.mark.parametrize(("name", "path"), [("cephfs:shared", "gone"), ("web", "/root"), ("nobody", "a")])
+def test_what_the_newest_archive_lacks_is_not_fetched(lab, saved, tmp_path, name, path):
+    assert lab.call("extract", *saved[1], name, path, f"--out={tmp_path}/a").returncode == 2
+    assert not list(tmp_path.iterdir())
+
+
+def test_the_restored_cluster_is_the_same(lab, saved, directory):
+    (settings, contents), archive = saved
+    assert lab.report("restore-backup", *archive, "--yes")["lacking"] == []
+    for change in ("down", "up"):
+        lab.ok("lab", change, lab.topology)
+    Path(lab.topology).unlink()
+    lab.ok("restore-backup", *archive)
+    lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={directory}/key")
+    print(told := lab.ok("restore-backup", *archive, "--yes"))
+    assert all(line in told for line in lacking.DIFFERENCES)
+    lab.ssh("node1", "incus start scratch web && incus start draft post --project blog")
+    now, contents_now = everything(lab)
+    differences = {
+        key: (settings.get(key), now.get(key)) for key in {*settings, *now} if settings.get(key) != now.get(key)
+    }
+    print(
+        f"{len(settings)} values and {len(contents)} lines of contents are compared",
+        *sorted(differences.items()),
+        sep="\n",
+    )
+    assert (differences, contents_now) == ({}, contents)
+    lab.ssh("node1", "incus snapshot restore web third && incus file pull -q web/root/c - | grep -x third")
+    assert lab.report("restore-backup", *archive, "--yes")["lacking"] == []
+    lab.ok("verify", lab.topology, f"--age-identity={directory}/key")
