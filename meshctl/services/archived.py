@@ -120,7 +120,7 @@ class _Parts:
         self.directory, self._content = "", b""
 
     async def advance(self) -> None:
-        self.directory, self._content = await anext(self._parts, None) or ("", b"")
+        self.directory, self._content = await anext(self._parts, ("", b""))
 
     async def of(self, directory: str) -> AsyncIterator[bytes]:
         while self.directory == directory:

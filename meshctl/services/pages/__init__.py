@@ -65,7 +65,7 @@ def picture(topology: Topology, cables: Mapping[int, tuple[str, str]], hosts: Ma
         for i, node in enumerate(topology.nodes)
     }
     ends = [sorted((cable.a.node, cable.b.node)) for cable in topology.cables]
-    lines = []
+    lines: list[Line] = []
     for index, (verdict, label) in cables.items():
         pair = ends[index]
         bow = (ends[:index].count(pair) - (ends.count(pair) - 1) / 2) * _BOW
