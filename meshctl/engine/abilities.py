@@ -81,7 +81,7 @@ def _from_functions(module: ModuleType, kind: type[A]) -> list[A]:
     names = {field.name: former.get(field.name, field.name) for field in fields(kind)}
     found = {own: vars(module).get(name, vars(module).get(name.upper())) for own, name in names.items()}
     given = {own: value for own, value in found.items() if value is not None}
-    needed = {field.name for field in fields(kind) if field.default is MISSING}
+    needed = {field.name for field in fields(kind) if field.default is MISSING and field.default_factory is MISSING}
     return [kind(**given)] if given and needed <= given.keys() else []
 
 

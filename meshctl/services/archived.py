@@ -120,7 +120,10 @@ class _Parts:
         self.directory, self._content = "", b""
 
     async def advance(self) -> None:
-        self.directory, self._content = await anext(self._parts, ("", b""))
+        try:  # Python 3.11 mishandles a tuple as the default of anext
+            self.directory, self._content = await anext(self._parts)
+        except StopAsyncIteration:
+            self.directory, self._content = "", b""
 
     async def of(self, directory: str) -> AsyncIterator[bytes]:
         while self.directory == directory:
