@@ -17,7 +17,7 @@ READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyprojec
 PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 nftables apt-utils busybox-static \
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
 
-.PHONY: help setup packages images demo test test-long fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-drain bench-failover bench-soak lock clean \
+.PHONY: help setup packages images demo test test-long fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-drain bench-failover bench-soak bench-status lock clean \
 	vagrant-packages vagrant-box test-vagrant test-ordinary
 
 help: ## This list
@@ -151,6 +151,9 @@ bench-failover: setup ## Traffic lost to each kind of cut, for docs/benchmarks.m
 
 bench-drain: setup ## Draining a host by meshctl and by Incus, in turns, for docs/benchmarks.md (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/drain.py
+
+bench-status: setup ## `status` with 600 stopped instances and with none, in turns, for docs/benchmarks.md (root)
+	PYTHONPATH=. $(BIN)/python tests/bench/status.py
 
 bench-soak: setup ## Fast BFD for ten minutes with every core busy; fails when a session goes down (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/soak.py

@@ -35,9 +35,9 @@ async def read_inventory(host: Host) -> Inventory:
     return parse_output(host.name, ["incus", "query", "-X", "POST", "/internal/sql"], _inventory, told.stdout)
 
 
-async def select(host: Host, statement: str) -> list[Any]:
+async def select(host: Host, statement: str, seconds: float = incusapi.READ) -> list[Any]:
     """Return the rows of one statement. Raises CommandError, CommandTimeout, ParseError."""
-    told: Result = await while_busy()(host.query, _command([statement]), timeout=incusapi.READ)
+    told: Result = await while_busy()(host.query, _command([statement]), timeout=seconds)
     return parse_output(host.name, ["incus", "query", "-X", "POST", "/internal/sql"], _rows, told.stdout)[0]
 
 

@@ -24,6 +24,7 @@ from meshctl.errors import HostError, ParseError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus import Member, Resource
+from meshctl.services.incus_database import select
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Topology
 
@@ -44,6 +45,13 @@ COUNTS = sql.command(
     "global",
     "SELECT nodes.name, COUNT(*) FROM instances JOIN nodes ON nodes.id = instances.node_id GROUP BY nodes.name",
 )
+_RESOURCES = """SELECT r.name, r.type = 3, r.state, COALESCE((SELECT group_concat(name) FROM nodes
+WHERE id IN (SELECT node_id FROM networks_nodes WHERE network_id = r.id)), '') FROM networks r
+WHERE project_id = (SELECT id FROM projects WHERE name = 'default')
+UNION ALL SELECT r.name, 0, r.state, COALESCE((SELECT group_concat(name) FROM nodes
+WHERE id IN (SELECT node_id FROM storage_pools_nodes WHERE storage_pool_id = r.id)), '') FROM storage_pools r"""
+_STATES = {0: "Pending", 1: incusapi.CREATED, 2: "Errored"}
+"""These numbers, and 3 for the type ovn, are from Incus' internal/server/db/networks.go and storage_pools.go."""
 _VOTER = "0"
 _LEADERLESS = 2.0
 _ABSENT = "host unreachable"
@@ -128,11 +136,11 @@ async def _instances(host: Host, seconds: float) -> dict[str, int]:
 
 
 async def _resources(host: Host, seconds: float) -> tuple[Resource, ...]:
-    networks, pools = await asyncio.gather(
-        incusapi.read(host, incusapi.NETWORKS, incusapi.networks, timeout=seconds),
-        incusapi.read(host, incusapi.POOLS, incusapi.pools, timeout=seconds),
+    """For the API's lists, Incus would go through all instances once for each pool and each NIC of the host."""
+    return tuple(
+        Resource(name, "ovn" if is_ovn else "", _STATES.get(state, "Unknown"), frozenset(members.split(",")), {})
+        for name, is_ovn, state, members in await select(host, _RESOURCES, seconds)
     )
-    return (*networks.values(), *pools.values())
 
 
 def judge(topology: Topology, daemons: Mapping[str, Daemon], silent: Mapping[str, Part], shared: Shared) -> Condition:
