@@ -18,8 +18,8 @@ JOURNAL = f"journalctl -u {UNIT}"
 
 
 def is_needed(topology: Topology) -> bool:
-    """Return whether there is an uplink, and another host that could become the gateway."""
-    return topology.uplink is not None and len(topology.nodes) > 1
+    """Return whether there is an uplink. A single host needs the service for `watcher/neighbours.py`."""
+    return topology.uplink is not None
 
 
 class GatewayWatchRole(Role):
@@ -44,7 +44,7 @@ class GatewayWatchRole(Role):
         if is_needed(self.topology):
             await resident.keep_running(host, UNIT, self.render(node))
         else:
-            await resident.retire(host, UNIT, FOLDER, reason="no other host could become the gateway")
+            await resident.retire(host, UNIT, FOLDER, reason="the topology has no uplink")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """The service runs on every host."""

@@ -13,6 +13,8 @@ from pathlib import Path
 
 from meshctl.services.onhost import Daemons
 
+from . import neighbours
+
 DOWN = frozenset({"down", "lowerlayerdown", "notpresent"})
 """The operational states of a NIC without a carrier."""
 
@@ -66,7 +68,9 @@ def main() -> None:
             due = time.monotonic() + RECHECK
             try:
                 adjust(daemons, name, carrier=now)
-                due, last = float("inf") if now else due, ""
+                if words := list(neighbours.changes(daemons.run(*_NBCTL, *neighbours.LIST))):
+                    daemons.run(*_NBCTL, *words)
+                due, last = time.monotonic() + neighbours.EVERY if now else due, ""
             except OSError as error:
                 if str(error) != last:
                     _log.warning("%s", last := str(error))

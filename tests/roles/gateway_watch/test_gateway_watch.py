@@ -5,6 +5,7 @@ import json
 from meshctl.condition.margin import may_fail, stakes
 from meshctl.contract.condition import State
 from meshctl.roles.gateway_watch import status
+from meshctl.roles.gateway_watch.watcher import neighbours
 from meshctl.roles.gateway_watch.watcher.loop import changes, has_carrier
 from tests.roles import golden
 
@@ -20,6 +21,12 @@ def test_the_priority_is_saved_once_and_restored():
     assert changed(700, "", carrier=False) == '-- set HA_Chassis U priority=0 external_ids:meshctl-priority="700"'
     assert changed(0, "700", carrier=False) == changed(700, "", carrier=True) == ""
     assert changed(0, "700", carrier=True).startswith("-- set HA_Chassis U priority=700 -- remove")
+
+
+def test_only_routers_of_incus_without_an_expiry_get_one():
+    routers = {"incus-net2-lr": [], "incus-net3-lr": [["mac_binding_age_threshold", "0"]], "mine": []}
+    listing = json.dumps({"data": [[name, ["map", options]] for name, options in routers.items()]})
+    assert routers.keys() & set(neighbours.changes(listing)) == {"incus-net2-lr"}
 
 
 def test_a_nic_that_was_unplugged_has_no_carrier():
