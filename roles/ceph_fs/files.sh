@@ -52,6 +52,7 @@ until [ "$(findmnt -rno FSTYPE /mnt | tail -1)" = fuse.ceph-fuse ]; do
     sleep 0.1
 done
 trap finish EXIT
+trap 'exit 143' HUP INT TERM
 cd /mnt
 case $verb in
 save) save "${@:3}" ;;

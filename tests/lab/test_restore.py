@@ -29,6 +29,7 @@ incus create -q box web -s remote -n inner -c environment.TOKEN=s3cret
 incus storage volume attach remote data web /data; incus start web
 incus launch -q box till --project shop
 incus create -q box scratch -s local
+rbd create -s 8 incus/mine; ceph osd pool create own 1; rbd pool init own; rados -p own put a /bin/sh
 incus storage volume create local cache --target node2
 incus create -q box wiki --target node2; incus storage volume attach local cache wiki /cache
 incus snapshot create wiki before
@@ -51,6 +52,7 @@ SETTINGS = (
     "incus network get lan security.acls --project blog; incus network get lan ipv4.address --project blog",
     "incus profile get default limits.processes; incus profile get default limits.memory --project blog",
 )
+WITHOUT = ("--without=local", "--without=images")
 FILES = {"web": "/root/* /data/?", "till --project shop": "/root/*"}
 
 
@@ -97,17 +99,18 @@ def saved(lab, folder):
     write(lab, "web", "/root/a", 150)
     write(lab, "web", "/data/a", 10)
     write(lab, "till --project shop", "/root/a", 1)
-    full = lab.report("backup", lab.topology, "--volumes", f"--out={folder}")
+    full = lab.report("backup", lab.topology, "--volumes", *WITHOUT, f"--out={folder}")
     write(lab, "web", "/root/b", 2)
     write(lab, "web", "/data/a", 1)
     lab.ssh("node1", "incus storage volume set remote raw size=150MiB")
     lab.ssh("node1", "rbd bench --io-type write --io-pattern rand --io-total 400K incus/custom_default_raw.block")
-    more = lab.report("backup", lab.topology, "--volumes", f"--out={folder}")
+    more = lab.report("backup", lab.topology, "--volumes", *WITHOUT, f"--out={folder}")
     print(*(f"{one['size'] / 1e6:.1f} MB in {one['wall_s']:.0f} s" for one in (full, more)), sep=", then ")
     print(*more["left_out"], sep="\n")
     assert [line.split(" (")[0] for line in more["left_out"]] == [
+        "Ceph's pool own",
         "Incus' images that no server offers",
-        "Incus' snapshots",
+        "the RBD image incus/mine",
         "the data of cache, scratch on the pool local",
     ]
     assert more["size"] < 10e6

@@ -130,7 +130,7 @@ def test_a_single_file_is_fetched(lab, saved, tmp_path, name, path, original):  
 
 @pytest.mark.parametrize(("name", "path"), [("cephfs:shared", "gone"), ("web", "/root"), ("nobody", "a")])
 def test_what_the_newest_archive_lacks_is_not_fetched(lab, saved, tmp_path, name, path):
-    assert lab.call("extract", *saved[1], name, path, f"--out={tmp_path}/a").returncode == 2
+    assert lab.call("extract", *saved[1], name, path, f"--out={tmp_path}/a").returncode == 1
     assert not list(tmp_path.iterdir())
 
 

@@ -30,7 +30,22 @@ _HOLDERS = """SELECT i.fingerprint, n.name FROM images_nodes h JOIN images i ON 
 JOIN nodes n ON n.id = h.node_id"""
 _PACK_IMAGE = f'set -o pipefail; cd {_HOME}/images && tar -c "$1"* | gzip -1'
 _IMPORT_IMAGE = f"""set -e; d=$(mktemp -d {_HOME}/images/incus_build_XXXXXX); trap 'rm -rf "$d"' EXIT
+trap 'exit 143' HUP INT TERM
 tar -xz -C "$d"; incus image import -q --project "$1" "$d"/* </dev/null"""
+# A restricted project refuses an export whose index, the first file, has volatile keys. The volume has its own copy.
+# The index is edited as nodes, because loading and dumping it would change the format of its times.
+_WITHOUT_VOLATILE = """import shutil, sys, tarfile, yaml
+source, sink = sys.stdin.buffer, sys.stdout.buffer
+info = tarfile.TarInfo.frombuf(source.read(512), "utf-8", "strict")
+node = index = yaml.compose(source.read(info.size + -info.size % 512)[:info.size])
+for name in ("config", "container", "config"):
+    node = next(value for key, value in node.value if key.value == name)
+node.value = [(key, value) for key, value in node.value if not key.value.startswith("volatile.")]
+content = yaml.serialize(index).encode()
+info.size = len(content)
+sink.write(info.tobuf() + content + bytes(-info.size % 512))
+shutil.copyfileobj(source, sink)"""
+_IMPORT_INSTANCE = 'set -o pipefail; gunzip | python3 -c "$0" | gzip -1 | incus import "$@"'
 
 
 async def exports(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece | str]:
@@ -141,4 +156,4 @@ def _import(item: Item, host: Host) -> Sequence[str]:
             "/dev/stdin",
             item.name,
         ]
-    return ["incus", "import", *options, "--storage", item.pool, "-", item.name]
+    return ["bash", "-c", _IMPORT_INSTANCE, _WITHOUT_VOLATILE, *options, "--storage", item.pool, "-", item.name]

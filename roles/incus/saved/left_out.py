@@ -9,6 +9,7 @@ from meshctl.services.incus_database import select
 from . import catalog
 from .exports import IMAGES, LOCAL
 from .sizes import LOCAL_DRIVERS, Volume, all_volumes, used
+from .unmanaged import unmanaged
 from .volumes import OSD_POOL
 
 _NAMED = 5
@@ -30,6 +31,7 @@ async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
             lines.append(f"the snapshots of {_names(copied)} on the pool {pool} (size unknown)")
         elif pool not in on_ceph and driver not in {"cephfs", *LOCAL_DRIVERS}:
             lines.append(f"{what}, which is outside of this cluster (size unknown)")
+    lines += [line async for line in unmanaged(host, cluster.topology, [one[OSD_POOL] for one in on_ceph.values()])]
     own_images = [] if IMAGES in included else await select(host, _OWN_IMAGES)
     return lines + [f"Incus' images that no server offers ({n}, {size(total)})" for n, total in own_images if n]
 

@@ -147,6 +147,9 @@ async def _make(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: b
             if item.kind == "network" and not begun and "already" not in told.stderr:  # it would stay, as "Errored"
                 await incusapi.change(host, "DELETE", item.url(item.path), None, reason="it is half made", ok=(0, 1))
             return told.stderr.strip().removeprefix("Error: ") or "Incus refuses it"
+    if item.kind == "bucket" and not begun:
+        reason = "Incus gives each new bucket this key, and the archive has the bucket's own"
+        await incusapi.change(host, "DELETE", item.url(f"{item.path}/keys/admin"), None, reason=reason)
     if disks or item.kind == "instance":
         await _complete(host, item, disks)
     return ""

@@ -185,6 +185,7 @@ def roles() -> list[Role]:
 def answering(name: str) -> FakeHost:
     host = FakeHost(name=name).on("bash *", "eA==").on("sh *", "").on("incus query *", "")
     host.on("incus query * /internal/sql", '{"Results": [{"rows": null}]}')
+    host.on('*/ceph-ask *"df"*', json.dumps([{"status": 0, "output": '{"pools": []}', "error": ""}]))
     return host.on("sh * /etc/ceph/ceph.conf *", "/etc/ceph/ceph.conf\neA==\n")
 
 
