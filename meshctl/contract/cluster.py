@@ -47,6 +47,9 @@ class Cluster:
     progress: Callable[[str], None] = _ignore
     """Tell the operator how far a long step is. Each text replaces the one before, and the report has none of them."""
 
+    earlier: tuple[Topology, ...] = ()
+    """In `plan` and `bootstrap` after an edit: the other topologies that may still have an effect on the hosts."""
+
     @property
     def leader(self) -> Host:
         """The first host, where clusters are created."""

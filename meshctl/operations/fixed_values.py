@@ -1,16 +1,20 @@
-"""Refuse edits of what a running cluster cannot change: the names and addresses by which its members know each other.
+"""Refuse edits of what a running cluster cannot change, above all the names and addresses of its members.
 
 The check does not belong to a layer, because a run that is limited to the links would already cut the hosts off.
 """
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error
-from meshctl.errors import HostsError, RefusedError
+from meshctl.contract.edits import Edits
+from meshctl.engine.abilities import layers
+from meshctl.engine.discovery import roles_of
+from meshctl.errors import CommandError, HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.parsing import parser
@@ -43,8 +47,26 @@ async def refuse_changes(cluster: Cluster) -> None:
     """Raise RefusedError, or HostsError with several. Hosts whose Incus is silent are left to the layers' checks."""
     told = await cluster.each(lambda _node, host: answer_or_error(_ask(host)))
     found = {name: one for name, one in told.items() if isinstance(one, Identity)}
-    if refused := list(refusals(cluster.topology, found)):
+    if refused := [*_other_name(cluster), *refusals(cluster.topology, found)] or await _of_layers(cluster):
         raise refused[0] if len(refused) == 1 else HostsError(refused, "nothing was changed, because of")
+
+
+async def _of_layers(cluster: Cluster) -> list[RefusedError]:
+    refused: dict[str, RefusedError] = {}
+    for layer in layers(roles_of(cluster.topology), Edits) if cluster.earlier else ():
+        with suppress(CommandError):  # the layer does not exist yet, or is what this run has to repair
+            async for one in layer.offers.refusals(cluster):
+                refused.setdefault(str(one), one)
+    return list(refused.values())
+
+
+def _other_name(cluster: Cluster) -> Iterator[RefusedError]:
+    """The state directory, the backups and the IPv6 subnet of the instances depend on the name."""
+    topology = cluster.topology
+    if cluster.earlier and all(old.cluster != topology.cluster for old in cluster.earlier):
+        name = cluster.earlier[0].cluster
+        advice = f"Set `cluster` in {topology.source} back to {name}, or check that these are the right hosts."
+        yield RefusedError(cluster.leader.name, f"its cluster is called {name}, and cannot be renamed", advice=advice)
 
 
 async def _ask(host: Host) -> Identity | None:
@@ -82,5 +104,5 @@ def _renumbered(topology: Topology, node: Node, seen: Identity) -> RefusedError:
         node.name,
         f"its loopback address in this cluster is {seen.address.strip('[]')}, and cannot be changed to {node.loopback}",
         advice=f"Undo the change of `mesh.loopbacks`, `mesh.loopbacks6`, or the node's `id` or `loopback` in "
-        f"{topology.source}. docs/operations/network-changes.md says how to renumber a cluster.",
+        f"{topology.source}. docs/operations/editing.md says how to renumber a cluster.",
     )

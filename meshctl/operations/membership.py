@@ -16,6 +16,7 @@ from meshctl.engine.steps import in_turn, of_layer, on
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.host.wait import until
+from meshctl.operations.fixed_values import refuse_changes
 from meshctl.topology import Node, Topology
 
 _ADDRESSES = ("ip", "-o", "address", "show")
@@ -50,6 +51,7 @@ async def held(roles: Sequence[Role], node: Node, cluster: Cluster) -> Mapping[s
 
 async def look_ahead(roles: Sequence[Role], node: Node, cluster: Cluster) -> None:
     """Raise what a new machine in the node's place would be refused for, before the others change."""
+    await refuse_changes(cluster)
     await asyncio.gather(*(role.foresee(cluster) for role in roles))
     await refuse(bootstrap_plan(cluster.topology, roles), cluster, node.name)
 

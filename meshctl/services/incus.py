@@ -359,8 +359,8 @@ def refuse_other(host: Host, wanted: Wanted, seen: Resource | None) -> None:
     if seen and seen.kind != wanted.kind:
         raise RefusedError(
             host.name,
-            f"Incus has a {wanted.word} {wanted.name} of type {seen.kind}, which meshctl did not make",
-            advice=f"Choose another name in the topology's incus section, or remove that {wanted.word}.",
+            f"Incus has a {wanted.word} {wanted.name} of type {seen.kind}, which cannot be changed to {wanted.kind}",
+            advice=f"Give the new {wanted.word} another name in the topology's incus section, or undo the edit.",
         )
 
 

@@ -3,6 +3,7 @@
 from typing import Any
 
 from meshctl.topology.document import Document
+from meshctl.topology.edits import EDITS, Edit
 from meshctl.topology.lint import RULES
 from meshctl.topology.ports import DIRECTIONS, Direction
 
@@ -15,8 +16,8 @@ def json_schema() -> dict[str, Any]:
 def markdown() -> str:
     """docs/topology.md: every key with its meaning and default."""
     schema = _schema()
-    sections = [_section("The file", schema, schema)]
-    sections += [_section(_title(name), part, schema) for name, part in sorted(schema["$defs"].items())]
+    sections = [_section("Document", schema, schema)]
+    sections += [_section(name, part, schema) for name, part in sorted(schema["$defs"].items())]
     return _HEAD + "\n".join(sections)
 
 
@@ -93,22 +94,38 @@ nodes, so that another cable or node never renumbers it.
 The file is UTF-8 or UTF-16 with any line ends. Text of an older code page is refused where it first shows, and so are
 characters that only look like YAML's own (no-break spaces, typographic quotes, full-width letters), each by name.
 
+The column **edit** says what `bootstrap` does when you [change or delete the key](operations/editing.md) on a running
+cluster. For a section, a list or a mapping, it is about adding and deleting entries.
+
+| edit | meaning |
+|---|---|
+| applied | It takes effect in that run. A deleted key gets its default. |
+| restart | It is applied, and `plan` and `status` name the restarts that it still needs. |
+| refused | Nothing is changed. The message has the present value and the supported way. |
+| kept | A deleted line does not destroy or move data: what it created stays, and `plan` says so. |
+
 """
 
 
-def _section(title: str, part: dict[str, Any], schema: dict[str, Any]) -> str:
-    rows = ["| key | type | default | meaning |", "|---|---|---|---|"]
+def _section(model: str, part: dict[str, Any], schema: dict[str, Any]) -> str:
+    rows = ["| key | type | default | meaning | edit |", "|---|---|---|---|---|"]
     required = set(part.get("required", ()))
     for key, value in part.get("properties", {}).items():
         default = "required" if key in required else _default(value)
         meaning = value.get("description") or _meaning(value, schema)
-        rows.append(f"| `{key}` | {_type(value)} | {default} | {meaning} |".replace("| |", "|  |"))
+        edit = _edit(EDITS[model][key])
+        rows.append(f"| `{key}` | {_type(value)} | {default} | {meaning} | {edit} |".replace("| |", "|  |"))
     text = (part.get("description") or "").splitlines()
-    return f"## {title}\n\n{text[0] if text else ''}\n\n" + "\n".join(rows) + "\n"
+    return f"## {_title(model)}\n\n{text[0] if text else ''}\n\n" + "\n".join(rows) + "\n"
+
+
+def _edit(edit: Edit) -> str:
+    classes = edit.changed if edit.changed is edit.deleted else f"{edit.changed}; if deleted: {edit.deleted}"
+    return f"{classes}. {edit.remark}" if edit.remark else classes
 
 
 def _title(model: str) -> str:
-    return model.removesuffix("Section")
+    return "The file" if model == "Document" else model.removesuffix("Section")
 
 
 def _meaning(value: dict[str, Any], schema: dict[str, Any]) -> str:

@@ -8,6 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host
 from meshctl.services.parsing import parse_output
+from meshctl.services.removal import stop
 from meshctl.services.tls import CA
 from meshctl.services.units import units
 from meshctl.topology import Node
@@ -43,13 +44,17 @@ class CephGatewayRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Start the gateway; the first host makes the users as well."""
         gateway = self.topology.ceph.gateway
+        unwanted = not (gateway and gateway.on(node.name))
+        stopping = unwanted and any(old.ceph.gateway and old.ceph.gateway.on(node.name) for old in cluster.earlier)
+        if stopping:
+            await stop(host, service(node), reason="the topology no longer has a gateway there")
         if gateway is None:
             return
         if node == self.topology.nodes[0]:
             await make_users(host, gateway.users)
         if gateway.on(node.name):
             await run_gateway(gateway, node, host)
-        elif (await units(host, service(node)))[service(node)].runs:
+        elif not stopping and (await units(host, service(node)))[service(node)].runs:
             ending = f"systemctl disable --now {service(node)}"
             cluster.note(f"{node.name} is no longer in ceph.gateway.nodes; its gateway runs on: {ending}")
 

@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import json
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from typing import ClassVar
@@ -29,7 +30,7 @@ from meshctl.services.units import Unit, units
 from meshctl.topology import Node, endpoint
 
 from . import parse, silence
-from .settings import FOUNDING, lasting
+from .settings import FOUNDING, deleted, lasting
 
 _RACER = "ceph-mon.service"
 
@@ -66,7 +67,7 @@ class CephMonRole(Role):
         for last in (False, True):
             config, osds = await self._quorum(node, host, cluster)
             try:
-                await self._settings(host, config, osds)
+                await self._settings(host, config, osds, cluster)
                 break
             except CommandError as error:
                 if last or error.status != errno.ETIMEDOUT:
@@ -94,9 +95,17 @@ class CephMonRole(Role):
             expected, seen = (", ".join(addresses.get(name, ())) or "none" for addresses in (wanted, look.monmap))
             if expected != seen and not (missing and name in missing and seen == "none"):
                 what = f"the address of monitor {name} differs"
-                advice = f"ceph mon set-addrs {name} '[{expected}]'" if name in wanted else f"ceph mon remove {name}"
+                advice = self._address_advice(name, expected, look.monmap.get(name, ()))
                 problems.append(Problem(node.name, what, expected, seen, "ceph mon dump", advice))
         return problems
+
+    def _address_advice(self, name: str, expected: str, seen: Collection[str]) -> str:
+        """A monitor that is given an address which its host lacks leaves the quorum."""
+        if expected in seen:
+            return f"`ceph mon set-addrs {name} '[{expected}]'`"
+        if expected == "none":
+            return f"Put {name} back into the topology. `meshctl remove {self.topology.source} {name}` takes it out."
+        return f"Loopback addresses cannot be changed: check that of {name} in {self.topology.source}."
 
     async def _quorum(self, node: Node, host: Host, cluster: Cluster) -> list[Answer]:
         """Wait for it; returns what it says of settings and OSDs.
@@ -131,10 +140,10 @@ class CephMonRole(Role):
         with suppress(WaitError):
             await cluster.leader.until("the other monitors", silent, timeout=self.patience, every=0.05)
 
-    async def _settings(self, host: Host, dump: Answer, osds: Answer) -> None:
+    async def _settings(self, host: Host, dump: Answer, osds: Answer, cluster: Cluster) -> None:
         present = dump.read(parse.settings)
         first: list[Command] = []
-        changes = lasting(self.topology, present)
+        changes = lasting(self.topology, present) + deleted(self.topology, cluster.earlier, present)
         if self.topology.osd_count and not osds.read(parse.osd_count):
             wanted = [s.set for s in FOUNDING if (s.who, s.name) not in present]
             names = json.dumps([[s.who, s.name] for s in FOUNDING])

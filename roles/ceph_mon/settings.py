@@ -1,6 +1,6 @@
 """What goes into the configuration database as soon as there is one."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from meshctl.services.ceph import Command, Setting
 from meshctl.services.fencing import FENCED_FOR
@@ -67,6 +67,13 @@ def lasting(topology: Topology, present: Present) -> list[Command]:
     stated = [setting for setting in _stated(topology) if present.get((setting.who, setting.name)) != setting.value]
     changes = [setting.set for setting in (*missing, *stated)]
     return [*changes, *_copies(topology, present), *_reporters(topology, present)]
+
+
+def deleted(topology: Topology, earlier: Iterable[Topology], present: Present) -> list[Command]:
+    """Return the commands that remove the settings whose lines were deleted, unless the owner has changed them."""
+    wanted = {one.name for one in _stated(topology)}
+    before = dict.fromkeys(one for old in earlier for one in _stated(old) if one.name not in wanted)
+    return [one.remove for one in before if present.get((one.who, one.name)) == one.value]
 
 
 def _stated(topology: Topology) -> Iterator[Setting]:

@@ -1,16 +1,17 @@
 """Device classes and primary affinities that the topology states otherwise than Ceph has them."""
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
+from meshctl.contract.cluster import Cluster
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services.ceph import OSD_DUMP, RULES, Command, ask, tell
 from meshctl.services.disks import DiskFacts
 from meshctl.services.movement import Receivers, told
 from meshctl.services.parsing import parser
-from meshctl.topology import Disk
+from meshctl.topology import Disk, Node
 
 from .arriving import STORED, Place, classes_of_rules, pools_of, share
 from .parse import Places
@@ -54,6 +55,16 @@ async def reclass(host: Host, wanted: Mapping[int, str], seen: Mapping[int, str]
         for name in classes
     ]
     await tell(host, [remove], give, reason="; ".join(moves))
+
+
+def with_defaults(cluster: Cluster, node: Node, seen: Mapping[str, DiskFacts], places: Places) -> Iterator[Disk]:
+    """Yield the node's disks, with Ceph's default for a primary affinity that was deleted and is still in effect."""
+    before = [disk for old in cluster.earlier for one in old.nodes if one.name == node.name for disk in one.disks]
+    for disk in node.disks:
+        shares = [old.primary_affinity for old in before if old.path == disk.path and old.primary_affinity is not None]
+        osds = [label.osd for label in seen[disk.path].osds if label.osd is not None]
+        deleted = disk.primary_affinity is None and any(places.prefers(osd, one) for osd in osds for one in shares)
+        yield disk.model_copy(update={"primary_affinity": 1.0}) if deleted else disk
 
 
 async def prefer(host: Host, disks: Iterable[Disk], seen: Mapping[str, DiskFacts], places: Places) -> None:

@@ -160,7 +160,8 @@ class CephOsdRole(Role):
         if raw:
             await host.put({**self.render(node), **raw})
         await starting.converge(host, found)
-        await classes.prefer(host, node.disks, self._disks[node.name], self._places)
+        preferred = classes.with_defaults(cluster, node, self._disks[node.name], self._places)
+        await classes.prefer(host, preferred, self._disks[node.name], self._places)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Every disk has an OSD of this cluster on it, which is up and in, with the device class of the topology."""

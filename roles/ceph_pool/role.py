@@ -17,7 +17,7 @@ from meshctl.services.movement import Receivers, link_rate, told
 from meshctl.topology import Node, Topology
 from meshctl.topology.cephpools import Pool, disks, pools
 
-from . import changes, copies, parse, settings, users
+from . import changes, copies, deleted, parse, settings, users
 from .changes import MGR_POOL, Change
 from .look import look
 
@@ -50,13 +50,15 @@ class CephPoolRole(Role):
 
         Raises RefusedError when data would have fewer copies than now, unless the topology states so.
         """
-        seen = await self._look(host)
+        devices = bool(self.further_needs()) or any(old.ceph.classes for old in cluster.earlier)
+        seen = await look(host, rules=self._placed, devices=devices)
         copies.refuse_fewer(host.name, self.topology, self._pools, seen.pools)
         self._note_unnamed(cluster, seen)
         new = [pool for pool in self._pools[2:] if pool.name not in seen.pools]
         of_old = [
             *(change for pool in self._pools if pool not in new for change in self._changes(pool, seen)),
             *changes.to_classes(self.topology.ceph.classes, seen.devices),
+            *deleted.changes(cluster, seen),
         ]
         if not of_old:
             cluster.harmless()

@@ -8,6 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services import withdrawn
 from meshctl.services.confidential import told
 from meshctl.topology import Node
 
@@ -26,11 +27,12 @@ class IncusImagesRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Settings first: a proxy may be one of them. RefusedError for files that are missing."""
         del node
+        await withdrawn.unset_on_server(host, (old.incus.config for old in cluster.earlier), self.topology.incus.config)
         if differs := await self._settings(host):
             body = {"config": {name: value for name, (value, _) in differs.items()}}
             await incusapi.change(host, "PATCH", "/1.0", body, reason=f"{', '.join(differs)} of Incus differ")
         every = wanted.wanted(self.topology)
-        if not every:
+        if not every and not any(old.incus.images for old in cluster.earlier):
             return
         prints, there = await asyncio.gather(files.fingerprints(self.topology), servers.look(host))
         files.refuse_missing(host.name, self.topology, every, prints, there)

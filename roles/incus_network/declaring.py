@@ -16,7 +16,7 @@ from . import further, judge, nb, objects
 from .making import ensure
 
 
-async def converge(host: Host, cluster: Cluster, networks: Mapping[str, Resource]) -> None:
+async def converge(host: Host, cluster: Cluster, networks: Mapping[str, Resource], deleted: Sequence[str]) -> None:
     """In the order in which one names the other: zones and ACLs, networks, and what is in them."""
     topology = cluster.topology
     named, inner = further.named(topology), further.inner(topology)
@@ -25,7 +25,8 @@ async def converge(host: Host, cluster: Cluster, networks: Mapping[str, Resource
     for network in further.networks(topology):
         await ensure(host, topology, network, networks.get(network.name))
     await declared.converge(host, inner, seen)
-    for line in _left(topology, networks.values(), declared.undeclared([*named, *inner], seen)):
+    left = (path for path in declared.undeclared([*named, *inner], seen) if path not in deleted)
+    for line in _left(topology, networks.values(), left):
         cluster.note(line)
 
 

@@ -17,7 +17,7 @@ from meshctl.services.incus import Resource
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
 
-from . import acl_ports, bgp, declaring, further, gateways, judge, managed, nb, wanted
+from . import acl_ports, bgp, declaring, deleted, gateways, judge, managed, nb, uplinks, wanted
 from .judge import Answers
 from .making import ensure
 
@@ -58,6 +58,7 @@ class IncusNetworkRole(Role):
             _pem(host, CA), _pem(host, CERTIFICATE), _pem(host, KEY), _look(host)
         )
         await self._connect(host, seen, wanted.settings(self.topology, ca, certificate, key))
+        gone = await deleted.delete_entries(host, cluster)
         await bgp.converge(host, cluster, seen.config)
         if served := wanted.name_servers(self.topology):
             await incusapi.configure_members(host, served, "Incus' DNS server")
@@ -66,7 +67,9 @@ class IncusNetworkRole(Role):
         overlay = wanted.overlay(self.topology)
         await ensure(host, self.topology, overlay, seen.networks.get(overlay.name))
         await self._nic(host, cluster, seen.devices)
-        await declaring.converge(host, cluster, seen.networks)
+        await declaring.converge(host, cluster, seen.networks, gone)
+        await deleted.unset_settings(host, cluster)
+        await uplinks.follow(host, cluster)
         await acl_ports.converge(host, self.topology)
         await oversized.note_restarts(cluster)
         await self._gateways(host, cluster)
@@ -93,8 +96,7 @@ class IncusNetworkRole(Role):
         """Networks usable on all members; the router in OVN, all hosts as its gateways; the uplink answers."""
         host = cluster.leader
         listed = host.query(nb.command(host, self.topology), ok=None)
-        named = (wanted.uplink(self.topology), wanted.overlay(self.topology), *further.networks(self.topology))
-        started = unavailable.problems(host, [one for one in named if one])
+        started = unavailable.problems(host, wanted.all_networks(self.topology))
         seen, listing, answers, unheard, unusable, open_ports = await asyncio.gather(
             _look(host),
             listed,

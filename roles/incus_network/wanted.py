@@ -1,10 +1,11 @@
 """Incus' settings and networks as the topology wants them. Pure."""
 
+from meshctl.contract.cluster import Cluster
 from meshctl.services.incus import Wanted
 from meshctl.services.overlay import mtu
 from meshctl.topology import Topology, endpoint
 
-from . import bgp
+from . import bgp, further
 from .nb import connection
 from .ways import ingress, outside
 
@@ -52,3 +53,13 @@ def overlay(topology: Topology) -> Wanted:
     if "ipv6.address" in addresses:
         config["ipv6.nat"] = "true" if topology.uplink and topology.incus.network_nat6 else "false"
     return Wanted("networks", topology.incus.network, "ovn", config, {node.name: {} for node in topology.nodes})
+
+
+def all_networks(topology: Topology) -> list[Wanted]:
+    """Return the uplink, the default network and those of `incus.networks`."""
+    return [one for one in (uplink(topology), overlay(topology), *further.networks(topology)) if one]
+
+
+def earlier_versions(cluster: Cluster, network: Wanted) -> list[Wanted]:
+    """Return the network as earlier topologies had it, where that differs."""
+    return [one for old in cluster.earlier for one in all_networks(old) if one.name == network.name and one != network]

@@ -1,13 +1,15 @@
 """The storage pools of `incus.storage`, on every member. The smoke test needs none of them, and runs meanwhile."""
 
 import asyncio
+from dataclasses import replace
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services import unavailable
+from meshctl.services import unavailable, withdrawn
+from meshctl.services.declared import Declared
 from meshctl.services.storagepools import judge, making, wanted
 from meshctl.topology import Node
 
@@ -41,6 +43,8 @@ class IncusPoolsRole(Role):
             await making.converge(host, cluster, pool, there)
             if there and there.created_on(pool.per_member):
                 await incusapi.correct(host, pool, there)
+        earlier = (_optional(pool) for old in cluster.earlier for pool in wanted.further(old))
+        await withdrawn.unset(host, earlier, map(withdrawn.as_declared, wanted.further(self.topology)))
         for name in incusapi.undeclared(pools.values(), self.topology.incus.storage):
             cluster.note(f"the topology no longer names the storage pool {name}: it is left as it is, with its data")
 
@@ -53,3 +57,8 @@ class IncusPoolsRole(Role):
         pools, unusable = await asyncio.gather(listed, unavailable.problems(host, further))
         judged = [problem for pool in further for problem in judge.pool(host.name, pool, pools)]
         return [*judged, *unusable, *await buckets.problems(cluster, further)]
+
+
+def _optional(pool: incusapi.Wanted) -> Declared:
+    """Ceph's user and the images' locks are never unset: the pool needs them."""
+    return withdrawn.as_declared(replace(pool, config={k: v for k, v in pool.config.items() if k not in pool.once}))

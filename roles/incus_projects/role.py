@@ -17,7 +17,7 @@ from meshctl.services.virtualization import STATEFUL
 from meshctl.topology import Node, Topology
 from meshctl.topology.projects import ProjectSection
 
-from . import addresses, authorization, groups, own, wanted
+from . import addresses, authorization, deleted, groups, own, restarts, wanted
 from .look import Look, look
 
 Json = Any
@@ -32,20 +32,13 @@ class IncusProjectsRole(Role):
     needs: ClassVar[frozenset[str]] = frozenset({"incus_pools", "incus_network", "instances"})
     scope: ClassVar[Scope] = Scope.CLUSTER
 
-    @property
-    def _stated(self) -> bool:
-        incus = self.topology.incus
-        return any(
-            (incus.projects, incus.profiles, incus.certificates, incus.groups, incus.authorization == "scriptlet")
-        )
-
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Make or change projects with their profiles, then let certificates in.
 
         RefusedError when the file of a certificate is missing that Incus doesn't have.
         """
         del node
-        if not self._stated:
+        if not any(map(_has_tenancy, (self.topology, *cluster.earlier))):
             return
         places = groups.wanted(self.topology)
         there, grouped = await asyncio.gather(look(host), groups.look(host, places))
@@ -53,12 +46,15 @@ class IncusProjectsRole(Role):
         for line in _undeclared(self.topology.incus.projects, there):
             cluster.note(line)
         subnets = await addresses.restrictions(host, cluster, there)
+        there = await deleted.revoke_certificates(host, cluster, there)
         await addresses.add_routes(host, subnets)
         await declared.converge(host, places, grouped)
         seen = there.seen()
         for project in wanted.projects(self.topology, there.pools):
-            await _converge(host, addresses.restricted(project, subnets), self.topology, there, seen)
+            await _converge(host, addresses.restricted(project, subnets), cluster, there, seen)
+        await deleted.unset_settings(host, cluster)
         await declared.converge(host, wanted.profiles(self.topology), seen)
+        await restarts.note(host, cluster, there)
         await declared.converge(host, certificates, seen)
         for old in wanted.replaced(self.topology.incus.certificates, there.certificates):
             path, reason = f"{wanted.CERTIFICATES}/{old['fingerprint']}", f"{old['name']} has another certificate now"
@@ -80,7 +76,7 @@ class IncusProjectsRole(Role):
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Projects, profiles and certificates are as stated: nobody may do more, or less."""
-        if not self._stated:
+        if not _has_tenancy(self.topology):
             return []
         host, incus = cluster.leader, self.topology.incus
         places = groups.wanted(self.topology)
@@ -101,14 +97,20 @@ class IncusProjectsRole(Role):
         ]
 
 
-async def _converge(host: Host, project: Declared, topology: Topology, there: Look, seen: Seen) -> None:
+def _has_tenancy(topology: Topology) -> bool:
+    incus = topology.incus
+    return any((incus.projects, incus.profiles, incus.certificates, incus.groups, incus.authorization == "scriptlet"))
+
+
+async def _converge(host: Host, project: Declared, cluster: Cluster, there: Look, seen: Seen) -> None:
     """The project, with its default profile in between where both are to be changed.
 
     Incus refuses a network to a project whose profile is on it, and a profile on a network that the project hasn't.
     """
+    topology = cluster.topology
     present, section = there.projects.get(project.name), topology.incus.projects[project.name]
     profile = there.profiles.get((project.name, wanted.DEFAULT)) or {"config": {}, "devices": {}}
-    after = wanted.default_profile(section, profile)
+    after = wanted.default_profile(section, deleted.without_earlier(cluster, project.name, profile))
     if present is None and topology.incus.virtual_machines:
         after["config"] = {STATEFUL: "true", **after["config"]}
     if present is None or section.uplinks:

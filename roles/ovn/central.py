@@ -120,7 +120,7 @@ async def look(host: Host, topology: Topology, stores: Mapping[str, parse.Store]
         units(host, *(database.unit for database in both), CONTROLLER, FORWARDER, *UMBRELLAS, files=False),
         units(host, NORTHD),
         running_processes(host, "ovsdb-server,ovn-northd"),
-        asyncio.gather(*(_targets(host, database) for database in both)),
+        asyncio.gather(*(listeners(host, database) for database in both)),
         asyncio.gather(*(heard(host, database) for database in both)),
     )
     refuse_masked(host, seen.values())
@@ -250,7 +250,7 @@ async def _save(host: Host, database: Database, reason: str) -> None:
 
 async def _open(host: Host, database: Database, *, mend: bool = True) -> str:
     """Whether the server is a member and listens; the leader is told to listen (replicated to all)."""
-    seen, targets = await asyncio.gather(heard(host, database), _targets(host, database))
+    seen, targets = await asyncio.gather(heard(host, database), listeners(host, database))
     if seen is None:
         return "no answer"
     if not seen.member:
@@ -288,7 +288,8 @@ async def heard(host: Host, database: Database) -> parse.ClusterStatus | None:
         return None
 
 
-async def _targets(host: Host, database: Database) -> frozenset[str]:
+async def listeners(host: Host, database: Database) -> frozenset[str]:
+    """Return where the server listens, which is nowhere if it does not answer."""
     answer = await host.query(client_query(host, database, select("Connection", "target")), ok=None)
     try:
         return parse.targets(answer.stdout)

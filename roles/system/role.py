@@ -15,7 +15,7 @@ from meshctl.services.together import together
 from meshctl.services.units import start_units
 from meshctl.topology import Node
 
-from . import clock, conflicts, hosts, packages, sysctls
+from . import clock, conflicts, hosts, packages, reboot_due, sysctls
 from .parse import addresses, domain
 
 SYSCTL = "/etc/sysctl.d/90-meshctl.conf"
@@ -86,6 +86,7 @@ class System(Role):
         if seen.missing and self.topology.packages.install:
             await conflicts.refuse(host, seen.missing)
         written = await host.put(self._files(node, seen))
+        await reboot_due.request(host, cluster)
         await together(
             self._hostname(node, host, seen),
             self._kernel(node, host, seen),

@@ -57,19 +57,26 @@ async def _preview(
 
     from meshctl.cli.reach import connected
     from meshctl.contract.cluster import Cluster
+    from meshctl.operations.edit_history import EditHistory
 
     state = options.state(topology)
     importing = asyncio.create_task(asyncio.to_thread(_import_all))
     async with connected(topology, options, state, accept_new=False) as hosts:
         cluster = Cluster(topology, hosts, state, wipe=wipe)
-        preview = await previewed(cluster, limits, importing)
-        if not preview.empty and (refused := await _refused(cluster)):
+        edits = await EditHistory.read(cluster)
+        cluster = edits.given_to(cluster)
+        if cluster.earlier and (refused := await _refused(cluster, importing)):
             return refused
+        preview = await previewed(cluster, limits, importing)
+        if not (cluster.earlier or preview.empty) and (refused := await _refused(cluster, importing)):
+            return refused
+        preview = replace(preview, notes=(*preview.notes, *edits.notes))
         return await _with_margin(preview, cluster) if preview.changes else preview
 
 
-async def _refused(cluster: "Cluster") -> "Preview | None":
+async def _refused(cluster: "Cluster", importing: Awaitable[None]) -> "Preview | None":
     """Return only the refusals of an edit that cannot be applied: what the layers make of it would mislead."""
+    await importing
     from meshctl.contract.role import problem_of
     from meshctl.engine.preview import Preview
     from meshctl.errors import HostsError, RefusedError, single

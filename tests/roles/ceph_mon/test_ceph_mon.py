@@ -221,7 +221,7 @@ async def test_verify_names_an_address_of_the_old_protocol(cluster: Cluster, hos
     hosts[1].mon = status
     (problem,) = await mons.verify(cluster)
     assert problem.seen == "v2:10.50.1.3:3300, v1:10.50.1.3:6789"
-    assert problem.advice == "ceph mon set-addrs node3 '[v2:10.50.1.3:3300]'"
+    assert problem.advice == "`ceph mon set-addrs node3 '[v2:10.50.1.3:3300]'`"
 
 
 async def test_verify_names_a_monitor_too_many(cluster: Cluster, hosts: list[MonHost]) -> None:
@@ -230,7 +230,7 @@ async def test_verify_names_a_monitor_too_many(cluster: Cluster, hosts: list[Mon
     status["monmap"]["mons"].append({**status["monmap"]["mons"][0], "rank": 3, "name": "old"})
     hosts[0].mon = status
     (problem,) = await mons.verify(cluster)
-    assert problem.advice == "ceph mon remove old"
+    assert problem.advice.startswith("Put old back into the topology. `meshctl remove ")
 
 
 async def test_verify_survives_nonsense(cluster: Cluster, hosts: list[MonHost]) -> None:

@@ -1,0 +1,173 @@
+"""What happens to a running cluster when a key of the topology is changed or deleted. The roles implement it."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+class Effect(StrEnum):
+    """The classes of edits, as docs/topology.md explains them."""
+
+    APPLIED = "applied"
+    RESTART = "restart"
+    REFUSED = "refused"
+    KEPT = "kept"
+
+
+@dataclass(frozen=True, slots=True)
+class Edit:
+    """The classes of one key. For a section, a list or a mapping, they are about adding and deleting entries."""
+
+    changed: Effect = Effect.APPLIED
+    deleted: Effect = Effect.APPLIED
+    remark: str = ""
+    noted: bool = False
+    """Whether `deleted.py` prints the remark for a kept value. Otherwise the role has a note of its own."""
+
+
+def _applied(keys: str, remark: str = "") -> dict[str, Edit]:
+    return dict.fromkeys(keys.split(), Edit(remark=remark))
+
+
+def _restart(keys: str, remark: str) -> dict[str, Edit]:
+    return dict.fromkeys(keys.split(), Edit(Effect.RESTART, Effect.RESTART, remark))
+
+
+def _refused(keys: str, remark: str) -> dict[str, Edit]:
+    return dict.fromkeys(keys.split(), Edit(Effect.REFUSED, Effect.REFUSED, remark))
+
+
+def _kept(keys: str, remark: str, *, noted: bool = True) -> dict[str, Edit]:
+    return dict.fromkeys(keys.split(), Edit(Effect.APPLIED, Effect.KEPT, remark, noted))
+
+
+_REBUILD = "Back up, `destroy`, `bootstrap` and `restore-backup`."
+_REJOIN = "`remove` the host, edit its entry, and `add` it."
+_MTU = "Instances need a restart for a lower MTU; they get a higher one at their next start."
+_SUBNET = "Another subnet needs the network's instances stopped first."
+_CHOSEN = Edit(Effect.REFUSED, Effect.KEPT, _SUBNET, noted=True)
+_NIC = "Incus restarts; instances keep running."
+_ISOLATED = "A network that has an uplink cannot become isolated: add another network."
+_DNS = "Instances get them when they renew their lease."
+_VALUE = "To change it, configure the value that you want."
+_DATA = "The data stays."
+_POOL = _applied("quota") | _kept("class failure_domain replicas min_size bulk", _VALUE)
+
+EDITS: Mapping[str, Mapping[str, Edit]] = {
+    "Document": _refused("cluster", _REBUILD)
+    | {"nodes": Edit(deleted=Effect.REFUSED, remark="Use `add` and `remove`, also to rename a host.")}
+    | _applied("cables segment mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups")
+    | _applied("reboot backup renewal smoke secrets packages certify timeouts")
+    | {"uplink": Edit(deleted=Effect.REFUSED, remark=_ISOLATED)},
+    "AclSection": _applied("ingress egress"),
+    "BackupTimer": _applied("every window rclone_config keep volumes without")
+    | _applied("to", "Earlier archives stay where they are."),
+    "BalancerSection": _applied("ports config"),
+    "Bfd": _applied("profile interval multiplier"),
+    "BgpSection": _applied("asn hosts hosts6 providers announce vrrp"),
+    "BondSection": _applied("strands")
+    | _refused("mode lacp_rate hash min_links", "Delete the bond on both hosts first, one cable at a time."),
+    "CableSection": _applied("cable prefix addresses cost switch bond vlan") | _restart("mtu", _MTU),
+    "Ceph": _refused("pool", "Add a pool, and move the instances.")
+    | _kept("pools filesystems", _DATA, noted=False)
+    | _applied("gateway", "Without it the gateways stop, and the objects stay.")
+    | _applied("classes osd_memory_target scrub")
+    | _kept("replicas", "Pools get fewer copies only when you configure the number.")
+    | _restart("encryption", "Ceph's daemons need `meshctl reboot`."),
+    "CephPoolSection": _POOL,
+    "CertificateSection": _applied("projects view certificate type"),
+    "Certify": _applied("throughput rate seconds latency_median latency_p99 loss clock disk_writes")
+    | _applied("failover_carrier failover_silent"),
+    "ClassSection": _applied("primary_affinity"),
+    "Disk": _refused("path", "Use `disk replace`. Another name for the same disk is applied.")
+    | _refused("mode db encrypted osds", "Use `disk replace --working --wipe`.")
+    | _refused("vm", _REBUILD)
+    | _kept("device_class", _VALUE)
+    | _applied("primary_affinity"),
+    "Endpoint": _applied("url url_file secret"),
+    "FilesystemPoolSection": _POOL | _refused("pool", "Add a file system, and copy the files."),
+    "FilesystemSection": _applied("metadata data snapshots"),
+    "Firewall": _applied("enabled clients"),
+    "ForwardSection": _applied("target ports"),
+    "GatewaySection": _applied("port tls names nodes metadata data")
+    | _kept("users", "The keys work until `radosgw-admin user suspend --uid=NAME`."),
+    "ImageSection": _applied("image server protocol certificate type auto_update file rootfs")
+    | _kept("projects", "The image stays there.", noted=False),
+    "Incus": _refused("port", _REBUILD)
+    | _applied("api healing virtual_machines reserved_memory network_nat6 zone_transfers config")
+    | _applied("authorization oidc users")
+    | _applied("keep_apart", "Running instances stay; `status` names the moves.")
+    | _applied("certificates", "A deleted one loses its access.")
+    | _refused("remote_pool local_pool", "Add a pool to `storage`, and move the instances.")
+    | _refused("uplink network", "Add a network to `networks`.")
+    | _refused("network_address network_address6", _SUBNET)
+    | _kept("storage images projects", _DATA, noted=False)
+    | _kept("networks", "Its forwards, load balancers and peerings are deleted.", noted=False)
+    | _kept("acls", "`incus network acl delete NAME` deletes it.")
+    | _kept("zones", "`incus network zone delete NAME` deletes it.")
+    | _kept("groups", "Instances and projects may still name the group.")
+    | _kept("profiles", "Instances may still use the profile."),
+    "InstanceSection": _applied("cpu memory processes", "A value that the tenant has changed stays.")
+    | _applied("disk", "A smaller one is refused while instances use the profile."),
+    "LimitsSection": _applied(
+        "instances containers virtual_machines cpu memory processes disk networks", "Incus rejects less than is in use."
+    ),
+    "Mail": _applied("to sender server port tls user secret"),
+    "Matrix": _applied("url room secret"),
+    "MeshSection": _refused("loopbacks", _REBUILD)
+    | _applied("loopbacks6", "Refused in a mesh without IPv4.")
+    | _applied("links renderer")
+    | _restart("mtu", _MTU),
+    "Monitoring": _applied("mail ntfy matrix webhook prometheus zabbix"),
+    "NetworkSection": _refused("type", "Add a network with another name.")
+    | {"address": _CHOSEN}
+    | _refused("address6", _SUBNET)
+    | _refused("vlan", "It can change while nothing uses the network.")
+    | _applied("nat nat6 acls zone forwards load_balancers peers gateway range gateway6 range6 routes config")
+    | _applied("uplink", _ISOLATED)
+    | _applied("nic nodes", _NIC)
+    | _applied("dns", _DNS),
+    "NodeSection": _applied("address management_nic host_key", "Change it on the host first.")
+    | _kept("disks", "`disk remove` takes the OSD out.", noted=False)
+    | _refused("id loopback", _REJOIN)
+    | _applied("loopback6", "Refused in a mesh without IPv4.")
+    | _applied("uplink_nic", _NIC)
+    | _applied("segment_nic macs renderer"),
+    "OidcSection": _applied("issuer client audience claim"),
+    "Ospf": _applied("area hello dead retransmit authentication redistribute"),
+    "Ovn": _applied("encapsulation")
+    | _refused("northbound_port southbound_port northbound_raft_port southbound_raft_port", _REBUILD),
+    "OwnNetworkSection": {"address": _CHOSEN} | _refused("address6", _SUBNET) | _applied("nat nat6 uplink config"),
+    "Packages": _kept("extra", "meshctl does not remove packages.") | _applied("install"),
+    "PoolSection": _refused("ceph cephfs driver source nodes", "Add a pool, and move the instances.")
+    | _applied("config", "Settings of each member, such as `size`, are refused: set them in Incus first."),
+    "ProfileSection": _applied("devices")
+    | _restart("config", "For keys such as `environment.*`. `status` does not name them."),
+    "ProjectSection": _applied("pools networks limits instance allow", "Incus rejects less than is in use.")
+    | _applied("addresses", "Leaving out one that is in use is refused.")
+    | _applied("uplinks", "Adding or deleting the key is refused unless the project is empty.")
+    | _refused("images", "It can change while the project is empty.")
+    | _kept("own_networks profiles", "It belongs to the tenant now.")
+    | _applied("groups", "Running instances stay where they are."),
+    "ProviderSection": _applied("address address6 asn bfd"),
+    "RebootTimer": _applied("every window if_needed"),
+    "Routing": _applied("protocol"),
+    "RuleSection": _applied("action protocol source destination source_port destination_port")
+    | _applied("icmp_type icmp_code state description"),
+    "Secrets": _kept("age_recipients", "Earlier backups and copies of the CA's key still open with it."),
+    "SegmentSection": _applied("nic prefix cost") | _restart("mtu", _MTU),
+    "Smoke": _applied("image"),
+    "Ssh": _applied("user port identity", "Change it on the hosts first.") | _applied("connect_timeout"),
+    "Timeouts": _applied("command gate packages") | _restart("slow", "Ceph's daemons need `meshctl reboot`."),
+    "Timer": _applied("every window"),
+    "Uplink": _applied("nic vlan", _NIC)
+    | _applied("bridge bgp", "A new bridge is refused until you take the NIC out of Open vSwitch.")
+    | _applied("gateway gateway6 routes")
+    | _applied("range range6", "Routers outside the new range get another address.")
+    | _applied("dns", _DNS),
+    "Ups": _applied("host driver device options server port name user secret"),
+    "UserSection": _applied("projects view"),
+    "Zabbix": _applied("server port secret"),
+    "ZoneSection": _applied("records config"),
+}
+"""The classes by the name of the model and the key. Deleting a section deletes each key in it."""

@@ -1,0 +1,78 @@
+"""Refuse other values for what is decided when an OSD is created."""
+
+import errno
+import json
+from collections.abc import AsyncIterator
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.edits import Edits
+from meshctl.errors import RefusedError
+from meshctl.host.base import Host
+from meshctl.services.ceph import OSD_DUMP, ask, survey
+from meshctl.services.disks import read_disks
+from meshctl.services.osdmap import addresses
+from meshctl.topology import Disk, Node
+
+_FIXED = ("mode", "db", "encrypted", "osds")
+
+
+async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
+    """Check each disk that was edited, unless it is about to be wiped."""
+    before = [(node.name, disk) for old in cluster.earlier for node in old.nodes for disk in node.osd_disks]
+    for node in cluster.topology.nodes:
+        disks = {disk.path: disk for disk in node.osd_disks if disk.path not in cluster.wiped(node)}
+        for old in (one for name, one in before if name == node.name and disks.get(one.path, one) != one):
+            if refusal := await _refusal(cluster, node, old, disks[old.path]):
+                yield refusal
+
+
+async def _refusal(cluster: Cluster, node: Node, old: Disk, new: Disk) -> RefusedError | None:
+    host, place = cluster.host(node), f"{node.name}:{new.path}"
+    if old.vm != new.vm and await _runs_as_before(host, old, new):
+        where = f"in the virtual machine {old.vm}" if old.vm else "on the host"
+        advice = "Undo the edit of `vm`. Only a disk without an OSD can get another value."
+        return RefusedError(node.name, f"the OSD on {new.path} runs {where}, and cannot move", advice=advice)
+    edited = [key for key in _FIXED if getattr(old, key) != getattr(new, key)]
+    if edited and (keys := await _unmet(host, new, edited)):
+        values = ", ".join(f"{key}: {json.dumps(getattr(old, key))}" for key in keys)
+        replace = f"meshctl disk replace {cluster.topology.source} {place}"
+        return RefusedError(
+            node.name,
+            f"the OSD on {new.path} was created with {values}, which cannot be changed",
+            advice=f"Undo the edit, or create the OSD again from the other copies, one disk at a time: "
+            f"`{replace} --working --wipe {place}`.",
+        )
+    return None
+
+
+async def _runs_as_before(host: Host, old: Disk, new: Disk) -> bool:
+    (dump,) = await survey(host, OSD_DUMP)
+    used = dump.read(addresses).values()
+    if old.vm:
+        return str(old.vm) in used
+    return str(new.vm) not in used and bool((await read_disks(host, [old.path]))[old.path].osds)
+
+
+async def _unmet(host: Host, disk: Disk, edited: list[str]) -> list[str]:
+    """Return those of the keys whose values the disk's OSDs do not have."""
+    found = await read_disks(host, [disk.path, *([disk.db] if disk.db else [])])
+    labels = [one for one in found[disk.path].osds if one.finished and one.osd is not None]
+    if not labels:
+        return []
+    key = f"dm-crypt/osd/{labels[0].uuid}/luks"
+    asked = {"prefix": "osd metadata", "id": labels[0].osd}, {"prefix": "config-key exists", "key": key}
+    metadata, encrypted = await ask(host, *asked, ok=(0, -errno.ENOENT))
+    if metadata.status:  # it has never run, or it was taken out of service
+        return []
+    separate = metadata.read(lambda output: json.loads(output).get("bluefs_dedicated_db") == "1")
+    databases = [*found[disk.db].osds, *found[disk.db].databases.values()] if disk.db else []
+    met = {
+        "mode": disk.mode in {"auto", "lvm" if labels[0].lvm else "raw"},
+        "db": any(one.uuid == labels[0].uuid for one in databases) if disk.db else not separate,
+        "encrypted": disk.encrypted == (encrypted.status == 0),
+        "osds": disk.osds == len(labels),
+    }
+    return [key for key in edited if not met[key]]
+
+
+EDITS = Edits(refusals=refusals)

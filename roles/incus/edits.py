@@ -1,0 +1,31 @@
+"""Refuse the deletion of a member, and another name for the pools and networks that every cluster has."""
+
+from collections.abc import AsyncIterator
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.edits import Edits
+from meshctl.errors import RefusedError
+from meshctl.services.withdrawn import find
+
+_POOL = ("storage-pools", "incus.storage")
+_NETWORK = ("networks", "incus.networks")
+_NAMED = {"remote_pool": _POOL, "local_pool": _POOL, "uplink": _NETWORK, "network": _NETWORK}
+
+
+async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
+    """Incus renames neither in a cluster: a second one would be created on the same disks, NIC or subnet."""
+    host, topology = cluster.leader, cluster.topology
+    deleted = {node.name for old in cluster.earlier for node in old.nodes} - {node.name for node in topology.nodes}
+    for name in sorted(deleted):
+        if await find(host, f"/1.0/cluster/members/{name}"):
+            advice = f"Put it back. `meshctl remove {topology.source} {name}` then moves its instances and data away."
+            yield RefusedError(host.name, f"{name} is a member of the cluster, but not in the topology", advice=advice)
+    for key, (collection, section) in _NAMED.items():
+        new = getattr(cluster.topology.incus, key)
+        for old in sorted({getattr(one.incus, key) for one in cluster.earlier} - {new}):
+            if await find(host, f"/1.0/{collection}/{old}") and not await find(host, f"/1.0/{collection}/{new}"):
+                advice = f"Set incus.{key} back to {old}. To have {new} as well, add it to {section}."
+                yield RefusedError(host.name, f"incus.{key} is {old}, and cannot be renamed to {new}", advice=advice)
+
+
+EDITS = Edits(refusals=refusals)

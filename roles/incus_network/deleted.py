@@ -1,0 +1,64 @@
+"""Take back the forwards, load balancers, peerings, records and settings whose lines were deleted."""
+
+from meshctl.contract.cluster import Cluster
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services import withdrawn
+from meshctl.services.declared import Declared
+from meshctl.services.incus import Wanted
+from meshctl.topology import Node, Topology
+
+from . import bgp, further, naming, wanted
+
+
+async def delete_entries(host: Host, cluster: Cluster) -> list[str]:
+    """Delete the entries that meshctl created and return their paths; unset the deleted settings of the others.
+
+    This comes first, because a new entry or port may need the same address.
+    """
+    earlier, entries = [one for old in cluster.earlier for one in further.inner(old)], further.inner(cluster.topology)
+    staying, deleted = {one.path for one in entries}, []
+    gone = {one.path: one for one in earlier if one.path not in staying}
+    for path, one in gone.items():
+        entry = await withdrawn.find(host, path)
+        if entry and incusapi.MARK in (entry.get("config") or {}):
+            reason = f"the topology no longer has the {one.word} {one.name}"
+            await incusapi.change(host, "DELETE", path, None, reason=reason)
+            deleted.append(path)
+        elif entry:
+            what = f"the {one.word} {one.name} stays, because meshctl did not create it"
+            cluster.note(f"{what}: `incus query -X DELETE {path}` deletes it")
+    await withdrawn.unset(host, earlier, entries)
+    return deleted
+
+
+async def unset_settings(host: Host, cluster: Cluster) -> None:
+    """Unset what the networks, the zones and the members no longer have in the topology."""
+    topology = cluster.topology
+    networks = [await _with_name_servers(host, cluster, one) for one in wanted.all_networks(topology)]
+    earlier = (one for old in cluster.earlier for one in _resources(old, wanted.all_networks(old)))
+    await withdrawn.unset(host, earlier, _resources(topology, networks))
+    for node in topology.nodes:
+        before = (_of_member(old, one) for old in cluster.earlier for one in old.nodes if one.name == node.name)
+        await withdrawn.unset_on_server(host, before, _of_member(topology, node), node.name)
+
+
+def _resources(topology: Topology, networks: list[Wanted]) -> list[Declared]:
+    """Uplinks come last: the networks behind them may need their routes until then."""
+    networks = sorted(networks, key=lambda one: one.kind != "ovn")
+    return [*map(withdrawn.as_declared, networks), *further.named(topology)]
+
+
+def _of_member(topology: Topology, node: Node) -> dict[str, str]:
+    return bgp.member(topology, node) | wanted.name_servers(topology).get(node.name, {})
+
+
+async def _with_name_servers(host: Host, cluster: Cluster, one: Wanted) -> Wanted:
+    """An uplink whose `dns` was deleted gets the hosts' name servers, as a new one does."""
+    before = [old.config for old in wanted.earlier_versions(cluster, one)]
+    seen = await incusapi.network(host, one.name) if before else None
+    if seen and naming.KEY in withdrawn.keys(before, one.config, seen.config):
+        named = await naming.named(host, cluster.topology, one, None)
+        await incusapi.correct(host, named, seen)
+        return named
+    return one

@@ -1,0 +1,59 @@
+"""Refuse the edits of a network that Incus cannot apply while it is in use."""
+
+from collections.abc import AsyncIterator
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.edits import Edits
+from meshctl.errors import RefusedError
+from meshctl.services import incus as incusapi
+from meshctl.services import subnets
+from meshctl.services.incus import Resource, Wanted
+from meshctl.services.withdrawn import as_declared
+
+from . import uplinks, wanted
+from .ways import ISOLATED
+
+_ANOTHER = "Undo the edit. Add another network to incus.networks instead, and move what uses this one there."
+
+
+async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
+    """Check each network that was edited or added: it may exist from an even earlier topology."""
+    host, earlier = cluster.leader, [wanted.all_networks(old) for old in cluster.earlier]
+    for one in wanted.all_networks(cluster.topology):
+        if all(one in networks for networks in earlier) or not (seen := await incusapi.network(host, one.name)):
+            continue
+        before = wanted.earlier_versions(cluster, one)
+        if what := _fixed(one, before, seen):
+            yield RefusedError(host.name, what, advice=_ANOTHER)
+        found = subnets.refusals(host, map(as_declared, before), as_declared(one))
+        async for refusal in _other_nic(cluster, one, seen) if one.kind == "physical" else found:
+            yield refusal
+
+
+def _fixed(one: Wanted, before: list[Wanted], seen: Resource) -> str:
+    """Incus 6.0.4 rejects `network=none` for a network with an uplink, and leaves OVN on an uplink's old VLAN."""
+    if one.config.get("network") == ISOLATED != seen.config.get("network", ISOLATED):
+        return f"the network {one.name} has the uplink {seen.config['network']}, which Incus cannot take away"
+    configured = any("vlan" in version.config for version in (one, *before))
+    if configured and seen.used_by and seen.config.get("vlan") != one.config.get("vlan"):
+        return f"the VLAN of {one.name} is {seen.config.get('vlan', 'none')}, and cannot change while it is in use"
+    return ""
+
+
+async def _other_nic(cluster: Cluster, one: Wanted, seen: Resource) -> AsyncIterator[RefusedError]:
+    """A NIC cannot be in Open vSwitch and in a Linux bridge at once, and the bridge is created before this layer."""
+    async for member, _, present, value in uplinks.other_nics(cluster.leader, cluster, one):
+        planned, host = cluster.topology.node(member).uplinked, cluster.hosts[member]
+        bridged = planned is not None and (planned.tagged, planned.bridge) == (present, value)
+        if any(path.startswith("/1.0/instances/") for path in seen.used_by):
+            yield RefusedError(member, f"{one.name} is on {present}, and instances use it directly", advice=_ANOTHER)
+        elif bridged and (await host.query(["ovs-vsctl", "port-to-br", present], ok=(0, 1))).ok:
+            yield RefusedError(
+                member,
+                f"{one.name} is on {present}, which cannot join {value} while Open vSwitch has it",
+                advice=f"Undo the edit, or run `ovs-vsctl del-port {present}` there and then bootstrap. "
+                "Instances do not reach the uplink in between.",
+            )
+
+
+EDITS = Edits(refusals=refusals)

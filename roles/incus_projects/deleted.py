@@ -1,0 +1,73 @@
+"""Take back the certificates, and the settings of projects and profiles, whose lines were deleted."""
+
+from dataclasses import replace
+from typing import Any
+
+from meshctl.contract.cluster import Cluster
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services import withdrawn
+from meshctl.services.declared import Declared
+from meshctl.topology import Topology
+from meshctl.topology.projects import ProfileSection, ProjectSection
+
+from . import own, wanted
+from .look import Look
+
+Json = Any
+
+
+async def revoke_certificates(host: Host, cluster: Cluster, there: Look) -> Look:
+    """Remove the certificates that were deleted or have another type now, and return what is left."""
+    present, left = cluster.topology.incus.certificates, list(there.certificates)
+    names = {name for old in cluster.earlier for name in old.incus.certificates}
+    types = {one.fingerprint: one.type for one in present.values() if one.der}
+    for one in (one for one in there.certificates if one["name"] in names):
+        if types.get(one["fingerprint"], one["type"] if one["name"] in present else None) == one["type"]:
+            continue
+        if one.get("description") == wanted.BY_MESHCTL:
+            reason = f"the topology no longer has the {one['type']} certificate {one['name']}"
+            await incusapi.change(host, "DELETE", f"{wanted.CERTIFICATES}/{one['fingerprint']}", None, reason=reason)
+            left.remove(one)
+        else:
+            what = f"{one['name']} keeps its access, because meshctl did not add that certificate"
+            cluster.note(f"{what}: `incus config trust remove {one['fingerprint'][:12]}` removes it")
+    return replace(there, certificates=tuple(left))
+
+
+async def unset_settings(host: Host, cluster: Cluster) -> None:
+    """Unset what profiles, projects and their networks no longer have in the topology."""
+    earlier = (one for old in cluster.earlier for one in _resources(old))
+    await withdrawn.unset(host, earlier, _resources(cluster.topology))
+    await withdrawn.unset_on_server(host, map(_oidc, cluster.earlier), _oidc(cluster.topology))
+
+
+def _oidc(topology: Topology) -> dict[str, str]:
+    return topology.incus.oidc.settings if topology.incus.oidc else {}
+
+
+def _resources(topology: Topology) -> list[Declared]:
+    networks = (one for name in topology.incus.projects for one in own.networks(topology, name))
+    return [*wanted.projects(topology, ()), *networks, *wanted.profiles(topology)]
+
+
+def without_earlier(cluster: Cluster, project: str, profile: Json) -> Json:
+    """Return a project's default profile without the edited values that an earlier topology gave it."""
+    section = cluster.topology.incus.projects[project]
+    before = [old.incus.projects[project] for old in cluster.earlier if project in old.incus.projects]
+    result = dict(profile)
+    for part, now in _configured(section).items():
+        edited = ({k: v for k, v in _configured(old)[part].items() if now.get(k) != v} for old in before)
+        gone = withdrawn.keys(edited, {}, profile[part] or {})
+        result[part] = {key: value for key, value in (profile[part] or {}).items() if key not in gone}
+    for name, device in result["devices"].items():
+        if device.get("path") == "/" and device.get("size") in {old.instance.disk for old in before}:
+            result["devices"][name] = {**device, "size": section.instance.disk}
+    return result
+
+
+def _configured(section: ProjectSection) -> dict[str, Json]:
+    """The instances keep their limits when the project's limit is deleted: Incus requires them until then."""
+    profile = section.profiles.get(wanted.DEFAULT, ProfileSection())
+    limits = {f"limits.{name}": str(getattr(section.instance, name)) for name in wanted.DEFAULTS}
+    return {"config": limits | profile.config, "devices": profile.devices}

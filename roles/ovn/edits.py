@@ -1,0 +1,23 @@
+"""Refuse other ports for the databases. A running Incus keeps trying the old ones, and its requests hang."""
+
+from collections.abc import AsyncIterator
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.edits import Edits
+from meshctl.errors import RefusedError
+
+from .central import listeners
+from .databases import databases
+
+
+async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
+    """The raft ports are in the databases' files, and `founding.py` checks them."""
+    host, topology = cluster.leader, cluster.topology
+    for database in databases(topology):
+        before = {one.listener for old in cluster.earlier for one in databases(old) if one.letter == database.letter}
+        if (edited := before - {database.listener}) and (present := edited & await listeners(host, database)):
+            what = f"{database.schema} listens on {min(present)}, and its port cannot be changed"
+            yield RefusedError(host.name, what, advice=f"Undo the edit of the section ovn in {topology.source}.")
+
+
+EDITS = Edits(refusals=refusals)
