@@ -102,7 +102,7 @@ def refuse_masked(host: Host, found: Iterable[Unit]) -> None:
         raise HostError(
             host.name,
             f"masked, so that the next boot does not start it: {', '.join(names)}",
-            advice=f"When the reason no longer holds: systemctl unmask {' '.join(names)}",
+            advice=f"When the reason no longer holds: `systemctl unmask {' '.join(names)}`",
         )
 
 

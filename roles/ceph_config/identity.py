@@ -77,8 +77,8 @@ def _stranger(host: str, fsid: str) -> RefusedError:
     return RefusedError(
         host,
         f"/etc/ceph/ceph.conf names the Ceph cluster {fsid}, which meshctl did not create",
-        advice="If that cluster is not needed any more: mkdir /root/ceph-before && mv /etc/ceph/ceph.conf "
-        "/var/lib/ceph/mon /root/ceph-before, then try again.",
+        advice="If that cluster is not needed any more: `mkdir /root/ceph-before && mv /etc/ceph/ceph.conf "
+        "/var/lib/ceph/mon /root/ceph-before`, then try again.",
     )
 
 

@@ -120,7 +120,8 @@ class CephConfigRole(Role):
             raise RefusedError(
                 host.name,
                 f"{_store(node)} is not empty, and not a monitor's store",
-                advice=f"Check it; if it is not needed: rm -r {_store(node)}",
+                advice=f"If this is a new cluster, or the other monitors have a quorum, set it aside: "
+                f"`mv -T {_store(node)} /var/lib/ceph/partial-{node.name}`. Then run bootstrap.",
             )
         await self._folders(node, host, seen)
         founding = {FOUNDING_KEYRING: _secret(self._keyring(identity, *identity.keys))}

@@ -107,10 +107,20 @@ def _full(look: Look, check: str, summary: str) -> Finding:
         FULL_OSD.name,
         look.host,
         f"{check}: {summary}" + (f" ({used})" if used else ""),
-        _make_room(look)
-        if check == "OSD_FULL"
-        else "Delete instances or snapshots that you do not need, or add disks.",
+        _fix_for_full(look, check),
         "ceph osd df tree; ceph health detail",
+    )
+
+
+def _fix_for_full(look: Look, check: str) -> str:
+    """A pool that is full while no OSD is has reached its quota."""
+    if check not in {"OSD_FULL", "POOL_FULL"}:
+        return "Delete instances or snapshots that you do not need, or add disks."
+    if "OSD_FULL" in look.status.checks:
+        return _make_room(look)
+    return (
+        "A pool has reached its quota, so its instances can neither write nor stop; more disks do not help. "
+        "`ceph health detail` names it. Give it a larger quota in the topology, and run bootstrap."
     )
 
 

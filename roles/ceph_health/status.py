@@ -50,12 +50,18 @@ def has_quorum(mon_status: str) -> bool:
     return bool(json.loads(mon_status)["quorum"])
 
 
+def _only_scrub_errors(look: Look) -> bool:
+    """One bad copy is an error for Ceph, but the other copies serve."""
+    return look.status.standing.keys() == {"OSD_SCRUB_ERRORS", "PG_DAMAGED"}
+
+
 def judge(topology: Topology, look: Look) -> Condition:
     """What the answers mean. It is broken when some data can't be written or read."""
     stuck = [state for state in look.status.pgs if not state.startswith("active")]
     broken = (
         bool(stuck or stalled(look) or paused(look))
-        or look.status.health == "HEALTH_ERR"
+        or "POOL_FULL" in look.status.checks
+        or (look.status.health == "HEALTH_ERR" and not _only_scrub_errors(look))
         or (topology.osd_count and not look.status.pg_count)
     )
     hosts = {node.name for node in topology.nodes}

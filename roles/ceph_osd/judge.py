@@ -44,7 +44,7 @@ def judge(node: Node, disk: Disk, seen: DiskFacts, osds: Mapping[str, Osd], plac
 
 
 def _advice(osd: Osd) -> str:
-    return f"journalctl -u ceph-osd@{osd.id}" if not osd.up else f"To give it data again: ceph osd in {osd.id}"
+    return f"journalctl -u ceph-osd@{osd.id}" if not osd.up else f"To give it data again: `ceph osd in {osd.id}`"
 
 
 def _misplaced(node: Node, disk: Disk, seen: DiskFacts, osd: int, places: Places) -> Iterator[Problem]:
@@ -54,7 +54,7 @@ def _misplaced(node: Node, disk: Disk, seen: DiskFacts, osd: int, places: Places
         yield Problem(node.name, what, node.name, other, "ceph osd tree", advice)
     if places.weights.get(osd) == 0:
         what = f"osd.{osd} on {where} has no weight, so it gets no data"
-        advice = f"To give it data again: ceph osd crush reweight osd.{osd} {size / 2**40:.5f}"
+        advice = f"To give it data again: `ceph osd crush reweight osd.{osd} {size / 2**40:.5f}`"
         yield Problem(node.name, what, "a weight", "0", "ceph osd tree", advice)
     if disk.primary_affinity is not None and not places.prefers(osd, disk.primary_affinity):
         what, seen_ = f"osd.{osd} on {where} has another primary affinity", f"{places.affinities.get(osd, 1):g}"

@@ -175,7 +175,7 @@ def diagnose(topology: Topology, looks: Mapping[str, Look]) -> Iterator[Finding]
             if speaker:
                 yield from _unequal(topology, igp, node, looks)
                 yield from _identity(topology, igp, node, speaker)
-                yield from _avoided(igp, node, speaker)
+                yield from _avoided(topology, igp, node, speaker)
 
 
 def _other_key(topology: Topology, host: str, same: tuple[str, ...]) -> Finding:
@@ -223,12 +223,21 @@ def _identity(topology: Topology, igp: Igp, node: Node, speaker: Speaker) -> Ite
             DUPLICATE_ROUTER_ID.name,
             node.name,
             f"its {igp.label} router id is {speaker.router}, which isn't its own, {min(routers)}",
-            "`meshctl bootstrap` writes frr.conf again; then `systemctl restart frr` there: the daemon keeps its id.",
+            f"{_new_id(igp, node)}`meshctl bootstrap {topology.source}` writes frr.conf again.",
             f"vtysh -c '{igp.details[0].removesuffix(' json')}'",
         )
 
 
-def _avoided(igp: Igp, node: Node, speaker: Speaker) -> Iterator[Finding]:
+def _new_id(igp: Igp, node: Node) -> str:
+    """OSPF keeps its router id when it reloads its configuration, so a bootstrap alone would wait in vain."""
+    if not (family := {"ospfd": "ip", "ospf6d": "ipv6"}.get(igp.daemon)):
+        return ""
+    name = igp.daemon.removesuffix("d")
+    lines = ("configure", f"router {name}", f"{name} router-id {node.router_id}", f"do clear {family} {name} process")
+    return f"On that host: `vtysh {' '.join(f'-c {line!r}' for line in lines)}`. Then "
+
+
+def _avoided(topology: Topology, igp: Igp, node: Node, speaker: Speaker) -> Iterator[Finding]:
     dear = [nic for nic, cost in _dear(node, speaker).items() if cost]
     if speaker.avoided or dear:
         what = f"`{igp.avoid}`" if speaker.avoided else f"a raised cost on {', '.join(dear)}"
@@ -236,7 +245,7 @@ def _avoided(igp: Igp, node: Node, speaker: Speaker) -> Iterator[Finding]:
             TRAFFIC_KEPT_AWAY.name,
             node.name,
             f"{igp.daemon} has {what}",
-            "`meshctl bootstrap` undoes it: it reloads the topology's configuration.",
+            f"`meshctl bootstrap {topology.source}` undoes it: it reloads the topology's configuration.",
             f"vtysh {' '.join(f'-c {show!r}' for show in igp.details)}",
             leftover=True,
         )

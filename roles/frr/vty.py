@@ -106,7 +106,7 @@ def refuse_foreign(host: Host, seen: Seen) -> None:
             raise RefusedError(
                 host.name,
                 f"{where} has a configuration that meshctl did not make: `{line}`",
-                advice=f"Move {CONF} away and run `systemctl restart frr`, then try again.",
+                advice=f"If it is not needed: `mv {CONF} /root/; systemctl restart frr`. Then try again.",
             )
 
 

@@ -127,7 +127,7 @@ def _refuse_former(host: Host, node: Node, seed: Look | None) -> None:
         raise FormerSelfError(
             host.name,
             "its Incus is new and empty, but the cluster still has a member of that name",
-            advice=f"If its data is permanently lost, on another member: incus cluster remove {node.name} --force",
+            advice=f"If the machine was reinstalled, `meshctl replace` for {node.name} saves its instances.",
         )
 
 
@@ -182,7 +182,8 @@ def _check_members(host: Host, topology: Topology, members: Mapping[str, Member]
         raise RefusedError(
             host.name,
             f"is in an Incus cluster with {', '.join(foreign)}, which the topology doesn't have",
-            advice="Add these hosts to the topology, or remove them with `incus cluster remove NAME`.",
+            advice=f"Put these hosts back into the topology. `meshctl remove {topology.source} {foreign[0]}` then "
+            "moves the instances and data to the others.",
         )
 
 
@@ -204,7 +205,7 @@ def _state(host: Host, node: Node, look: Look, seed: Look | None) -> State:
         raise RefusedError(
             host.name,
             f"is called {server.name} in its Incus cluster, not {node.name}",
-            advice=f"Call the node {server.name} in the topology, or `incus cluster rename {server.name} {node.name}`.",
+            advice=f"Call the node {server.name} in the topology, or correct its address.",
         )
     if not listed:
         return State.STRAY

@@ -27,7 +27,7 @@ def _entries(topology: Topology, host: str, view: Mapping[str, Member]) -> list[
     problems = [p for node in topology.nodes if (p := _entry(topology, host, node, view.get(node.name)))]
     foreign = sorted(view.keys() - {node.name for node in topology.nodes})
     if foreign:
-        advice = "Add it to the topology, or remove it with `incus cluster remove`."
+        advice = f"Put it back into the topology. `meshctl remove {topology.source} {foreign[0]}` then takes it out."
         what = f"the Incus cluster has {', '.join(foreign)}"
         problems.append(Problem(host, what, "the topology's hosts only", ", ".join(view), LIST, advice, final=True))
     return problems

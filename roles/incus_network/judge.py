@@ -108,7 +108,8 @@ def _no_router(host: str, found: nb.Routers, network: Routed, command: str) -> P
         f"a router port with {network.address}",
         _list(found.ports) or "no port",
         command,
-        "Incus talks to another database, or the network is a leftover: incus network delete, then bootstrap.",
+        "If OVN's database was lost, restore it from a backup (docs/operations/backup.md). Otherwise Incus uses "
+        "another database, or the network's address was edited: run bootstrap.",
     )
 
 
@@ -130,7 +131,8 @@ def _rivals(host: str, found: nb.Routers, name: str, command: str) -> list[Probl
             f"only {name}",
             rival,
             command,
-            f"An Incus that was reinstalled leaves its routers behind. If no Incus uses it: ovn-nbctl lr-del {rival}",
+            f"An Incus that was reinstalled leaves its routers behind. If no Incus uses it: "
+            f"`ovn-nbctl --no-leader-only lr-del {rival}`",
             final=True,
         )
         for rival in sorted(found.rivals(name))

@@ -101,7 +101,7 @@ def judge(
         + _names(topology, narrow, "too narrow")
         + _names(topology, set(lossy), "losing packets"),
         nodes={**host_parts(looks, problems, details), **silent},
-        findings=tuple(_unconfirmed(name) for name, look in looks.items() if look.unconfirmed),
+        findings=tuple(_unconfirmed(topology, name) for name, look in looks.items() if look.unconfirmed),
         dead_cables=frozenset(dead),
         problems=tuple(problems),
     )
@@ -150,12 +150,12 @@ def _names(topology: Topology, cables: set[int], what: str) -> str:
     return f"; {what}: {', '.join(str(topology.cables[cable]) for cable in sorted(cables))}" if cables else ""
 
 
-def _unconfirmed(host: str) -> Finding:
+def _unconfirmed(topology: Topology, host: str) -> Finding:
     return Finding(
         UNCONFIRMED.name,
         host,
         f"{deadman.PENDING} is there",
-        "Wait 15 s: the host rolls the change back by itself; else `meshctl bootstrap` does.",
+        f"Wait 15 s: the host rolls the change back by itself; else `meshctl bootstrap {topology.source}` does.",
         f"cat {deadman.PENDING}",
         leftover=True,
     )

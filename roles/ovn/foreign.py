@@ -29,7 +29,7 @@ async def refused(
         raise RefusedError(
             host.name,
             f"it has an OVN that meshctl did not make: {' and '.join(found)}",
-            advice=f"If it is not needed: systemctl stop ovn-central; mv {options} {file} /root/. To take its networks "
-            f"into the cluster: mkdir -p {mark.rpartition('/')[0]} && touch {mark}. Then try again.",
+            advice=f"If it is not needed: `systemctl stop ovn-central; mv {options} {file} /root/`. To take its "
+            f"networks into the cluster: `mkdir -p {mark.rpartition('/')[0]} && touch {mark}`. Then try again.",
         )
     return stores

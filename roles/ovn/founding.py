@@ -49,8 +49,7 @@ def _refuse_damaged(topology: Topology, database: Database, stores: Stores) -> N
             raise RefusedError(
                 node.name,
                 f"{database.file} belongs to a cluster and is damaged: ovsdb-tool can't read it",
-                advice=f"If other hosts have that cluster: stop {database.unit} here, move the file away, run meshctl "
-                "again, so that this host joins again.",
+                advice=_rejoining(topology, database, stores),
             )
         if store.kind == "damaged" and store.rows:
             raise RefusedError(
@@ -59,6 +58,16 @@ def _refuse_damaged(topology: Topology, database: Database, stores: Stores) -> N
                 advice=f"Start {database.unit} here: it reads what is intact, and the next change repairs the file "
                 "(`ovn-nbctl set NB_Global . external_ids:mended=yes`). Or move the file away, if they are not needed.",
             )
+
+
+def _rejoining(topology: Topology, database: Database, stores: Stores) -> str:
+    """A damaged copy may only be set aside while a majority of the hosts has an intact one."""
+    if len(_members(topology, database, stores)) <= len(topology.nodes) // 2:
+        return "Keep the file: no majority of the hosts has an intact copy. See docs/operations/recover.md."
+    return (
+        f"The other hosts have intact copies. On this one run `systemctl stop {database.unit}; "
+        f"mv {database.file} {database.file}.damaged`. With `meshctl bootstrap {topology.source}` it joins again."
+    )
 
 
 def _refuse_other_clusters(topology: Topology, database: Database, stores: Stores) -> None:

@@ -1,5 +1,6 @@
 """What is wrong with OVN, from the hosts' answers. Pure functions."""
 
+import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
@@ -109,7 +110,8 @@ def _server_problem(host: str, database: Database, expected: str, seen: str) -> 
         expected=expected,
         seen=seen,
         command=" ".join(database.status()),
-        advice=f"Read `systemctl status {database.unit}` and /var/log/ovn/ovsdb-server-{database.letter}.log.",
+        advice=f"Read `systemctl status {database.unit}` and /var/log/ovn/ovsdb-server-{database.letter}.log. "
+        "A bootstrap starts a stopped server, and says what to do about a damaged database.",
     )
 
 
@@ -162,7 +164,7 @@ def _controllers(looks: Mapping[str, Look]) -> Iterator[Problem]:
                 expected="an answer: it forwards the instances' packets",
                 seen="no answer",
                 command="ovs-appctl -t ovs-vswitchd version",
-                advice="Read `systemctl status ovs-vswitchd`; `systemctl start ovs-vswitchd` where it does not run.",
+                advice="`systemctl restart ovs-vswitchd` starts it again; `journalctl -u ovs-vswitchd` has its log.",
             )
 
 
@@ -195,21 +197,25 @@ def _chassis(topology: Topology, registered: tuple[Chassis, ...]) -> Iterator[Pr
         rows = [row for row in registered if row.name == node.name]
         if len(rows) != 1 or rows[0].encapsulations != {end}:
             seen = "; ".join(_list(f"{kind} {address}" for kind, address in row.encapsulations) for row in rows)
-            yield _chassis_problem(node.name, f"once, with {end[0]} {end[1]}", seen or "not registered")
+            advice = f"`meshctl bootstrap {topology.source}` configures and starts its ovn-controller."
+            yield _chassis_problem(node.name, f"once, with {end[0]} {end[1]}", seen or "not registered", advice)
     names = {node.name for node in topology.nodes}
     for row in registered:
         if row.name not in names:
-            yield _chassis_problem(topology.nodes[0].name, "only the nodes of the topology", f"{row.name!r}, too")
+            advice = f"If no host uses that name: `ovn-sbctl --no-leader-only chassis-del {shlex.quote(row.name)}`."
+            yield _chassis_problem(
+                topology.nodes[0].name, "only the nodes of the topology", f"{row.name!r}, too", advice
+            )
 
 
-def _chassis_problem(host: str, expected: str, seen: str) -> Problem:
+def _chassis_problem(host: str, expected: str, seen: str, advice: str) -> Problem:
     return Problem(
         host,
         "chassis in the southbound database",
         expected=expected,
         seen=seen,
         command="ovn-sbctl --no-leader-only show",
-        advice="Remove the leftover of a removed or renamed host: `ovn-sbctl chassis-del NAME`.",
+        advice=advice,
     )
 
 

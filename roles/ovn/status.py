@@ -1,6 +1,7 @@
 """Voters and leaders of both databases, the uplink's gateway, and every registered chassis."""
 
 import asyncio
+import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
@@ -168,8 +169,8 @@ def diagnose(topology: Topology, looks: Mapping[str, Look]) -> Iterator[Finding]
     for database in databases(topology):
         yield from _stale(database, quorum(topology, database, looks), frozenset(nodes), looks)
     for name, look in looks.items():
-        yield from _encapsulation(nodes[name], look)
-        yield from _identity(nodes[name], look)
+        yield from _encapsulation(topology, nodes[name], look)
+        yield from _identity(topology, nodes[name], look)
     for name, look in looks.items():
         if look.chassis is not None:
             yield from _twice(topology, name, look)
@@ -189,19 +190,19 @@ def _stale(database: Database, seen: Quorum, nodes: frozenset[str], looks: Mappi
         )
 
 
-def _encapsulation(node: Node, look: Look) -> Iterator[Finding]:
+def _encapsulation(topology: Topology, node: Node, look: Look) -> Iterator[Finding]:
     seen = look.external_ids.get("ovn-encap-ip")
     if seen is not None and seen != str(node.loopback):
         yield Finding(
             WRONG_ENCAPSULATION.name,
             node.name,
             f"its tunnels end at {seen}, not at its loopback {node.loopback}",
-            "`meshctl bootstrap` sets it right.",
+            f"`meshctl bootstrap {topology.source}` corrects it.",
             "ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip",
         )
 
 
-def _identity(node: Node, look: Look) -> Iterator[Finding]:
+def _identity(topology: Topology, node: Node, look: Look) -> Iterator[Finding]:
     """With the same address the second name is refused ("OVNSB commit failed"), and the host hears of no change."""
     seen = look.external_ids.get("system-id")
     if seen is not None and seen != node.name:
@@ -210,7 +211,7 @@ def _identity(node: Node, look: Look) -> Iterator[Finding]:
             node.name,
             f"its system-id is {seen}, so it registers as another chassis beside {node.name}",
             f"`ovs-vsctl set open . external_ids:system-id={node.name}` there; /etc/openvswitch/system-id.conf, which "
-            "counts at the next boot, is written by `meshctl bootstrap`.",
+            f"counts at the next boot, is written by `meshctl bootstrap {topology.source}`.",
             "ovs-vsctl get open . external_ids:system-id; tail /var/log/ovn/ovn-controller.log",
         )
 
@@ -225,8 +226,8 @@ def _twice(topology: Topology, host: str, look: Look) -> Iterator[Finding]:
                 host,
                 f"the chassis {row.name} ({', '.join(sorted(row.ends)) or 'no tunnel'}) is no host of the topology"
                 + (f"; {of} registered it" if of else ""),
-                f"If {of or 'its host'} has another system-id now (`ovs-vsctl get open . external_ids:system-id`): "
-                f"`ovn-sbctl chassis-del {row.name}` on the southbound leader; else `meshctl bootstrap` first.",
+                f"If no host uses that name any more, on any host: `ovn-sbctl --no-leader-only chassis-del "
+                f"{shlex.quote(row.name)}`. A host that still uses it registers again.",
                 "ovn-sbctl --no-leader-only show",
             )
 

@@ -28,6 +28,12 @@ EXPIRING = KnownIssue(
     "certificate-expiring", "A certificate has expired or soon will: OVN, OVS or Incus then refuse every connection."
 )
 
+_SELF_SIGNED = (
+    "(cd $(mktemp -d) && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -nodes -days 3650 "
+    "-subj /CN=incus -addext subjectAltName=DNS:incus -keyout key -out crt && "
+    "incus cluster update-certificate crt key && rm key crt)"
+)
+
 
 async def condition(cluster: Cluster) -> Condition:
     """Every certificate on every host."""
@@ -75,8 +81,11 @@ def _finding(topology: Topology, host: str, path: str, end: datetime, now: datet
     fix = f"`meshctl certs renew {topology.source}`: host by host, without an outage."
     if path == CLUSTER_CERTIFICATE and end <= now:
         fix = f"`meshctl certs renew {topology.source}` replaces it and restarts Incus; instances keep running."
+    elif path == CLUSTER_CERTIFICATE:
+        fix = f"Install a renewed certificate of your own, or a self-signed one on any host: `{_SELF_SIGNED}`. "
+        fix += "Clients have to accept the new one."
     elif path in INCUS:
-        fix = "Incus made it, and meshctl doesn't renew it: `incus cluster update-certificate --help`."
+        fix = f"Incus cannot renew a member's own certificate. Replace {host}: docs/operations/replace.md."
     return Finding(
         EXPIRING.name,
         host,

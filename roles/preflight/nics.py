@@ -164,8 +164,8 @@ def _taken_over(node: Node, nics: Mapping[str, Nic], ours: frozenset[str]) -> It
         yield Problem(
             node.name, "addresses would be lost: meshctl configures these devices", "none but the topology's",
             ", ".join(f"{address} on {name}" for name, address in found), "ip -br addr",
-            f"If they are not needed: {removed} (and their lines in the host's network configuration). Else name other "
-            "NICs in the topology.", final=True, refused=True,
+            f"If they are not needed: `{removed}` (and their lines in the host's network configuration). Else name "
+            "other NICs in the topology.", final=True, refused=True,
         )  # fmt: skip
 
 

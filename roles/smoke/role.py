@@ -55,7 +55,7 @@ class SmokeRole(Role):
         if seen == wanted:
             return []
         what = "the smoke test has not passed for this configuration"
-        advice = "`meshctl bootstrap` runs it."
+        advice = f"`meshctl bootstrap {self.topology.source}` runs it."
         return [Problem(host.name, what, wanted, seen or "no record", f"incus config get {RECORD}", advice, final=True)]
 
 

@@ -7,13 +7,16 @@ from pathlib import Path
 import pytest
 
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import launch_containers
 from tests.lab.load import NODES, Load
 from tests.lab.test_fencing import until
+from tests.lab.test_healing import restored, taken_over, without_power
 from tests.lab.test_reboot import process
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+LOG_LENGTHS = ("min_pg_log_entries", "max_pg_log_entries", "pg_log_trim_min")
 ONE_EACH = (ROOT / TRIANGLE).read_text()
 
 
@@ -53,6 +56,23 @@ def assert_whole(lab, osds):
 def test_the_only_disk_of_a_host_is_refused(lab):
     told = lab.call(*removal(lab, "node1:/dev/sdb"))
     assert (told.returncode, "keeps 3 copies, and 2 hosts would be left" in told.stderr) == (6, True), told.stderr
+
+
+def test_a_lost_host_is_healed_while_the_run_waits_for_ceph(lab):
+    """Short logs make Ceph backfill, and the flag holds that up."""
+    lab.ssh("node1", " && ".join(f"ceph config set osd osd_{key} 2" for key in LOG_LENGTHS))
+    launch_containers(lab, **{"on-node3": "--target node3"})
+    lab.ssh("node1", "rados -p incus bench 5 write -b 4096 --no-cleanup && ceph osd set nobackfill")
+    with process(lab, *removal(lab, "node2:/dev/sdc")) as run:
+        until(lab, "node1", "test -e /run/meshctl/passive", 180)
+        with without_power(lab, "node3"):
+            print(f"the instance runs elsewhere after {taken_over(lab, 'node3'):.0f} s")
+            assert run.poll() is None
+            run.send_signal(signal.SIGKILL)
+    drained = "$(ceph osd tree | awk '$3 == 0 {print $4}')"
+    lab.ssh("node1", f"ceph osd crush reweight {drained} 0.0078 && ceph osd unset nobackfill")
+    restored(lab, "node3")
+    lab.ssh("node1", "incus delete -f on-node3")
 
 
 def test_a_working_disk_is_removed_also_after_an_interruption(lab, load):

@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from meshctl.lab.names import paths
 from meshctl.pki.ca import Authority
 from meshctl.state import StateFolder
+from tests.lab.advice import follow
 from tests.lab.conftest import Lab
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -170,6 +171,8 @@ ISSUES = (
 )
 
 DISRUPTIVE = {"unequal-mtu", "duplicate-router-id", "evacuated-member", "stopped-osd"}
+NOT_FOLLOWED = {"clock-skew", "full-osd", "dns-stalls", "unconfirmed-network-change"}
+"""The lab's hosts cannot set the clock, two fixes have no command, and test_deadman.py has a real pending change."""
 
 
 def doctor(lab: Lab) -> dict[str, Any]:
@@ -234,15 +237,17 @@ def margin_is_gone(report: dict[str, Any]) -> bool:
     return bool(report["margin"]["hosts"] == 0 and wanted in reasons)
 
 
-@pytest.mark.parametrize("name", sorted(DISRUPTIVE))
-def test_disruptive_issue(cluster: Lab, name: str) -> None:
-    (issue,) = (issue for issue in ISSUES if issue.name == name)
+@pytest.mark.parametrize("issue", [one for one in ISSUES if one.name not in NOT_FOLLOWED], ids=lambda one: one.name)
+def test_the_printed_fix_ends_the_issue(cluster: Lab, issue: Issue) -> None:
+    on(cluster, *issue.make)
     try:
-        on(cluster, *issue.make)
-        until(cluster, lambda report: recognised(report, issue))
-    finally:
+        report = until(cluster, lambda report: recognised(report, issue))
+        found = next(one for one in report["issues"] if recognised({"issues": [one]}, issue))
+        follow(cluster, found["host"], found["fix"].partition(" If it stops again")[0])
+        until(cluster, lambda report: not report["issues"])
+    except AssertionError:
         on(cluster, *issue.fix)
-    until(cluster, lambda report: not report["issues"])
+        raise
 
 
 def test_certificate_about_to_expire(cluster: Lab) -> None:
@@ -251,10 +256,10 @@ def test_certificate_about_to_expire(cluster: Lab) -> None:
     leaf = authority.issue("node2", [IPv4Address("10.50.1.2")])
     cluster.ssh("node2", "cat >/etc/ovn/pki/key.pem", given=leaf.key)
     cluster.ssh("node2", "cat >/etc/ovn/pki/cert.pem", given=shortened(leaf.certificate, authority, timedelta(days=5)))
-    until(
+    report = until(
         cluster, lambda report: finds(report, "certificate-expiring", "node2", "/etc/ovn/pki/cert.pem ends in 4 days")
     )
-    cluster.ok("certs", "renew", cluster.topology, "--yes", "--node", "node2")
+    follow(cluster, "node2", report["issues"][0]["fix"])
     until(cluster, lambda report: not report["issues"])
 
 
@@ -273,6 +278,6 @@ def test_half_joined_incus_member(cluster: Lab) -> None:
     cluster.ssh("node3", "systemctl stop incus.service incus.socket")
     cluster.ssh("node1", "incus cluster remove node3 --force --yes")
     cluster.ssh("node3", "systemctl --no-block start incus.socket incus.service")
-    until(cluster, lambda report: finds(report, "half-joined-incus-member", "node3", "node1 does not list it"))
-    assert cluster.bootstrap()["ok"]
+    report = until(cluster, lambda report: finds(report, "half-joined-incus-member", "node3", "node1 does not list it"))
+    follow(cluster, "node3", next(one["fix"] for one in report["issues"] if one["issue"] == "half-joined-incus-member"))
     until(cluster, lambda report: not report["issues"])  # Ceph still tells of the slow heartbeats of tests before

@@ -153,6 +153,10 @@ def test_memory_decides_placement_the_margin_and_refusals(lab, tmp_path):
         lab.ssh("node1", "incus stop ns2 && incus move -q ns2 --target node2 && incus start ns2")
         follow(lab, doctor(lab, "not-kept-apart", str(tight))[0]["fix"])
         assert doctor(lab, "not-kept-apart", str(tight)) == []
+        fix = doctor(lab, "memory-shortfall", str(tight))[0]["fix"]
+        for name in ("big1", "big2", "big3"):
+            follow(lab, fix.replace("NAME", name))
+        assert doctor(lab, "memory-shortfall", str(tight)) == []
     finally:
         lab.bootstrap()
 

@@ -1,5 +1,6 @@
 """Hosts that were something else before: what is refused, that nothing is changed then, and what comes back."""
 
+import json
 from collections.abc import Iterator
 
 import pytest
@@ -54,3 +55,17 @@ def test_what_was_said_solves_it_and_a_file_that_was_replaced_comes_back(past: L
     assert past.report("bootstrap", past.topology, "--yes")["changed"] == 0
     past.ok("destroy", past.topology, "--yes", "triangle")
     assert past.ssh("node1", "cat /etc/default/ovn-central; wc -c </etc/frr/frr.conf") == "# mine\n0\n"
+
+
+def test_the_printed_commands_make_way_for_a_bootstrap() -> None:
+    for lab in running_lab("advised"):
+        lab.ssh("node1", "cat >/etc/frr/frr.conf && systemctl restart frr && ovn-nbctl ls-add kept", given=BGP)
+        lab.ssh("node2", "mkdir -p /etc/ceph && cat >/etc/ceph/ceph.conf && ovn-nbctl ls-add dropped", given=CEPH)
+        lab.ssh("node3", "ip addr add 10.9.9.3/32 dev lo")
+        problems = json.loads(lab.call("-o", "json", "bootstrap", lab.topology, "--yes").stdout)["problems"]
+        assert len(problems) == 5
+        for one in problems:
+            lab.ssh(one["host"], one["advice"].split("`")[-2 if one["host"] == "node1" else 1])
+        assert lab.bootstrap()["ok"]
+        switches = lab.ssh("node3", "ovn-nbctl --no-leader-only ls-list")
+        assert ("kept" in switches, "dropped" in switches) == (True, False)

@@ -6,11 +6,11 @@ import time
 import pytest
 
 from meshctl.operations.power import REASONS
+from tests.lab.advice import doctor, follow, issue
 from tests.lab.conftest import running_lab
 from tests.lab.guests import launch_containers, wait_for
 from tests.lab.servers import launch_servers, succeeds
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -29,23 +29,6 @@ def server(lab):
     lab.there("node1", "incus delete -f server")
     launch_servers(lab, server="--target node1")
     return "server"
-
-
-def doctor(lab, seconds=20):
-    return check(lab.call("-o", "json", "doctor", lab.topology, f"--timeout={seconds}").stdout, "meshctl/doctor/1")
-
-
-def issue(lab, name):
-    return wait_for(name, lambda: next((one for one in doctor(lab)["issues"] if one["issue"] == name), None), 120)
-
-
-def follow(lab, host, advice):
-    """Run the commands of a piece of advice in turn: meshctl's on this machine, all others on the host."""
-    for command in advice.split("`")[1::2]:
-        if command.startswith("meshctl "):
-            lab.ok(*command.split()[1:])
-        else:
-            lab.ssh(host, command)
 
 
 def gateway(lab):

@@ -53,7 +53,7 @@ def test_a_masked_unit_is_refused_by_name_although_it_runs(state: str) -> None:
     found = parse(f"Id=x.service\nActiveState=active\nUnitFileState={state}\n\nId=y.service\nActiveState=active\n")
     with pytest.raises(HostError, match=r"masked.*: x.service$") as caught:
         refuse_masked(FakeHost(), found.values())
-    assert caught.value.advice.endswith("systemctl unmask x.service")
+    assert caught.value.advice.endswith("`systemctl unmask x.service`")
 
 
 def test_units_as_they_should_be_are_not_refused() -> None:

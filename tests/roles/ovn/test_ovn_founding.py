@@ -66,10 +66,11 @@ def test_networks_in_a_damaged_file_are_not_given_up() -> None:
         decide(EMPTY, member(2), Store("damaged", rows=1))
 
 
-def test_a_damaged_member_is_refused_with_advice() -> None:
+@pytest.mark.parametrize(("third", "advice"), [(member(3), "mv /var/lib/ovn/ovnnb_db.db"), (EMPTY, "Keep the file")])
+def test_a_damaged_member_is_set_aside_only_beside_a_majority(third, advice) -> None:
     with pytest.raises(RefusedError, match=r"node1: .* belongs to a cluster and is damaged") as caught:
-        decide(Store("clustered"), member(2), EMPTY)
-    assert "move the file away" in caught.value.advice
+        decide(Store("clustered"), member(2), third)
+    assert advice in caught.value.advice
 
 
 @pytest.mark.parametrize("address", ["tcp:10.50.1.1:6643", "ssl:10.9.9.9:6643"])
