@@ -154,7 +154,8 @@ def test_the_restored_cluster_is_the_same(lab, saved, directory):
         *sorted(differences.items()),
         sep="\n",
     )
-    assert (differences, contents_now) == ({}, contents)
+    assert contents_now == contents
+    assert differences == {}
     lab.ssh("node1", "incus snapshot restore web third && incus file pull -q web/root/c - | grep -x third")
     assert lab.report("restore-backup", *archive, "--yes")["lacking"] == []
     lab.ok("verify", lab.topology, f"--age-identity={directory}/key")

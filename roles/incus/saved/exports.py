@@ -2,12 +2,13 @@
 
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from meshctl.contract.backup import Piece
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import CommandError, HostError, HostsError
+from meshctl.errors import CommandError, HostError, HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import archived
 from meshctl.services import incus as incusapi
@@ -17,7 +18,7 @@ from meshctl.services.parsing import parse_output
 
 from . import catalog
 from .catalog import Item
-from .permissions import allowed
+from .permissions import allowed, importing
 from .sizes import LOCAL_DRIVERS, free_for_exports, volumes_of
 
 LOCAL, IMAGES = "local", "images"
@@ -32,20 +33,6 @@ _PACK_IMAGE = f'set -o pipefail; cd {_HOME}/images && tar -c "$1"* | gzip -1'
 _IMPORT_IMAGE = f"""set -e; d=$(mktemp -d {_HOME}/images/incus_build_XXXXXX); trap 'rm -rf "$d"' EXIT
 trap 'exit 143' HUP INT TERM
 tar -xz -C "$d"; incus image import -q --project "$1" "$d"/* </dev/null"""
-# A restricted project refuses an export whose index, the first file, has volatile keys. The volume has its own copy.
-# The index is edited as nodes, because loading and dumping it would change the format of its times.
-_WITHOUT_VOLATILE = """import shutil, sys, tarfile, yaml
-source, sink = sys.stdin.buffer, sys.stdout.buffer
-info = tarfile.TarInfo.frombuf(source.read(512), "utf-8", "strict")
-node = index = yaml.compose(source.read(info.size + -info.size % 512)[:info.size])
-for name in ("config", "container", "config"):
-    node = next(value for key, value in node.value if key.value == name)
-node.value = [(key, value) for key, value in node.value if not key.value.startswith("volatile.")]
-content = yaml.serialize(index).encode()
-info.size = len(content)
-sink.write(info.tobuf() + content + bytes(-info.size % 512))
-shutil.copyfileobj(source, sink)"""
-_IMPORT_INSTANCE = 'set -o pipefail; gunzip | python3 -c "$0" | gzip -1 | incus import "$@"'
 
 
 async def exports(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece | str]:
@@ -132,7 +119,10 @@ def importer(cluster: Cluster, item: Item, refusals: dict[Item, str]) -> Callabl
 
     async def load(stream: archived.Stream) -> None:
         try:
-            await host.send(_import(item, host), stream.chunks, reason=f"the cluster lacks the {item}")
+            async with importing(host, cluster.topology, item) if item.kind == "instance" else nullcontext():
+                await host.send(_import(item, host), stream.chunks, reason=f"the cluster lacks the {item}")
+        except RefusedError as error:
+            refusals[item] = f"{error.message}. {error.advice}"
         except CommandError as error:
             refusals[item] = error.stderr.strip().removeprefix("Error: ") or error.message
 
@@ -156,4 +146,4 @@ def _import(item: Item, host: Host) -> Sequence[str]:
             "/dev/stdin",
             item.name,
         ]
-    return ["bash", "-c", _IMPORT_INSTANCE, _WITHOUT_VOLATILE, *options, "--storage", item.pool, "-", item.name]
+    return ["incus", "import", *options, "--storage", item.pool, "-", item.name]

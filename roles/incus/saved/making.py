@@ -92,7 +92,7 @@ async def restore(chain: Sequence[Saved], work: Work, cluster: Cluster) -> None:
     for disk in (disk for one in left for disk in disks.get(one, ())):
         await host.run(["sh", "-c", _REMOVE, "sh", disk.draft], reason="Incus has no use for it", timeout=_REMOVING)
     if left:
-        advice = "Create what it lacks; the same command restores the rest."
+        advice = "Fix that; the same command restores the rest."
         raise HostsError([HostError(host.name, f"{one}: {why}", advice=advice) for one, why in left.items()])
 
 

@@ -1,21 +1,25 @@
-"""A restricted project forbids backups and snapshots even to root, so meshctl allows them for a moment."""
+"""A restricted project forbids backups, snapshots and imports even to root, so meshctl allows them for a moment."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from urllib.parse import quote
 
+from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services import watchdog
+from meshctl.topology import Topology
+
+from .catalog import Item
 
 _WATCHDOG = "restriction"
 
 
 @asynccontextmanager
 async def allowed(host: Host, project: str, what: str) -> AsyncIterator[None]:
-    """Allow `backups` or `snapshots` inside. If the run ends meanwhile, the host forbids them again by itself."""
+    """Lift one restriction inside. If the run ends meanwhile, the host sets it again by itself."""
     config, key = await incusapi.read(host, f"/1.0/projects/{quote(project)}", incusapi.config), f"restricted.{what}"
-    if config.get("restricted", "").lower() not in {"true", "1", "yes", "on"} or config.get(key) == "allow":
+    if not _forbids(config, what):
         yield
         return
     undo = ["incus", "project", "set", project, f"{key}={config.get(key, '')}"]
@@ -26,3 +30,32 @@ async def allowed(host: Host, project: str, what: str) -> AsyncIterator[None]:
     finally:
         await host.run(undo, reason=f"{project} forbids {what} again")
         await watchdog.stop(host, _WATCHDOG)
+
+
+def _forbids(config: Mapping[str, str], what: str) -> bool:
+    restricted = config.get("restricted", "").lower() in {"true", "1", "yes", "on"}
+    return restricted and config.get(f"restricted.{what}") != "allow"
+
+
+@asynccontextmanager
+async def importing(host: Host, topology: Topology, item: Item) -> AsyncIterator[None]:
+    """Allow low-level keys inside: Debian's Incus 6.0.4 refuses even the volatile keys that its own import sets.
+
+    With such keys a tenant could become root on a host, so this raises RefusedError while one can use the project.
+    """
+    project, what = item.project, f"{item.body['type']}s.lowlevel"
+    if _forbids(await incusapi.read(host, f"/1.0/projects/{quote(project)}", incusapi.config), what):
+        trusted = await incusapi.read(host, "/1.0/certificates?recursion=1", list)
+        names = [one["name"] for one in trusted if one["restricted"] and project in (one["projects"] or ())]
+        names += [
+            name for name, one in topology.incus.users.items() if one.projects != "all" and project in one.projects
+        ]
+        if names:
+            raise RefusedError(
+                host.name,
+                f"its import needs restricted.{what}, which is not safe while {', '.join(names)} can use {project}",
+                advice="Take that access away until it is restored: with `projects: []` in the topology and a "
+                "bootstrap, or with `incus config trust edit`",
+            )
+    async with allowed(host, project, what):
+        yield
