@@ -1,4 +1,4 @@
-"""Refuse another subnet for a network while anything depends on the old one."""
+"""Refuse another subnet or another choice of NAT for a network while anything depends on the old one."""
 
 import shlex
 from collections.abc import AsyncIterator, Iterable
@@ -31,6 +31,23 @@ async def refusals(host: Host, earlier: Iterable[Declared], one: Declared) -> As
                     advice=f"Undo the edit, or run `{' && '.join(commands)}` on a host. Then run bootstrap, which "
                     "creates the topology's forwards and load balancers again, and start the instances.",
                 )
+        elif refusal := await _other_nat(host, one, entry, key):
+            yield refusal
+
+
+async def _other_nat(host: Host, one: Declared, entry: Json, address_key: str) -> RefusedError | None:
+    """Without NAT each instance has a rule in OVN, which Incus adds only at its start and removes only at its stop."""
+    key, subnet = address_key.replace("address", "nat"), entry["config"].get(address_key, "")
+    present = entry["config"].get(key, "false")
+    if entry["type"] != "ovn" or "/" not in subnet or one.fields["config"].get(key, present) == present:
+        return None
+    if not (commands := [step async for step in _for_instances(host, entry, address_key, subnet)]):
+        return None
+    return RefusedError(
+        host.name,
+        f"the {one.word} {one.name} has {key}={present}, which cannot change while its instances run",
+        advice=f"Undo the edit, or run `{' && '.join(commands)}` on a host. Then run bootstrap, and start them again.",
+    )
 
 
 def _within(address: str, subnet: str) -> bool:

@@ -44,10 +44,10 @@ def _kept(keys: str, remark: str, *, noted: bool = True) -> dict[str, Edit]:
 _REBUILD = "Back up, `destroy`, `bootstrap` and `restore-backup`."
 _REJOIN = "`remove` the host, edit its entry, and `add` it."
 _MTU = "Instances need a restart for a lower MTU; they get a higher one at their next start."
-_SUBNET = "Another subnet needs the network's instances stopped first."
+_SUBNET = "Stop the network's instances first."
 _CHOSEN = Edit(Effect.REFUSED, Effect.KEPT, _SUBNET, noted=True)
 _NIC = "Incus restarts; instances keep running."
-_ISOLATED = "A network that has an uplink cannot become isolated: add another network."
+_ISOLATED = "A first uplink needs the instances stopped. A network cannot become isolated again."
 _DNS = "Instances get them when they renew their lease."
 _VALUE = "To change it, configure the value that you want."
 _DATA = "The data stays."
@@ -94,13 +94,13 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "ImageSection": _applied("image server protocol certificate type auto_update file rootfs")
     | _kept("projects", "The image stays there.", noted=False),
     "Incus": _refused("port", _REBUILD)
-    | _applied("api healing virtual_machines reserved_memory network_nat6 zone_transfers config")
+    | _applied("api healing virtual_machines reserved_memory zone_transfers config")
     | _applied("authorization oidc users")
     | _applied("keep_apart", "Running instances stay; `status` names the moves.")
     | _applied("certificates", "A deleted one loses its access.")
     | _refused("remote_pool local_pool", "Add a pool to `storage`, and move the instances.")
     | _refused("uplink network", "Add a network to `networks`.")
-    | _refused("network_address network_address6", _SUBNET)
+    | _refused("network_address network_address6 network_nat6", _SUBNET)
     | _kept("storage images projects", _DATA, noted=False)
     | _kept("networks", "Its forwards, load balancers and peerings are deleted.", noted=False)
     | _kept("acls", "`incus network acl delete NAME` deletes it.")
@@ -121,9 +121,9 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "Monitoring": _applied("mail ntfy matrix webhook prometheus zabbix"),
     "NetworkSection": _refused("type", "Add a network with another name.")
     | {"address": _CHOSEN}
-    | _refused("address6", _SUBNET)
+    | _refused("address6 nat nat6", _SUBNET)
     | _refused("vlan", "It can change while nothing uses the network.")
-    | _applied("nat nat6 acls zone forwards load_balancers peers gateway range gateway6 range6 routes config")
+    | _applied("acls zone forwards load_balancers peers gateway range gateway6 range6 routes config")
     | _applied("uplink", _ISOLATED)
     | _applied("nic nodes", _NIC)
     | _applied("dns", _DNS),
@@ -137,7 +137,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "Ospf": _applied("area hello dead retransmit authentication redistribute"),
     "Ovn": _applied("encapsulation")
     | _refused("northbound_port southbound_port northbound_raft_port southbound_raft_port", _REBUILD),
-    "OwnNetworkSection": {"address": _CHOSEN} | _refused("address6", _SUBNET) | _applied("nat nat6 uplink config"),
+    "OwnNetworkSection": {"address": _CHOSEN} | _refused("address6 nat nat6", _SUBNET) | _applied("uplink config"),
     "Packages": _kept("extra", "meshctl does not remove packages.") | _applied("install"),
     "PoolSection": _refused("ceph cephfs driver source nodes", "Add a pool, and move the instances.")
     | _applied("config", "Settings of each member, such as `size`, are refused: set them in Incus first."),

@@ -16,7 +16,6 @@ from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-LOG_LENGTHS = ("min_pg_log_entries", "max_pg_log_entries", "pg_log_trim_min")
 ONE_EACH = (ROOT / TRIANGLE).read_text()
 
 
@@ -59,18 +58,19 @@ def test_the_only_disk_of_a_host_is_refused(lab):
 
 
 def test_a_lost_host_is_healed_while_the_run_waits_for_ceph(lab):
-    """Short logs make Ceph backfill, and the flag holds that up."""
-    lab.ssh("node1", " && ".join(f"ceph config set osd osd_{key} 2" for key in LOG_LENGTHS))
+    """The flag holds the run up at first. Then a pool that cannot get its copies does, while all others serve."""
     launch_containers(lab, **{"on-node3": "--target node3"})
-    lab.ssh("node1", "rados -p incus bench 5 write -b 4096 --no-cleanup && ceph osd set nobackfill")
+    lab.ssh("node1", "ceph osd set norecover")
     with process(lab, *removal(lab, "node2:/dev/sdc")) as run:
         until(lab, "node1", "test -e /run/meshctl/passive", 180)
+        lab.ssh("node1", "ceph osd pool set .mgr size 4 && sleep 10 && ceph osd unset norecover")
+        until(lab, "node1", "! ceph pg stat | grep -E 'recover|backfill'", 120)
         with without_power(lab, "node3"):
             print(f"the instance runs elsewhere after {taken_over(lab, 'node3'):.0f} s")
             assert run.poll() is None
             run.send_signal(signal.SIGKILL)
     drained = "$(ceph osd tree | awk '$3 == 0 {print $4}')"
-    lab.ssh("node1", f"ceph osd crush reweight {drained} 0.0078 && ceph osd unset nobackfill")
+    lab.ssh("node1", f"ceph osd crush reweight {drained} 0.0078 && ceph osd pool set .mgr size 3")
     restored(lab, "node3")
     lab.ssh("node1", "incus delete -f on-node3")
 

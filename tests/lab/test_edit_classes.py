@@ -211,9 +211,14 @@ def test_the_uplink_gets_into_a_bridge_and_out_of_it_as_advised(lab):
 def test_a_network_gets_its_first_uplink_and_then_another(lab):
     """Every host has to be connected to the uplink, because each may become the gateway."""
     edits = "incus: {networks: {" + DMZ + ", inner: {address: 10.40.0.1/24, uplink: %s}}}"
+    outside(lab, "ip", "addr", "replace", "198.18.0.1/24", "dev", "uplink")
     apply(lab, edits % "none", *NETWORK)
     launch_servers(lab, c3="-n inner --target node3")
-    for uplink, gateway in (("dmz", "198.18.0.1"), ("UPLINK", "203.0.113.1")):
+    edit(lab, edits % "UPLINK")
+    follow(lab, "node1", refusal(lab)["advice"])
+    apply(lab, edits % "UPLINK", *NETWORK)
+    lab.ssh("node1", "incus start c3")
+    for uplink, gateway in (("UPLINK", "203.0.113.1"), ("dmz", "198.18.0.1")):
         apply(lab, edits % uplink, *NETWORK)
         for node in ("node1", "node2", "node3"):
             assert f"{uplink}:" in lab.ssh(node, "ovs-vsctl get open . external_ids:ovn-bridge-mappings")
