@@ -134,6 +134,11 @@ def _serves(state: str) -> bool:
     return "active" in state.split("+") and "unfound" not in state
 
 
+def safe_to_destroy(osds: Collection[int]) -> Command:
+    """Return the question whose status is 0 when no data needs these OSDs. Asked for JSON, Ceph always returns 0."""
+    return {"prefix": "osd safe-to-destroy", "ids": [str(osd) for osd in osds], "to": "mgr", "format": "plain"}
+
+
 async def unclean(host: Host) -> str:
     """The states of placement groups that are not clean."""
     dump, groups = await ask(host, DUMP, GROUPS)

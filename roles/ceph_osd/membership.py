@@ -93,8 +93,7 @@ async def leave(node: Node, host: Host, cluster: Cluster) -> None:
     await copying.Copying(cluster, other, f"the data of {node.name} to move", draining, every=1).wait(
         seconds=BACKFILL_TIMEOUT
     )
-    asked: Command = {"prefix": "osd safe-to-destroy", "ids": [str(osd) for osd in osds], "to": "mgr"}
-    (told,) = await ask(other, asked, ok=None)
+    (told,) = await ask(other, osd_outage.safe_to_destroy(osds), ok=None)
     if told.status:
         said = told.error.strip() or told.output
         raise RefusedError(

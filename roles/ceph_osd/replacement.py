@@ -110,8 +110,7 @@ _WAIT = "`ceph -s` shows what Ceph copies: wait for it, and run it again. `ceph 
 
 async def _moving(node: Node, host: Host, osds: Collection[int]) -> str:
     """What still needs these OSDs; "" when Ceph says that they may be destroyed, or has copied all that it can."""
-    safe: Command = {"prefix": "osd safe-to-destroy", "ids": [str(osd) for osd in osds], "to": "mgr"}
-    dump, groups, told = await ask(host, OSD_DUMP, osd_outage.GROUPS, safe, ok=None)
+    dump, groups, told = await ask(host, OSD_DUMP, osd_outage.GROUPS, osd_outage.safe_to_destroy(osds), ok=None)
     if told.status == 0:
         return ""
     states = groups.read(osd_outage.acting)

@@ -110,7 +110,5 @@ async def _wait_until_unused(cluster: Cluster, host: Host, found: Found) -> None
 
 
 async def _needed(host: Host, osds: Collection[int]) -> str:
-    (told,) = await ask(
-        host, {"prefix": "osd safe-to-destroy", "ids": [str(osd) for osd in osds], "to": "mgr"}, ok=None
-    )
+    (told,) = await ask(host, osd_outage.safe_to_destroy(osds), ok=None)
     return (told.error.strip() or "Ceph still needs it") if told.status else await osd_outage.unclean(host)

@@ -151,7 +151,7 @@ class Leaving(World):
         self.up, self.state = {0, 1, 2, 3}, "active+clean"
         self.size, self.used, self.unsafe = 3, 100, ""
         self.commands["osd crush reweight"] = self._reweight
-        self.commands["osd safe-to-destroy"] = lambda _: self.unsafe or {"safe_to_destroy": [2]}
+        self.commands["osd safe-to-destroy"] = lambda asked: (asked["format"] != "json" and self.unsafe) or {}
         self.commands["pg dump"] = lambda _: {"pg_stats": [self._group()]}
         self.commands["osd df"] = lambda _: {"nodes": [{"id": n, "kb_used": self.used, "kb": 1000} for n in self.osds]}
         dump = self.commands["osd dump"]
