@@ -30,7 +30,7 @@ def of_incus():
 """
 
 BY_HAND = r"""set -e; exec </dev/null
-put() { incus exec -T "$1" -- sh -c "head -c $3 /dev/urandom >$2; sync -f $2"; }
+put() { incus exec -T "$1" -- sh -c "head -c $3 /dev/urandom >$2; touch -t 202001020304 $2; sync -f $2"; }
 incus cluster group create fast; incus cluster group add node2 fast
 incus network acl create web; incus network acl rule add web ingress action=allow protocol=tcp destination_port=80
 incus network create inner --type ovn security.acls=web ipv4.address=10.9.0.1/24 ipv4.nat=true ipv6.address=none

@@ -30,6 +30,7 @@ OF_THE_MOMENT = {"last_used_at", "uploaded_at", "used_by", "locations", "members
 ALLOWED = {
     "volatile.eth0.host_name": "each start gives the NIC another name on the host",
     "volatile.network.ipv4.address": lacking.DIFFERENCES[0],
+    "update_source": lacking.DIFFERENCES[4],
 }
 
 
@@ -80,7 +81,8 @@ def run(lab, shell, files, objects):
 def flat(value, path=""):
     if not isinstance(value, dict):
         return {path: value}
-    kept = (key for key in value if key not in {*OF_THE_MOMENT, *ALLOWED})
+    allocated = {"size"} if "/snapshots/" in path and "stateful" in value else set()  # DIFFERENCES[5]
+    kept = (key for key in value if key not in {*OF_THE_MOMENT, *ALLOWED, *allocated})
     return {name: one for key in kept for name, one in flat(value[key], f"{path} {key}").items()}
 
 
@@ -152,6 +154,7 @@ def test_the_restored_cluster_is_the_same(lab, saved, directory):
     print(
         f"{len(settings)} values and {len(contents)} lines of contents are compared",
         *sorted(differences.items()),
+        *sorted(set(contents) ^ set(contents_now)),
         sep="\n",
     )
     assert contents_now == contents

@@ -144,9 +144,14 @@ async def with_snapshots(host: Host, items: Sequence[Item]) -> list[Item]:
     return list(await asyncio.gather(*map(completed, items)))
 
 
+def _is_offered(image: Mapping[str, Any]) -> bool:
+    """An image that was copied from an Incus is saved, because that Incus may be this cluster or a laptop."""
+    return bool(image.get("update_source")) and (image["cached"] or image["update_source"]["protocol"] != "incus")
+
+
 def _without_downloads(items: Sequence[Item]) -> list[Item]:
     """Leave out the images that a server offers, and their aliases."""
-    offered = {(one.project, one.name) for one in items if one.kind == "image" and one.body.get("update_source")}
+    offered = {(one.project, one.name) for one in items if one.kind == "image" and _is_offered(one.body)}
     named = ((one, one.body["target"] if one.kind == "image alias" else one.name) for one in items)
     return [one for one, image in named if (one.project, image) not in offered]
 

@@ -28,6 +28,9 @@ DIFFERENCES = (
     "Clients of Incus need `meshctl access` again, because the cluster has a new certificate and trust store.",
     "Images of image servers are missing, because Incus downloads them again when they are needed.",
     "Pools, bridges, uplinks and server settings that the topology lacks are missing, because they depend on hosts.",
+    "Images that were copied from an Incus are not updated from there, because they are imported as files.",
+    "Snapshots on Ceph may show a smaller size, because blocks of zeros are not restored.",
+    "Files on local pools have their times rounded to seconds, because Incus exports them so.",
 )
 
 

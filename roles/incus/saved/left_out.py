@@ -13,7 +13,9 @@ from .unmanaged import unmanaged
 from .volumes import OSD_POOL
 
 _NAMED = 5
-_OWN_IMAGES = "SELECT COUNT(*), COALESCE(SUM(size), 0) FROM images WHERE id NOT IN (SELECT image_id FROM images_source)"
+_OWN_IMAGES = """SELECT COUNT(*), COALESCE(SUM(size), 0) FROM images
+WHERE id NOT IN (SELECT image_id FROM images_source WHERE images.cached OR protocol != 0)"""
+"""The protocol 0 is that of another Incus."""
 
 
 async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:

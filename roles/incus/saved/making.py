@@ -116,6 +116,7 @@ async def _import_all(cluster: Cluster, chain: Sequence[Saved], items: Sequence[
     for item in (one for one in items if one not in refused):
         if item.kind == "image":
             await incusapi.change(cluster.leader, *_update(item), reason=f"the properties of the {item}")
+            await _execute(cluster.leader, item, [_image_as_before(item)])
         elif item.kind == "instance":
             await _execute(cluster.leader, item, _as_before(item))
     return refused
@@ -226,6 +227,12 @@ def _as_before(item: Item) -> list[str]:
         *([f"INSERT OR REPLACE INTO instances_config (instance_id, key, value) VALUES {rows}"] if rows else []),
         f"DELETE FROM instances_config WHERE instance_id = {instance} AND ({surplus}) AND key NOT IN ({names})",
     ]
+
+
+def _image_as_before(item: Item) -> str:
+    project = f"(SELECT id FROM projects WHERE name = {literal(item.project)})"
+    values = f"creation_date = {literal(item.body['created_at'])}, filename = {literal(item.body['filename'])}"
+    return f"UPDATE images SET {values} WHERE fingerprint = {literal(item.name)} AND project_id = {project}"
 
 
 def _volume_as_before(item: Item) -> list[str]:
