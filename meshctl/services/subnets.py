@@ -39,7 +39,8 @@ async def _other_nat(host: Host, one: Declared, entry: Json, address_key: str) -
     """Without NAT each instance has a rule in OVN, which Incus adds only at its start and removes only at its stop."""
     key, subnet = address_key.replace("address", "nat"), entry["config"].get(address_key, "")
     present = entry["config"].get(key, "false")
-    if entry["type"] != "ovn" or "/" not in subnet or one.fields["config"].get(key, present) == present:
+    has_uplink = entry["config"].get("network", "none") != "none"
+    if not has_uplink or "/" not in subnet or one.fields["config"].get(key, present) == present:
         return None
     if not (commands := [step async for step in _for_instances(host, entry, address_key, subnet)]):
         return None

@@ -47,7 +47,7 @@ _MTU = "Instances need a restart for a lower MTU; they get a higher one at their
 _SUBNET = "Stop the network's instances first."
 _CHOSEN = Edit(Effect.REFUSED, Effect.KEPT, _SUBNET, noted=True)
 _NIC = "Incus restarts; instances keep running."
-_ISOLATED = "A first uplink needs the instances stopped. A network cannot become isolated again."
+_ISOLATED = "A network that has an uplink cannot become isolated."
 _DNS = "Instances get them when they renew their lease."
 _VALUE = "To change it, configure the value that you want."
 _DATA = "The data stays."

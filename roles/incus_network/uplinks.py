@@ -1,5 +1,6 @@
-"""Follow an uplink to another NIC or another range of addresses. Incus does neither for the networks behind it."""
+"""Do for OVN networks what Incus leaves out when they get an uplink, or it gets another NIC or range."""
 
+import re
 from collections.abc import AsyncIterator
 from ipaddress import ip_address, ip_interface
 
@@ -12,10 +13,16 @@ from meshctl.services.incus_database import select
 from meshctl.services.uplink_routes import listed
 
 from . import wanted
+from .ways import ISOLATED
 
 _ROUTERS = """SELECT p.name, n.name, u.value, a.key, a.value FROM networks n JOIN projects p ON p.id = n.project_id
 JOIN networks_config u ON u.network_id = n.id AND u.key = 'network'
 JOIN networks_config a ON a.network_id = n.id AND a.key LIKE 'volatile.network.%.address'"""
+_TRANSLATED = """SELECT n.id, n.name, a.value FROM networks n JOIN projects p ON p.id = n.project_id
+JOIN networks_config t ON t.network_id = n.id AND t.key LIKE 'ipv_.nat' AND t.value = 'true'
+JOIN networks_config a ON a.network_id = n.id AND a.key = replace(t.key, 'nat', 'address') WHERE p.name = 'default'"""
+_EXEMPT = re.compile(r"^dnat_and_snat +(\S+) +\1(?!\S)", re.MULTILINE)
+_NBCTL = ("ovn-nbctl", "--no-leader-only")
 
 # Incus connects Open vSwitch to a NIC directly and to a Linux bridge by a veth pair, and chooses only when it starts.
 # One command does all of it, so that an interrupted run cannot leave the new setting with the old connection.
@@ -46,8 +53,23 @@ async def follow(host: Host, cluster: Cluster) -> None:
         async for member, key, present, value in other_nics(host, cluster, one):
             argv = ["sh", "-c", _MOVE, "sh", one.name, member, f"{key}={value}"]
             await cluster.hosts[member].run(argv, reason=f"{one.name} is on {present or 'no NIC'}", timeout=_SECONDS)
-        if one.kind == "physical" and (before := wanted.earlier_versions(cluster, one)):
+        before = wanted.earlier_versions(cluster, one)
+        if one.kind == "physical" and before:
             await _readdress(host, one, before)
+        elif any(old.config.get("network") == ISOLATED for old in before):
+            await _translate_all(host, one)
+
+
+async def _translate_all(host: Host, one: Wanted) -> None:
+    """On an isolated network, Incus exempts each instance from NAT. It leaves these rules when an uplink is added."""
+    for number, name, subnet in await select(host, _TRANSLATED):
+        if name != one.name or "/" not in subnet:
+            continue
+        router = f"incus-net{number}-lr"
+        for address in _EXEMPT.findall((await host.query([*_NBCTL, "lr-nat-list", router])).stdout):
+            if ip_address(address) in ip_interface(subnet).network:
+                argv = [*_NBCTL, "--if-exists", "lr-nat-del", router, "dnat_and_snat", address]
+                await host.run(argv, reason=f"{name} has an uplink with NAT now")
 
 
 async def _readdress(host: Host, one: Wanted, before: list[Wanted]) -> None:

@@ -214,15 +214,13 @@ def test_a_network_gets_its_first_uplink_and_then_another(lab):
     outside(lab, "ip", "addr", "replace", "198.18.0.1/24", "dev", "uplink")
     apply(lab, edits % "none", *NETWORK)
     launch_servers(lab, c3="-n inner --target node3")
-    edit(lab, edits % "UPLINK")
-    follow(lab, "node1", refusal(lab)["advice"])
-    apply(lab, edits % "UPLINK", *NETWORK)
-    lab.ssh("node1", "incus start c3")
     for uplink, gateway in (("UPLINK", "203.0.113.1"), ("dmz", "198.18.0.1")):
         apply(lab, edits % uplink, *NETWORK)
         for node in ("node1", "node2", "node3"):
             assert f"{uplink}:" in lab.ssh(node, "ovs-vsctl get open . external_ids:ovn-bridge-mappings")
         wait_for("the gateway", lambda to=gateway: succeeds(lab, "c3", f"ping -c 1 -W 1 {to}"), 60)
+    edit(lab, edits % "UPLINK, nat: false" + "\nuplink: {routes: [10.40.0.0/24]}")
+    assert "incus stop --project default c3" in refusal(lab)["advice"]
     lab.ssh("node1", "incus delete -f c3 && incus network delete inner && incus network delete dmz")
 
 
