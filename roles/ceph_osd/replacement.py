@@ -17,9 +17,7 @@ from meshctl.topology import Disk, Node
 from . import purge, shrinking
 from .finding import Found, find, stop
 
-_MOVING = frozenset(
-    {"backfilling", "backfill_wait", "recovering", "recovery_wait", "remapped", "peering", "activating", "unknown"}
-)
+_MOVING = frozenset({"backfilling", "backfill_wait", "recovering", "recovery_wait", "peering", "activating", "unknown"})
 """States of placement groups whose copies are still on their way."""
 
 _STUCK = frozenset({"backfill_toofull", "recovery_toofull", "backfill_unfound", "recovery_unfound"})
@@ -117,8 +115,17 @@ async def _moving(node: Node, host: Host, osds: Collection[int]) -> str:
     parts = {name: set(state.split("+")) for name, (state, _) in states.items()}
     if stuck := sorted(name for name, state in parts.items() if state & _STUCK):
         raise RefusedError(node.name, f"{stuck[0]} can't move: it is {states[stuck[0]][0]}", advice=_WAIT)
-    late = [name for name, (_, acts) in states.items() if acts & {*osds} or parts[name] & _MOVING]
+    late = [name for name, (_, acts) in states.items() if is_moving(parts[name], on_old_disk=bool(acts & {*osds}))]
     return f"{len(late)} of {len(states)} placement groups" if late else osd_outage.unreported(dump, states)
+
+
+def is_moving(state: set[str], *, on_old_disk: bool) -> bool:
+    """A placement group that no other disk can take stays on the old one for good, clean and remapped.
+
+    >>> [is_moving(one, on_old_disk=True) for one in ({"clean"}, {"remapped", "backfilling"}, {"clean", "remapped"})]
+    [True, True, False]
+    """
+    return bool(state & _MOVING) or (on_old_disk and not {"clean", "remapped"} <= state)
 
 
 async def _served(node: Node, host: Host, osds: Collection[int]) -> None:
