@@ -54,8 +54,8 @@ class IncusNetworkRole(Role):
         RefusedError when a network of that name is of another kind, or is broken but in use.
         """
         del node
-        ca, certificate, key, seen = await asyncio.gather(
-            _pem(host, CA), _pem(host, CERTIFICATE), _pem(host, KEY), _look(host)
+        ca, certificate, key, seen, _ = await asyncio.gather(
+            _pem(host, CA), _pem(host, CERTIFICATE), _pem(host, KEY), _look(host), oversized.note_restarts(cluster)
         )
         await self._connect(host, seen, wanted.settings(self.topology, ca, certificate, key))
         gone = await deleted.delete_entries(host, cluster)
@@ -71,7 +71,6 @@ class IncusNetworkRole(Role):
         await deleted.unset_settings(host, cluster)
         await uplinks.follow(host, cluster)
         await acl_ports.converge(host, self.topology)
-        await oversized.note_restarts(cluster)
         await self._gateways(host, cluster)
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:
