@@ -6,12 +6,12 @@ from the field descriptions.
 """
 
 from ipaddress import IPv4Interface, IPv6Interface
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Literal, Self
 
-from pydantic import BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
+from pydantic import ConfigDict, Field, ValidationInfo, field_validator, model_validator
 
 from meshctl.topology.bgp import BgpSection
-from meshctl.topology.section import Section
+from meshctl.topology.section import Section, short_form
 from meshctl.topology.settings import Settings
 from meshctl.topology.storage import Disk
 from meshctl.topology.values import (
@@ -47,27 +47,21 @@ from meshctl.topology.values import (
 )
 
 
-def _short_form(key: str, forms: Any) -> BeforeValidator:
-    """Return a validator that lets a section be written as a single value, which is short for `{key: value}`.
-
-    `forms` is the union type of both notations, and is published in the JSON Schema.
-    """
-    return BeforeValidator(
-        lambda value: value if isinstance(value, dict | Section) else {key: value}, json_schema_input_type=forms
-    )
-
-
 class NodeSection(Section):
     """A host of the cluster."""
 
     address: AddressOrName = Field(
         description="The management address at which meshctl reaches the host over SSH: IPv4, IPv6 or a DNS name."
     )
-    disks: tuple[Annotated[Disk, _short_form("path", DiskPath | Disk)], ...] = Field(
+    disks: tuple[Annotated[Disk, short_form("path", DiskPath | Disk)], ...] = Field(
         default_factory=tuple,
         max_length=MOST_ENTRIES,
         description="The disks to use for Ceph OSDs. They must be empty.",
     )
+    witness: bool = Field(
+        False, description="Whether the host only votes. A witness has no disks and runs no instances."
+    )
+    instances: bool = Field(True, description="Whether the host runs instances. A witness never does.")
     id: int | None = Field(
         None,
         ge=1,
@@ -312,7 +306,13 @@ class Document(Section, Settings):
         "letter and must not end with a hyphen."
     )
     nodes: dict[NodeName, NodeSection] = Field(min_length=1, max_length=MOST_NODES, description="The hosts by name.")
-    cables: list[Annotated[CableSection, _short_form("cable", str | CableSection)]] = Field(
+    voters: list[NodeName] | None = Field(
+        None,
+        min_length=1,
+        max_length=MOST_NODES,
+        description="The three or five hosts that run the Ceph monitors and the OVN databases. Default: all hosts.",
+    )
+    cables: list[Annotated[CableSection, short_form("cable", str | CableSection)]] = Field(
         default_factory=list,
         max_length=MOST_CABLES,
         description="The cables between the hosts, each written as `node1:eth1 <-> node2:eth2`.",

@@ -70,7 +70,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
         )
     }
     | _applied("cables segment mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups")
-    | _applied("reboot backup renewal smoke secrets packages certify timeouts")
+    | _applied("reboot backup renewal smoke secrets packages certify timeouts voters floating ntp")
     | {"uplink": Edit(deleted=Effect.REFUSED, remark=_ISOLATED)},
     "AclSection": _applied("ingress egress"),
     "BackupTimer": _applied("every window rclone_config keep volumes without")
@@ -101,6 +101,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "FilesystemPoolSection": _POOL | _refused("pool", "Add a file system, and copy the files."),
     "FilesystemSection": _applied("metadata data snapshots"),
     "Firewall": _applied("enabled clients"),
+    "Floating": _applied("address names vrrp"),
     "ForwardSection": _applied("target ports"),
     "GatewaySection": _applied("port tls names nodes metadata data")
     | _kept("users", "The user's keys work until you run `radosgw-admin user suspend --uid=NAME`."),
@@ -148,13 +149,14 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _refused("id loopback", _REJOIN)
     | _applied("loopback6", "The edit is refused in an IPv6-only mesh.")
     | _applied("uplink_nic", _NIC)
+    | _applied("witness instances", "Move the host's instances to other hosts first.")
     | _applied("segment_nic macs renderer"),
     "OidcSection": _applied("issuer client audience claim"),
     "Ospf": _applied("area hello dead retransmit authentication redistribute"),
     "Ovn": _applied("encapsulation")
     | _refused("northbound_port southbound_port northbound_raft_port southbound_raft_port", _REBUILD),
     "OwnNetworkSection": {"address": _CHOSEN} | _refused("address6 nat nat6", _SUBNET) | _applied("uplink config"),
-    "Packages": _kept("extra", "meshctl does not remove packages.") | _applied("install"),
+    "Packages": _kept("extra", "meshctl does not remove packages.") | _applied("install proxy mirror security_mirror"),
     "PoolSection": _refused("ceph cephfs driver source nodes", "Add a pool, and move the instances.")
     | _applied("config", "Changes to member-specific settings such as `size` are refused. Set them in Incus first."),
     "ProfileSection": _applied("devices")

@@ -165,6 +165,10 @@ class Node:
     """The name and MAC address of each NIC whose name is bound to its MAC address."""
     vm_disks: tuple[Disk, ...] = ()
     """The disks whose OSDs run in virtual machines. They are not included in `disks`."""
+    witness: bool = False
+    voter: bool = True
+    """Whether the host runs a Ceph monitor and the OVN databases."""
+    runs_instances: bool = True
 
     @property
     def uplink_addresses(self) -> tuple[IPv4Interface | IPv6Interface, ...]:
@@ -248,6 +252,16 @@ class Topology(Settings):
         return replace(self, nodes=tuple(nodes), cables=tuple(self.cables[i] for i in kept))
 
     @property
+    def voters(self) -> tuple[Node, ...]:
+        """The hosts that run the Ceph monitors and the OVN databases."""
+        return tuple(node for node in self.nodes if node.voter)
+
+    @property
+    def instance_hosts(self) -> tuple[Node, ...]:
+        """The hosts that run instances."""
+        return tuple(node for node in self.nodes if node.runs_instances)
+
+    @property
     def families(self) -> frozenset[int]:
         """The versions of IP that the mesh routes."""
         return frozenset(prefix.version for prefix in (self.loopbacks, self.loopbacks6) if prefix)
@@ -321,7 +335,8 @@ class Topology(Settings):
         Quorum and data must survive the loss of one host. OSDs must not run in virtual machines, because evacuating a
         host would stop them.
         """
-        return len(self.nodes) > 2 and self.replicas > 1 and not self.vm_disks  # noqa: PLR2004  (a majority)
+        quorum = len(self.voters) > 2  # noqa: PLR2004  (a majority)
+        return quorum and len(self.instance_hosts) > 1 and self.replicas > 1 and not self.vm_disks
 
     @property
     def heals(self) -> bool:

@@ -64,6 +64,7 @@ class _Resolver:
         loopbacks = {name: self._loopback(name) for name in self.doc.nodes}
         self._check_loopbacks6()
         self._check_routers()
+        self._check_voters()
         for name, section in self.doc.nodes.items():
             if uplinked := self._uplinked(section):
                 self._tagged(uplinked.plug, uplinked.vlan, ("nodes", name))
@@ -262,6 +263,12 @@ class _Resolver:
         network, address = uplink.gateway6.network, loopback6(uplink.bgp.hosts6, self.ids[name])
         return IPv6Interface(f"{address}/{network.prefixlen}") if address and address in network else None
 
+    def _check_voters(self) -> None:
+        for i, name in enumerate(self.doc.voters or ()):
+            if name not in self.doc.nodes:
+                known = ", ".join(list(self.doc.nodes)[:10])
+                self.faults.append((("voters", i), f"there is no node {name!r}; known: {known}"))
+
     def _check_routers(self) -> None:
         if self.doc.uplink and self.doc.uplink.bgp:
             hosts, network = self.doc.uplink.bgp.hosts, self.doc.uplink.gateway4.network
@@ -298,6 +305,9 @@ class _Resolver:
             uplink_nic=(uplinked.bridge or uplinked.tagged) if uplinked else None,
             uplinked=uplinked if uplinked and (uplinked.bridge or uplinked.vlan) else None,
             host_key=section.host_key,
+            witness=section.witness,
+            voter=self.doc.voters is None or name in self.doc.voters,
+            runs_instances=section.instances and not section.witness,
             renderer=section.renderer or self.doc.mesh.renderer,
             uplink_address=self._on_uplink(name),
             uplink_address6=self._on_uplink6(name),

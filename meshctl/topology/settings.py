@@ -13,6 +13,7 @@ from meshctl.topology.networks import AclSection, NetworkSection, ZoneSection
 from meshctl.topology.pools import PoolSection
 from meshctl.topology.projects import CertificateSection, OidcSection, ProfileSection, ProjectSection, UserSection
 from meshctl.topology.section import Section
+from meshctl.topology.site import FloatingAddress, Packages, TimeServers
 from meshctl.topology.storage import Ceph
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
 from meshctl.topology.ups import Ups
@@ -33,7 +34,6 @@ from meshctl.topology.values import (
     Name,
     Network,
     NodeName,
-    PackageName,
     Port,
     ProjectName,
     Seconds,
@@ -290,15 +290,6 @@ class Secrets(Section):
     )
 
 
-class Packages(Section):
-    """The installation of packages on the hosts."""
-
-    extra: list[PackageName] = Field(default_factory=list, description="Additional packages to install on every host.")
-    install: bool = Field(
-        True, description="Whether meshctl installs packages. If false, it only checks that they are installed."
-    )
-
-
 class Certify(Section):
     """The thresholds and load limits of `meshctl certify`. See docs/how-to/certify.md."""
 
@@ -378,6 +369,8 @@ class Settings:
     firewall: Firewall = Firewall()
     monitoring: Monitoring | None = None
     ups: Ups | None = None
+    floating: FloatingAddress | None = None
+    ntp: TimeServers = ()
     reboot: RebootTimer | None = None
     backup: BackupTimer | None = None
     renewal: Timer | None = None
