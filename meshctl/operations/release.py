@@ -16,14 +16,14 @@ from meshctl.engine.abilities import layers
 from meshctl.engine.events import Report, Step
 from meshctl.engine.steps import host_step, in_turn
 from meshctl.errors import CommandError, UsageError
-from meshctl.host.base import Host
+from meshctl.host.base import Host, text
 from meshctl.operations import power, reboot
 from meshctl.operations.maintenance import cleanup_steps, return_instances_steps
 from meshctl.operations.operation import Operation, Parts, Session
 from meshctl.operations.release_checks import Outlook, Outlooks, blockers, notes, previous, target, unsupported_hosts
 from meshctl.operations.upgrade import as_json, daemons_needing_drain, finalize_steps, guest_steps, refuse
 from meshctl.operations.versions import package_names, upgrades
-from meshctl.services.apt import distributions
+from meshctl.services.apt import distributions, mirrors
 from meshctl.services.apt import release as apt
 from meshctl.services.apt.distributions import Distribution
 from meshctl.services.apt.sources import switch_sources
@@ -87,6 +87,10 @@ async def survey(roles: Sequence[Role], cluster: Cluster, new: Distribution) -> 
     async def simulate(node: Node, host: Host) -> Outlook:
         state = standings[node.name]
         sources = switch_sources(state.sources, state.archives, old.codename, new.codename)
+        if cluster.topology.packages.servers and state.codename != new.codename:
+            await mirrors.check(host, cluster.topology.packages, old, {})
+            pending = {path: text(content) for path, content in sources.files.items()}
+            await mirrors.check(host, cluster.topology.packages, new, pending)
         return Outlook(state, sources, None if state.begun else await apt.simulate_upgrade(host, sources))
 
     found = await cluster.each(simulate)

@@ -18,10 +18,11 @@ from meshctl.host.base import Files, Host
 from meshctl.operations.upgrade import UpgradeCluster, refuse, survey
 from meshctl.operations.versions import Offers, blockers, package_names
 from meshctl.roles.system import packages
-from meshctl.services.apt import UPDATE, software
+from meshctl.services.apt import UPDATE, mirrors, software
 from meshctl.services.apt import release as apt
 from meshctl.services.apt.sources import Switched
 from meshctl.topology import Node
+from meshctl.topology.site import Packages
 
 _SIMULATE = ("--simulate", "--no-install-recommends", "install", "--only-upgrade")
 
@@ -35,7 +36,8 @@ class UpgradeFromBackports(UpgradeCluster):
 
     async def ask(self, roles: Sequence[Role], cluster: Cluster) -> Offers:
         """Return the upgrades that backports would offer, without adding the repository to any host."""
-        self.lacking = {name: files for name, files in (await cluster.each(missing_sources)).items() if files}
+        missing = await cluster.each(lambda node, host: missing_sources(node, host, cluster.topology.packages))
+        self.lacking = {name: files for name, files in missing.items() if files}
         if not self.lacking:
             return await survey(roles, cluster)
         able = layers(roles, Upgrade)
@@ -60,7 +62,7 @@ class UpgradeFromBackports(UpgradeCluster):
         await host.run(["apt-get", "-q", "update"], reason="the backports repository was added", timeout=UPDATE)
 
 
-async def missing_sources(node: Node, host: Host) -> Files:
+async def missing_sources(node: Node, host: Host, section: Packages) -> Files:
     """Return the apt files that a host still needs for backports. Raises RefusedError if there is no newer Incus."""
     release = software.distribution(host, await host.read("/etc/os-release") or "")
     if release.newer is None:
@@ -68,5 +70,9 @@ async def missing_sources(node: Node, host: Host) -> Files:
         raise RefusedError(node.name, f"{release.title} has no newer Incus in its backports", advice=advice)
     known = replace(release, repositories=(*release.repositories, release.newer))
     files = packages.sources(known, await packages.repositories(host, known))
+    if section.mirrors:
+        files = await mirrors.source_files(host, section, release, files)
     differing = await host.differing(files)
+    if differing and section.servers:
+        await mirrors.check(host, section, release, files)
     return {path: file for path, file in files.items() if path in differing}

@@ -36,6 +36,7 @@ from meshctl.operations.versions import (
     upgrades,
 )
 from meshctl.services import apt
+from meshctl.services.apt import mirrors
 from meshctl.services.systemd.units import start_units
 from meshctl.services.together import together
 from meshctl.topology import Node
@@ -104,6 +105,9 @@ async def survey(roles: Sequence[Role], cluster: Cluster) -> Offers:
     """Return each host's installed and available versions. Raises UpgradeRefusedError if they are incompatible."""
     names = package_names(layers(roles, Upgrade))
     found = await cluster.each(lambda _node, host: apt.query_upgrades(host, names))
+    for name, offer in found.items():
+        if offer.complaints and not (offer.unfinished or offer.replaced):  # Pending restarts need no mirror.
+            await mirrors.check_current(cluster.hosts[name], cluster.topology.packages)
     refuse(blockers(found, layers(roles, Upgrade)))
     return found
 

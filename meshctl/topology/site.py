@@ -1,5 +1,6 @@
 """The sections that adapt a cluster to its site: package sources, time servers and the floating address."""
 
+from ipaddress import IPv4Address, IPv6Address
 from typing import Annotated
 
 from pydantic import Field
@@ -7,9 +8,16 @@ from pydantic import Field
 from meshctl.topology.section import Section, short_form
 from meshctl.topology.values import MOST_ENTRIES, AddressOrName, EitherAddress, PackageName, Url, ZoneName
 
+VRRP_GROUPS = {4: "224.0.0.254", 6: "ff02::114"}
+"""The multicast groups of the floating address's election, by IP version.
+
+These are the link-local groups for experiments (RFC 4727). In VRRP's standard group, the election would disturb any
+router or keepalived that uses the same router id.
+"""
+
 
 class Packages(Section):
-    """The installation of packages on the hosts."""
+    """The installation of packages on the hosts. See docs/how-to/site.md."""
 
     extra: list[PackageName] = Field(default_factory=list, description="Additional packages to install on every host.")
     install: bool = Field(
@@ -18,6 +26,16 @@ class Packages(Section):
     proxy: Url | None = Field(None, description="The HTTP proxy through which APT downloads packages.")
     mirror: Url | None = Field(None, description="The mirror that replaces the distribution's archive.")
     security_mirror: Url | None = Field(None, description="The mirror that replaces the archive of security updates.")
+
+    @property
+    def mirrors(self) -> bool:
+        """Whether any mirror is configured."""
+        return bool(self.mirror or self.security_mirror)
+
+    @property
+    def servers(self) -> list[str]:
+        """The configured keys among `proxy`, `mirror` and `security_mirror`."""
+        return [key for key in ("proxy", "mirror", "security_mirror") if getattr(self, key)]
 
 
 class Floating(Section):
@@ -29,9 +47,24 @@ class Floating(Section):
     )
     vrrp: int | None = Field(None, ge=1, le=255, description="The VRRP router id. Default: derived from the address.")
 
+    @property
+    def router_id(self) -> int:
+        """The VRRP router id, which defaults to the last byte of the address."""
+        return self.vrrp or self.address.packed[-1] or 255
+
+    @property
+    def prefix(self) -> str:
+        """The address as a /32 or /128, which adds no network route and is not used for outgoing connections."""
+        return f"{self.address}/{self.address.max_prefixlen}"
+
+    @property
+    def all_names(self) -> tuple[IPv4Address | IPv6Address | str, ...]:
+        """The address and its DNS names, as certificates must list them."""
+        return (self.address, *self.names)
+
 
 FloatingAddress = Annotated[Floating, short_form("address", str | Floating)]
 TimeServers = Annotated[
     tuple[AddressOrName, ...],
-    Field(max_length=MOST_ENTRIES, description="The time servers. Default: the servers that the hosts already use."),
+    Field(max_length=MOST_ENTRIES, description="The time servers, which take precedence over the hosts' own."),
 ]

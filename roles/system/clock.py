@@ -44,6 +44,7 @@ def files(topology: Topology, node: Node) -> Files:
     values = {
         "node": node,
         "peers": [peer for peer in topology.nodes if peer != node],
+        "servers": dict.fromkeys(topology.ntp),
         "loopbacks": topology.loopbacks,
     }
     paths = {CHRONY: "chrony.conf.j2"} | {f"{_UNIT_DIRECTORY}/{name}": f"{name}.j2" for name in (_SERVICE, TIMER)}

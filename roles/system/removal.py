@@ -3,6 +3,7 @@
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.host.base import Host, text
+from meshctl.services.apt import mirrors
 from meshctl.services.apt.software import AHEAD
 from meshctl.services.systemd.removal import copy_of, erase, fates, give_back, present, stop, withdraw
 from meshctl.topology import Node
@@ -27,7 +28,7 @@ async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
 
 
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:
-    """Remove the nodes from /etc/hosts and from chrony, and restore the original hostname.
+    """Remove the nodes from /etc/hosts and from chrony, and restore the original hostname and apt sources.
 
     Kernel settings stay in effect until the next boot, because their previous values are unknown.
     """
@@ -39,6 +40,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         nodes = {one.name for one in cluster.topology.nodes}
         await host.put({hosts.PATH: text(hosts.restore_entries(names, original, nodes))})
     await erase(host, copy_of(hosts.PATH), f"{CLOUD}/99-meshctl.cfg", SYSCTL_ROUTER, AHEAD, reason=reason)
+    await mirrors.restore(host)
     await stop(host, TIMER, reason=reason)
     await withdraw(host, CHRONY, UNIT, reason=reason)
     if (await fates(host, [HOSTNAME])).back:

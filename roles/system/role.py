@@ -8,7 +8,7 @@ from typing import Any
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import File, Files, Host, text
-from meshctl.services.apt import software
+from meshctl.services.apt import mirrors, software
 from meshctl.services.apt.distributions import Distribution, Repository
 from meshctl.services.systemd.units import start_units
 from meshctl.services.templates import environment
@@ -87,6 +87,7 @@ class System(Role):
             SYSCTL: _render("sysctl.conf.j2", settings=_fixed(self._settings(node))),
             SYSCTL_LEAST: _render("sysctl.conf.j2", settings=[s for s in sysctls.SETTINGS if s.at_least]),
             **{path: _render(template) for path, template in UPGRADE_EXCLUSIONS.items()},
+            **mirrors.proxy_files(self.topology.packages),
             **clock.files(self.topology, node),
         }
 
@@ -97,6 +98,7 @@ class System(Role):
             seen = await self._match_incus_source(host, cluster, seen)
         if seen.missing and self.topology.packages.install:
             await conflicts.refuse_removals(host, seen.missing)
+        await self._configure_apt(host, seen)
         written = await host.put(self._files(node, seen))
         await reboot_due.request(host, cluster)
         await together(
@@ -157,9 +159,12 @@ class System(Role):
             files[SYSCTL_ROUTER] = _render("sysctl.conf.j2", settings=[advertised])
         if seen.cloud_init:  # cloud-init would rewrite /etc/hostname and /etc/hosts at every boot.
             files[f"{CLOUD}/99-meshctl.cfg"] = text("preserve_hostname: true\nmanage_etc_hosts: false\n")
-        if self.topology.packages.install:
-            files |= packages.sources(seen.release, seen.repositories)
-        return files
+        return {path: file for path, file in files.items() if path != mirrors.PROXY}  # `_configure_apt` writes it.
+
+    async def _configure_apt(self, host: Host, seen: SystemState) -> None:
+        section = self.topology.packages
+        added = packages.sources(seen.release, seen.repositories) if section.install else {}
+        await mirrors.configure(host, section, seen.release, added, installing=section.install and bool(seen.missing))
 
     async def _hostname(self, node: Node, host: Host, seen: SystemState) -> None:
         if seen.hostname != node.name:

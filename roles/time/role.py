@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import answer_or_error, split
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output
@@ -17,6 +18,7 @@ LIMIT = 0.05
 
 _TRACKING = ("chronyc", "-c", "-n", "tracking")
 _SOURCES = ("chronyc", "-c", "-n", "sources")
+_NAMED_SOURCES = ("chronyc", "-c", "-N", "sources")
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +56,7 @@ class Time(Role):
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that all clocks are synchronised and agree, and that at most one host uses its local clock."""
         clocks = await cluster.each(read_clock)
-        for host, servers in silent_servers(clocks).items():
+        for host, servers in (silent_servers(clocks) | await silent_configured_servers(cluster)).items():
             cluster.note(
                 f"{host}: no answer yet from its time servers ({servers}); check that outbound UDP port 123 is open"
             )
@@ -124,6 +126,20 @@ def silent_servers(clocks: Mapping[str, Clock | None]) -> dict[str, str]:
         if servers and not any(server.heard for server in servers):
             found[name] = ", ".join(server.address for server in servers)
     return found
+
+
+async def silent_configured_servers(cluster: Cluster) -> dict[str, str]:
+    """Map each reachable host to the servers in `ntp` that do not answer it or whose names it cannot resolve."""
+
+    async def silent(host: Host) -> str:
+        listed = parse_output(host.name, _NAMED_SOURCES, sources, (await host.query(_NAMED_SOURCES)).stdout)
+        heard = {name for name, source in listed.items() if source.heard}
+        return ", ".join(name for name in map(str, cluster.topology.ntp) if name not in heard)
+
+    if not cluster.topology.ntp:
+        return {}
+    answers, _ = split(await cluster.each(lambda _node, host: answer_or_error(silent(host))))
+    return {name: servers for name, servers in answers.items() if servers}
 
 
 async def read_clock(_: Node, host: Host) -> Clock | None:

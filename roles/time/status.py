@@ -1,5 +1,6 @@
 """Report whether the hosts' clocks agree."""
 
+import asyncio
 from collections.abc import Iterator, Mapping
 
 from meshctl.contract.cluster import Cluster
@@ -18,7 +19,7 @@ from meshctl.contract.condition import (
 from meshctl.errors import HostError
 from meshctl.topology import Topology
 
-from .role import LIMIT, Clock, Time, read_clock, silent_servers
+from .role import LIMIT, Clock, Time, read_clock, silent_configured_servers, silent_servers
 
 CLOCK_SKEW = KnownIssue(
     "clock-skew",
@@ -28,22 +29,32 @@ CLOCK_SKEW = KnownIssue(
 
 async def condition(cluster: Cluster) -> Condition:
     """Query chronyd on every host and return the condition of the time layer."""
-    looks: Mapping[str, Clock | HostError | None] = await cluster.each(
-        lambda node, host: answer_or_error(read_clock(node, host))
+    looks: Mapping[str, Clock | HostError | None]
+    looks, unanswered = await asyncio.gather(
+        cluster.each(lambda node, host: answer_or_error(read_clock(node, host))), silent_configured_servers(cluster)
     )
     clocks, silent = split(looks)
-    return derive_condition(cluster.topology, clocks, silent) if clocks else no_answer(silent)
+    return derive_condition(cluster.topology, clocks, silent, unanswered) if clocks else no_answer(silent)
 
 
-def derive_condition(topology: Topology, clocks: Mapping[str, Clock | None], silent: Mapping[str, Part]) -> Condition:
-    """Derive the condition of the time layer. Clock skew counts as degraded, not as broken."""
+def derive_condition(
+    topology: Topology,
+    clocks: Mapping[str, Clock | None],
+    silent: Mapping[str, Part],
+    unanswered: Mapping[str, str] | None = None,
+) -> Condition:
+    """Derive the condition of the time layer. Clock skew counts as degraded, not as broken.
+
+    `unanswered` maps hosts to the servers in `ntp` that do not answer them.
+    """
     problems = Time(topology).judge(clocks)
     findings = tuple(_skews(topology, clocks))
     known = [clock for clock in clocks.values() if clock]
     offsets = [abs(source.offset) for clock in known for source in clock.sources.values() if source.fresh]
     offsets += [abs(clock.tracking.offset) for clock in known]
     deaf = [
-        f"; {host} gets no answer from its time servers ({servers})" for host, servers in silent_servers(clocks).items()
+        f"; {host} gets no answer from its time servers ({servers})"
+        for host, servers in {**silent_servers(clocks), **(unanswered or {})}.items()
     ]
     return Condition(
         State.DEGRADED if problems or silent else State.HEALTHY,

@@ -12,6 +12,9 @@ MAIN = "/etc/apt/sources.list"
 
 _LINE = re.compile(r"(\s*deb(?:-src)?\s+(?:\[[^]]*\]\s+)?)(\S+)(\s+)(\S+)(.*)", re.DOTALL)
 _FIELD = re.compile(r"([\w-]+)\s*:\s*(.*)", re.DOTALL)
+_STANZA_BREAK = re.compile(r"(\n(?:[ \t]*\n)+)")
+_ENTRY = re.compile(r"\s*deb(?:-src)?\s+(?:\[([^]]*)\]\s*)?(cdrom:\[[^]]*\]\S*|\S+)\s+(\S+)([^#]*)")
+_DISABLED = frozenset({"no", "false", "off", "0"})
 
 _SUITES = ("", "-updates", "-security")
 """The suffixes of the suites that an upgrade keeps. Backports and proposed updates are disabled."""
@@ -38,6 +41,39 @@ class Switched:
     """The operator's repositories that were disabled, each as `URL SUITE`."""
     debian: bool
     """Whether the sources include at least one official Debian suite."""
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A line of a `.list` file or a stanza of a `.sources` file. Comments and disabled entries have only `text`."""
+
+    text: str
+    uris: Sequence[str] = ()
+    suites: Sequence[str] = ()
+    components: Sequence[str] = ()
+    keyring: str = ""
+
+
+def entries(path: str, text: str) -> list[Entry]:
+    """Split a sources file into entries, whose texts add up to the whole file."""
+    if path.endswith(".sources"):
+        return [_stanza_entry(part) for part in _STANZA_BREAK.split(text)]
+    return [_line_entry(line) for line in text.splitlines(keepends=True)]
+
+
+def _line_entry(line: str) -> Entry:
+    if (match := _ENTRY.match(line)) is None:
+        return Entry(line)
+    options, uri, suite, components = match.groups("")
+    return Entry(line, [uri.rstrip("/")], [suite], components.split(), "".join(re.findall(r"signed-by=(\S+)", options)))
+
+
+def _stanza_entry(stanza: str) -> Entry:
+    found = _fields(stanza)
+    uris, suites, components = (found.get(name, "").split() for name in ("uris", "suites", "components"))
+    if not uris or found.get("enabled", "").lower() in _DISABLED:
+        return Entry(stanza)
+    return Entry(stanza, [uri.rstrip("/") for uri in uris], suites, components, found.get("signed-by", ""))
 
 
 @dataclass
@@ -73,7 +109,7 @@ class _Switch:
     def stanza(self, stanza: str) -> str:
         """Rewrite one stanza of a `.sources` file."""
         found = _fields(stanza)
-        if not {"uris", "suites"} <= found.keys() or found.get("enabled", "").lower() in {"no", "false", "off", "0"}:
+        if not {"uris", "suites"} <= found.keys() or found.get("enabled", "").lower() in _DISABLED:
             return stanza
         addresses, suites = found["uris"].split(), found["suites"].split()
         now = [name for suite in suites if (name := self._everywhere(addresses, suite))]
@@ -103,7 +139,7 @@ def switch_sources(files: Mapping[str, str], archives: Archives, old: str, new: 
 
 def _rewrite_file(switch: _Switch, path: str, text: str) -> str:
     if path.endswith(".sources"):
-        return "".join(switch.stanza(part) if part.strip() else part for part in re.split(r"(\n(?:[ \t]*\n)+)", text))
+        return "".join(switch.stanza(part) if part.strip() else part for part in _STANZA_BREAK.split(text))
     return "\n".join(map(switch.line, text.split("\n")))
 
 

@@ -1,0 +1,66 @@
+"""Lint rules for the floating address, the time servers and the package mirrors."""
+
+from collections.abc import Iterator
+from ipaddress import IPv4Address, IPv6Address
+
+from meshctl.topology.lint.rules import Hit, Severity, rule
+from meshctl.topology.model import Topology
+
+
+@rule(Severity.ERROR)
+def floating_address(topology: Topology) -> Iterator[Hit]:
+    """Check that the floating address is a unicast address that the topology uses for nothing else.
+
+    The host that holds the floating address would take the traffic of the address's other user.
+    """
+    if topology.floating and (use := next(_other_uses(topology, topology.floating.address), "")):
+        yield ("floating",), f"{topology.floating.address} is {use}; choose a free address in the management network"
+
+
+def _other_uses(topology: Topology, address: IPv4Address | IPv6Address) -> Iterator[str]:
+    if address.is_multicast or address.is_loopback or address.is_link_local or address.is_reserved or not int(address):
+        yield "a special-purpose address"
+    if "%" in str(address):
+        yield "an address with a zone"
+    for node in topology.nodes:
+        if address in {node.management_address, *(one.ip for one in node.uplink_addresses)}:
+            yield f"an address of {node.name}"
+    yield from (f"in mesh.{key}" for key, prefix in topology.prefixes.items() if address in prefix)
+    if uplink := topology.uplink:
+        yield from ("the uplink's gateway" for gateway in uplink.gateways if gateway.ip == address)
+        for span in (uplink.range, uplink.range6):
+            if span and int(span.first) <= int(address) <= int(span.last):
+                yield f"in the uplink's range {span}"
+
+
+@rule(Severity.ERROR)
+def floating_api(topology: Topology) -> Iterator[Hit]:
+    """Check that a cluster with a floating address offers the Incus API outside the mesh.
+
+    The floating address would open the API to the management network, which `incus.api: mesh` forbids.
+    """
+    if topology.floating and topology.incus.api == "mesh":
+        yield ("floating",), "the Incus API is restricted to the mesh; delete either `floating` or `incus.api`"
+
+
+@rule(Severity.ERROR)
+def ntp_server(topology: Topology) -> Iterator[Hit]:
+    """Check that the time servers are outside the cluster.
+
+    The hosts already synchronise with each other, and they serve the time only inside the mesh.
+    """
+    own = {name for node in topology.nodes for name in (node.name, node.management, str(node.loopback))}
+    own |= set(map(str, topology.floating.all_names if topology.floating else ()))
+    for i, server in enumerate(topology.ntp):
+        if str(server) in own:
+            yield ("ntp", i), f"{server} belongs to this cluster; name an external server, or delete the entry"
+
+
+@rule(Severity.WARNING)
+def mirror_without_security(topology: Topology) -> Iterator[Hit]:
+    """Check that hosts with a package mirror also have a source of security updates.
+
+    `packages.mirror` disables all of a host's entries for its distribution, including those for security updates.
+    """
+    if topology.packages.mirror and not topology.packages.security_mirror:
+        yield ("packages", "mirror"), "the hosts will get no security updates; also set `packages.security_mirror`"
