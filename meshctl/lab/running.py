@@ -64,7 +64,7 @@ async def up(
     chosen = now | releases.choose_releases(
         [node.name for node in topology.nodes], release, backports=backports, now=now
     )
-    if image_name == "full" and (topology.monitoring or topology.ups):
+    if image_name == "full" and (topology.monitoring or topology.ups or topology.floating):
         image_name = "monitored"
     images = {key: await build.ensure(image_name, progress, key) for key in dict.fromkeys(chosen.values())}
     await guest.ensure(progress)

@@ -5,6 +5,7 @@ from typing import Literal
 
 from meshctl.topology.model import Topology
 from meshctl.topology.monitoring import EXPORTER, GOSSIP
+from meshctl.topology.site import VRRP_GROUPS
 from meshctl.topology.timers import SSH
 from meshctl.topology.ups import NUT
 
@@ -67,7 +68,7 @@ SERVED = Direction(
             port="8443",
             key="incus.port",
             purpose="The Incus API and web interface, over TLS with client certificates. Incus listens on the "
-            "management address unless `incus.api` is changed",
+            "management address unless `incus.api` is changed, and on the `floating` address",
             only_with="incus.api=all",
         ),
         Use(
@@ -187,6 +188,15 @@ DIRECTIONS = (
         ),
         before="Every host also **forwards** this traffic between two other hosts if their direct cable fails.",
     ),
+    Direction(
+        "Between hosts, in the management network",
+        (
+            Use(
+                protocol=f"IP 112, to {VRRP_GROUPS[4]} or {VRRP_GROUPS[6]}",
+                purpose="VRRP election of the host that holds the floating address, if `floating` is set",
+            ),
+        ),
+    ),
     SERVED,
     Direction(
         "From instances",
@@ -244,12 +254,13 @@ See [The uplink](../how-to/uplink.md).""",
             Use(
                 protocol="TCP",
                 port="80, 443",
-                purpose="Package downloads from the hosts' APT mirrors. Not needed with `packages.install: false`",
+                purpose="Package downloads from the hosts' APT mirrors, `packages.mirror` or `packages.proxy`. "
+                "Not needed with `packages.install: false`",
             ),
             Use(
                 protocol="UDP",
                 port="123",
-                purpose="NTP to the distribution's time servers or your own. Without a server, the hosts synchronise "
+                purpose="NTP to the distribution's time servers or to `ntp`. Without a server, the hosts synchronise "
                 "with each other",
             ),
             Use(protocol="TCP", purpose="Alerts and metrics, to the servers configured in `monitoring`"),

@@ -154,7 +154,9 @@ class GatewaySection(Section):
         "to the certificates.",
     )
     nodes: list[NodeName] = Field(
-        default_factory=list, max_length=MOST_ENTRIES, description="The hosts that run a gateway. Default: all hosts."
+        default_factory=list,
+        max_length=MOST_ENTRIES,
+        description="The hosts that run a gateway. Default: all hosts except a witness.",
     )
     users: list[Name] = Field(
         default_factory=list,
@@ -168,7 +170,7 @@ class GatewaySection(Section):
     data: CephPoolSection = Field(default_factory=CephPoolSection, description="The pool for object data.")
 
     def on(self, node: str) -> bool:
-        """Return whether a host runs a gateway."""
+        """Return whether `nodes` allows a gateway on a host. `runs_gateway` also takes witnesses into account."""
         return not self.nodes or node in self.nodes
 
     def endpoint(self, name: str) -> str:

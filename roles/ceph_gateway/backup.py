@@ -15,6 +15,7 @@ from meshctl.services.apt.distributions import BOTO
 from meshctl.services.apt.software import installed
 from meshctl.services.backups import streams
 from meshctl.services.ceph import restore_marks
+from meshctl.services.ceph.gateway_hosts import runs_gateway
 from meshctl.services.ceph.restore_marks import S3
 from meshctl.services.ceph.usage import size, stored
 from meshctl.services.parsing import parse_output, parser
@@ -63,7 +64,7 @@ def _gateway(cluster: Cluster) -> Gateway | None:
     section = cluster.topology.ceph.gateway
     if section is None:
         return None
-    nodes = [node for node in cluster.topology.nodes if section.on(node.name)]
+    nodes = [node for node in cluster.topology.nodes if runs_gateway(cluster.topology, node)]
     node = next((one for one in nodes if one.name in cluster.hosts), None)
     if node is None:
         raise HostError(

@@ -8,6 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, ParseError, UsageError
 from meshctl.host.base import Host
 from meshctl.pki.certs import inspect
+from meshctl.services.ceph.gateway_hosts import runs_gateway, shared_name
 from meshctl.services.tls import CA, CERTIFICATE
 
 from .users import has_object_storage
@@ -33,12 +34,12 @@ async def credentials(cluster: Cluster, user: str) -> Credentials:
             f"there is no S3 user {user}; configured users: {known}",
             advice=f"Add the user to `ceph.gateway.users`, then run {bootstrap}.",
         )
-    node = next((one for one in topology.nodes if gateway.on(one.name) and one.name in cluster.hosts), None)
+    node = next((one for one in topology.nodes if runs_gateway(topology, one) and one.name in cluster.hosts), None)
     if node is None or not await has_object_storage(host := cluster.host(node)):
         raise UsageError(
             "no host with an S3 gateway answers", advice=f"Power on a host that has a gateway, or run {bootstrap}."
         )
-    name = str(gateway.names[0]) if gateway.names else node.management
+    name = shared_name(topology) or node.management
     keys, ca, certificate = await asyncio.gather(_keys(host, user), host.read(CA), host.read(CERTIFICATE))
     if gateway.tls and not ((facts := inspect(certificate or "")) and name in facts.names):
         advice = f"Run `meshctl certs renew {topology.source}`, then {bootstrap}."

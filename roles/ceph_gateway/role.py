@@ -7,6 +7,7 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host
+from meshctl.services.ceph.gateway_hosts import runs_gateway
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.removal import stop
 from meshctl.services.systemd.units import units
@@ -39,20 +40,22 @@ class CephGatewayRole(Role):
     def render(self, node: Node) -> Files:
         """Return the systemd drop-in with the gateway's startup options."""
         gateway = self.topology.ceph.gateway
-        return files(gateway, node) if gateway and gateway.on(node.name) else {}
+        return files(gateway, node) if gateway and runs_gateway(self.topology, node) else {}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Start the gateway. On the first host, also create the users."""
         gateway = self.topology.ceph.gateway
-        unwanted = not (gateway and gateway.on(node.name))
-        stopping = unwanted and any(old.ceph.gateway and old.ceph.gateway.on(node.name) for old in cluster.earlier)
+        unwanted = not runs_gateway(self.topology, node)
+        stopping = unwanted and any(
+            runs_gateway(old, one) for old in cluster.earlier for one in old.nodes if one.name == node.name
+        )
         if stopping:
             await stop(host, service(node), reason="the topology no longer has a gateway on this host")
         if gateway is None:
             return
         if node == self.topology.nodes[0]:
             await create_users(host, gateway.users)
-        if gateway.on(node.name):
+        if runs_gateway(self.topology, node):
             await run_gateway(gateway, node, host)
         elif not stopping and (await units(host, service(node)))[service(node)].runs:
             command = f"systemctl disable --now {service(node)}"
@@ -66,7 +69,7 @@ class CephGatewayRole(Role):
         gateway, host = self.topology.ceph.gateway, cluster.leader
         if gateway is None:
             return []
-        addresses = {node.name: str(node.loopback) for node in self.topology.nodes if gateway.on(node.name)}
+        addresses = {node.name: str(node.loopback) for node in self.topology.nodes if runs_gateway(self.topology, node)}
         if not await has_object_storage(host):
             what, advice = "there is no object storage", "Run bootstrap to create the object storage."
             return [Problem(host.name, what, f"a pool {ROOT}", "none", "ceph osd lspools", advice)]

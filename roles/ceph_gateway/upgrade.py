@@ -3,6 +3,7 @@
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.upgrade import Daemons, Upgrade
 from meshctl.host.base import Host
+from meshctl.services.floating import leave_election, rejoin_election
 from meshctl.topology import Node, Topology
 
 from .maintenance import drain, restore
@@ -12,8 +13,10 @@ PACKAGES = ("radosgw",)
 
 async def restart(node: Node, host: Host, cluster: Cluster) -> None:
     """Restart the host's gateway. Hosts restart one at a time, so clients can always reach a gateway."""
+    await leave_election(node, host, cluster)
     await drain(node, host, cluster)
     await restore(node, host, cluster)
+    await rejoin_election(node, host, cluster)
 
 
 def _has_gateways(topology: Topology) -> bool:

@@ -47,7 +47,10 @@ def from_servers(topology: Topology, servers: Mapping[str, Server], web: Collect
     at = {node.name: address for node in nodes if (address := _address(topology, node, servers.get(node.name)))}
     shown = next((address for name, address in at.items() if name in web), "")
     fingerprint = next((server.fingerprint for server in servers.values()), "")
-    return Entrance(tuple(at.values()), fingerprint, f"https://{shown}/ui/" if shown else "")
+    shared = [endpoint(topology.floating.address, topology.incus.port)] if topology.floating else []
+    if shared and shown and all(node.name in web for node in nodes if node.name in servers and not node.witness):
+        shown = shared[0]
+    return Entrance((*shared, *at.values()), fingerprint, f"https://{shown}/ui/" if shown else "")
 
 
 def _address(topology: Topology, node: Node, server: Server | None) -> str:

@@ -14,7 +14,7 @@ from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
-from . import api, api_service, census, ceph_wait, checks, damaged, firmware, joining, member_config, strays
+from . import api, api_service, census, ceph_wait, checks, damaged, firmware, floating, joining, member_config, strays
 from .census import SERVICE, STARTUP, Census, State
 from .sockets import Api, closed_address
 
@@ -81,12 +81,14 @@ class IncusRole(Role):
             await _enable(host, idle)
         self._seed = self._seed or node.name
         if current_api:
+            await floating.release_port(host, cluster)
             await api.converge(self.topology, node, host, seed or host, current_api)
         if self.topology.incus.virtual_machines and node.name in found.without_vms:
             await firmware.converge(node, host, seed or host)
         if self._seed == node.name:
             await joining.raise_offline_threshold(self.topology, host)
             await self._create_pool(host, cluster)
+            await floating.extend_certificate(host, cluster)
 
     async def _start_daemons(self, cluster: Cluster) -> Census:
         """Start all stopped Incus daemons, and return each host's membership state.

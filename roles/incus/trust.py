@@ -2,7 +2,8 @@
 
 A token is stored only on the member that issued it, and is lost when that member's daemon restarts. If a client
 presents the token to a different member, the lookup may fail (seen in Incus 6.0.4). meshctl therefore puts the issuing
-member first in the token's list of addresses.
+member first in the token's list of addresses. If there is a floating address, its holder issues the token, and that
+address comes first.
 """
 
 import asyncio
@@ -19,6 +20,7 @@ from meshctl.contract.trust import Client, Trust
 from meshctl.errors import HostError, ParseError, UsageError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.floating import holders
 from meshctl.topology import Topology
 
 from . import parse
@@ -39,6 +41,8 @@ async def list_clients(cluster: Cluster) -> list[Client]:
 async def invite(client: Client, cluster: Cluster) -> str:
     """Create a trust token with the addresses of all members, and revoke any earlier token for the same name."""
     host = await _member(cluster)
+    if holding := await holders(cluster):
+        host = cluster.hosts[holding[0]]
     await _check(client, host, cluster)
     addresses = (await entrance(cluster)).addresses
     if not addresses:
@@ -50,7 +54,7 @@ async def invite(client: Client, cluster: Cluster) -> str:
     argv = ["incus", "config", "trust", "add", "-q", *only, client.name]
     result = await host.run(argv, reason=f"{client.name} needs access to the cluster")
     try:
-        return with_addresses(result.stdout, addresses)
+        return with_addresses(result.stdout, addresses, floating=bool(holding))
     except (ValueError, LookupError) as error:
         raise ParseError(host.name, argv, "a token", "something else") from error
 
@@ -156,11 +160,14 @@ async def _revoke_tokens(name: str, cluster: Cluster) -> list[Client]:
     return [one.client for _, one in found]
 
 
-def with_addresses(token: str, addresses: Sequence[str]) -> str:
-    """Return the token with its addresses replaced, listing the member that issued it first."""
+def with_addresses(token: str, addresses: Sequence[str], *, floating: bool = False) -> str:
+    """Return the token with its addresses replaced, listing the member that issued it first.
+
+    With `floating`, the first address leads to that member and stays first.
+    """
     content = json.loads(base64.b64decode(token))
     own = [one for one in addresses if one in content["addresses"]]
-    content["addresses"] = list(dict.fromkeys([*own, *addresses]))
+    content["addresses"] = list(dict.fromkeys([*(addresses[:1] if floating else ()), *own, *addresses]))
     return base64.b64encode(json.dumps(content).encode()).decode()
 
 

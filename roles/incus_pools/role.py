@@ -35,9 +35,10 @@ class IncusPoolsRole(Role):
     scope: ClassVar[Scope] = Scope.CLUSTER
 
     def further_needs(self) -> frozenset[str]:
-        """Require the role `ceph_gateway` if a bucket pool is configured."""
+        """Require the gateways and their floating address if a bucket pool is configured."""
         kinds = {pool.kind for pool in self.topology.incus.storage.values()}
-        return frozenset({"ceph_gateway"} if "cephobject" in kinds else ())
+        endpoint = {"ceph_gateway", "floating"} if self.topology.floating else {"ceph_gateway"}
+        return frozenset(endpoint if "cephobject" in kinds else ())
 
     async def foresee(self, cluster: Cluster) -> None:
         """Refuse, before the first change, any pool that a host cannot support."""

@@ -12,6 +12,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host, text
 from meshctl.pki.certs import inspect, same
 from meshctl.pki.issuing import Leaf, self_signed
+from meshctl.pki.reissuing import with_names
 from meshctl.services.systemd.units import start_units
 from meshctl.services.together import together
 from meshctl.topology import Node, endpoint
@@ -68,7 +69,8 @@ async def _valid_pair(cluster: Cluster, seen: dict[str, CertificateState]) -> Le
     for name, one in seen.items():
         if inspect(one.stored) and not _expired(one.stored) and (key := await cluster.hosts[name].read(KEY)):
             return Leaf(one.stored, key)
-    return self_signed(cluster.topology.cluster)
+    leaf, floating = self_signed(cluster.topology.cluster), cluster.topology.floating
+    return with_names(leaf, floating.all_names) if floating else leaf
 
 
 async def _restart(host: Host) -> None:

@@ -188,19 +188,22 @@ def show(options: Options, topology: "Topology", client: "Client", entrance: "En
         document = {"client": _as_json(client), "token": token, "command": command, **entrance.as_json()}
         emit_json("access", document)
         return
-    echo_lines(_lines(topology.cluster, client, entrance, command, token))
+    echo_lines(_lines(topology, client, entrance, command, token))
 
 
 def _lines(
-    cluster: str, client: "Client", entrance: "Entrance", command: str | None, token: str | None
+    topology: "Topology", client: "Client", entrance: "Entrance", command: str | None, token: str | None
 ) -> Iterator[str]:
+    cluster = topology.cluster
     yield f"On {client.name}:\n\n    {command}\n" if command else f"{client.name} has access from within the mesh."
     if token:
         yield f"The token works once and lets {client.name} use {_allowed_projects(client)}."
         yield f"To test the connection: incus list {cluster}:"
     elif command:
         yield f"Check that the command shows the cluster's fingerprint, {entrance.fingerprint}"
-    for other in entrance.addresses[1:2]:
+    if topology.floating:
+        yield f"The address {topology.floating.address} moves to another host if its host fails."
+    for other in () if topology.floating else entrance.addresses[1:2]:
         yield f"If that host is down, switch to another host: incus remote set-url {cluster} https://{other}"
     if entrance.web:
         yield f"Web interface: {entrance.web}"

@@ -8,7 +8,17 @@ from pathlib import Path
 
 from meshctl.lab.errors import LabError
 from meshctl.lab.releases import NEWEST, RELEASES
-from meshctl.services.apt.distributions import BOTO, FUSE, MACHINES, MONITORING, NUT_CLIENT, NUT_SERVER, RCLONE, ZABBIX
+from meshctl.services.apt.distributions import (
+    BOTO,
+    FUSE,
+    KEEPALIVED,
+    MACHINES,
+    MONITORING,
+    NUT_CLIENT,
+    NUT_SERVER,
+    RCLONE,
+    ZABBIX,
+)
 
 RELEASE = NEWEST
 
@@ -124,11 +134,11 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     """Return the recipe of the image `full`, `bare` or `monitored`.
 
     `full` has all cluster packages installed. `bare` has only sshd, and offers the cluster packages in a local
-    repository. `monitored` is `full` plus a local repository with the packages for `monitoring` and `ups`.
+    repository. `monitored` is `full` plus a local repository for `monitoring`, `ups` and `floating`.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
     if name in {"full", "monitored"}:
-        offered = (*MONITORING, *ZABBIX, NUT_CLIENT, NUT_SERVER) if name == "monitored" else ()
+        offered = (*MONITORING, *ZABBIX, NUT_CLIENT, NUT_SERVER, KEEPALIVED) if name == "monitored" else ()
         return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, release=release)
     if name == "bare":
         return Recipe("bare", _HOST, offered=stack, alternatives=NETWORKS, release=release)

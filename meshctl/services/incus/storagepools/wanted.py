@@ -1,5 +1,6 @@
 """Derive the desired Incus storage pools from the topology."""
 
+from meshctl.services.ceph.gateway_hosts import runs_gateway, shared_name
 from meshctl.services.incus import MARK, Wanted
 from meshctl.services.tls import CA
 from meshctl.topology import Topology
@@ -50,12 +51,13 @@ def _additional_pool(topology: Topology, name: str) -> Wanted:
 def _gateway_settings(topology: Topology) -> dict[str, str]:
     """Return the settings for the S3 endpoint that Incus uses and reports to its clients.
 
-    The endpoint uses the name that all gateways share, if such a name is configured. Otherwise it uses the address of
+    The endpoint uses the name that all gateways share, or else the floating address. Otherwise it uses the address of
     the first gateway.
     """
     gateway = topology.ceph.gateway or GatewaySection()
-    names = [*map(str, gateway.names), *(node.management for node in topology.nodes if gateway.on(node.name))]
-    return {ENDPOINT: gateway.endpoint(names[0])} | ({f"{ENDPOINT}_cert_file": CA} if gateway.tls else {})
+    first = next((node for node in topology.nodes if runs_gateway(topology, node)), topology.nodes[0])
+    name = shared_name(topology) or first.management
+    return {ENDPOINT: gateway.endpoint(name)} | ({f"{ENDPOINT}_cert_file": CA} if gateway.tls else {})
 
 
 def on_ceph(kind: str) -> dict[str, str]:

@@ -1,0 +1,23 @@
+#!/bin/sh
+# The health checks that keepalived runs. Each exits with 0 if it passes.
+#
+#   mesh SOURCE VOTER...   a majority of the voters' loopbacks answers
+#   incus ADDRESS:PORT     Incus answers a request that needs no database
+#   s3 PORT                the gateway listens, which it does only after it has connected to Ceph
+check=$1
+shift
+case $check in
+mesh)
+    source=$1
+    shift
+    answers=$(for voter; do ping -nq -c 1 -W 1 -I "$source" "$voter" >/dev/null 2>&1 && echo & done | wc -l)
+    [ $((2 * answers)) -gt $# ]
+    ;;
+incus)
+    printf 'GET / HTTP/1.0\r\n\r\n' |
+        timeout 2.5 openssl s_client -quiet -no-CAfile -no-CApath -no-CAstore -connect "$1" 2>/dev/null |
+        grep -q '^HTTP/1\.. 200 '
+    ;;
+s3) ss -Hltn "sport = :$1" | grep -q . ;;
+*) exit 2 ;;
+esac
