@@ -29,3 +29,7 @@ uplink:
   gateway: 172.31.13.1/24                # your router
   range: 172.31.13.200-172.31.13.239     # for the OVN routers; exclude this range from your router's DHCP pool
   dns: [172.31.13.1]                     # most home routers are also DNS servers
+
+incus:
+  networks:
+    home: {type: lan, default: true}     # new instances get their addresses from your router, like any PC

@@ -34,7 +34,11 @@ nav:
           - how-to/ssh.md
           - how-to/wiring.md
           - how-to/links.md
+          - how-to/one-port.md
+          - how-to/lan.md
           - how-to/uplink.md
+          - how-to/floating.md
+          - how-to/site.md
           - how-to/storage.md
           - how-to/certify.md
           - how-to/other-programs.md

@@ -32,7 +32,7 @@ def cabling(topology: Topology) -> Diagram:
     boxes = {node.name: _host_text(node) for node in topology.nodes}
     lines: list[Line] = []
     for cable in topology.cables:
-        for strand in cable.strands:
+        for strand in cable.strands or [(cable.a, cable.b)]:
             a, b = sorted(strand, key=str)
             if cable.shared:
                 switch = f"switch {cable.prefix or ''}"

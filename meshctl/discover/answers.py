@@ -13,7 +13,7 @@ from meshctl.topology.settings import Ssh
 from meshctl.topology.values import HARDWARE
 
 from .prefixes import free_links, free_loopbacks, free_range, networks
-from .sheet import BRIDGE, Entry, Sheet, mesh, quoted, unknown_uplink, word
+from .sheet import BRIDGE, LAN, Entry, Sheet, lan_network, mesh, quoted, unknown_uplink, word
 
 MOST_HOSTS = 45
 """The maximum number of hosts whose full mesh stays within the topology's limit on cables."""
@@ -54,6 +54,8 @@ class Answers:
     uplink: Uplink | None = None
     loopbacks: str | None = None
     links: str | None = None
+    in_lan: bool = False
+    """Whether new instances are directly in the LAN."""
 
     def prefixes(self) -> tuple[str, str]:
         """Return the loopback and link prefixes, choosing unused prefixes where the operator gave none."""
@@ -95,6 +97,8 @@ class Answers:
                 "gateway": gateway,
                 "range": self.uplink.range or _placeholder_range(gateway),
             }
+        if self.in_lan:
+            content["incus"] = {"networks": {LAN: {"type": "lan", "default": True}}}
         return content
 
     @property
@@ -158,6 +162,7 @@ def topology_text(answers: Answers, today: str = "") -> str:
         sections += [f"  {key}: {word(value)}" for key, value in uplink.items()]
     else:
         sections += unknown_uplink(_next_nic(answers))
+    sections += ["", *lan_network(enabled=answers.in_lan)]
     return Sheet(
         head=(
             f"Written by `meshctl init`{f' on {today}' if today else ''}. Review this file, then run:",

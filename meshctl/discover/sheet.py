@@ -11,6 +11,9 @@ from meshctl.topology.settings import Ssh
 BRIDGE = "lan"
 """The default name of the bridge that is created on the management NIC."""
 
+LAN = "home"
+"""The name of the `lan` network in generated topologies."""
+
 
 @dataclass(frozen=True, slots=True)
 class Entry:
@@ -89,11 +92,19 @@ def shared_lan(settings: Mapping[str, str]) -> Iterator[str]:
         "bridge": "created by meshctl; the host's address moves to it",
         "range": "must be outside the LAN's DHCP pool",
     }
-    yield "# Instances can use the hosts' LAN (docs/how-to/uplink.md). If these addresses are free, uncomment:"
+    yield "# OVN networks can use the hosts' LAN (docs/how-to/uplink.md). If these addresses are free, uncomment:"
     yield "# uplink:"
     yield from (
         f"#   {key}: {word(value)}{f'    # {known[key]}' if key in known else ''}" for key, value in settings.items()
     )
+
+
+def lan_network(*, enabled: bool) -> Iterator[str]:
+    """Yield the `incus` section that puts new instances into the LAN, as a comment unless it is enabled."""
+    effect = "new instances get their addresses from your router (docs/how-to/lan.md)."
+    yield f"# With this section, {effect}" if enabled else f"# If you uncomment this section, {effect}"
+    for line in ("incus:", "  networks:", f"    {LAN}: {{type: lan, default: true}}"):
+        yield line if enabled else f"# {line}"
 
 
 @cache
@@ -107,11 +118,11 @@ def word(text: str) -> str:
 
 
 def scalar(value: object) -> str:
-    """Format a value for YAML, quoting everything except numbers.
+    """Format a value for YAML, quoting everything except numbers and mappings.
 
     Without quotes, YAML 1.1 would read a MAC address such as 02:00:00:00:00:01 as a number.
     """
-    return str(value) if isinstance(value, int | float) else quoted(str(value))
+    return quoted(value if isinstance(value, int | float | dict) else str(value))
 
 
 def quoted(value: object) -> str:

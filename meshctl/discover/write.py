@@ -14,7 +14,7 @@ from meshctl.topology.settings import Ssh
 from . import lan
 from .parse import FoundDisk, Nic
 from .prefixes import free_links, free_loopbacks, networks
-from .sheet import Entry, Sheet, mesh, scalar, shared_lan, unknown_uplink
+from .sheet import Entry, Sheet, lan_network, mesh, scalar, shared_lan, unknown_uplink
 from .survey import Found, Survey, unfit
 
 _JUMBO = 9000
@@ -38,7 +38,17 @@ class Frame:
     """The node settings that are copied from an existing topology."""
 
 
-KEPT_OF_NODES = ("id", "loopback", "loopback6", "uplink_nic", "host_key")
+KEPT_OF_NODES = (
+    "id",
+    "loopback",
+    "loopback6",
+    "uplink_nic",
+    "segment_nic",
+    "paths",
+    "host_key",
+    "witness",
+    "instances",
+)
 _WRITTEN = frozenset({"cluster", "ssh", "nodes", "cables"})
 _SECTION = re.compile(r"^([a-z_]+):", re.MULTILINE)
 
@@ -113,6 +123,7 @@ def _node(survey: Survey, host: Found, frame: Frame) -> Entry:
 def _pins(survey: Survey, host: Found, frame: Frame) -> dict[str, str]:
     """Return the MAC address of each mesh NIC whose name should be bound to its hardware, keyed by NIC name."""
     nics = sorted({end.nic for cable in survey.cables() for end in cable.ends if end.node == host.name})
+    nics = [] if "paths" in frame.nodes.get(host.name, {}) else nics
     pinned = (nic for nic in nics if frame.pin_macs or (frame.pin_macs is None and not is_kernel_name(nic)))
     return {nic: survey.probes[End(host.name, nic)].mac for nic in pinned}
 
@@ -133,12 +144,18 @@ def _mesh(survey: Survey) -> Iterator[str]:
     if ends and all(nic and nic.max_mtu >= _JUMBO for nic in ends):
         yield f"  # mtu: {_JUMBO}    # all cable NICs support jumbo frames"
     yield ""
+    if len(survey.hosts) > 1 and not survey.cables() and (own := survey.hosts[0].management):
+        yield "# Without cables, the cluster can use the LAN (docs/how-to/one-port.md). To do so, uncomment:"
+        yield f"# segment: {{nic: {own}}}"
+        yield ""
     if nic := survey.uplink():
         yield from unknown_uplink(nic, "has this name on all hosts, and is on a separate network")
     elif shared := lan.proposal(survey):
         yield from shared_lan(shared)
     else:
         yield from unknown_uplink()
+    yield ""
+    yield from lan_network(enabled=False)
 
 
 def _disk(disk: DiskFacts) -> str:

@@ -37,13 +37,19 @@ def _vlans(document: Section) -> Iterator[str]:
         tag = cable.pop("vlan")
         cable["cable"] = " <-> ".join(f"{end.strip()}.{tag}" for end in cable["cable"].split("<->"))
         yield f"{cable['cable']} is a separate cable instead of a VLAN"
-    uplink = document.get("uplink") or {}
-    if tag := uplink.pop("vlan", None):
-        uplink["nic"] += f".{tag}"
-        for node in document["nodes"].values():
-            if "uplink_nic" in node:
-                node["uplink_nic"] += f".{tag}"
-        yield f"{uplink['nic']} is a separate NIC instead of a VLAN"
+    for key in ("uplink", "segment"):
+        section = document.get(key) or {}
+        if tag := section.pop("vlan", None):
+            section["nic"] += f".{tag}"
+            for node in document["nodes"].values():
+                if f"{key}_nic" in node:
+                    node[f"{key}_nic"] += f".{tag}"
+            yield f"{section['nic']} is a separate NIC instead of a VLAN"
+    for name, network in ((document.get("incus") or {}).get("networks") or {}).items():
+        if network and (tag := network.pop("vlan", None)):
+            network["nic"] = f"vlan{tag}"
+            network.pop("nodes", None)
+            yield f"the network {name} has a separate NIC instead of a VLAN"
 
 
 def _cables(document: Section, key: str) -> list[Section]:

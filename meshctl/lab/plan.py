@@ -8,7 +8,7 @@ from ipaddress import IPv4Interface, IPv6Interface
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from meshctl.lab import management, providers
+from meshctl.lab import dhcp, management, providers
 from meshctl.lab.errors import LabError
 from meshctl.lab.releases import NEWEST
 
@@ -219,6 +219,8 @@ def from_topology(
     taken = [*addresses.values(), *([gateway.split("/")[0]] if gateway else [])]
     controller = lan or management.free_address(network, taken)
     hosts += tuple(_providers(topology, name, network, [*taken, str(controller.ip)]))
+    if isinstance(controller, IPv4Interface) and any(one.in_lan for one in topology.incus.networks.values()):
+        hosts += (_dhcp_server(topology, name, controller, hosts),)
     return LabPlan(
         name,
         image[0],
@@ -237,9 +239,21 @@ def from_topology(
 
 def _lan(topology: "Topology") -> IPv4Interface | IPv6Interface | None:
     """Return the uplink's gateway if its network also contains the management addresses, or else None."""
-    gateways = topology.uplink.gateways if topology.uplink else ()
+    routers = [one.gateway for one in topology.incus.networks.values() if one.in_lan and one.gateway]
+    gateways = topology.uplink.gateways if topology.uplink else routers
     configured = [node.management_address for node in topology.nodes if node.management_address]
     return next((gateway for gateway in gateways if configured and configured[0] in gateway.network), None)
+
+
+def _dhcp_server(topology: "Topology", lab: str, router: IPv4Interface, hosts: Sequence[HostPlan]) -> HostPlan:
+    """Plan the machine from which instances in the management network get their addresses."""
+    taken = [str(router.ip), *(host.management.split("/")[0] for host in hosts)]
+    taken += [str(topology.floating.address)] if topology.floating else []
+    address = management.free_address(router, taken)
+    for_ovn = (topology.uplink and topology.uplink.range) or ()
+    files = dhcp.files(router, lambda one: str(one) in taken or one == address.ip or one in for_ovn)
+    nic = NicPlan("eth0", _mac(lab, dhcp.NAME, "eth0"), "management", f"h{len(hosts)}m")
+    return HostPlan(dhcp.NAME, str(address), nic.name, providers.OUTSIDE, (nic,), (), (), files)
 
 
 def _providers(
@@ -309,7 +323,7 @@ def _host(topology: "Topology", node: "Node", address: str, nics: tuple[NicPlan,
         _management_nic(node),
         str(node.loopback),
         nics,
-        tuple(p.nic for p in node.plugs),
+        (*(p.nic for p in node.plugs), *([_management_nic(node)] if any(p.on_management for p in node.ports) else [])),
         disks,
         bridge=bridge,
     )
@@ -317,7 +331,10 @@ def _host(topology: "Topology", node: "Node", address: str, nics: tuple[NicPlan,
 
 def _bridged(node: "Node") -> bool:
     """Return whether the topology assumes that the host's management address is already on a bridge."""
-    return node.lan_bridge is not None and node.uplinked is None
+    from meshctl.topology.interfaces import may_be_bridge  # noqa: PLC0415  (supervisors need no topology)
+
+    shared = any(one.parent == node.management_nic for one in node.attachments) and may_be_bridge(node.management_nic)
+    return shared or (node.lan_bridge is not None and node.uplinked is None)
 
 
 def _management_nic(node: "Node") -> str:
@@ -334,9 +351,11 @@ def _nics(topology: "Topology", lab: str, index: int, node: "Node", bridges: Ite
         nics += [_nic(lab, node, nic, bridge, end) for n, nic, end in plugs if n == node.name]
     if node.uplink_plug and node.uplink_plug not in {n.name for n in nics} and not node.lan_bridge:
         nics.append(_nic(lab, node, node.uplink_plug, "management" if _lan(topology) else "uplink", f"h{index}u"))
+    taken = {"", node.management_nic, node.uplink_nic, *(nic.name for nic in nics)}
     additional = dict.fromkeys(network.nic_of(node.name) for network in topology.incus.networks.values())
-    for number, nic in enumerate(nic for nic in additional if nic and nic not in {n.name for n in nics}):
-        nics.append(_nic(lab, node, nic, "uplink", f"h{index}u{number}"))
+    for number, nic in enumerate(nic for nic in additional if nic not in taken):
+        in_lan = any(one.parent == nic for one in node.attachments) and (_lan(topology) or not topology.uplink)
+        nics.append(_nic(lab, node, nic, "management" if in_lan else "uplink", f"h{index}u{number}"))
     return tuple(nics)
 
 

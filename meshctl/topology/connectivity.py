@@ -23,6 +23,18 @@ def parts(
     return sorted(nx.connected_components(graph), key=lambda part: (-len(part), min(part)))
 
 
+def switch_failure(topology: Topology, *, down: Collection[str] = (), dead: Collection[int] = ()) -> str:
+    """Describe the effect of losing the shared switch while the given hosts and cables are out, or return ""."""
+    shared = {i for i, cable in enumerate(topology.cables) if cable.shared}
+    groups = parts(topology, without_nodes=down, without_cables={*shared, *dead}) if shared else []
+    if len(groups) <= 1:
+        return ""
+    voters = {node.name for node in topology.voters}
+    if majority := next((group for group in groups if 2 * len(group & voters) > len(voters)), None):
+        return f"the cluster loses {', '.join(sorted(set().union(*groups) - majority))}"
+    return "the hosts cannot reach each other, and storage stops until the switch is back"
+
+
 def unreachable_pairs(
     topology: Topology,
     closed: Collection[str],

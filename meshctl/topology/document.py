@@ -24,6 +24,7 @@ from meshctl.topology.values import (
     AddressRange,
     BondMode,
     ClusterName,
+    DevicePath,
     DiskPath,
     EitherAddress,
     EitherNetwork,
@@ -78,8 +79,8 @@ class NodeSection(Section):
     )
     management_nic: NicName = Field(
         "eth0",
-        description="The interface that has the management address. meshctl reconfigures it only if `uplink.bridge` "
-        "is created on this interface.",
+        description="The interface that has the management address. meshctl leaves its settings alone, but can "
+        "add a bridge or a VLAN to it.",
     )
     uplink_nic: NicName | None = Field(None, description="The host's NIC on the uplink network. Default: `uplink.nic`.")
     segment_nic: NicName | None = Field(
@@ -89,6 +90,11 @@ class NodeSection(Section):
         default_factory=dict,
         description="MAC addresses by NIC name, for cable and uplink NICs. "
         "Each entry binds the name to the NIC with that MAC address.",
+    )
+    paths: dict[NicName, DevicePath] = Field(
+        default_factory=dict,
+        description="Device paths by NIC name, such as `pci-0000:00:0d.2`. Each entry binds the name to the NIC in "
+        "that slot. Use it instead of `macs` for Thunderbolt ports.",
     )
     host_key: HostKey | None = Field(
         None, description="The public SSH key that the host must present, such as `ssh-ed25519 AAAA…`."
@@ -165,33 +171,48 @@ class CableSection(Section):
 class SegmentSection(Section):
     """A shared switch that connects all hosts in one flat subnet, instead of direct cables or in addition to them."""
 
-    nic: NicName = Field(description="The NIC that connects each host to the switch.")
+    nic: NicName = Field(
+        description="The NIC that connects each host to the switch. It can be the management NIC; without `vlan`, the "
+        "hosts then use their management addresses. See docs/how-to/one-port.md."
+    )
+    vlan: VlanId | None = Field(
+        None, description="A VLAN id for the cluster's traffic. meshctl creates an interface such as `eth0.100`."
+    )
     prefix: Network | None = Field(
         None,
         description="The subnet on the switch. Each host's address is this prefix plus its node id. Default: "
         "`mesh.links`, if the topology has no cables.",
     )
-    mtu: Mtu | None = Field(None, description="The MTU of the NICs on the switch. Default: `mesh.mtu`.")
+    mtu: Mtu | None = Field(
+        None,
+        description="The MTU on the switch. Default: `mesh.mtu`, but at most 1500 on the management NIC of a cluster "
+        "that also has cables.",
+    )
     cost: int | None = Field(
-        None, ge=1, le=65535, description="The OSPF cost of the NICs on the switch. By default FRR chooses the cost."
+        None,
+        ge=1,
+        le=65535,
+        description="The OSPF cost of the NICs on the switch. Default: 2000 on the management NIC, so that cables "
+        "are preferred. Otherwise FRR chooses the cost.",
     )
 
 
 class MeshSection(Section):
     """The address ranges and link settings of the mesh."""
 
-    model_config = ConfigDict(
-        json_schema_extra={"anyOf": [{"required": ["loopbacks", "links"]}, {"required": ["loopbacks6"]}]}
-    )
+    model_config = ConfigDict(json_schema_extra={"anyOf": [{"required": ["loopbacks"]}, {"required": ["loopbacks6"]}]})
 
     loopbacks: MeshNetwork | None = Field(
         None, description="The IPv4 prefix for loopback addresses. Each node gets one /32."
     )
-    links: MeshNetwork | None = Field(None, description="The IPv4 prefix for cables. Each cable gets one /30.")
+    links: MeshNetwork | None = Field(
+        None,
+        description="The IPv4 prefix for cables. Each cable gets one /30. Without this key, the cables are unnumbered.",
+    )
     loopbacks6: Network6 | None = Field(
         None,
         description="The IPv6 prefix for loopback addresses. Each node gets one /128, which is routed over "
-        "unnumbered cables. Without `loopbacks` and `links`, the mesh is IPv6 only.",
+        "unnumbered cables. Without `loopbacks`, the mesh is IPv6 only.",
     )
     mtu: Mtu = Field(1500, description="The default MTU of the cables.")
     renderer: RendererName = Field(
@@ -199,11 +220,6 @@ class MeshSection(Section):
         description="The program that configures the hosts' links at boot. `auto` selects the program that each host "
         "already uses.",
     )
-
-
-def _fits(range_: AddressRange, gateway: IPv4Interface | IPv6Interface) -> bool:
-    within = range_.first in gateway.network and range_.last in gateway.network
-    return within and int(range_.first) <= int(range_.last) and gateway.ip not in range_
 
 
 class Uplink(Section):
@@ -222,7 +238,8 @@ class Uplink(Section):
         "Set this key if other virtual machines or containers "
         "share the NIC, or if the hosts have only one NIC in the LAN. "
         "If the NIC has the host's address, that address moves to the "
-        "bridge. Default: no bridge, or `br-uplink` if `bgp` is set.",
+        "bridge. Default: no bridge, or `br-uplink` with `bgp` or with a `lan` network on the same NIC "
+        "(`br-lan` on the management NIC).",
     )
     gateway: Interface4 | None = Field(
         None, description="The IPv4 address of the network's router, with prefix length."
@@ -259,7 +276,7 @@ class Uplink(Section):
     @classmethod
     def _beside_the_gateway(cls, value: AddressRange | None, info: ValidationInfo) -> AddressRange | None:
         gateway = info.data.get("gateway6" if info.field_name == "range6" else "gateway")  # None if it is invalid
-        if value and gateway and not _fits(value, gateway):
+        if value and gateway and not value.fits(gateway):
             text = (
                 f"the range must lie within {gateway.network}, be in ascending order, and exclude the gateway "
                 f"{gateway.ip}"

@@ -69,7 +69,10 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
             deleted=Effect.REFUSED, remark="Use the `add` and `remove` commands to add, remove or rename a host."
         )
     }
-    | _applied("cables segment mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups")
+    | _applied(
+        "segment", "To move from the management NIC to cables, add the cables in one run and delete it in the next."
+    )
+    | _applied("cables mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups")
     | _applied("reboot backup renewal smoke secrets packages certify timeouts voters floating ntp")
     | {"uplink": Edit(deleted=Effect.REFUSED, remark=_ISOLATED)},
     "AclSection": _applied("ingress egress"),
@@ -143,6 +146,8 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("acls zone forwards load_balancers peers gateway range gateway6 range6 routes config")
     | _applied("uplink", _ISOLATED)
     | _applied("nic nodes", _NIC)
+    | _refused("bridge", "Remove the old bridge from the console first.")
+    | _applied("default", "Existing instances stay on their network.")
     | _applied("dns", _DNS),
     "NodeSection": _applied("address management_nic host_key", "Change the setting on the host first.")
     | _kept("disks", "Use `disk remove` to remove the OSD.", noted=False)
@@ -150,7 +155,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("loopback6", "The edit is refused in an IPv6-only mesh.")
     | _applied("uplink_nic", _NIC)
     | _applied("witness instances", "Move the host's instances to other hosts first.")
-    | _applied("segment_nic macs renderer"),
+    | _applied("segment_nic macs paths renderer"),
     "OidcSection": _applied("issuer client audience claim"),
     "Ospf": _applied("area hello dead retransmit authentication redistribute"),
     "Ovn": _applied("encapsulation")
@@ -175,7 +180,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "Secrets": _kept(
         "age_recipients", "The recipient can still decrypt earlier backups and earlier copies of the CA key."
     ),
-    "SegmentSection": _applied("nic prefix cost") | _restart("mtu", _MTU),
+    "SegmentSection": _applied("nic vlan prefix cost") | _restart("mtu", _MTU),
     "Smoke": _applied("image"),
     "Ssh": _applied("user port identity", "Change the setting on the hosts first.") | _applied("connect_timeout"),
     "Timeouts": _applied("command gate packages")

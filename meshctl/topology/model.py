@@ -15,6 +15,7 @@ from pathlib import Path
 
 from meshctl.topology.addresses import unique_local
 from meshctl.topology.document import BondSection, Uplink
+from meshctl.topology.interfaces import vlan_parent
 from meshctl.topology.settings import Settings
 from meshctl.topology.storage import Disk
 from meshctl.topology.timers import Timer
@@ -23,7 +24,7 @@ from meshctl.topology.values import End, RendererName
 
 @dataclass(frozen=True, slots=True)
 class Cable:
-    """A cable between two hosts. End `a` has the first address of `prefix`, which is None in an IPv6-only mesh."""
+    """A cable between two hosts. End `a` has the first address of `prefix`, which is None without a subnet."""
 
     a: End
     b: End
@@ -37,14 +38,19 @@ class Cable:
     vlan: int | None = None
     shared: bool = False
     """Whether this connection runs through the shared switch, where all connections use the same NICs and subnet."""
+    on_management: bool = False
+    """Whether this connection uses the management NICs, with or without a VLAN."""
 
     def __str__(self) -> str:
         return f"{self.a} <-> {self.b}"
 
     @property
     def strands(self) -> tuple[tuple[End, End], ...]:
-        """The pairs of physically connected NICs: one pair for a plain cable, or one for each member link of a bond."""
-        return self.wires or ((self.a, self.b),)
+        """The pairs of physically connected NICs: one pair for a plain cable, or one for each member link of a bond.
+
+        The management NICs are not part of the mesh's cabling, so a connection over them has no pairs.
+        """
+        return () if self.on_management else self.wires or ((self.a, self.b),)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +92,19 @@ class Port:
     """Whether the port is on the shared switch, where a host uses one NIC and one address to reach all its peers."""
     wire: Plug | None = None
     """The parent NIC of the port's VLAN, or None if the port has no VLAN or uses a bond."""
+    on_management: bool = False
+    """Whether the port uses the management NIC, with or without a VLAN."""
+    peer_loopback: IPv4Address | IPv6Address | None = None
+
+    @property
+    def in_lan(self) -> bool:
+        """Whether the port is the management interface itself. Its `address` is then the management address."""
+        return self.on_management and not self.vlan
+
+    @property
+    def neighbour(self) -> str:
+        """The address by which IPv4 routing knows the peer. On an unnumbered cable, this is the peer's loopback."""
+        return self.peer_ip or str(self.peer_loopback)
 
     @property
     def ip(self) -> str:
@@ -119,7 +138,9 @@ class Port:
 
     @property
     def plugs(self) -> tuple[Plug, ...]:
-        """The physical NICs that this port uses."""
+        """The physical NICs that this port uses, other than the management NIC."""
+        if self.on_management:
+            return ()
         return self.members or (self.wire or Plug(self.nic, self.mac, End(self.peer, self.peer_nic)),)
 
 
@@ -135,6 +156,15 @@ class Uplinked:
     def tagged(self) -> str:
         """The name of the VLAN interface, or of the NIC if there is no VLAN."""
         return f"{self.plug}.{self.vlan}" if self.vlan else self.plug
+
+
+@dataclass(frozen=True, slots=True)
+class Attachment:
+    """The interface, and the VLAN on it, through which a `lan` or `macvlan` network leaves a host."""
+
+    network: str
+    parent: str
+    vlan: int | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,6 +199,38 @@ class Node:
     voter: bool = True
     """Whether the host runs a Ceph monitor and the OVN databases."""
     runs_instances: bool = True
+    paths: tuple[tuple[str, str], ...] = ()
+    """The name and device path of each NIC whose name is bound to its slot."""
+    management_bridge: str | None = None
+    """The bridge that meshctl creates on the management NIC, if any."""
+    uplink_stub: str | None = None
+    """The empty bridge that a witness has instead of an uplink, because Incus needs a parent on every member."""
+    attachments: tuple[Attachment, ...] = ()
+
+    @property
+    def management_device(self) -> str:
+        """The interface that has the management address after bootstrap."""
+        return self.management_bridge or self.management_nic
+
+    @property
+    def management_trunk(self) -> str:
+        """The interface that carries VLANs beside the management network: the management NIC or its parent."""
+        return vlan_parent(self.management_nic)
+
+    @property
+    def own_ports(self) -> tuple[Port, ...]:
+        """The ports whose interfaces meshctl configures."""
+        return tuple(port for port in self.ports if not port.in_lan)
+
+    @property
+    def lan_ports(self) -> tuple[Port, ...]:
+        """The ports that share the management interface with the rest of the LAN."""
+        return tuple(port for port in self.ports if port.in_lan)
+
+    @property
+    def single_address(self) -> bool:
+        """Whether the management address is also the loopback address."""
+        return self.management_address == self.loopback
 
     @property
     def uplink_addresses(self) -> tuple[IPv4Interface | IPv6Interface, ...]:
@@ -193,7 +255,8 @@ class Node:
     @property
     def lan_bridge(self) -> str | None:
         """The uplink bridge if it also carries the host's management address, otherwise None."""
-        return self.uplink_nic if self.uplink_plug == self.management_nic else None
+        tagged = self.uplinked and self.uplinked.vlan
+        return self.uplink_nic if self.uplink_plug == self.management_nic and not tagged else None
 
     @property
     def plugs(self) -> tuple[Plug, ...]:
@@ -233,7 +296,7 @@ class Topology(Settings):
     loopbacks: IPv4Network | IPv6Network
     """The prefix of the addresses that OVN, Ceph and Incus use. It equals `loopbacks6` in an IPv6-only mesh."""
     links: IPv4Network | None
-    """The IPv4 prefix for cables, or None if cables have only link-local addresses."""
+    """The IPv4 prefix for cables, or None if the cables are unnumbered."""
     loopbacks6: IPv6Network | None
     uplink: Uplink | None
 
@@ -267,9 +330,27 @@ class Topology(Settings):
         return frozenset(prefix.version for prefix in (self.loopbacks, self.loopbacks6) if prefix)
 
     @property
+    def has_ipv4(self) -> bool:
+        """Whether the mesh routes IPv4."""
+        return isinstance(self.loopbacks, IPv4Network)
+
+    @property
+    def uplink_network(self) -> str | None:
+        """The name of the Incus network through which OVN networks leave by default, if there is one."""
+        return self.incus.uplink if self.uplink or self.incus.uplink in self.incus.networks else None
+
+    @property
+    def default_network(self) -> str:
+        """The name of the network that new instances get from the default profile."""
+        profile = self.incus.profiles.get("default")
+        in_profile = profile.devices.get("eth0", {}).get("network") if profile else None
+        marked = (name for name, network in self.incus.networks.items() if network.default)
+        return in_profile or next(marked, self.incus.network)
+
+    @property
     def prefixes(self) -> Mapping[str, IPv4Network | IPv6Network]:
         """The prefixes that are reserved for the mesh, by their key in the `mesh` section."""
-        loopbacks = self.loopbacks if self.links else None
+        loopbacks = self.loopbacks if self.has_ipv4 else None
         configured = {"loopbacks": loopbacks, "links": self.links, "loopbacks6": self.loopbacks6}
         return {name: prefix for name, prefix in configured.items() if prefix}
 

@@ -171,11 +171,13 @@ Balancers = dict[
 class NetworkSection(Section):
     """An additional Incus network. See docs/how-to/networks.md."""
 
-    type: Literal["ovn", "bridge", "physical"] = Field(
+    type: Literal["ovn", "lan", "bridge", "physical", "macvlan"] = Field(
         "ovn",
-        description="The network type. `ovn` spans all hosts, `bridge` is local to each host, and `physical` is an "
-        "existing network that OVN networks can use as an uplink.",
+        description="The network type. `ovn` spans all hosts behind a router, and `lan` puts instances directly into "
+        "your LAN (docs/how-to/lan.md). `bridge` is local to each host. `physical` is an existing network that OVN "
+        "networks can use as an uplink. `macvlan` is like `lan`, but an instance cannot reach its own host.",
     )
+    default: bool = Field(False, description="Whether new instances use this network instead of `incus.network`.")
     address: Interface4 | None = Field(
         None,
         description="The IPv4 router address of an OVN or bridge network, with prefix length. By default Incus "
@@ -219,23 +221,29 @@ class NetworkSection(Section):
     )
     nic: NicName | None = Field(
         None,
-        description="The parent NIC of a physical network, or a NIC to add to a bridge network, on every host. "
-        "Nothing else may use this NIC.",
+        description="The interface that connects the network on every host. Only `lan` and `macvlan` networks can "
+        "share it with the host; they default to the uplink's NIC and VLAN, or else to the management NIC.",
+    )
+    bridge: NicName | None = Field(
+        None,
+        description="The bridge that meshctl creates for a `lan` network on the management NIC. The host's address "
+        "moves to it. Default: `br-lan`, unless that interface is already a bridge or belongs to the uplink.",
     )
     nodes: dict[NodeName, NicName] = Field(
         default_factory=dict, max_length=MOST_ENTRIES, description="Overrides `nic` for individual hosts."
     )
     vlan: VlanId | None = Field(
-        None, description="The VLAN id of a physical network. Incus creates the VLAN interface."
+        None, description="The id of the network's VLAN on `nic`. The VLAN interface is created for you."
     )
     gateway: Interface4 | None = Field(
-        None, description="The IPv4 address of a physical network's router, with prefix length."
+        None, description="The IPv4 address of a physical or `lan` network's router, with prefix length."
     )
     range: Range | None = Field(
-        None, description="The IPv4 addresses of a physical network that OVN may use, written as `first-last`."
+        None,
+        description="The IPv4 addresses of a physical or bridge network that OVN may use, written as `first-last`.",
     )
     gateway6: Interface6 | None = Field(
-        None, description="The IPv6 address of a physical network's router, with prefix length."
+        None, description="The IPv6 address of a physical or `lan` network's router, with prefix length."
     )
     range6: Range6 | None = Field(
         None,
@@ -259,6 +267,16 @@ class NetworkSection(Section):
     def translated6(self) -> bool:
         """Whether outgoing IPv6 traffic uses NAT."""
         return self.nat if self.nat6 is None else self.nat6
+
+    @property
+    def in_lan(self) -> bool:
+        """Whether the network's instances are directly in an existing network."""
+        return self.type in {"lan", "macvlan"}
+
+    @property
+    def can_be_uplink(self) -> bool:
+        """Whether OVN networks can use this network as their uplink."""
+        return self.type in {"bridge", "physical"}
 
     def nic_of(self, node: str) -> str:
         """Return the NIC that the network uses on a host, or "" if there is none."""

@@ -3,13 +3,17 @@
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
+from functools import cached_property, partial
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 from itertools import combinations
 from pathlib import Path
 
+from meshctl.topology import sharing
 from meshctl.topology.addresses import PARALLEL, ends, link_prefix, loopback, loopback6, node_ids
-from meshctl.topology.document import CableSection, Document, NodeSection
-from meshctl.topology.model import Cable, Node, Plug, Port, Topology, Uplinked, Vlan
+from meshctl.topology.default_names import replacement_names
+from meshctl.topology.document import CableSection, Document, NodeSection, SegmentSection
+from meshctl.topology.interfaces import vlan_parent
+from meshctl.topology.model import Cable, Node, Plug, Port, Topology, Vlan
 from meshctl.topology.positions import Path as YamlPath
 from meshctl.topology.settings import Incus, Settings
 from meshctl.topology.values import End
@@ -20,11 +24,15 @@ MOST_ON_SWITCH = 45
 Each pair of hosts on the switch is modelled as one cable, and the number of cables in a topology is limited.
 """
 
-ROUTERS_BRIDGE = "br-uplink"
-"""The default bridge for the uplink addresses of hosts that are BGP routers."""
+MANAGEMENT_COST = 2000
+"""The default OSPF cost of the management NIC. It exceeds the cost of a detour over several gigabit cables."""
+
+ETHERNET_MTU = 1500
 
 LONGEST_NIC = 15
 """The maximum length of an interface name: IFNAMSIZ without the terminating zero (linux/if.h)."""
+
+Loopbacks = Mapping[str, IPv4Address | IPv6Address]
 
 _NO_PREFIX = "set 'loopbacks' and 'links', or 'loopbacks6' for a mesh that is IPv6 only"
 
@@ -65,12 +73,13 @@ class _Resolver:
         self._check_loopbacks6()
         self._check_routers()
         self._check_voters()
-        for name, section in self.doc.nodes.items():
-            if uplinked := self._uplinked(section):
+        for name in self.doc.nodes:
+            if uplinked := sharing.uplink_interfaces(self.doc, name):
                 self._tagged(uplinked.plug, uplinked.vlan, ("nodes", name))
         if self.faults:
             raise Fault(self.faults)
-        nodes = [self._node(name, address, strung) for name, address in loopbacks.items() if address]
+        addresses = {name: address for name, address in loopbacks.items() if address}
+        nodes = [self._node(name, addresses, strung) for name in addresses]
         doc = self.doc
         return Topology(
             source=source,
@@ -86,23 +95,22 @@ class _Resolver:
         )
 
     def _incus(self, source: Path) -> Incus:
-        """Return the `incus` section with certificate file names replaced by the certificates."""
-        incus = self.doc.incus
+        """Return the `incus` section with certificates instead of their file names, and without name collisions."""
+        incus = self.doc.incus.model_copy(update=replacement_names(self.doc))
         read = {name: one.read(source.parent) for name, one in incus.certificates.items()}
         return incus.model_copy(update={"certificates": read}) if read else incus
 
     def _prefix(self) -> IPv4Network | IPv6Network:
         """Return the loopback prefix that services use. Raises Fault if the `mesh` section is incomplete."""
         mesh = self.doc.mesh
-        if mesh.loopbacks and mesh.links:
+        if mesh.loopbacks:
             return mesh.loopbacks
-        if mesh.loopbacks6 and not mesh.loopbacks and not mesh.links:
+        if mesh.loopbacks6 and not mesh.links:
             return mesh.loopbacks6
-        missing, there = ("loopbacks", "links") if mesh.links else ("links", "loopbacks")
         if mesh.loopbacks6:
-            text = f"set {missing!r} as well, or remove {there!r} for a mesh that is IPv6 only"
+            text = "set 'loopbacks' as well, or remove 'links' for a mesh that is IPv6 only"
         else:
-            text = f"the key {missing!r} is missing here" if mesh.loopbacks or mesh.links else _NO_PREFIX
+            text = "the key 'loopbacks' is missing here" if mesh.links else _NO_PREFIX
         raise Fault([(("mesh",), text)])
 
     def _cables(self) -> list[_AddressedCable]:
@@ -132,28 +140,57 @@ class _Resolver:
         section = self.doc.segment
         if section is None:
             return []
-        if self.doc.mesh.links is None:
-            self.faults.append((("segment",), "hosts on one switch need IPv4; set mesh.loopbacks and mesh.links"))
+        nodes = sorted(self.doc.nodes.items(), key=lambda entry: self.ids[entry[0]])
+        plugs = [End(name, node.segment_nic or section.nic) for name, node in nodes]
+        management = [end for end in plugs if end.nic == self._management_nic(end.node, section.vlan)]
+        if fault := self._segment_fault(section, plugs, management):
+            self.faults.append((("segment",), fault))
             return []
-        prefix = section.prefix or (None if self.doc.cables else self.doc.mesh.links)
-        if prefix is None:
-            self.faults.append((("segment",), "set `prefix:` for the segment, because the cables use mesh.links"))
-            return []
-        if len(self.doc.nodes) > MOST_ON_SWITCH:
-            self.faults.append((("segment",), f"more than {MOST_ON_SWITCH} hosts on one switch are not supported"))
-            return []
-        plugs = {
-            End(name, node.segment_nic or section.nic): self._on_segment(name, prefix)
-            for name, node in sorted(self.doc.nodes.items(), key=lambda entry: self.ids[entry[0]])
-        }
-        found = {end: address for end, address in plugs.items() if address}
-        mtu = section.mtu or self.doc.mesh.mtu
+        prefix = None if management and not section.vlan else section.prefix or self.doc.mesh.links
+        mtu, cost = section.mtu or self.doc.mesh.mtu, section.cost or (MANAGEMENT_COST if management else None)
+        if management and self.doc.cables and not section.mtu:
+            mtu = min(mtu, ETHERNET_MTU)
+        found = {plug: self._segment_end(plug, section.vlan, prefix) for plug in plugs}
+        cable = partial(Cable, switch=True, shared=True, vlan=section.vlan, on_management=bool(management))
         return [
             _AddressedCable(
-                Cable(a, b, prefix, mtu, section.cost, switch=True, shared=True), {a: found[a], b: found[b]}
+                cable(found[a][0], found[b][0], prefix, mtu, cost, wires=((a, b),) if section.vlan else ()),
+                dict((found[a], found[b])),
             )
-            for a, b in combinations(found, 2)
+            for a, b in combinations(plugs, 2)
         ]
+
+    def _management_nic(self, node: str, vlan: int | None) -> str:
+        """Return the interface on which the segment would share a wire with the host's management network."""
+        nic = self.doc.nodes[node].management_nic
+        return vlan_parent(nic) if vlan else nic
+
+    def _segment_fault(self, section: SegmentSection, plugs: list[End], management: list[End]) -> str:
+        """Return why the hosts cannot be connected through the segment, or "" if they can."""
+        if self.doc.mesh.loopbacks is None:
+            return "hosts on one switch need IPv4; set mesh.loopbacks and mesh.links"
+        if len(plugs) > MOST_ON_SWITCH:
+            return f"more than {MOST_ON_SWITCH} hosts on one switch are not supported"
+        if management and (other := next((end for end in plugs if end not in management), None)):
+            own = self._management_nic(other.node, section.vlan)
+            return f"{management[0]} is a management NIC, but {other} is not; set `segment_nic: {own}` for {other.node}"
+        if management and not section.vlan:
+            return "the hosts use their management addresses; remove `prefix`, or add `vlan`" if section.prefix else ""
+        if section.prefix or (self.doc.mesh.links and not self.doc.cables):
+            return ""
+        reason = "the cables use mesh.links" if self.doc.mesh.links else "there is no mesh.links"
+        return f"set `prefix:` for the segment, because {reason}"
+
+    def _segment_end(self, plug: End, vlan: int | None, prefix: IPv4Network | None) -> tuple[End, IPv4Interface | None]:
+        """Return a host's interface and address on the segment. Without a prefix, they are those for management."""
+        if prefix:
+            return End(plug.node, self._tagged(plug.nic, vlan, ("segment",))), self._on_segment(plug.node, prefix)
+        address = self.doc.nodes[plug.node].address
+        if isinstance(address, IPv4Address):
+            return End(plug.node, sharing.management_bridge(self.doc, plug.node) or plug.nic), IPv4Interface(address)
+        text = "a segment on the management NIC needs the host's IPv4 address here; write it, or set `segment.vlan`"
+        self.faults.append((("nodes", plug.node, "address"), text))
+        return plug, None
 
     def _on_segment(self, name: str, prefix: IPv4Network) -> IPv4Interface | None:
         if 0 < self.ids[name] < prefix.num_addresses - 1:
@@ -206,7 +243,8 @@ class _Resolver:
     def _unnumbered(self, section: CableSection, plugs: tuple[End, End], where: YamlPath) -> Mapping[End, None]:
         if section.addresses or section.prefix:
             key = "prefix" if section.prefix else "addresses"
-            self.faults.append(((*where, key), "this mesh is IPv6 only, so its cables cannot have IPv4 addresses"))
+            kind = "has no mesh.links" if self.doc.mesh.loopbacks else "is IPv6 only"
+            self.faults.append(((*where, key), f"this mesh {kind}, so its cables cannot have IPv4 addresses"))
         return dict.fromkeys(plugs)
 
     def _no_prefix(self, section: CableSection, slot: tuple[int, int, int]) -> str:
@@ -234,7 +272,17 @@ class _Resolver:
 
     def _loopback6(self, name: str) -> IPv6Address | None:
         prefix = self.doc.mesh.loopbacks6
-        return (self.doc.nodes[name].loopback6 or loopback6(prefix, self.ids[name])) if prefix else None
+        if prefix is None:
+            return None
+        return self.doc.nodes[name].loopback6 or self._single_addresses.get(name) or loopback6(prefix, self.ids[name])
+
+    @cached_property
+    def _single_addresses(self) -> Mapping[str, IPv6Address]:
+        """The management addresses, if they serve as loopbacks because an IPv6-only mesh contains them all."""
+        prefix = None if self.doc.mesh.loopbacks else self.doc.mesh.loopbacks6
+        addresses = ((name, node.address) for name, node in self.doc.nodes.items())
+        inside = {name: one for name, one in addresses if prefix and isinstance(one, IPv6Address) and one in prefix}
+        return inside if len(inside) == len(self.doc.nodes) else {}
 
     def _check_loopbacks6(self) -> None:
         prefix = self.doc.mesh.loopbacks6
@@ -277,25 +325,18 @@ class _Resolver:
                     text = f"{hosts} has no address in {network} for {name}, whose id is {self.ids[name]}"
                     self.faults.append((("uplink", "bgp", "hosts"), text))
 
-    def _uplinked(self, section: NodeSection) -> Uplinked | None:
-        if self.doc.uplink is None:
-            return None
-        # Incus takes over a plain NIC, but it leaves a bridge and the host's address on that bridge intact.
-        bridge = self.doc.uplink.bridge or (ROUTERS_BRIDGE if self.doc.uplink.bgp else None)
-        return Uplinked(section.uplink_nic or self.doc.uplink.nic, self.doc.uplink.vlan, bridge)
-
-    def _node(self, name: str, address: IPv4Address | IPv6Address, strung: list[_AddressedCable]) -> Node:
+    def _node(self, name: str, loopbacks: Loopbacks, strung: list[_AddressedCable]) -> Node:
         section = self.doc.nodes[name]
-        uplinked = self._uplinked(section)
+        uplinked = sharing.uplink_interfaces(self.doc, name)
         return Node(
             name=name,
             id=self.ids[name],
             management=str(section.address),
             management_nic=section.management_nic,
-            loopback=address,
+            loopback=loopbacks[name],
             loopback6=self._loopback6(name),
             ports=tuple(
-                _port(section, i, one, own)
+                _port(section, i, one, own, loopbacks)
                 for i, one in enumerate(strung)
                 for own in (one.cable.a, one.cable.b)
                 if own.node == name
@@ -306,6 +347,10 @@ class _Resolver:
             uplinked=uplinked if uplinked and (uplinked.bridge or uplinked.vlan) else None,
             host_key=section.host_key,
             witness=section.witness,
+            paths=tuple(section.paths.items()),
+            management_bridge=sharing.management_bridge(self.doc, name),
+            uplink_stub=sharing.WITNESS_STUB if self.doc.uplink and not uplinked else None,
+            attachments=sharing.attachments(self.doc, name),
             voter=self.doc.voters is None or name in self.doc.voters,
             runs_instances=section.instances and not section.witness,
             renderer=section.renderer or self.doc.mesh.renderer,
@@ -322,7 +367,7 @@ def _wires(section: CableSection, plugs: tuple[End, End], *, swapped: bool) -> t
     return tuple((b, a) if swapped else (a, b) for a, b in wires)
 
 
-def _port(section: NodeSection, index: int, strung: _AddressedCable, own: End) -> Port:
+def _port(section: NodeSection, index: int, strung: _AddressedCable, own: End, loopbacks: Loopbacks) -> Port:
     cable = strung.cable
     peer = cable.b if own == cable.a else cable.a
     wires = tuple(Plug(one.nic, section.macs.get(one.nic), other) for one, other in _wires_from(own, cable))
@@ -340,6 +385,8 @@ def _port(section: NodeSection, index: int, strung: _AddressedCable, own: End) -
         bond=cable.bond,
         vlan=Vlan(cable.vlan, own.nic.removesuffix(f".{cable.vlan}")) if cable.vlan else None,
         shared=cable.shared,
+        on_management=cable.on_management,
+        peer_loopback=loopbacks[peer.node],
         wire=wires[0] if wires and not cable.bond else None,
     )
 

@@ -180,9 +180,11 @@ class Incus(Section):
     remote_pool: Name = Field("remote", description="The name of the storage pool on Ceph.")
     local_pool: Name = Field("local", description="The name of the local `dir` storage pool on each host.")
     uplink: Name = Field(
-        "UPLINK", description="The name of the physical network that OVN networks use as their uplink."
+        "UPLINK",
+        description="The name of the network that OVN networks use as their uplink. Without an `uplink` section, it "
+        "can name a bridge or physical network in `networks`.",
     )
-    network: Name = Field("overlay", description="The name of the default OVN network, which the default profile uses.")
+    network: Name = Field("overlay", description="The name of the OVN network that every cluster has.")
     network_address: Interface4 = Field(
         IPv4Interface("10.158.0.1/24"),
         description="The IPv4 router address of the default OVN network, with prefix length.",

@@ -188,6 +188,11 @@ class AddressRange:
     def __contains__(self, address: IPv4Address | IPv6Address) -> bool:
         return self.first.version == address.version and int(self.first) <= int(address) <= int(self.last)
 
+    def fits(self, gateway: IPv4Interface | IPv6Interface) -> bool:
+        """Return whether the range is ascending, lies in the gateway's subnet, and excludes the gateway."""
+        within = self.first in gateway.network and self.last in gateway.network
+        return within and int(self.first) <= int(self.last) and gateway.ip not in self
+
 
 HARDWARE = re.compile(r"(eth|en[opsxP]|usb|wl)[0-9a-z]*")
 """The pattern for names that the kernel or udev assigns to physical NICs, as opposed to bridge names."""
@@ -266,6 +271,11 @@ Mac = Annotated[
     str,
     StringConstraints(pattern=r"^([0-9a-f]{2}:){5}[0-9a-f]{2}$", to_lower=True),
     _like("a MAC address like 52:54:00:12:34:56"),
+]
+DevicePath = Annotated[
+    str,
+    StringConstraints(pattern=r"^(pci|platform)-[A-Za-z0-9:._-]{1,200}$"),
+    _like("a device path like pci-0000:00:0d.2 (udev's ID_PATH)"),
 ]
 PackageName = Annotated[
     str, StringConstraints(pattern=r"^[a-z0-9][a-z0-9+.-]{1,127}$"), _like("a Debian package like ceph-osd")

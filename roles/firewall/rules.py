@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, collapse_addresses
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, collapse_addresses, ip_network
 
 from meshctl.services.network.routers import vrrp_device
 from meshctl.services.templates import environment
@@ -18,12 +18,14 @@ def rules(topology: Topology, node: Node) -> str:
     """Render meshctl's nftables table as a file for `nft -f`."""
     own = mesh_prefixes(topology)
     uplink, instances = _uplink_nics(topology, node), _instance_bridges(topology)
+    api = [topology.incus.port] if node.single_address and topology.incus.api == "management" else []
     return environment(__package__).get_template("firewall.nft.j2").render(
-        nics=sorted({port.nic for port in node.ports}),
+        nics=sorted({port.nic for port in node.own_ports}),
+        lan=node.lan_ports,
         mesh=by_family(own),
         sources=by_family([*own, LINK_LOCAL]),
         clients=by_family([*topology.firewall.clients, *_osd_vm_prefixes(topology)]),
-        served=served(topology),
+        served=[*served(topology), *api],
         closed=partial(closed, topology),
         uplink=uplink,
         instances=instances,
@@ -37,7 +39,10 @@ def rules(topology: Topology, node: Node) -> str:
 def mesh_prefixes(topology: Topology) -> list[Prefix]:
     """Return all prefixes of the mesh, including those of individual cables and of OSD virtual machines."""
     cables = (cable.prefix for cable in topology.cables if cable.prefix)
-    return [*topology.prefixes.values(), topology.loopbacks, *cables, *_osd_vm_prefixes(topology)]
+    prefixes = [*topology.prefixes.values(), topology.loopbacks, *cables, *_osd_vm_prefixes(topology)]
+    if topology.nodes[0].single_address:  # Other machines of the LAN have addresses in the loopbacks' prefix.
+        return [*(one for one in prefixes if one != topology.loopbacks), *map(ip_network, topology.loopback_addresses)]
+    return prefixes
 
 
 def _osd_vm_prefixes(topology: Topology) -> list[Prefix]:

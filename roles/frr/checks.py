@@ -195,7 +195,7 @@ def _session(igp: Igp, port: Port, seen: tuple[BfdPeer, ...]) -> str:
     """
     here = [peer for peer in seen if peer.nic == port.nic]
     fit = [peer.status for peer in here if 6 in igp.families and peer.address.startswith(LINK_LOCAL)]  # noqa: PLR2004
-    fit += [peer.status for peer in here if 4 in igp.families and peer.address == port.peer_ip]  # noqa: PLR2004
+    fit += [peer.status for peer in here if 4 in igp.families and peer.address == port.neighbour]  # noqa: PLR2004
     return "up" if "up" in fit else fit[0] if fit else "no session"
 
 

@@ -38,7 +38,7 @@ class Ospf(Igp):
 
         The address and the NIC together identify an adjacency, even if several cables lead to the same neighbour.
         """
-        return port.peer_ip
+        return port.neighbour
 
     def adjacencies(self, answers: Sequence[Any]) -> tuple[Adjacency, ...] | None:
         lists = [one["neighbors"] for one in answers if isinstance(one, dict) and _is_dict(one.get("neighbors"))]

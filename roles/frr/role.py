@@ -45,6 +45,10 @@ class Frr(Role):
         self._needed = frozenset({"zebra", "bfdd", *(igp.daemon for igp in self._igps), *self._border})
         self._key = ""
 
+    def further_needs(self) -> frozenset[str]:
+        """Wait for the firewall if the mesh uses the management NIC, so that OSPF never listens to the whole LAN."""
+        return frozenset({"firewall"} if any(cable.on_management for cable in self.topology.cables) else ())
+
     def render(self, node: Node) -> Files:
         """Return the node's routing configuration files.
 
@@ -58,7 +62,9 @@ class Frr(Role):
         facts = {"ospf": topology.ospf, "bfd": topology.bfd, "key_chain": self._key_chain(), "system_id": system_id}
         addressed = any(not igp.link_local for igp in igps)
         facts |= {"border": border.configuration(topology, node), "watched": watched and topology.bfd.enabled}
-        conf = env.get_template("frr.conf.j2").render(node=node, igps=igps, addressed=addressed, **facts)
+        conf = env.get_template("frr.conf.j2").render(
+            topology=topology, node=node, igps=igps, addressed=addressed, **facts
+        )
         timers = slow_hosts.timers(topology)
         loader = text(env.get_template("vtysh.sh").render(timers=timers), mode=0o755)
         files = {CONF: _file(conf, secret=topology.ospf.signed), DAEMONS: _file(self._daemons(igps)), VTYSH: loader}

@@ -13,8 +13,10 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, CommandTimeout, ConnectError, ConnectionLost, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus.network_members import member_settings, uplink_settings
 from meshctl.services.parsing import parser
 from meshctl.topology import Node, Topology
+from meshctl.topology.lans import patch_port
 
 from . import parse, sql
 from .census import CLUSTERED
@@ -59,16 +61,16 @@ def managed_values(topology: Topology, node: Node) -> Values:
         for key, one in {**pool.own_config, "source": pool.place(node.name)}.items()
     }
     nics = {
-        Key("network", name, "parent" if network.type == "physical" else "bridge.external_interfaces"): nic
+        Key("network", name, key): nic
         for name, network in incus.networks.items()
-        if (nic := network.nic_of(node.name))
+        for key, nic in member_settings(node, name, network).items()
     }
     return {
         **declared,
-        **nics,
         Key("storage-pool", incus.local_pool, "source"): "",
         Key("storage-pool", incus.remote_pool, "source"): topology.ceph.pool,
-        Key("network", incus.uplink, "parent"): node.uplink_nic or "",
+        Key("network", incus.uplink, "parent"): uplink_settings(node)["parent"],
+        **nics,
     }
 
 
@@ -166,7 +168,9 @@ async def _missing_resources(cluster: Cluster, node: Node, seed: Host) -> list[s
     values = await join_values(cluster.topology, node, seed)
     created_first = {directory for _, directory in pool_directories(cluster.topology, node)}
     places = [one for key, one in values.items() if (key.entity == "network" and one) or one.startswith("/")]
-    places = [one for one in places if one not in created_first]
+    interfaces = {node.management_bridge, node.uplink_stub, node.uplinked and node.uplink_nic}
+    interfaces |= {*map(patch_port, cluster.topology.incus.networks), *dict((*node.pins, *node.paths))}
+    places = [one for one in places if one not in created_first and one.partition("/")[0] not in interfaces]
     if not places:
         return []
     result = await cluster.host(node).query(["sh", "-c", _LACKS, "sh", *places])

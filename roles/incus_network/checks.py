@@ -54,7 +54,7 @@ def nic(topology: Topology, host: str, devices: Mapping[str, Mapping[str, str]],
         return []
     what, seen = "the default profile has no NIC", _list(devices) or "no device"
     advice = "Run bootstrap to add the NIC, or add a NIC with the expected name yourself."
-    return [Problem(host, what, f"{name} on {topology.incus.network}", seen, "incus profile show default", advice)]
+    return [Problem(host, what, f"{name} on {topology.default_network}", seen, "incus profile show default", advice)]
 
 
 def router(topology: Topology, host: str, listing: Result) -> list[Problem]:
@@ -66,7 +66,7 @@ def router(topology: Topology, host: str, listing: Result) -> list[Problem]:
             "Check the ovn and pki layers first. If both are healthy, the hosts' loopbacks cannot reach each other."
         )
         return [Problem(host, "OVN's northbound database does not answer over TLS", "a listing", seen, command, advice)]
-    network = Routed(topology.incus.network, str(topology.overlay[0]), outside=topology.uplink is not None)
+    network = Routed(topology.incus.network, str(topology.overlay[0]), outside=bool(topology.uplink_network))
     return router_problems(topology, host, found, network, command)
 
 

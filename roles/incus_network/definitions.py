@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from meshctl.services.incus import MARK, Wanted
+from meshctl.services.incus.network_members import member_settings
 from meshctl.services.incus.overlay import mtu
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Topology
@@ -16,7 +17,7 @@ from meshctl.topology.networks import (
     RuleSection,
 )
 
-from .uplink_config import ISOLATED, ingress, physical_settings, uplink_of
+from .uplink_config import ISOLATED, bridge_ranges, ingress, physical_settings, uplink_of
 
 
 def networks(topology: Topology) -> list[Wanted]:
@@ -62,19 +63,25 @@ def peers(topology: Topology, name: str) -> frozenset[str]:
 
 def network(topology: Topology, name: str, section: NetworkSection) -> Wanted:
     """Return the Incus definition of one network in `incus.networks`."""
-    config = {"ovn": _ovn, "bridge": _bridge, "physical": _physical}[section.type](topology, name, section)
+    builders = {"ovn": _ovn, "lan": _lan, "bridge": _bridge, "physical": _physical, "macvlan": _macvlan}
+    config = builders[section.type](topology, name, section)
     settings = {key: value for key, value in config.items() if value} | section.config
-    key = {"bridge": "bridge.external_interfaces", "physical": "parent"}.get(section.type, "")
-    nics = {node.name: section.nic_of(node.name) for node in topology.nodes} if key else {}
-    members: dict[str, Mapping[str, str]] = {
-        node.name: {key: nics[node.name]} if nics.get(node.name) else {} for node in topology.nodes
-    }
+    members = {node.name: member_settings(node, name, section) for node in topology.nodes}
     once = {MARK: "true"}
-    if section.type != "physical" and section.address6 is None:
+    if section.type in {"ovn", "bridge"} and section.address6 is None:
         once["ipv6.address"] = "none"
-    return Wanted(
-        "networks", name, section.type, settings, members, {k: v for k, v in once.items() if k not in settings}
-    )
+    kind = "bridge" if section.type == "lan" else section.type
+    return Wanted("networks", name, kind, settings, members, {k: v for k, v in once.items() if k not in settings})
+
+
+def _lan(_topology: Topology, _name: str, _section: NetworkSection) -> dict[str, str]:
+    """Return the settings of a bridge without addresses and without DHCP. The lan role connects it to the LAN."""
+    return {"ipv4.address": "none", "ipv6.address": "none"}
+
+
+def _macvlan(topology: Topology, name: str, section: NetworkSection) -> dict[str, str]:
+    vlans = (one.vlan for node in topology.instance_hosts for one in node.attachments if one.network == name)
+    return {"vlan": str(next(vlans, section.vlan) or "")}
 
 
 def _ovn(topology: Topology, _name: str, section: NetworkSection) -> dict[str, str]:
@@ -87,7 +94,7 @@ def _ovn(topology: Topology, _name: str, section: NetworkSection) -> dict[str, s
 
 
 def _bridge(_topology: Topology, _name: str, section: NetworkSection) -> dict[str, str]:
-    return _addresses(section, out=True)
+    return _addresses(section, out=True) | bridge_ranges(section)
 
 
 def _addresses(section: NetworkSection, *, out: bool) -> dict[str, str]:

@@ -14,7 +14,7 @@ from .uplink_config import ISOLATED, uplink_of
 
 Json = Any
 
-OF_MEMBERS = {"bridge": "bridge.external_interfaces", "physical": "parent"}
+OF_MEMBERS = {"bridge": "bridge.external_interfaces", "physical": "parent", "macvlan": "parent"}
 """For each network type, the member-specific setting that names the NIC."""
 
 _PLAIN = {
@@ -30,7 +30,7 @@ _PLAIN = {
 _LISTS = {"security.acls": "acls", "dns.nameservers": "dns"}
 _ROUTED = {"ipv4.address", "ipv4.nat", "ipv6.address", "ipv6.nat", "security.acls", "dns.zone.forward"}
 _OUTSIDE = {f"{version}.{key}" for version in ("ipv4", "ipv6") for key in ("gateway", "ovn.ranges")}
-KINDS = {"bridge": _ROUTED, "ovn": _ROUTED, "physical": {"vlan", "dns.nameservers", *_OUTSIDE}}
+KINDS = {"macvlan": {"vlan"}, "bridge": _ROUTED, "ovn": _ROUTED, "physical": {"vlan", "dns.nameservers", *_OUTSIDE}}
 """The supported network types, each with the Incus settings that have a dedicated topology key."""
 
 
@@ -50,7 +50,7 @@ def network(topology: Topology, there: Resource, nics: Mapping[str, str]) -> dic
     if there.kind == "ovn" and uplink != uplink_of(topology, NetworkSection()):
         section["uplink"] = uplink or ISOLATED
     translated = "true" in {config.get("ipv4.nat"), config.get("ipv6.nat")}
-    if there.kind != "physical" and uplink != ISOLATED and not translated:
+    if there.kind in {"ovn", "bridge"} and uplink != ISOLATED and not translated:
         section["nat"] = False
     if not _fits(section):  # validation of the topology file reports the error
         return section

@@ -17,11 +17,9 @@ from meshctl.services.parsing import parser
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
 
-from . import acl_ports, bgp, checks, declaring, deleted, gateways, nb, uplinks, wanted
+from . import acl_ports, bgp, checks, declaring, default_nic, deleted, gateways, nb, uplinks, wanted
 from .checks import Answers
 from .creation import ensure_network
-
-NIC = "eth0"
 
 _NEIGHBOUR_SECONDS = 2
 
@@ -73,16 +71,20 @@ class IncusNetworkRole(Role):
         if uplink := wanted.uplink(self.topology):
             await ensure_network(host, self.topology, uplink, seen.networks.get(uplink.name))
         overlay = wanted.overlay(self.topology)
+        listed_uplink = self.topology.incus.uplink in self.topology.incus.networks
+        if listed_uplink:
+            await declaring.converge(host, cluster, seen.networks, gone)
         await ensure_network(host, self.topology, overlay, seen.networks.get(overlay.name))
-        await self._nic(host, cluster, seen.devices)
-        await declaring.converge(host, cluster, seen.networks, gone)
+        if not listed_uplink:
+            await declaring.converge(host, cluster, seen.networks, gone)
+        await default_nic.converge(host, cluster, seen.devices)
         await deleted.unset_settings(host, cluster)
         await uplinks.apply_edits(host, cluster)
         await acl_ports.converge(host, self.topology)
         await self._gateways(host, cluster)
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:
-        if self.topology.uplink:
+        if self.topology.uplink_network:
             await gateways.restart_members(
                 self.topology, cluster.hosts, await gateways.missing_members(self.topology, host)
             )
@@ -96,13 +98,6 @@ class IncusNetworkRole(Role):
             argv = ["incus", "admin", "init", "--preseed"]
             preseed = json.dumps({"config": dict(settings)}).encode()
             await host.run(argv, stdin=preseed, reason="the OVN connection settings in Incus are missing or outdated")
-
-    async def _nic(self, host: Host, cluster: Cluster, devices: dict[str, dict[str, str]]) -> None:
-        device = {"type": "nic", "name": NIC, "network": self.topology.incus.network}
-        if devices.get(NIC) == device:
-            return
-        if differs := await incusapi.ensure_device(host, NIC, device):
-            cluster.note(f"the default profile of Incus keeps its existing {NIC} ({differs})")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that the networks work on all members, that OVN has their routers, and that the uplink answers."""
@@ -122,7 +117,7 @@ class IncusNetworkRole(Role):
             *checks.connection(self.topology, host.name, seen.config),
             *checks.networks(self.topology, host.name, seen.networks),
             *unusable,
-            *checks.nic(self.topology, host.name, seen.devices, NIC),
+            *checks.nic(self.topology, host.name, seen.devices, default_nic.NAME),
             *checks.router(self.topology, host.name, listing),
             *checks.uplink(self.topology, answers),
             *unheard,

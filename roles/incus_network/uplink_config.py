@@ -1,7 +1,7 @@
 """Determine the uplink of each OVN network, and the uplink settings that OVN's routers use."""
 
 from collections.abc import Iterable
-from ipaddress import IPv4Network, IPv6Interface, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Interface, IPv6Network
 
 from meshctl.topology import Topology, Uplink
 from meshctl.topology.networks import NetworkSection
@@ -11,7 +11,7 @@ ISOLATED = "none"
 
 def uplink_of(topology: Topology, section: NetworkSection) -> str:
     """Return the name of an OVN network's uplink, or "none" if the network is isolated."""
-    return section.uplink or (topology.incus.uplink if topology.uplink else ISOLATED)
+    return section.uplink or topology.uplink_network or ISOLATED
 
 
 def router_addresses(topology: Topology) -> list[str]:
@@ -36,6 +36,19 @@ def physical_settings(
         "dns.nameservers": ",".join(map(str, section.dns)),
     }
     return {key: value for key, value in config.items() if value}
+
+
+def bridge_ranges(section: NetworkSection) -> dict[str, str]:
+    """Return a bridge's range for OVN routers, and the rest of its subnet for DHCP. Incus requires both."""
+    if not (section.range and section.address):
+        return {}
+    subnet, router = section.address.network, int(section.address.ip)
+    reserved = sorted([(router, router), (int(section.range.first), int(section.range.last))])
+    starts = [int(subnet[0]), *(last for _, last in reserved)]
+    ends = [*(first for first, _ in reserved), int(subnet[-1])]
+    free = [f"{IPv4Address(a + 1)}-{IPv4Address(b - 1)}" for a, b in zip(starts, ends, strict=True) if b - a > 1]
+    dhcp = {"ipv4.dhcp.ranges": ",".join(free)} if free else {"ipv4.dhcp": "false"}
+    return {"ipv4.ovn.ranges": str(section.range), **dhcp}
 
 
 def ingress(topology: Topology, name: str) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 from meshctl.contract.cluster import Cluster
 from meshctl.services.incus import Wanted
+from meshctl.services.incus.network_members import uplink_settings
 from meshctl.services.incus.overlay import mtu
 from meshctl.topology import Topology, endpoint
 
@@ -36,22 +37,22 @@ def uplink(topology: Topology) -> Wanted | None:
         return None
     config = physical_settings(topology.uplink, bgp.announced_prefixes(topology)) | bgp.uplink(topology)
     config |= ingress(topology, topology.incus.uplink)
-    parents = {node.name: {"parent": node.uplink_nic or ""} for node in topology.nodes}
+    parents = {node.name: uplink_settings(node) for node in topology.nodes}
     return Wanted("networks", topology.incus.uplink, "physical", config, parents)
 
 
 def overlay(topology: Topology) -> Wanted:
-    """Return the OVN network that the default profile uses. Without an uplink, this network is isolated."""
+    """Return the OVN network that every cluster has. Without an uplink, this network is isolated."""
     addresses = {f"ipv{address.version}.address": str(address) for address in topology.overlay}
     config = {
-        "network": topology.incus.uplink if topology.uplink else "none",
+        "network": topology.uplink_network or "none",
         "ipv4.address": "none",
-        "ipv4.nat": "true" if topology.uplink else "false",
+        "ipv4.nat": "true" if topology.uplink_network else "false",
         "ipv6.address": "none",
         "bridge.mtu": str(mtu(topology)),
     } | addresses
     if "ipv6.address" in addresses:
-        config["ipv6.nat"] = "true" if topology.uplink and topology.incus.network_nat6 else "false"
+        config["ipv6.nat"] = "true" if topology.uplink_network and topology.incus.network_nat6 else "false"
     return Wanted("networks", topology.incus.network, "ovn", config, {node.name: {} for node in topology.nodes})
 
 

@@ -26,7 +26,7 @@ async def one_way_cables(topology: Topology, hosts: Mapping[str, Host], silent: 
     """
     if not silent or topology.routing.protocol != "ospf":
         return {}
-    cables = {index: topology.cables[index] for index in silent}
+    cables = {index: topology.cables[index] for index in silent if not topology.cables[index].shared}
     names = sorted({end.node for cable in cables.values() for end in (cable.a, cable.b)} & hosts.keys())
     heard = dict(
         zip(names, await asyncio.gather(*(_nics_with_neighbours(topology, hosts[name]) for name in names)), strict=True)

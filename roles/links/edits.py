@@ -1,10 +1,12 @@
-"""Refuse changes to an existing bond, because networkd and ifupdown2 apply bond settings only at creation."""
+"""Refuse edits of the links that cannot be applied to a running cluster."""
 
 from collections.abc import AsyncIterator
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.edits import Edits
 from meshctl.errors import RefusedError
+from meshctl.topology import Topology
+from meshctl.topology.connectivity import parts
 
 from .bonds import bonded_ports
 
@@ -12,7 +14,28 @@ _IN_SYSFS = {"mode": "mode", "lacp_rate": "lacp_rate", "hash": "xmit_hash_policy
 
 
 async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
-    """Yield an error for each edited bond setting that differs from the kernel's value."""
+    """Yield an error if the cluster would leave the management NIC too early, or if an existing bond would change."""
+    if cluster.earlier and all(_leaves_management(old, cluster.topology) for old in cluster.earlier):
+        yield RefusedError(
+            cluster.leader.name,
+            "the hosts would stop using the management NIC before the new cables carry their traffic",
+            advice="Keep `segment` while you add the cables, and run bootstrap. Then delete it in a second run.",
+        )
+    async for refusal in _bond_refusals(cluster):
+        yield refusal
+
+
+def _leaves_management(old: Topology, new: Topology) -> bool:
+    """Return whether cables replace a segment on the management NIC that the hosts depend on."""
+    shared = {i for i, cable in enumerate(old.cables) if cable.on_management}
+    if not shared or any(cable.shared for cable in new.cables):
+        return False
+    removed = {node.name for node in old.nodes} - {node.name for node in new.nodes}
+    return len(parts(old, without_nodes=removed, without_cables=shared)) > 1
+
+
+async def _bond_refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
+    """Yield an error for each edited bond setting, because networkd and ifupdown2 apply them only at creation."""
     before = [
         ((n.name, port.under), port.bond) for old in cluster.earlier for n in old.nodes for port in bonded_ports(n)
     ]

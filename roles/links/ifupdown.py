@@ -19,6 +19,12 @@ PATH = "/etc/network/interfaces.d/meshctl"
 /etc/network/interfaces includes this file through the line `source /etc/network/interfaces.d/*`.
 """
 
+HOOK = "/etc/network/if-up.d/meshctl"
+"""The script that adds meshctl's settings to the owner's bonds, VLANs and bridges.
+
+A stanza would not do, because Debian reads interfaces.d before the owner's stanza has created the device.
+"""
+
 _READS = ("grep", "-qE", r"^source(-directory)? +/etc/network/interfaces\.d", "/etc/network/interfaces")
 
 _TEMPLATES = environment(__package__)
@@ -47,7 +53,10 @@ class Ifupdown(BootOnly):
 
     def files(self, node: Node, devices: Sequence[Device]) -> Files:
         """Return the interfaces file, with `auto` stanzas that `ifup -a` brings up at boot."""
-        return _interfaces(node, devices, two=False)
+        files = dict(_interfaces(node, devices, two=False))
+        if extended := [device for device in devices if device.origin and device.mtu]:
+            files[HOOK] = text(_TEMPLATES.get_template("if-up.j2").render(devices=extended), mode=0o755)
+        return files
 
 
 class Ifupdown2(Ifupdown):

@@ -36,7 +36,8 @@ class Netplan(Renderer):
     def files(self, node: Node, devices: Sequence[Device]) -> Files:
         """Return the netplan file. Its mode is 0600, because netplan warns about files that other users can read."""
         template = _TEMPLATES.get_template("netplan.yaml.j2")
-        return {PATH: text(template.render(node=node, devices=devices, bond_words=_bond), mode=0o600)}
+        ids = {device.name: device.origin.name for device in devices if device.origin}
+        return {PATH: text(template.render(node=node, devices=devices, ids=ids, bond_words=_bond), mode=0o600)}
 
     async def look(self, node: Node, host: Host, links: Mapping[str, Link]) -> ProgramState:
         """Return the state of systemd-networkd, the backend that netplan itself enables at boot."""

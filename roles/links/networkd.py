@@ -21,7 +21,10 @@ UNIT = "systemd-networkd.service"
 DIRECTORY = "/etc/systemd/network"
 PREFIX = "05-meshctl-"
 """The prefix of meshctl's files. It sorts before `10-netplan-…`, and networkd uses the first matching file."""
-PATTERNS = (f"{DIRECTORY}/{PREFIX}*.network", f"{DIRECTORY}/{PREFIX}*.netdev")
+DROP_IN = "50-meshctl-links.conf"
+"""The file that adds meshctl's settings to one of the owner's .network files."""
+
+PATTERNS = (f"{DIRECTORY}/{PREFIX}*.network", f"{DIRECTORY}/{PREFIX}*.netdev", f"{DIRECTORY}/*.network.d/{DROP_IN}")
 
 # $0 is the directory and $1 is the prefix of meshctl's files.
 _TIMES = 'stat -c "%.9Z %n" "$0/$1"*.network /run/systemd/netif/links/* 2>/dev/null; :'
@@ -48,6 +51,11 @@ class Networkd(Renderer):
         files: dict[str, File] = {}
         for device in devices:
             master = f"{kinds[device.master].capitalize()}={device.master}" if device.master else ""
+            if device.origin:
+                if not device.bare:
+                    drop_in = f"{DIRECTORY}/{device.origin.name}.d/{DROP_IN}"
+                    files[drop_in] = _render("addition.conf.j2", device=device, master=master)
+                continue
             primary = device.name in primaries
             files[path(device.name)] = _render("device.network.j2", device=device, master=master, primary=primary)
             if device.virtual:

@@ -99,7 +99,8 @@ def holdings(text: str) -> tuple[Holding, ...]:
         else:
             key, value = content.split("=", 1)
             values.setdefault(path, {}).setdefault(key, []).append(value)
-    for path, keys in sorted(values.items()):
+    for path in sorted(values.keys() - {one.path for one in found}):
+        keys = values[path]
         addresses = tuple(ip_interface(a) for a in keys.get("Address", ()))
         found.append(Holding(path, keys.get("Name", [""])[0], addresses, made="Kind" in keys))
     return tuple(sorted(found, key=lambda one: (one.path, one.device)))

@@ -20,7 +20,7 @@ async def release(
     for device in sorted(obsolete & links.keys()):
         await host.run(["ip", "link", "del", "dev", device], reason=reason)
     kept = {(device.name, address) for device in wanted for address in device.addresses}
-    for holding in past:
+    for holding in {(one.device, one.addresses): one for one in past}.values():  # Two files may list a device.
         present = links[holding.device].addresses if holding.device in links.keys() - obsolete else frozenset()
         for address in holding.addresses:
             if address in present and (holding.device, address) not in kept:

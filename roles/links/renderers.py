@@ -29,6 +29,7 @@ _PATHS = (
     *networkd.PATTERNS,
     netplan.PATH,
     ifupdown.PATH,
+    ifupdown.HOOK,
     slackware.ARRAYS,
     slackware.SCRIPT,
 )
@@ -99,5 +100,5 @@ def previous_renderer(held: Sequence[Holding]) -> Renderer | None:
 def _writer(path: str) -> str:
     if path.startswith(networkd.DIRECTORY):
         return "networkd"
-    known = {netplan.PATH: "netplan", ifupdown.PATH: "ifupdown"}
+    known = {netplan.PATH: "netplan", ifupdown.PATH: "ifupdown", ifupdown.HOOK: "ifupdown"}
     return known.get(path, "slackware")

@@ -12,7 +12,7 @@ from meshctl.services.network import nicnames as naming
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Node, Topology
 
-from . import bonds, cables, networkmanager, renderers
+from . import bonds, cables, networkmanager, origins, renderers
 from .parse import Holding, Link, links
 from .release import release
 from .renderer import Change, ProgramState, Renderer
@@ -52,7 +52,7 @@ class NetworkState:
 
 
 class Links(Role):
-    """The role that configures addresses, MTUs and the loopback. It never changes the management NIC."""
+    """The role that configures addresses, MTUs and the loopback. It gives the management NIC only VLANs."""
 
     name = "links"
     summary = "Cable addresses, MTUs and loopbacks, configured by systemd-networkd or the host's network program."
@@ -64,7 +64,8 @@ class Links(Role):
 
     def render(self, node: Node) -> Files:
         """Return the files of the node's renderer, or those of systemd-networkd if the renderer is `auto`."""
-        return renderers.ALL.get(node.renderer, renderers.DEFAULT).files(node, devices(node))
+        renderer = renderers.ALL.get(node.renderer, renderers.DEFAULT)
+        return renderer.files(node, origins.devices_with_origins(node, renderer.name, origins.guess_definitions(node)))
 
     async def prepare(self, cluster: Cluster) -> None:
         """Find the hosts that lack `ping`. The health check cannot run until `ping` is installed on them."""
@@ -111,11 +112,12 @@ class Links(Role):
         await host.until("addresses and MTU of the cables", settled, timeout=SETTLING, every=0.1)
 
     async def _read_state(self, node: Node, host: Host, cluster: Cluster) -> NetworkState:
-        unconfirmed, held, kernel, habits = await asyncio.gather(
+        unconfirmed, held, kernel, habits, defined = await asyncio.gather(
             deadman.unconfirmed(host),
             renderers.read_holdings(host),
             host.query(SHOW_ADDRESSES),
             renderers.detect_programs(host),
+            origins.read_definitions(node, host),
         )
         if unconfirmed:
             await deadman.take_back(host)
@@ -123,7 +125,7 @@ class Links(Role):
             held, kernel = await asyncio.gather(renderers.read_holdings(host), host.query(SHOW_ADDRESSES))
         now = _links(host, kernel.stdout)
         renderer = renderers.choose(node, habits, held)
-        wanted = devices(node)
+        wanted = origins.devices_with_origins(node, renderer.name, defined, held)
         files = renderer.files(node, wanted)
         called = _nic_record(node, parse_output(host.name, SHOW_ADDRESSES, naming.macs, kernel.stdout))
         differing, sight, news = await asyncio.gather(

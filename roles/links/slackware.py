@@ -35,6 +35,7 @@ class Slackware(BootOnly):
         The arrays omit `lo` and bond members, because rc.inet1 configures those implicitly.
         """
         arrays, script = (_TEMPLATES.get_template(name) for name in ("rc.inet1.conf.j2", "rc.meshctl.j2"))
+        devices = [device for device in devices if device.routed or not device.origin]
         inet1 = [device for device in devices if device.name != "lo" and (device.virtual or not device.master)]
         return {
             ARRAYS: text(arrays.render(node=node, devices=inet1, first=FIRST, words=_words)),

@@ -27,6 +27,15 @@ class Kind(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
+class Origin:
+    """The owner's definition of a device."""
+
+    kind: Kind
+    name: str
+    """The device's netplan id, or the name of its .network file."""
+
+
+@dataclass(frozen=True, slots=True)
 class Device:
     """The configuration of one interface. Fields that do not apply to its `kind` are None or empty."""
 
@@ -46,6 +55,8 @@ class Device:
     vlan: Vlan | None = None
     carries: tuple[str, ...] = ()
     """The names of the VLAN interfaces on this device."""
+    origin: Origin | None = None
+    """The owner's definition of the device, if it has one. meshctl's files then only add settings to it."""
 
     @property
     def virtual(self) -> bool:
@@ -69,7 +80,7 @@ class Device:
 def devices(node: Node) -> tuple[Device, ...]:
     """Return the devices that meshctl configures on a node, parents first, without the management NIC."""
     found: dict[str, Device] = {}
-    for device in (_loopback(node), *(one for port in node.ports for one in _port(node, port)), *_uplink(node)):
+    for device in (_loopback(node), *(one for port in node.own_ports for one in _port(node, port)), *_uplink(node)):
         known = found.get(device.name)
         found[device.name] = _merged(known, device) if known else device
     lowest = [name for name, device in found.items() if not device.virtual]
@@ -95,9 +106,14 @@ def _loopback(node: Node) -> Device:
 
 def _port(node: Node, port: Port) -> Iterable[Device]:
     cable = f"the cable {node.name}:{port.nic} <-> {port.peer}:{port.peer_nic}"
-    addresses = (port.address,) if port.address else ()
+    # FRR runs IPv4 over an unnumbered cable if its ends have a copy of the loopback address.
+    borrowed = (IPv4Interface(node.loopback),) if isinstance(node.loopback, IPv4Address) else ()
+    addresses = (port.address,) if port.address else borrowed
     if port.shared and port.address:
         cable = f"the switch of all hosts, {port.address.network}"
+    if port.on_management:
+        yield Device(port.nic, Kind.VLAN, cable, port.mtu, addresses=addresses, routed=True, vlan=port.vlan)
+        return
     for plug in port.members:
         yield Device(plug.nic, Kind.NIC, f"a strand, to {plug.peer}, of {cable}", port.mtu, master=port.under)
     members = tuple(plug.nic for plug in port.members)
@@ -114,6 +130,8 @@ def _port(node: Node, port: Port) -> Iterable[Device]:
 def _uplink(node: Node) -> Iterable[Device]:
     if node.lan_bridge:
         return  # That bridge has the host's management address, so this role does not configure it.
+    if node.uplink_stub:
+        yield Device(node.uplink_stub, Kind.BRIDGE, "Incus, which needs an uplink interface even on a witness")
     own = node.uplink_addresses
     what = f"the uplink of the OVN routers; {'this host is a router, too' if own else 'up, without an address'}"
     uplink = node.uplinked
@@ -122,7 +140,8 @@ def _uplink(node: Node) -> Iterable[Device]:
             yield Device(node.uplink_nic, Kind.NIC, what)
         return
     if uplink.vlan:
-        yield Device(uplink.plug, Kind.NIC, "what VLANs are on", carries=(uplink.tagged,))
+        if uplink.plug != node.management_trunk:
+            yield Device(uplink.plug, Kind.NIC, "what VLANs are on", carries=(uplink.tagged,))
         yield Device(
             uplink.tagged, Kind.VLAN, what, ETHERNET, vlan=Vlan(uplink.vlan, uplink.plug), master=uplink.bridge
         )

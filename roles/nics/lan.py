@@ -1,4 +1,4 @@
-"""Put the management NIC into a bridge when instances also use it as their uplink (`uplink.bridge`).
+"""Put the management NIC into a bridge when instances also use it, for the uplink or for a `lan` network.
 
 meshctl does not edit the operator's configuration of the NIC. It adds files that make systemd-networkd or ifupdown
 apply that configuration to the bridge instead.
@@ -41,18 +41,13 @@ _BRIDGES = {"bridge", "openvswitch"}
 _TEMPLATES = environment(__package__)
 
 
-def configured_bridge(node: Node) -> str | None:
-    """Return the name of the bridge to create on the management NIC, or None if the topology requests none."""
-    return node.lan_bridge if node.uplinked else None
-
-
 async def converge(node: Node, host: Host, cluster: Cluster) -> None:
     """Put the management NIC into the bridge, and move the NIC's addresses to the bridge.
 
     The host rolls the change back unless a new SSH connection confirms it. Raises RefusedError, before creating the
     bridge, if the host's network setup does not allow the change to be made and undone safely.
     """
-    bridge, nic = configured_bridge(node), node.management_nic
+    bridge, nic = node.management_bridge, node.management_nic
     if bridge is None:
         return
     if await deadman.unconfirmed(host):
@@ -66,7 +61,7 @@ async def converge(node: Node, host: Host, cluster: Cluster) -> None:
     files = _files(nic, bridge, now[nic], kept)
     async with deadman.guarded(host, files, {nic, bridge}, deadline=max(DEADLINE, deadman.deadline(cluster.topology))):
         await host.put(files)
-        reason = f"instances also use {nic} as their uplink, so the NIC and its addresses move to the bridge {bridge}"
+        reason = f"instances also use {nic}, so the NIC and its addresses move to the bridge {bridge}"
         if kept.program == "networkd":
             await networkd.reload(host, reason=reason)
         else:
@@ -93,18 +88,18 @@ async def wait_for_address(host: Host, before: Device, to: str) -> None:
 
 async def problems(cluster: Cluster) -> list[Problem]:
     """Return a problem for each management NIC that is not in its configured bridge."""
-    nodes = [node for node in cluster.topology.nodes if configured_bridge(node)]
+    nodes = [node for node in cluster.topology.nodes if node.management_bridge]
     looks = await asyncio.gather(*(read_devices(cluster.host(node)) for node in nodes))
     return [
         Problem(
-            node.name, f"{node.management_nic} is not in the bridge {configured_bridge(node)}",
-            f"a port of {configured_bridge(node)}",
+            node.name, f"{node.management_nic} is not in the bridge {node.management_bridge}",
+            f"a port of {node.management_bridge}",
             now[node.management_nic].master or "in no bridge",
             f"ip link show {node.management_nic}",
             "Run bootstrap to create the bridge, which takes over the host's address.",
         )
         for node, now in zip(nodes, looks, strict=True)
-        if node.management_nic in now and now[node.management_nic].master != configured_bridge(node)
+        if node.management_nic in now and now[node.management_nic].master != node.management_bridge
     ]  # fmt: skip
 
 
@@ -120,9 +115,11 @@ async def _keeper(host: Host, nic: str) -> Keeper:
 
 def _refuse(host: Host, now: Mapping[str, Device], nic: str, bridge: str, kept: Keeper) -> None:
     on_top = [device.name for device in now.values() if device.below == nic]
-    by_hand = "Create a bridge with the host's address yourself and set it as `uplink.nic`. See docs/how-to/uplink.md."
+    by_hand = "Create a bridge with the host's address yourself, and set it as `management_nic` and `uplink.nic`."
     if now[nic].kind in _BRIDGES:
         why, advice = f"{nic} is already a bridge", "Remove `uplink.bridge`; instances can use the existing bridge."
+    elif now[nic].master and kept.file == PORT:
+        why, advice = f"meshctl has put {nic} into {now[nic].master}", f"Keep that name: `bridge: {now[nic].master}`."
     elif now[nic].master:
         why, advice = f"{nic} is already a member of {now[nic].master}", f"Set {now[nic].master} as `uplink.nic`."
     elif bridge in now:
@@ -155,7 +152,7 @@ class BridgeQueue:
 
     async def converge(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create the bridge on this host when its turn comes, unless an earlier host has failed."""
-        if configured_bridge(node) is None:
+        if node.management_bridge is None:
             return
         async with self._lock:
             if self._failed:

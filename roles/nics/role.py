@@ -1,4 +1,4 @@
-"""The nics role, which names the NICs that the topology identifies ("pins") by MAC address.
+"""The nics role, which names the NICs that the topology identifies ("pins") by MAC address or by device path.
 
 The role renames the NICs immediately, and writes systemd .link files so that the names persist after a reboot.
 """
@@ -17,7 +17,7 @@ from meshctl.services.parsing import parse_output
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 
-from . import lan
+from . import lan, slots
 from .parse import by_mac, paths
 
 LINKS = ("ip", "-j", "addr", "show")
@@ -64,10 +64,10 @@ class NicState:
 
 
 class Nics(Role):
-    """The role that renames NICs that are pinned by MAC address, and bridges the management NIC on request."""
+    """The role that renames pinned NICs, and bridges the management NIC on request."""
 
     name = "nics"
-    summary = "NICs that are pinned by MAC address have their names from the topology, now and after a reboot."
+    summary = "Pinned NICs have their names from the topology, now and after a reboot."
     needs = frozenset({"preflight"})
 
     def __init__(self, topology: Topology) -> None:
@@ -75,11 +75,12 @@ class Nics(Role):
         self._turns = lan.BridgeQueue()
 
     def render(self, node: Node) -> Files:
-        """Return a systemd .link file for each NIC whose MAC address is configured in the topology."""
+        """Return a systemd .link file for each NIC whose MAC address or path is configured in the topology."""
         template = _TEMPLATES.get_template("nic.link.j2")
+        matches = {nic: f"MACAddress={mac}" for nic, mac in node.pins} | {nic: f"Path={at}" for nic, at in node.paths}
         return {
-            f"{DIRECTORY}/{PREFIX}{nic}.link": text(template.render(node=node, nic=nic, mac=mac))
-            for nic, mac in node.pins
+            f"{DIRECTORY}/{PREFIX}{nic}.link": text(template.render(node=node, nic=nic, match=match))
+            for nic, match in matches.items()
         }
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
@@ -92,11 +93,15 @@ class Nics(Role):
 
     async def _name(self, node: Node, host: Host) -> None:
         files = self.render(node)
-        seen, differing = await asyncio.gather(self._read_state(host, files), host.differing(files))
-        renames = wrong_names(node, seen.nics)
+        seen, differing, found = await asyncio.gather(
+            self._read_state(host, files), host.differing(files), slots.read_paths(node, host)
+        )
+        if differing and (missing := slots.missing_nics(node, found)):
+            raise RefusedError(host.name, f"{missing[0].what}; found {missing[0].seen}", advice=missing[0].advice)
+        renames = wrong_names(node, seen.nics) | slots.wrong_names(node, found)
         _refuse_taken(node, host, seen.nics, renames)
         if seen.stale:
-            await host.run(["rm", "-f", "--", *seen.stale], reason="these NICs are no longer pinned to a MAC address")
+            await host.run(["rm", "-f", "--", *seen.stale], reason="these NICs are no longer pinned")
         if not (differing or renames):
             return
         deadline = deadman.deadline(self.topology)
@@ -124,6 +129,8 @@ class Nics(Role):
             for node, result in zip(pinned, results, strict=True)
             for problem in _problems(node, parse_output(node.name, LINKS, by_mac, result.stdout))
         ]
+        by_path = [slots.problems(node, cluster.host(node)) for node in self.topology.nodes if node.paths]
+        named += [one for own in await asyncio.gather(*by_path) for one in own]
         return [*named, *(await lan.problems(cluster))]
 
 

@@ -11,7 +11,7 @@ from meshctl.contract.role import Problem
 from meshctl.services.network import nicnames as naming
 from meshctl.topology import Node, Plug, Port, Topology
 
-from . import overlaps
+from . import overlaps, shared_nics
 from .parse import HostFacts, Nic
 
 _BRIDGES = {"bridge", "openvswitch"}
@@ -20,7 +20,8 @@ _BRIDGES = {"bridge", "openvswitch"}
 def check(topology: Topology, node: Node, facts: HostFacts) -> Iterator[Problem]:
     """Yield the problems with a host's NICs and addresses."""
     configured, node = node.management, with_resolved_address(node, facts)
-    inside = list(_inside_mesh(topology, node, configured))
+    intended = configured == node.management and node.single_address
+    inside = [] if intended else list(_inside_mesh(topology, node, configured))
     yield from inside
     if facts.nics is None:
         yield Problem(
@@ -30,12 +31,15 @@ def check(topology: Topology, node: Node, facts: HostFacts) -> Iterator[Problem]
         return
     for port in node.ports:
         for plug in port.plugs:
+            if plug.nic in dict(node.paths):
+                continue  # The nics role finds this NIC by its path.
             renamed = [] if plug.mac else _renamed_nic_problems(node, plug.nic, facts)
             yield from renamed or _plug(node, port, plug, facts.nics)
     yield from _uplink(node, facts, facts.nics)
     if not inside:
         yield from _management(node, facts.nics)
     yield from _shared_uplink_problems(node, facts.nics)
+    yield from shared_nics.problems(topology, node, facts.nics)
     yield from _lost_address_problems(node, facts.nics, facts.ours)
     yield from overlaps.problems(topology, node, facts.nics, facts.ours | {node.management})
 
@@ -75,7 +79,7 @@ def _uplink(node: Node, facts: HostFacts, nics: Mapping[str, Nic]) -> Iterator[P
     if name and (mac := dict(node.pins).get(name)):
         if not any(mac in {nic.mac, nic.permanent} for nic in nics.values()):
             yield _wrong_mac_problem(node, name, mac, nics.get(name))
-    elif name and name not in nics:
+    elif name and name not in nics and name not in dict(node.paths):
         yield from _renamed_nic_problems(node, name, facts) or [_missing_nic_problem(node, name, nics, "the uplink")]
 
 
@@ -121,9 +125,8 @@ def _missing_nic_problem(node: Node, name: str, nics: Mapping[str, Nic], purpose
 
 def _management(node: Node, nics: Mapping[str, Nic]) -> Iterator[Problem]:
     owner = _nic_with_address(nics, node.management)
-    used = {nic: "a cable" for port in node.ports for nic in (port.nic, *(plug.nic for plug in port.plugs))}
-    if node.uplink_plug and node.uplink_nic and not node.lan_bridge:
-        used |= dict.fromkeys((node.uplink_plug, node.uplink_nic), "the uplink")
+    used = {nic: "a cable" for port in node.own_ports for nic in (port.nic, *(plug.nic for plug in port.plugs))}
+    used |= dict.fromkeys(_uplink_nics(node), "the uplink")
     if owner and owner in used:
         yield Problem(
             node.name, "the management address is on a NIC of the mesh", f"a separate NIC for {node.management}",
@@ -131,12 +134,18 @@ def _management(node: Node, nics: Mapping[str, Nic]) -> Iterator[Problem]:
             "Move the management address or the cable to a different NIC. Configuring this NIC would disconnect SSH.",
             final=True,
         )  # fmt: skip
-    elif owner and owner not in {node.management_nic, node.lan_bridge}:
+    elif owner and owner not in {node.management_nic, node.management_device}:
         yield Problem(
             node.name, "the management NIC has a different name", f"{node.management} on {node.management_nic}",
             f"{node.management} on {owner}", "ip -br addr", f"Set `management_nic: {owner}` for {node.name}.",
             final=True,
         )  # fmt: skip
+
+
+def _uplink_nics(node: Node) -> list[str]:
+    """Return the interfaces that belong to the uplink alone."""
+    shared = {node.management_nic, node.management_device}
+    return [nic for nic in (node.uplink_plug, node.uplink_nic) if nic and nic not in shared]
 
 
 def _shared_uplink_problems(node: Node, nics: Mapping[str, Nic]) -> Iterator[Problem]:
@@ -164,9 +173,9 @@ def _lost_address_problems(node: Node, nics: Mapping[str, Nic], ours: frozenset[
     wanted = [*(port.address for port in node.ports), *node.uplink_addresses]
     own = {node.management_address, node.loopback, node.loopback6, *(address.ip for address in wanted if address)}
     used = dict.fromkeys(
-        ["lo", *(nic for port in node.ports for nic in (port.nic, *(plug.nic for plug in port.plugs)))]
+        ["lo", *(nic for port in node.own_ports for nic in (port.nic, *(plug.nic for plug in port.plugs)))]
     )
-    used |= dict.fromkeys(nic for nic in (node.uplink_plug, node.uplink_nic) if nic and not node.lan_bridge)
+    used |= dict.fromkeys(_uplink_nics(node))
     found = [
         (name, address)
         for name in used
@@ -197,4 +206,7 @@ def _inside_mesh(topology: Topology, node: Node, configured: str) -> Iterator[Pr
 
 
 def _nic_with_address(nics: Mapping[str, Nic], address: str) -> str | None:
-    return next((nic.name for nic in nics.values() if address in nic.addresses), None)
+    """Return the interface with this address. Copies of it without a subnet, as on `lo`, are considered last."""
+    copies = {f"{address}/{length}" for length in (0, 32, 128)}
+    ordered = sorted(nics.values(), key=lambda nic: (not copies.isdisjoint(nic.subnets), nic.name == "lo"))
+    return next((nic.name for nic in ordered if address in nic.addresses), None)

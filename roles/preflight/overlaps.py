@@ -65,7 +65,8 @@ def notes(topology: Topology, node: Node, nics: Mapping[str, Nic]) -> Iterator[s
 
 
 def _non_mesh_nics(node: Node, nics: Mapping[str, Nic]) -> Iterator[Nic]:
-    ours = {nic for port in node.ports for nic in (port.nic, *(plug.nic for plug in port.plugs))} | {"lo"}
+    ours = {nic for port in node.own_ports for nic in (port.nic, *(plug.nic for plug in port.plugs))} | {"lo"}
+    ours |= {node.management_nic, node.management_device} if node.single_address else set()
     yield from (nic for nic in nics.values() if nic.name not in ours)
 
 

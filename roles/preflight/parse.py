@@ -34,6 +34,9 @@ class Nic:
     """The alternative names of the interface."""
     kind: str = ""
     """The type of a virtual interface, such as `bridge`, `bond` or `vlan`."""
+    mtu: int = 0
+    subnets: tuple[str, ...] = ()
+    """All addresses with their prefix lengths."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,6 +152,8 @@ def _nic(link: dict[str, Any]) -> Nic:
             for entry in link.get("addr_info", ())
             if entry.get("scope") == "global" and not entry.get("dynamic")
         ),
+        mtu=int(link.get("mtu", 0)),
+        subnets=tuple(f"{one['local']}/{one['prefixlen']}" for one in link.get("addr_info", ()) if "prefixlen" in one),
         permanent=link.get("permaddr", ""),
         altnames=tuple(link.get("altnames", ())),
         kind=str(link.get("linkinfo", {}).get("info_kind", "")),

@@ -73,7 +73,8 @@ class Wiring(Role):
         return [
             cable
             for cable in self.topology.cables
-            if not all(_has_neighbour(known, *ends) for ends in ((cable.a, cable.b), (cable.b, cable.a)))
+            if cable.strands
+            and not all(_has_neighbour(known, *ends) for ends in ((cable.a, cable.b), (cable.b, cable.a)))
         ]
 
 

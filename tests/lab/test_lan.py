@@ -13,6 +13,7 @@ import pytest
 from meshctl.lab.names import NETNS, lab_namespace, paths
 from meshctl.services.network import arp
 from tests.lab.conftest import ROOT, Lab, running_lab
+from tests.lab.in_lan import answers, container_in_lan
 from tests.lab.test_renderers import INSTALL, INTERFACES, NETPLAN, reboot
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -44,6 +45,7 @@ def settled(lab: Lab) -> None:
 def test_a_second_nic_in_the_lan() -> None:
     for lab in running_lab(f"home{os.getpid()}", topology=HOME):
         settled(lab)
+        assert answers(lab, container_in_lan(lab, "web"))
         for number, node in enumerate(HOSTS, 1):
             mac = lab.ssh(node, "cat /sys/class/net/eth0/address").strip()
             assert owners(lab, f"172.31.13.1{number}") == {mac}, "SSH must not depend on Open vSwitch"

@@ -62,8 +62,12 @@ def lines(found: "Examination", expected: "Prognosis", *, style: Style, columns:
         yield from hanging("    fix: ", f"{fix}`meshctl replace {found.topology.source} {name}`", columns)
     for name, reasons in expected.nodes.items():
         yield from _verdict(name, reasons, style, columns, _impact_text(found, name))
+    switched = {str(cable) for cable in found.topology.cables if cable.shared}
     for name, reasons in expected.cables.items():
-        yield from _verdict(f"cable {name}", reasons, style, columns, "")
+        if name not in switched:
+            yield from _verdict(f"cable {name}", reasons, style, columns, "")
+    if switched:
+        yield from _verdict("the switch", _switch_reasons(found), style, columns, "")
     for finding in (*found.findings, *merge_advisories(found.advisories)):
         yield ""
         title = style(f"note: {finding.issue}", "yellow") if finding.advisory else style(finding.issue, "red")
@@ -72,6 +76,15 @@ def lines(found: "Examination", expected: "Prognosis", *, style: Style, columns:
         yield f"  shown by: {one_line(finding.command)}".rstrip()
         yield from hanging("  fix:      ", finding.fix, columns)
     yield from _problem_lines(found, style, columns)
+
+
+def _switch_reasons(found: "Examination") -> list["Reason"]:
+    """Return the reasons why the shared switch must not fail."""
+    from meshctl.condition.margin import Reason
+    from meshctl.topology.connectivity import switch_failure
+
+    effect = switch_failure(found.topology, down=found.unreachable.keys(), dead=found.facts.dead_cables)
+    return [Reason("the mesh", f"{effect}; direct cables would prevent that")] if effect else []
 
 
 def _problem_lines(found: "Examination", style: Style, columns: int | None) -> Iterator[str]:
@@ -113,6 +126,7 @@ def as_json(found: "Examination", expected: "Prognosis") -> dict[str, Any]:
     """Return the JSON output of `doctor`, without the `schema` key."""
     from meshctl.condition.prognosis import problems
 
+    switched = any(cable.shared for cable in found.topology.cables)
     return {
         "cluster": found.topology.cluster,
         "state": found.state,
@@ -123,6 +137,7 @@ def as_json(found: "Examination", expected: "Prognosis") -> dict[str, Any]:
                 for name, reasons in expected.nodes.items()
             },
             "cables": {name: _margin_json(reasons) for name, reasons in expected.cables.items()},
+            **({"switch": _margin_json(_switch_reasons(found))} if switched else {}),
         },
         "unreachable": [{"host": name, "what": error.message} for name, error in found.unreachable.items()],
         "issues": [_issue(finding) for finding in found.findings],

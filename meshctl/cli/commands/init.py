@@ -61,6 +61,7 @@ if TYPE_CHECKING:
 @click.option("--uplink-parent", metavar="NIC", help="NIC that connects instances to the outside network (the uplink).")
 @click.option("--uplink-gateway", metavar="ADDR/LEN", help="Router of the uplink network.")
 @click.option("--uplink-range", metavar="FIRST-LAST", help="Addresses in the uplink network that OVN may use.")
+@click.option("--lan/--no-lan", default=None, help="Let new instances get their addresses from the LAN's router.")
 @click.option(
     "--loopbacks",
     metavar="PREFIX",

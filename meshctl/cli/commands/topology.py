@@ -40,7 +40,8 @@ def validate(options: Options, topology: Path) -> None:
     for warning in found:
         echo(warning.at(topology))
     disks = sum(len(node.osd_disks) for node in loaded.nodes)
-    counts = (counted(len(loaded.nodes), "host"), counted(len(loaded.cables), "cable"), counted(disks, "disk"))
+    cables = counted(sum(not cable.on_management for cable in loaded.cables), "cable")
+    counts = (counted(len(loaded.nodes), "host"), cables, counted(disks, "disk"))
     echo(f"{topology}: cluster {loaded.cluster}, {', '.join(counts)}; {_verdict(len(found))}")
     if options.verbose:
         echo(_addresses(loaded))

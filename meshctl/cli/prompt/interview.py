@@ -26,6 +26,7 @@ class Given:
     uplink_parent: str | None = None
     uplink_gateway: str | None = None
     uplink_range: str | None = None
+    lan: bool | None = None
     loopbacks: str | None = None
     links: str | None = None
     login: Mapping[str, Any] = field(default_factory=dict)
@@ -76,6 +77,7 @@ class _Interview:
         self._disks()
         self._cables()
         self._uplink()
+        self._lan()
         self._prefixes()
         return self._so_far
 
@@ -224,6 +226,16 @@ class _Interview:
     def _up(self, **answered: str) -> "Answers":
         uplink = self._so_far.uplink
         return replace(self._so_far, uplink=replace(uplink, **answered) if uplink else None)
+
+    def _lan(self) -> None:
+        from meshctl.discover.answers import faults
+
+        if self._given.lan is not None:
+            self._take("--lan", replace(self._so_far, in_lan=self._given.lan))
+        elif not faults(replace(self._so_far, in_lan=True)):
+            question = "Should new instances get their addresses from your router, like PCs in the LAN"
+            usual = "y" if self._so_far.shared or not self._so_far.uplink else "n"
+            self._ask(question, usual, lambda text: replace(self._so_far, in_lan=text in YES), _yes_or_no)
 
     def _prefixes(self) -> None:
         loopbacks, links = self._so_far.prefixes()

@@ -72,7 +72,9 @@ class Ruleset:
 async def probe_rulesets(topology: Topology, node: Node, host: Host) -> tuple[Ruleset, ...]:
     """Test a host's packet filter, and return the rulesets that drop mesh packets or could not be tested."""
     ends = [
-        f"{port.nic}={port.ip or 'fe80::1'}={port.peer_ip or 'fe80::2'}={topology.node(port.peer).loopback}"
+        f"{port.nic}={port.ip or node.loopback}={port.neighbour}={port.peer_loopback}"
+        if topology.has_ipv4
+        else f"{port.nic}=fe80::1=fe80::2={port.peer_loopback}"
         for port in node.ports
     ]
     if not ends:
@@ -194,9 +196,11 @@ def _forwarding_problem(node: Node, settings: Sequence[str]) -> Problem:
 
 def fix(node: Node, ruleset: Ruleset, chains: Sequence[str], *, passing: bool) -> str:
     """Return advice on how to allow mesh packets, suited to the program that manages the rules."""
-    nics = sorted({port.nic for port in node.ports})
+    nics = sorted({port.nic for port in node.own_ports})
+    # Opening the management NIC would let the whole LAN in, so the other hosts are allowed by their addresses.
+    sources = [str(one) for port in node.lan_ports for one in (port.peer_ip, port.peer_loopback)]
     if ruleset.owner == "firewalld":
-        adding = " ".join(f"--add-interface={nic}" for nic in nics)
+        adding = " ".join([*(f"--add-interface={nic}" for nic in nics), *(f"--add-source={one}" for one in sources)])
         if ruleset.at_boot:
             return f"`firewall-offline-cmd --zone=trusted {adding}`"
         return f"`firewall-cmd --permanent --zone=trusted {adding} && firewall-cmd --reload`"
@@ -204,9 +208,13 @@ def fix(node: Node, ruleset: Ruleset, chains: Sequence[str], *, passing: bool) -
     iptables = not chains or chains[0].startswith(("ip filter ", "ip6 filter "))
     if iptables and (line := _LINES.get((ruleset.owner, passing))):
         line = line.replace("iptables", "ip6tables") if six else line
-        return f"`{'; '.join(line.format(nic) for nic in nics)}`{_PERSISTENCE_ADVICE.get(ruleset.owner, '')}"
+        by_source = line.replace("in on", "from").replace(" -i ", " -s ")
+        commands = [*map(line.format, nics), *map(by_source.format, sources)]
+        return f"`{'; '.join(commands)}`{_PERSISTENCE_ADVICE.get(ruleset.owner, '')}"
     names = f"{{ {', '.join(nics)} }}"
     rule = f"iifname {names} oifname {names} accept" if passing else f"iifname {names} accept"
+    if sources:
+        rule = f"ip saddr {{ {', '.join([*sources, *(port.peer_ip for port in node.own_ports if port.ip)])} }} accept"
     chain = chains[0] if chains else f"inet filter {'forward' if passing else 'input'}"
     at_once = "Add " if ruleset.at_boot else f"Run `nft 'insert rule {chain} {rule}'` now. To make it permanent, add "
     file = ruleset.owner if ruleset.owner.startswith("/") else "/etc/nftables.conf"

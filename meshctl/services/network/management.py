@@ -31,4 +31,7 @@ def addresses(text: str) -> list[str]:
     ['fd00::1']
     """
     found = [entry for link in json.loads(text or "[]") for entry in link.get("addr_info", ())]
-    return sorted((entry["local"] for entry in found if entry.get("scope") == "global"), key=lambda one: ":" in one)
+    usable = [entry for entry in found if entry.get("scope") == "global" and not entry.get("deprecated")]
+    # A floating address is a /32, or a deprecated /128.
+    usable.sort(key=lambda entry: (":" in entry["local"], entry.get("prefixlen") == 32))  # noqa: PLR2004
+    return [entry["local"] for entry in usable]

@@ -25,7 +25,7 @@ def cable_prefix(topology: Topology) -> Iterator[Hit]:
     """
     at: list[dict[str, IPv4Interface]] = [{} for _ in topology.cables]
     for node in topology.nodes:
-        for port in node.ports:
+        for port in node.own_ports:
             if port.address:
                 at[port.cable][f"{node.name}:{port.nic}"] = port.address
     for i, ends in enumerate(at):
@@ -89,14 +89,17 @@ def management_in_mesh(topology: Topology) -> Iterator[Hit]:
 
     A management address inside a mesh prefix would be routed over the mesh as soon as OSPF starts, which would break
     the SSH session. Management addresses may be in the uplink network only if `uplink.bgp` is not set, because BGP
-    gives each host a second address in that network.
+    gives each host a second address in that network. The management addresses may also be the loopbacks themselves.
     """
+    single = all(node.single_address for node in topology.nodes)
     routers = topology.uplink is not None and topology.uplink.bgp is not None
     prefixes = [one for one in _prefixes(topology) if routers or one[0] != ("uplink", "gateway")]
     for node in topology.nodes:
         address = node.management_address
+        if node.single_address and node.lan_ports:
+            yield ("segment",), "on the management NIC, the loopbacks need their own prefix; change mesh.loopbacks"
         for _, name, prefix in prefixes:
-            if address and address in prefix:
+            if address and address in prefix and not (single and prefix == topology.loopbacks):
                 yield (
                     ("nodes", node.name, "address"),
                     f"the management address {node.management} lies in {name} {prefix}",
@@ -116,7 +119,7 @@ def duplicate_address(topology: Topology) -> Iterator[Hit]:
             value = {
                 "name": node.name.lower(),
                 "id": node.id,
-                "loopback": node.loopback if topology.links else node.name,
+                "loopback": node.loopback if topology.has_ipv4 else node.name,
                 "loopback6": node.loopback6 or node.name,
                 "address": node.management_address or node.management,
             }[key]
@@ -133,7 +136,7 @@ def loopback_outside(topology: Topology) -> Iterator[Hit]:
     would be advertised, but its traffic would be dropped.
     """
     for node in topology.nodes:
-        if topology.links and node.loopback not in topology.loopbacks:
+        if topology.has_ipv4 and node.loopback not in topology.loopbacks:
             yield ("nodes", node.name, "loopback"), f"{node.loopback} is not in mesh.loopbacks {topology.loopbacks}"
         if topology.loopbacks6 and node.loopback6 and node.loopback6 not in topology.loopbacks6:
             text = f"{node.loopback6} is not in mesh.loopbacks6 {topology.loopbacks6}"
@@ -169,13 +172,31 @@ def duplicate_mac(topology: Topology) -> Iterator[Hit]:
 
 @rule(Severity.WARNING)
 def kernel_name(topology: Topology) -> Iterator[Hit]:
-    """Check that the NICs listed in `macs` do not use names that the kernel assigns.
+    """Check that the NICs listed in `macs` or `paths` do not use names that the kernel assigns.
 
     At boot, the kernel assigns eth0, eth1 and so on while udev renames NICs. If the kernel has already given the name
     to a different NIC, the rename fails (see `Name=` in systemd.link(5)). Names such as lan1 cannot conflict.
     """
     for node in topology.nodes:
-        for nic, _ in node.pins:
+        for nic, _ in (*node.pins, *node.paths):
             if is_kernel_name(nic):
                 text = f"the kernel may assign the name {nic} to a different NIC at boot; use a name such as lan1"
-                yield ("nodes", node.name, "macs", nic), text
+                yield ("nodes", node.name, "macs" if nic in dict(node.pins) else "paths", nic), text
+
+
+@rule(Severity.ERROR)
+def nic_paths(topology: Topology) -> Iterator[Hit]:
+    """Check that each entry of `paths` names a separate NIC that is not pinned otherwise.
+
+    A NIC can have only one name. meshctl never renames the management NIC, because that would break the SSH session.
+    """
+    for node in topology.nodes:
+        seen: dict[str, str] = {}
+        for nic, path in node.paths:
+            where = ("nodes", node.name, "paths", nic)
+            if (other := seen.setdefault(path, nic)) != nic:
+                yield where, f"{path} is already the path of {other}; give each NIC its own path"
+            elif nic in dict(node.pins):
+                yield where, f"{nic} is also in `macs`; delete one of the two entries"
+            elif nic == node.management_nic:
+                yield where, f"{nic} is the management NIC, which keeps its name; delete this entry"

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from meshctl.topology.connectivity import parts, weak_points
+from meshctl.topology.connectivity import parts, switch_failure, weak_points
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Cable, Node, Topology
 from meshctl.topology.values import End
@@ -57,13 +57,20 @@ def reserved_nic(topology: Topology) -> Iterator[Hit]:
     """Check that no cable uses the management NIC or the uplink NIC.
 
     The management NIC carries the SSH session that configures the host, and the uplink NIC becomes part of an Open
-    vSwitch bridge. Neither NIC can also carry a mesh address.
+    vSwitch bridge. Neither NIC can be the end of a cable. A `segment` can use the management NIC.
     """
     for i, cable in enumerate(topology.cables):
         for end in dict.fromkeys((cable.a, cable.b, *(plug for _, plug in _plugs(cable)))):
             for kind, nics in _reserved(topology.node(end.node)).items():
-                if end.nic in nics:
-                    yield ("cables", i), f"{end} is the {kind} NIC of {end.node}; a cable can't use it"
+                if end.nic in nics and (cable.vlan or not cable.on_management):
+                    yield ("cables", i), f"{end} is the {kind} NIC of {end.node}; {_alternative(cable, kind, end.nic)}"
+
+
+def _alternative(cable: Cable, kind: str, nic: str) -> str:
+    if cable.shared:
+        return "give the segment the management NIC, a spare NIC, or a `vlan` of its own"
+    hint = f". To use that network for the cluster, write `segment: {{nic: {nic}}}`" if kind == "management" else ""
+    return f"a cable can't use it{hint}"
 
 
 def _reserved(node: Node) -> dict[str, set[str | None]]:
@@ -102,7 +109,8 @@ def disconnected(topology: Topology) -> Iterator[Hit]:
     separate = parts(topology)
     if len(separate) > 1:
         text = " | ".join(", ".join(sorted(part)) for part in separate)
-        yield ("cables",), f"no cable connects these groups of hosts: {text}"
+        advice = f"add cables, or connect them through the LAN: `segment: {{nic: {topology.nodes[0].management_nic}}}`"
+        yield ("cables",), f"no cable connects these groups of hosts: {text}; {advice}"
 
 
 @rule(Severity.WARNING)
@@ -127,6 +135,5 @@ def one_switch(topology: Topology) -> Iterator[Hit]:
     When the switch fails or reboots for an update, storage and databases stop on all hosts. To avoid this, connect the
     hosts with direct cables, in addition to the switch or instead of it.
     """
-    shared = {i for i, cable in enumerate(topology.cables) if cable.shared}
-    if shared and len(parts(topology, without_cables=shared)) > 1:
-        yield ("segment",), "if the switch fails, the hosts cannot reach each other"
+    if effect := switch_failure(topology):
+        yield ("segment",), f"if the switch fails, {effect}"

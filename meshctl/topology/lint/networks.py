@@ -15,7 +15,9 @@ NETWORKS: YamlPath = ("incus", "networks")
 
 _KEYS = {
     "ovn": {"uplink", "acls", "zone", "forwards", "load_balancers", "peers", "address", "address6", "nat", "nat6"},
-    "bridge": {"acls", "zone", "address", "address6", "nat", "nat6", "nic", "nodes"},
+    "bridge": {"acls", "zone", "address", "address6", "nat", "nat6", "nic", "nodes", "vlan", "range"},
+    "lan": {"nic", "nodes", "vlan", "bridge", "gateway", "gateway6"},
+    "macvlan": {"nic", "nodes", "vlan"},
     "physical": {"nic", "nodes", "vlan", "gateway", "range", "gateway6", "range6", "routes", "dns"},
 }
 _SECRETS = re.compile(r"peers\..*\.(key|password)")
@@ -31,11 +33,22 @@ def network_keys(topology: Topology) -> Iterator[Hit]:
     unsupported setting would silently have no effect.
     """
     for name, network in topology.incus.networks.items():
-        configured = network.model_fields_set - {"type", "config"}
+        configured = network.model_fields_set - {"type", "config", "default"}
         for key in sorted(configured - _KEYS[network.type]):
-            yield (*NETWORKS, name, key), f"a network of type {network.type} does not support {key}"
+            types = " or ".join(kind for kind, keys in _KEYS.items() if key in keys)
+            text = f"a network of type {network.type} does not support {key}; delete the key, or use the type {types}"
+            yield (*NETWORKS, name, key), text
+        if network.type == "bridge":
+            yield from _bridge_keys((*NETWORKS, name), network)
         if network.type == "physical" and not all(network.nic_of(node.name) for node in topology.nodes):
             yield (*NETWORKS, name), "a physical network needs a NIC on every host; set `nic` or `nodes`"
+
+
+def _bridge_keys(where: YamlPath, network: NetworkSection) -> Iterator[Hit]:
+    if network.vlan and not (network.nic or network.nodes):
+        yield (*where, "vlan"), "set `nic` to the interface that carries this VLAN"
+    if network.range and not (network.address and network.range.fits(network.address)):
+        yield (*where, "range"), "set `address`, and an ascending range in its subnet that excludes that address"
 
 
 @rule(Severity.ERROR)
@@ -45,14 +58,24 @@ def network_names(topology: Topology) -> Iterator[Hit]:
     Incus would reject an unknown reference only late in the bootstrap, after everything else has been set up.
     """
     incus = topology.incus
-    for key in ("uplink", "network"):
-        if (name := getattr(incus, key)) in incus.networks:
-            yield (*NETWORKS, name), f"the name {name} is already used by incus.{key}"
+    if (name := incus.network) in incus.networks:
+        advice = "delete that key, and set `default: true` here if new instances should use this network"
+        yield (*NETWORKS, name), f"the name {name} is already used by incus.network; {advice}"
+    if (name := incus.uplink) in incus.networks and (topology.uplink or not incus.networks[name].can_be_uplink):
+        yield (*NETWORKS, name), f"the name {name} is already used by incus.uplink; delete that key or change its value"
     ovn = {name for name, one in incus.networks.items() if one.type == "ovn"}
-    uplinks = {"none", *(incus.networks.keys() - ovn), *([incus.uplink] if topology.uplink else [])}
+    uplinks = {name for name, one in incus.networks.items() if one.can_be_uplink}
+    listed = incus.networks.get(incus.uplink)
+    if (
+        listed
+        and listed.type == "bridge"
+        and not (listed.range or listed.address6 or "ipv4.ovn.ranges" in listed.config)
+    ):
+        yield (*NETWORKS, incus.uplink), "this bridge is the uplink; set `address`, and a `range` for OVN's routers"
+    uplinks |= {"none", topology.uplink_network or "none"}
     for name, network in incus.networks.items():
         where = (*NETWORKS, name)
-        if network.type == "bridge" and len(name) > _LONGEST:
+        if network.type in {"bridge", "lan"} and len(name) > _LONGEST:
             yield where, f"the bridge name {name} is too long; an interface name has {_LONGEST} characters at most"
         yield from _unknown((*where, "acls"), "ACL", network.acls, incus.acls)
         yield from _unknown((*where, "zone"), "DNS zone", [network.zone] if network.zone else [], incus.zones)
@@ -84,7 +107,7 @@ def network_listen(topology: Topology) -> Iterator[Hit]:
         for key, listens in (("forwards", network.forwards), ("load_balancers", network.load_balancers)):
             for listen in listens:
                 where = (*NETWORKS, name, key, str(listen))
-                if network.uplink == "none" or not (network.uplink or uplink):
+                if network.uplink == "none" or not (network.uplink or topology.uplink_network):
                     yield where, f"{name} has no uplink, so it cannot listen on {listen}"
                 elif whose := owners.get(listen):
                     yield where, f"{listen} is the address of {whose}"
@@ -149,19 +172,26 @@ def network_mtu(topology: Topology) -> Iterator[Hit]:
 def network_nic(topology: Topology) -> Iterator[Hit]:
     """Check that the NIC of an Incus network is not used for any other purpose.
 
-    The NIC becomes part of a bridge and loses its addresses, which would break a mesh cable or the SSH session.
+    The NIC becomes part of a bridge and loses its addresses, which would break a mesh cable or the SSH session. Only
+    `lan` and `macvlan` networks can share the management NIC or the uplink.
     """
     for node in topology.nodes:
         taken = _nics(node)
+        shareable = {node.management_device, node.uplink_nic}
+        attached = {one.network: (one.parent, one.vlan) for one in node.attachments}
         for name, network in topology.incus.networks.items():
-            nic = network.nic_of(node.name)
-            own = f"{nic}.{network.vlan}" if network.vlan else nic
-            if nic and (other := taken.setdefault(own, f"the network {name}")) != f"the network {name}":
-                yield (*NETWORKS, name), f"{own} of {node.name} is used by {other}"
+            nic, vlan = attached.get(name, (network.nic_of(node.name), network.vlan))
+            own = f"{nic}.{vlan}" if vlan else nic
+            if not nic or (network.in_lan and own in shareable):
+                continue
+            if (other := taken.setdefault(own, f"the network {name}")) != f"the network {name}":
+                lan = own in {node.management_nic, node.uplink_plug, *shareable}
+                advice = "to put instances into that network, write `type: lan`" if lan else "use another NIC or `vlan`"
+                yield (*NETWORKS, name), f"{own} of {node.name} is used by {other}; {advice}"
 
 
 def _nics(node: Node) -> dict[str, str]:
-    cables = chain((port.nic for port in node.ports), (plug.nic for plug in node.plugs))
+    cables = chain((port.nic for port in node.own_ports), (plug.nic for plug in node.plugs))
     uplink = {nic: "the uplink" for nic in (node.uplink_nic, node.uplink_plug) if nic}
     return {**dict.fromkeys(cables, "a cable"), **uplink, node.management_nic: "the management network"}
 

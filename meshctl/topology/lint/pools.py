@@ -68,7 +68,10 @@ def pool_names(topology: Topology) -> Iterator[Hit]:
     incus = topology.incus
     for key in ("remote_pool", "local_pool"):
         if (name := getattr(incus, key)) in incus.storage:
-            yield (*STORAGE, name), f"the name {name} is already used by incus.{key}"
+            yield (
+                (*STORAGE, name),
+                f"the name {name} is already used by incus.{key}; delete that key or change its value",
+            )
     taken = {topology.ceph.pool: f"incus.remote_pool ({incus.remote_pool})"}
     for name, pool in incus.storage.items():
         if pool.ceph and (other := taken.setdefault(pool.ceph, name)) != name:

@@ -37,7 +37,7 @@ def project_uses(topology: Topology) -> Iterator[Hit]:
     """
     incus = topology.incus
     pools = {incus.remote_pool, incus.local_pool, *incus.storage}
-    outer = {name for name, resource in incus.networks.items() if resource.type != "ovn"}
+    outer = {name for name, resource in incus.networks.items() if resource.can_be_uplink}
     uplinks = outer | ({incus.uplink} if topology.uplink else set())
     known = {"pools": pools, "networks": {incus.network, *incus.networks}, "uplinks": uplinks}
     known["groups"] = {DEFAULT, *incus.groups}
@@ -271,7 +271,7 @@ def project_shares_network(topology: Topology) -> Iterator[Hit]:
     for name, project in incus.projects.items():
         for network in project.networks:
             others = [other for other, one in incus.projects.items() if other != name and network in one.networks]
-            others += [DEFAULT] if network == incus.network else []
+            others += [DEFAULT] if network in {incus.network, topology.default_network} else []
             section = incus.networks.get(network)
             if others and not (section and (section.acls or section.config.get("security.acls"))):
                 yield (*PROJECTS, name, "networks"), f"{network} has no ACL, and is shared with {', '.join(others)}"

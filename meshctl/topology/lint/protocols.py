@@ -81,8 +81,6 @@ def routing_options(topology: Topology) -> Iterator[Hit]:
         )
     if protocol == "ospf":
         return
-    if protocol == "static" and topology.loopbacks6:
-        yield ("mesh", "loopbacks6"), "static routes support only IPv4; use `routing: {protocol: ospf}`"
     if protocol == "openfabric" and topology.loopbacks6 and _own_bfd(topology):
         yield (
             ("bfd",),
@@ -113,15 +111,15 @@ def routing_options(topology: Topology) -> Iterator[Hit]:
 
 @rule(Severity.ERROR)
 def ipv6_only(topology: Topology) -> Iterator[Hit]:
-    """Check that an IPv6-only mesh uses OSPF and redistributes no IPv4 routes.
+    """Check that an IPv6-only mesh does not use OpenFabric and redistributes no IPv4 routes.
 
     OpenFabric cannot be used, because meshctl derives its system ids from IPv4 loopback addresses. OSPFv3 works without
     addresses on the cables. `ospf.redistribute` lists IPv4 prefixes, which an IPv6-only mesh does not route.
     """
-    if topology.links:
+    if topology.has_ipv4:
         return
     if topology.routing.protocol == "openfabric":
-        yield ("routing", "protocol"), "openfabric needs mesh.loopbacks and mesh.links; use ospf"
+        yield ("routing", "protocol"), "openfabric needs mesh.loopbacks; use ospf"
     if topology.ospf.redistribute:
         yield ("ospf", "redistribute"), "this mesh does not route IPv4; remove this key"
 
@@ -146,17 +144,17 @@ def static_full_mesh(topology: Topology) -> Iterator[Hit]:
 
 @rule(Severity.ERROR)
 def static_renderer(topology: Topology) -> Iterator[Hit]:
-    """Check that hosts use systemd-networkd if routing is static.
+    """Check that hosts use systemd-networkd or netplan if routing is static.
 
     meshctl writes the static routes to the systemd-networkd files that also contain the cable addresses. Other network
     configuration tools do not read these files.
     """
     if topology.routing.protocol == "static":
         for node in topology.nodes:
-            if node.renderer not in {"auto", "networkd"}:
+            if node.renderer not in {"auto", "networkd", "netplan"}:
                 yield (
                     ("nodes", node.name, "renderer"),
-                    f"static routing is not supported with {node.renderer}; use networkd, or switch to ospf",
+                    f"static routing is not supported with {node.renderer}; use networkd or netplan, or switch to ospf",
                 )
 
 

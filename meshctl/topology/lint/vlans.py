@@ -53,7 +53,7 @@ def shared_wire(topology: Topology) -> Iterator[Hit]:
     seen: dict[frozenset[End], int] = {}
     for i, cable in enumerate(topology.cables):
         wires = frozenset(end for strand in cable.strands for end in strand)
-        if seen.setdefault(wires, i) != i:
+        if wires and seen.setdefault(wires, i) != i:
             yield (
                 ("cables", i),
                 f"{cable} and {topology.cables[seen[wires]]} share one physical link and would fail together",
@@ -66,11 +66,15 @@ def uplink_reserved(topology: Topology) -> Iterator[Hit]:
 
     If the uplink is a plain NIC, Incus hands the NIC to OVN, and the host's address on that NIC stops working. If the
     uplink is a bridge, Incus only attaches a veth pair, and the address keeps working. Use an existing bridge, or set
-    `uplink.bridge` so that meshctl moves the NIC and its address to a new bridge. To use a VLAN on the management NIC,
-    such as `eth0.200`, create the VLAN in the host's own network configuration and enter its name in `uplink.nic`.
+    `uplink.bridge` so that meshctl moves the NIC and its address to a new bridge. A VLAN on the management NIC
+    (`uplink.vlan`) needs no bridge.
     """
     for node in topology.nodes:
-        if node.uplink_plug == node.management_nic and (why := _why_not_shareable(topology, node)):
+        tagged = {node.uplinked.tagged, node.uplinked.plug} if node.uplinked and node.uplinked.vlan else set()
+        if node.management_nic in tagged - {node.management_trunk}:
+            text = f"{node.management_nic} is the management VLAN of {node.name}"
+            yield ("uplink", "vlan"), f"{text}; use it as `nic` without `vlan`, or another VLAN of its parent"
+        if node.lan_bridge and (why := _why_not_shareable(topology, node)):
             yield ("uplink", "nic"), f"{node.uplink_plug} is the management NIC of {node.name}; {why}"
 
 
@@ -78,9 +82,7 @@ def _why_not_shareable(topology: Topology, node: Node) -> str:
     """Return the reason why the uplink cannot share the management NIC, with advice, or "" if sharing works."""
     uplink = node.uplinked
     if topology.uplink and topology.uplink.bgp:
-        return "`uplink.bgp` needs a separate NIC"
-    if uplink and uplink.vlan:
-        return f"create the VLAN {uplink.tagged} in the host's network configuration, and use it here without `vlan`"
+        return "`uplink.bgp` needs a separate NIC or `uplink.vlan`"
     if uplink and node.management_nic.startswith("wl"):
         return "a wireless NIC can't be in a bridge"
     if uplink is None and HARDWARE.fullmatch(node.management_nic):
@@ -97,7 +99,7 @@ def bridge_name(topology: Topology) -> Iterator[Hit]:
     """
     for node in topology.nodes:
         if node.uplinked and node.uplinked.bridge:
-            taken = {plug.nic for plug in node.plugs} | {port.nic for port in node.ports}
+            taken = {plug.nic for plug in node.plugs} | {port.nic for port in node.own_ports}
             if node.uplinked.bridge in taken | {node.management_nic, node.uplinked.plug, node.uplinked.tagged, "lo"}:
                 yield (
                     ("uplink", "bridge"),

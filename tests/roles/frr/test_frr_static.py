@@ -42,7 +42,7 @@ class StaticHost(FakeHost):
         self.frr = frr
         self.files.update(dict.fromkeys(_networks(node), next(iter(static.render(mesh, node).values()))))
         self.on("networkctl *", then=self.take)
-        self.on("sysctl -q -w *=1", then=lambda: self.set("1")).on("sysctl -q -w *=0", then=lambda: self.set("0"))
+        self.on("sysctl -q -w *=1", then=lambda: self.set("1")).on("sysctl -q -e -w *=0", then=lambda: self.set("0"))
         self.on(
             "systemctl show *",
             f"Id=frr.service\nActiveState={'active' if frr else 'inactive'}\nUnitFileState=enabled\n",

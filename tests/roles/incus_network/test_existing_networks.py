@@ -59,7 +59,7 @@ async def test_made_by_hand_it_stays_as_it_is(topology, hosts, incus):
     incus.networks["mine"] = {"name": "mine", "type": "ovn", "config": config, **one}
     incus.networks["lan"] = {"name": "lan", "type": "bridge", "config": {}, **one, "description": ""}
     incus.of_members["lan", "node1"] = {"bridge.external_interfaces": "eth5,eth6"}
-    incus.networks["fast"] = {"name": "fast", "type": "macvlan", "config": {}, **one}
+    incus.networks["fast"] = {"name": "fast", "type": "sriov", "config": {}, **one}
     forward = {"listen_address": "203.0.113.50", "config": {}, "description": ""}
     port = {"protocol": "tcp", "listen_port": "80", "target_address": "10.40.0.2", "target_port": "80"}
     backend = {"name": "www", "target_address": "10.40.0.2", "target_port": ""}
@@ -91,7 +91,7 @@ incus:
     no_key = "the topology has no key for it"
     assert omitted(found) == {
         "incus.networks.lan": "a network interface like enp1s0 (15 characters at most) expected; found 'eth5,eth6'",
-        "the network fast": "the topology does not support networks of type macvlan",
+        "the network fast": "the topology does not support networks of type sriov",
         "the description of the network mine": no_key,
         "bgp.peers.a.password of the network mine": (
             "it may contain a secret, which must not be written to the topology file"

@@ -166,7 +166,7 @@ def test_one_lan_for_hosts_and_instances() -> None:
 
 def test_a_host_whose_address_is_on_a_bridge() -> None:
     home = load(TOPOLOGIES / "home-lan.yaml")
-    nodes = tuple(replace(node, management_nic="br0", uplink_nic="br0") for node in home.nodes)
+    nodes = tuple(replace(node, management_nic="br0", uplink_nic="br0", uplinked=None) for node in home.nodes)
     host = asked(replace(home, nodes=nodes)).host("node1")
     assert (host.bridge, host.management_nic) == ("br0", "eth0")
     assert [nic.name for nic in host.nics if nic.bridge == "management"] == ["eth0"]

@@ -95,7 +95,12 @@ CASES = {
     "image-unencrypted": TRIANGLE + "incus: {images: {debian: {image: debian/13, server: 'http://192.0.2.9'}}}\n",
     "incus-config": TRIANGLE + "incus: {config: {core.https_address: ':8443'}}\n",
     "project-own-networks": tenant("shop: {pools: [remote], own_networks: {lan: {}}}"),
-    "network-names": TRIANGLE + "incus: {networks: {overlay: {address: 10.20.0.1/24}}}\n",
+    "network-names": TRIANGLE + "incus: {network: own, networks: {own: {address: 10.20.0.1/24}}}\n",
+    "nic-paths": TRIANGLE.replace("0.11,", "0.11, paths: {tb1: pci-1, tb2: pci-1},"),
+    "lan-network": TRIANGLE + "incus: {networks: {eth0: {type: lan}}}\n",
+    "default-network": TRIANGLE + "incus: {networks: {a: {default: true}, b: {default: true}}}\n",
+    "profile-nictype": TRIANGLE + "incus: {profiles: {a: {devices: {eth0: {type: nic, nictype: brdged}}}}}\n",
+    "profile-host-nic": TRIANGLE + "incus: {profiles: {a: {devices: {e: {type: nic, nictype: bridged, parent: b}}}}}\n",
     "network-keys": TRIANGLE + "incus: {networks: {lan: {type: bridge, gateway: 10.1.1.1/24}}}\n",
     "network-listen": TRIANGLE
     + "incus: {networks: {web: {address: 10.20.0.1/24, forwards: {203.0.113.150: 10.20.0.9}}}}\n",
@@ -158,7 +163,7 @@ CASES = {
         "- node2:eth1 <-> node3:eth2",
         "- node2:eth1 <-> node3:eth2\n  - {cable: 'node2:eth1 <-> node3:eth2', vlan: 5}",
     ),
-    "uplink-reserved": TRIANGLE.replace("nic: eth3", "nic: eth0\n  vlan: 200"),
+    "uplink-reserved": TRIANGLE.replace("nic: eth3", "nic: eth0"),
     "bridge-name": TRIANGLE.replace("nic: eth3", "nic: eth3\n  bridge: eth0"),
     "bond-name": bonded(cable="node1:lo <-> node2:bond0"),
     "bond-min-links": bonded(", min_links: 3"),
@@ -192,7 +197,7 @@ CASES = {
     "loopbacks6-kind": TRIANGLE.replace("mesh:", "mesh:\n  loopbacks6: fe80:0:0:7::/64"),
     "ipv6-only": ONLY_SIX + "routing: {protocol: openfabric}\n",
     "static-full-mesh": mesh(4, (1, 2), (2, 3), (3, 4), (4, 1)) + "routing: {protocol: static}\n",
-    "static-renderer": TRIANGLE.replace("mesh:", "mesh:\n  renderer: netplan") + "routing: {protocol: static}\n",
+    "static-renderer": TRIANGLE.replace("mesh:", "mesh:\n  renderer: ifupdown") + "routing: {protocol: static}\n",
     "static-is-blind": TRIANGLE + "routing: {protocol: static}\n",
     "disconnected": mesh(5, (1, 2), (2, 3), (4, 5)),
     "single-point": mesh(3, (1, 2), (2, 3)),
@@ -247,7 +252,6 @@ def test_nics_with_vlans(text: str, rule: str | None, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "rule"),
     [
-        ("nic: eth1", "nic: eth0", "reserved-nic"),
         ("nic: eth1", "nic: eth2", "reserved-nic"),
         ("segment:", "cables: ['node1:eth1 <-> node2:eth8']\nsegment:\n  prefix: 192.168.18.0/24", "port-twice"),
         ("nic: eth1", "nic: eth1\n  prefix: 203.0.113.0/25", "prefix-overlap"),
@@ -282,8 +286,8 @@ def test_routers_of_the_uplink(old: str, new: str, rule: str | None, tmp_path: P
     assert {finding.rule for finding in findings(UPLINK.replace(old, new), tmp_path)} == ({rule} if rule else set())
 
 
-HOME = (TOPOLOGIES / "home-lan.yaml").read_text()
-ONE_NIC = (TOPOLOGIES / "one-nic.yaml").read_text()
+HOME = (TOPOLOGIES / "home-lan.yaml").read_text().partition("\nincus:")[0]
+ONE_NIC = (TOPOLOGIES / "one-nic.yaml").read_text().partition("\nincus:")[0]
 BRIDGED = HOME.replace("disks:", "management_nic: br0, disks:").replace("nic: eth3", "nic: br0")
 
 
@@ -304,7 +308,11 @@ BRIDGED = HOME.replace("disks:", "management_nic: br0, disks:").replace("nic: et
             "uplink-reserved",
             "wireless",
         ),
-        (BRIDGED.replace("uplink:", "uplink:\n  vlan: 7"), "uplink-reserved", "create the VLAN br0.7 in"),
+        (
+            BRIDGED.replace("uplink:", "uplink:\n  vlan: 7").replace("br0", "br0.7"),
+            "uplink-reserved",
+            "management VLAN",
+        ),
         (
             HOME.replace("172.31.13.12,", "172.31.13.212,"),
             "uplink-addresses",
@@ -411,7 +419,6 @@ def test_the_reference_with_a_name_twice(tmp_path: Path) -> None:
         ("routing: {protocol: openfabric}\nospf: {redistribute: [10.100.0.0/24]}", "ospf.redistribute"),
         ("routing: {protocol: openfabric}\nospf: {hello: 700, dead: 2800}", "ospf.hello"),
         ("routing: {protocol: openfabric}\nbfd: {profile: fast}\nDUAL", "bfd"),
-        ("routing: {protocol: static}\nDUAL", "mesh.loopbacks6"),
     ],
 )
 def test_settings_that_the_protocol_has_not(sections: str, place: str, tmp_path: Path) -> None:

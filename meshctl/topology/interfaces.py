@@ -1,0 +1,26 @@
+"""Guess the type of a network interface from its name, for commands that do not contact the hosts."""
+
+import re
+
+from meshctl.topology.values import HARDWARE
+
+_KINDS = {"vlan": r"vlan.*|.*\.[0-9]+", "bond": "bond.*", "bridge": "(vm)?br.*"}
+
+
+def conventional_kind(name: str) -> str:
+    """Return "vlan", "bond" or "bridge" if such devices usually have this name, and otherwise "".
+
+    >>> [conventional_kind(name) for name in ("bond0.20", "bond-sw", "vmbr0", "eno1")]
+    ['vlan', 'bond', 'bridge', '']
+    """
+    return next((kind for kind, pattern in _KINDS.items() if re.fullmatch(pattern, name)), "")
+
+
+def may_be_bridge(name: str) -> bool:
+    """Return whether the name is not that of a physical NIC, a bond or a VLAN."""
+    return not HARDWARE.fullmatch(name) and conventional_kind(name) in {"", "bridge"}
+
+
+def vlan_parent(name: str) -> str:
+    """Return the parent of a VLAN with a name like `bond0.20`, or the name itself if it has another form."""
+    return name.rpartition(".")[0] or name

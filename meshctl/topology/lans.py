@@ -1,0 +1,37 @@
+"""The names and addresses that belong to networks of type `lan`."""
+
+import hashlib
+
+from meshctl.topology.model import Attachment, Node, Topology
+
+
+def lan_attachments(topology: Topology, node: Node) -> list[Attachment]:
+    """Return the connections of a host's `lan` networks. A witness has none."""
+    networks = topology.incus.networks
+    return [one for one in node.attachments if networks[one.network].type == "lan" and not node.witness]
+
+
+def patch_port(network: str) -> str:
+    """Return the name of the interface that connects a network's bridge to the LAN. It leaves room for a suffix.
+
+    >>> patch_port("home")
+    'mlan4ea14058'
+    """
+    return f"mlan{hashlib.sha256(network.encode()).hexdigest()[:8]}"
+
+
+def known_neighbours(topology: Topology, node: Node, attachment: Attachment) -> list[str]:
+    """Return addresses that answer ARP probes in a `lan` network: its router, or else the other hosts.
+
+    Linux answers such a probe for any of its IPv4 addresses on any interface, including the network's bridge.
+    """
+    network, uplink = topology.incus.networks[attachment.network], topology.uplink
+    if network.gateway or network.gateway6:
+        return [str(one.ip) for one in (network.gateway, network.gateway6) if one]
+    untagged = None if attachment.vlan else attachment.parent
+    if uplink and untagged == node.uplink_nic:
+        return [str(one.ip) for one in uplink.gateways]
+    others = [other for other in topology.nodes if other.name != node.name]
+    if untagged == node.management_device and all(other.management_address for other in others):
+        return [other.management for other in others]
+    return [str(other.loopback) for other in others if topology.has_ipv4 and not other.witness]
