@@ -32,13 +32,13 @@ async def _attached_interface(node: Node, host: Host, floating: Floating) -> str
     """Return the interface in the address's network. On a new host this is the NIC, because the bridge comes later."""
     argv = ["ip", f"-{floating.address.version}", "-j", "route", "show", "match", str(floating.address)]
     attached = parse_output(host.name, argv, parse.attached_networks, (await host.query(argv)).stdout)
-    for name in (files.interface(node), node.management_nic):
+    for name in (node.management_device, node.management_nic):
         network = attached.get(name)
         if network and floating.address not in {network.network_address, network.broadcast_address}:
             return name
     raise RefusedError(
         node.name,
-        f"the floating address {floating.address} is not a host address in the network of {files.interface(node)}",
+        f"the floating address {floating.address} is not a host address in the network of {node.management_device}",
         advice=f"{_CHOOSE} All hosts except a witness must be in that network.",
     )
 

@@ -46,18 +46,13 @@ def checks(topology: Topology, node: Node) -> list[Check]:
     return found
 
 
-def interface(node: Node) -> str:
-    """Return the interface that has the host's management address."""
-    return node.lan_bridge or node.management_nic
-
-
 def render(topology: Topology, floating: Floating, node: Node) -> Files:
     """Return the files of a host that may hold the address."""
     values = {
         "node": node,
         "floating": floating,
         "prefix": floating.prefix,
-        "interface": interface(node),
+        "interface": node.management_device,
         "checks": checks(topology, node),
         "groups": VRRP_GROUPS,
         "port": topology.incus.port,

@@ -78,7 +78,7 @@ def settings(topology: Topology, node: Node) -> tuple[Setting, ...]:
 
 def accept_ra_setting(node: Node) -> Setting:
     """Return the sysctl that accepts router advertisements on the management NIC even when forwarding is enabled."""
-    key = f"net/ipv6/conf/{node.lan_bridge or node.management_nic}/accept_ra"
+    key = f"net/ipv6/conf/{node.management_device}/accept_ra"
     return Setting(key, 2, "The way out by IPv6 comes from a router's advertisements.", only_from=1)
 
 
