@@ -59,6 +59,12 @@ class HostPlan:
     """The release with which the host was installed, as a key of `meshctl.lab.releases.RELEASES`."""
     image: str = ""
     """The directory of the host's image. It is empty in labs from older versions, where all hosts use one image."""
+    mesh_on_management: bool = False
+
+    @property
+    def tunnel_nics(self) -> tuple[str, ...]:
+        """The NICs on which tunnel packets from the other hosts arrive."""
+        return (*self.mesh, self.management_nic) if self.mesh_on_management else self.mesh
 
     def nic(self, name: str) -> NicPlan:
         """Return the NIC with the given name."""
@@ -323,9 +329,10 @@ def _host(topology: "Topology", node: "Node", address: str, nics: tuple[NicPlan,
         _management_nic(node),
         str(node.loopback),
         nics,
-        (*(p.nic for p in node.plugs), *([_management_nic(node)] if any(p.on_management for p in node.ports) else [])),
+        tuple(p.nic for p in node.plugs),
         disks,
         bridge=bridge,
+        mesh_on_management=any(port.on_management for port in node.ports),
     )
 
 

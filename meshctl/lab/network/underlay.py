@@ -50,7 +50,7 @@ class Underlay:
     def __init__(self, lab: LabPlan, host: HostPlan, run: Path) -> None:
         self._host = host
         self._loopback = host.loopback
-        self._others = [other.loopback for other in lab.hosts if other.mesh and other.name != host.name]
+        self._others = [other.loopback for other in lab.hosts if other.tunnel_nics and other.name != host.name]
         self._run = run
         self._namespace = host_namespace(lab.name, host.name)
         self._six = ":" in host.loopback
@@ -76,7 +76,7 @@ class Underlay:
         if not self._routed:
             await wait_until("Open vSwitch to accept the routes for its tunnels", _ROUTE_SECONDS, self._route)
             self._routed = True
-        macs = {self._host.nic(name).mac for name in self._host.mesh}
+        macs = {self._host.nic(name).mac for name in self._host.tunnel_nics}
         cables = {link["ifindex"]: name for name, link in links.items() if link.get("address") in macs}
         if set(cables) != self._cables:
             await self._redirect_tunnels(list(cables.values()))
