@@ -21,7 +21,7 @@ _PORT_GROUPS = ("--columns=name", "list", "Port_Group")
 
 def connection(topology: Topology, without: str = "") -> str:
     """Return the connection string for all northbound database servers, except the node named in `without`."""
-    addresses = [node.loopback for node in topology.nodes if node.name != without]
+    addresses = [node.loopback for node in topology.voters if node.name != without]
     return ",".join(f"ssl:{endpoint(address, topology.ovn.northbound_port)}" for address in addresses)
 
 

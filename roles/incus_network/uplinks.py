@@ -62,7 +62,7 @@ async def apply_edits(host: Host, cluster: Cluster) -> None:
         if one.kind == "physical" and before:
             await _readdress(host, one, before)
         elif any(old.config.get("network") == ISOLATED for old in before):
-            await _translate_all(host, one)
+            await _translate_all(cluster.host(cluster.topology.voters[0]), one)
 
 
 async def _translate_all(host: Host, one: Wanted) -> None:

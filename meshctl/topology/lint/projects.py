@@ -78,7 +78,8 @@ def project_groups(topology: Topology) -> Iterator[Hit]:
     for name, project in topology.incus.projects.items():
         if project.groups and groups.keys() >= set(project.groups):
             hosts = {host for group in project.groups for host in groups[group]}
-            if len(hosts) < min(2, len(topology.nodes)):
+            hosts &= {node.name for node in topology.instance_hosts}
+            if len(hosts) < min(2, len(topology.instance_hosts)):
                 yield (
                     (*PROJECTS, name, "groups"),
                     (
