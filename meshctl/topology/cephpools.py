@@ -2,11 +2,15 @@
 
 from dataclasses import dataclass, field
 
+from meshctl.topology.duties import has_witness
 from meshctl.topology.model import Topology
 from meshctl.topology.storage import CephPoolSection
 
 MOST_COPIES = 3
 """The maximum number of replicas, unless the topology configures more."""
+
+PAIRED_COPIES = 4
+"""The number of replicas of a pool that keeps two replicas on each of two hosts."""
 
 BUCKETS = "default.rgw.buckets.data"
 GATEWAY_METADATA_POOLS = (
@@ -110,6 +114,21 @@ def failure_domain_count(topology: Topology, pool: Pool) -> int:
     return sum(there) if pool.stated.failure_domain == "osd" else len(there)
 
 
+def can_pair(topology: Topology, pool: Pool) -> bool:
+    """Return whether the pool has exactly two hosts, and each can keep two replicas on different disks.
+
+    Disks with several OSDs do not qualify, because CRUSH could choose two OSDs of the same disk.
+    """
+    there = disks(topology, pool)
+    split = any(disk.osds > 1 for node in topology.nodes for disk in node.osd_disks)
+    return 2 * len(there) == PAIRED_COPIES and min(there) > 1 and pool.stated.failure_domain != "osd" and not split
+
+
+def is_paired(topology: Topology, pool: Pool) -> bool:
+    """Return whether the pool is created with two replicas on each of two hosts."""
+    return can_pair(topology, pool) and replicas(topology, pool) == PAIRED_COPIES
+
+
 def configured_replicas(topology: Topology, pool: Pool) -> int | None:
     """Return the pool's configured number of replicas, or None if meshctl chooses the number."""
     return pool.stated.replicas or topology.ceph.replicas
@@ -117,4 +136,6 @@ def configured_replicas(topology: Topology, pool: Pool) -> int | None:
 
 def replicas(topology: Topology, pool: Pool) -> int:
     """Return the number of replicas with which the pool is created."""
+    if has_witness(topology) and can_pair(topology, pool):
+        return configured_replicas(topology, pool) or PAIRED_COPIES
     return configured_replicas(topology, pool) or max(1, min(MOST_COPIES, failure_domain_count(topology, pool)))

@@ -99,7 +99,7 @@ class CephPoolSection(Section):
         ge=1,
         le=10,
         description="The number of replicas. Default: `ceph.replicas` if set, otherwise the number of failure "
-        "domains with suitable disks, up to 3.",
+        "domains with suitable disks, up to 3. Two hosts with a witness and two disks each get 4.",
     )
     min_size: int | None = Field(
         None,
@@ -128,7 +128,7 @@ class FilesystemPoolSection(CephPoolSection):
 
 
 class FilesystemSection(Section):
-    """A CephFS file system. Every host runs a metadata server."""
+    """A CephFS file system. Every voter except a witness runs a metadata server."""
 
     metadata: FilesystemPoolSection = Field(
         default_factory=FilesystemPoolSection,
@@ -201,7 +201,7 @@ class Ceph(Section):
         ge=1,
         le=10,
         description="The number of replicas. Default: 3, or the number of nodes with disks if the cluster is created "
-        "with fewer than three such nodes.",
+        "with fewer than three such nodes. Two such nodes with a witness and two disks each get 4.",
     )
     osd_memory_target: Annotated[int, Field(ge=939524096), SIZED] | None = Field(
         None,

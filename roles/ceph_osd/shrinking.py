@@ -1,5 +1,6 @@
 """Remove a disk permanently, after Ceph has copied its data to the remaining disks."""
 
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
@@ -68,6 +69,9 @@ def replica_blockers(rest: Topology, copies: Mapping[str, int], staying: Mapping
     for pool in cephpools.pools(rest):
         by_disk = pool.stated.failure_domain == "osd"
         places = min(cephpools.failure_domain_count(rest, pool), len(staying) if by_disk else len({*staying.values()}))
+        pairs = sum(count > 1 for count in Counter(staying.values()).values())
+        if cephpools.can_pair(rest, pool) and copies.get(pool.name) == 2 * pairs == cephpools.PAIRED_COPIES:
+            continue
         if places < copies.get(pool.name, 0):
             left = f"{places} {'disks' if by_disk else 'hosts'}"
             yield f"pool '{pool.name}' keeps {copies[pool.name]} copies, but only {left} would be left for them"

@@ -11,7 +11,7 @@ from meshctl.topology.cephpools import Pool, disks, pools, replicas
 from meshctl.topology.storage import ClassSection, DeviceClass
 
 from . import copies, settings
-from .parse import MARK, Device, Placement, PoolState, Rule
+from .parse import MARK, PAIRED, Device, Placement, PoolState, Rule
 
 MGR_POOL = ".mgr"
 """The name of the Ceph manager's pool, which meshctl creates in advance.
@@ -44,11 +44,13 @@ class Round(IntEnum):
     """The batches in which pool commands are sent to Ceph. Each batch is sent after the previous batch finishes."""
 
     RULES = 0
-    POOLS = 1
-    SETTINGS = 2
+    UNPAIRING = 1
+    """The batch that replaces the rule for two copies per host. With a lower `size`, it could use a single host."""
+    POOLS = 2
+    SETTINGS = 3
     """The batch for pool settings. It comes after `size` is set, because Ceph rejects a `min_size` above `size`."""
-    APPLICATIONS = 3
-    MARKS = 4
+    APPLICATIONS = 4
+    MARKS = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,9 +84,9 @@ def pool_changes(topology: Topology, pool: Pool, every: Sequence[Pool], seen: Po
         if pool.marked:
             mark = {"prefix": "osd pool application set", "pool": pool.name, "app": pool.application, "key": MARK}
             yield Change([(Round.MARKS, {**mark, "value": "topology"})])
-        others = [one for one in settings.differences(pool, current, seen.rules) if not one.moves]
+        others = [one for one in settings.differences(pool, current, wanted, seen.rules) if not one.moves]
     else:
-        others = list(settings.differences(pool, current, seen.rules))
+        others = list(settings.differences(pool, current, wanted, seen.rules))
     size, least = copies.resize_commands(pool.name, current, wanted)
     commands = [*((Round.POOLS, one) for one in size), *((Round.SETTINGS, one) for one in least)]
     if commands:
@@ -92,14 +94,15 @@ def pool_changes(topology: Topology, pool: Pool, every: Sequence[Pool], seen: Po
         yield Change(commands, text, pool, max(0, wanted.size - current.size))
     for one in others:
         text = str(one) if pool.name in seen.pools else ""
-        yield Change([(Round.SETTINGS, one.command)], text, pool, wanted.size if one.moves else 0)
+        batch = Round.UNPAIRING if current.paired and not wanted.paired else Round.SETTINGS
+        yield Change([(batch, one.command)], text, pool, wanted.size if one.moves else 0)
     for application in sorted(wanted.applications - current.applications):
         yield Change([(Round.APPLICATIONS, _enable_application(pool.name, application))])
 
 
 def rule_changes(missing: Sequence[Placement]) -> Iterator[Change]:
-    """Yield the changes that create the missing CRUSH rules."""
-    for one in missing:
+    """Yield the changes that create the missing CRUSH rules, except those that `pairing.py` creates."""
+    for one in (one for one in missing if one.domain != PAIRED):
         rule: Command = {"prefix": "osd crush rule create-replicated", "name": one.rule, "root": "default"}
         of_class = {"class": one.device_class} if one.device_class else {}
         yield Change([(Round.RULES, {**rule, "type": one.domain, **of_class})])
@@ -125,11 +128,11 @@ def wrong_affinities(
 
 
 def _creation(topology: Topology, pool: Pool, every: Sequence[Pool], rules: Mapping[str, Rule]) -> Command:
-    size = copies.wanted_pool(topology, pool, None).size
-    command: Command = {"prefix": "osd pool create", "pool": pool.name, "pool_type": "replicated", "size": size}
+    wanted = copies.wanted_pool(topology, pool, None)
+    command: Command = {"prefix": "osd pool create", "pool": pool.name, "pool_type": "replicated", "size": wanted.size}
     if pool.name.startswith("."):  # without this flag, Ceph reports success but creates no pool
         command = {**command, "yes_i_really_mean_it": True}
-    if placement := settings.placement(pool):
+    if placement := settings.placement(pool, None, wanted):
         command = {**command, "rule": settings.rule_name(placement, rules)}
     if pool.name == MGR_POOL:  # the same values as in MgrModule.create_mgr_pool
         return {**command, "pg_num": 1, "pg_num_min": 1, "pg_num_max": PG_NUM}

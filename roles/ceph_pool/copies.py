@@ -1,6 +1,7 @@
 """Decide how many copies of its data a pool keeps.
 
 meshctl increases the number automatically, but reduces it only if the topology explicitly sets a lower number.
+The exception is a pool with four copies on two hosts, which changes to three copies when a third host gets disks.
 """
 
 from collections.abc import Iterable, Mapping
@@ -8,10 +9,20 @@ from collections.abc import Iterable, Mapping
 from meshctl.errors import RefusedError
 from meshctl.services.ceph import Command
 from meshctl.topology import Topology
+from meshctl.topology.cephpools import (
+    MOST_COPIES,
+    PAIRED_COPIES,
+    can_pair,
+    configured_replicas,
+    failure_domain_count,
+    replicas,
+)
 from meshctl.topology.cephpools import Pool as ConfiguredPool
-from meshctl.topology.cephpools import configured_replicas, failure_domain_count, replicas
 
 from .parse import Pool
+
+_DEFAULT_RULE = 0
+"""The id of `replicated_rule`, with which Ceph creates pools."""
 
 
 def wanted_pool(topology: Topology, configured: ConfiguredPool, seen: Pool | None) -> Pool:
@@ -20,11 +31,32 @@ def wanted_pool(topology: Topology, configured: ConfiguredPool, seen: Pool | Non
     The operator may have raised `size` manually, so it is reduced only if the topology sets the number of copies. For
     the same reason, `min_size` is not reduced as long as `size` is unchanged.
     """
-    size = configured_replicas(topology, configured) or max(replicas(topology, configured), seen.size if seen else 0)
+    size = configured_replicas(topology, configured) or _default_size(topology, configured, seen)
     least = size - size // 2
     if seen and seen.size == size:
         least = max(least, min(seen.min_size, size))
-    return Pool(size, configured.stated.min_size or least, frozenset({configured.application}))
+        paired = seen.paired and failure_domain_count(topology, configured) < size
+        paired |= can_pair(topology, configured) and (configured.placed or seen.rule == _DEFAULT_RULE)
+    else:
+        paired = can_pair(topology, configured)
+    applications = frozenset({configured.application})
+    return Pool(size, configured.stated.min_size or least, applications, paired=paired and size == PAIRED_COPIES)
+
+
+def _default_size(topology: Topology, configured: ConfiguredPool, seen: Pool | None) -> int:
+    """Return the number of copies for a pool without `replicas`.
+
+    An existing pool never changes from two copies to four by itself, because its data might not fit.
+    """
+    if seen is None:
+        return replicas(topology, configured)
+    one_each = min(MOST_COPIES, failure_domain_count(topology, configured))
+    return one_each if seen.paired and one_each == MOST_COPIES else max(one_each, seen.size)
+
+
+def _places(topology: Topology, pool: ConfiguredPool) -> int:
+    """Return the largest number of copies that the topology's disks can hold."""
+    return PAIRED_COPIES if can_pair(topology, pool) else max(1, failure_domain_count(topology, pool))
 
 
 def refuse_fewer(host: str, topology: Topology, pools: Iterable[ConfiguredPool], seen: Mapping[str, Pool]) -> None:
@@ -37,7 +69,7 @@ def refuse_fewer(host: str, topology: Topology, pools: Iterable[ConfiguredPool],
         for pool in pools
         if pool.name in seen
         and not configured_replicas(topology, pool)
-        and seen[pool.name].size > max(1, failure_domain_count(topology, pool))
+        and _default_size(topology, pool, seen[pool.name]) > _places(topology, pool)
     ]
     if not affected:
         return

@@ -127,6 +127,8 @@ class _Importer:
 
     def _placement(self, name: str, current: parse.Pool) -> tuple[dict[str, Any], list[Omission]]:
         rule, placement = next((rule, one.placement) for rule, one in self.seen.rules.items() if one.id == current.rule)
+        if placement and current.paired:  # Four replicas on two hosts imply this rule.
+            placement = replace(placement, domain="host")
         if not placement or placement.domain not in _DOMAINS or placement.device_class not in {"", *_CLASSES}:
             why = (
                 f"the topology supports only device classes ({', '.join(_CLASSES)}) and the failure domains 'host' and "

@@ -9,6 +9,9 @@ from meshctl.services.parsing import parser
 MARK = "meshctl"
 """The key in a pool's application metadata which shows that meshctl created the pool from the topology."""
 
+PAIRED = "two_per_host"
+"""The failure domain of meshctl's CRUSH rule that keeps two copies on each host. It ends the rule's name."""
+
 _ERASURE = 3
 """The type of erasure-coded pools (pg_pool_t::TYPE_ERASURE)."""
 
@@ -29,6 +32,8 @@ class Pool:
     """Whether the pool is erasure-coded instead of replicated."""
     options: tuple[str, ...] = field(default=(), compare=False)
     """The names of additional pool options, such as `compression_mode`."""
+    paired: bool = field(default=False, compare=False)
+    """Whether the pool uses meshctl's CRUSH rule that keeps two copies on each host."""
 
     def __str__(self) -> str:
         return f"{self.size} copies, min_size {self.min_size}, for {', '.join(sorted(self.applications))}"
@@ -43,6 +48,8 @@ class Placement:
 
     def __str__(self) -> str:
         disks = f"disks of class {self.device_class}" if self.device_class else "all disks"
+        if self.domain == PAIRED:
+            return f"{disks}, two copies on each host"
         return disks if self.domain == "host" else f"{disks}, each copy on a different {self.domain}"
 
     @property
@@ -125,15 +132,21 @@ def min_sizes(note: str) -> dict[str, int]:
 @parser
 def rules(rule_dump: str) -> dict[str, Rule]:
     """Return every CRUSH rule by name, from `ceph osd crush rule dump`."""
-    return {rule["rule_name"]: Rule(rule["rule_id"], _placement(rule["steps"])) for rule in json.loads(rule_dump)}
+    return {
+        rule["rule_name"]: Rule(rule["rule_id"], _placement(rule["rule_name"], rule["steps"]))
+        for rule in json.loads(rule_dump)
+    }
 
 
-def _placement(steps: list[dict[str, str]]) -> Placement | None:
+def _placement(name: str, steps: list[dict[str, str]]) -> Placement | None:
     match steps:
         case [{"op": "take", "item_name": root}, {"op": chosen, "type": domain}, {"op": "emit"}]:
             top, _, device_class = root.partition("~")
             if top == "default" and chosen in {"chooseleaf_firstn", "choose_firstn"}:
                 return Placement(device_class, domain)
+        case [{"op": "take", "item_name": root}, {"type": "host"}, {"type": "osd"}, {"op": "emit"}]:
+            paired = Placement(root.partition("~")[2], PAIRED)
+            return paired if name == paired.rule else None
     return None
 
 

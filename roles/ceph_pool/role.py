@@ -17,9 +17,9 @@ from meshctl.host.base import Host
 from meshctl.services.ceph import INCUS_CAPS, Command, ask, survey, tell
 from meshctl.services.ceph.rebalance import Receivers, describe_estimate, link_rate
 from meshctl.topology import Node, Topology
-from meshctl.topology.cephpools import Pool, disks, pools
+from meshctl.topology.cephpools import Pool, disks, is_paired, pools
 
-from . import changes, copies, parse, settings, users
+from . import changes, copies, pairing, parse, settings, users
 from .changes import MGR_POOL, Change
 from .query import read_pools
 
@@ -40,6 +40,7 @@ class CephPoolRole(Role):
         first, *others = pools(topology)
         self._pools = (first, replace(first.beside(MGR_POOL), application="mgr"), *others)
         self._placed = any(pool.placed for pool in self._pools)
+        self._needs_rules = self._placed or any(is_paired(topology, pool) for pool in self._pools)
 
     def further_needs(self) -> frozenset[str]:
         """Return the OSD roles as additional dependencies if the topology uses device classes or failure domains."""
@@ -53,7 +54,7 @@ class CephPoolRole(Role):
         Raises RefusedError if a pool's number of copies would drop and the topology does not explicitly request that.
         """
         devices = bool(self.further_needs()) or any(old.ceph.classes for old in cluster.earlier)
-        seen = await read_pools(host, rules=self._placed, devices=devices)
+        seen = await read_pools(host, rules=self._needs_rules, devices=devices)
         copies.refuse_fewer(host.name, self.topology, self._pools, seen.pools)
         self._note_unnamed(cluster, seen)
         new = [pool for pool in self._pools[2:] if pool.name not in seen.pools]
@@ -64,7 +65,10 @@ class CephPoolRole(Role):
         ]
         if not updates:
             cluster.harmless()
-        rules = changes.rule_changes(self._missing_rules(host, seen))
+        missing = self._missing_rules(host, seen)
+        await pairing.create_rules(host, missing)
+        await self._prepare_existing_pools(host, cluster, seen)
+        rules = changes.rule_changes(missing)
         found = [*rules, *updates, *(change for pool in new for change in self._changes(pool, seen))]
         if found:
             await tell(host, *changes.rounds(found), reason=await self._reason(node, host, found))
@@ -107,8 +111,26 @@ class CephPoolRole(Role):
             advice = "Run bootstrap to apply the topology. For a different number of copies, set ceph.replicas."
             problems.append(Problem(host, what, f"{wanted}", f"{current}", command, advice))
         advice = "Run bootstrap to apply the topology. `meshctl plan` shows beforehand how much data will move."
-        others = settings.differences(pool, current, seen.rules)
+        others = settings.differences(pool, current, wanted, seen.rules)
         return [*problems, *(Problem(host, what, one.wanted, one.seen, command, advice) for one in others)]
+
+    def _placement(self, pool: Pool, seen: parse.PoolState) -> parse.Placement | None:
+        current = seen.pools.get(pool.name)
+        return settings.placement(pool, current, copies.wanted_pool(self.topology, pool, current))
+
+    async def _prepare_existing_pools(self, host: Host, cluster: Cluster, seen: parse.PoolState) -> None:
+        """Wait until pools can give up their second copy on each host, and name the pools that could have one."""
+        for pool in self._pools:
+            current = seen.pools.get(pool.name)
+            if current is None or copies.wanted_pool(self.topology, pool, current).paired:
+                continue
+            if current.paired:
+                await pairing.wait_for_osds(self.topology, host)
+            elif is_paired(self.topology, pool) and pool.name != MGR_POOL:
+                cluster.note(
+                    f"pool '{pool.name}' keeps one copy on each host. For two copies on each host, which need twice "
+                    "the space, set `ceph: {replicas: 4}`. To hide this note, set `ceph: {replicas: 2}`"
+                )
 
     def _note_unnamed(self, cluster: Cluster, seen: parse.PoolState) -> None:
         named = {pool.name for pool in self._pools}
@@ -120,7 +142,7 @@ class CephPoolRole(Role):
 
         Raises RefusedError if the name for a new rule is already taken, and HostError if no OSD has the device class.
         """
-        wanted = dict.fromkeys(placement for pool in self._pools if (placement := settings.placement(pool)))
+        wanted = dict.fromkeys(placement for pool in self._pools if (placement := self._placement(pool, seen)))
         missing = [one for one in wanted if all(rule.placement != one for rule in seen.rules.values())]
         classes = {osd.device_class for osd in seen.devices}
         for one in missing:
@@ -141,7 +163,7 @@ class CephPoolRole(Role):
         return missing
 
     async def _read_state(self, host: Host) -> parse.PoolState:
-        return await read_pools(host, rules=self._placed, devices=bool(self.further_needs()))
+        return await read_pools(host, rules=self._needs_rules, devices=bool(self.further_needs()))
 
     async def _reason(self, node: Node, host: Host, found: Sequence[Change]) -> str:
         """Describe the changes for the operator, each with the amount of data that Ceph will copy."""

@@ -7,7 +7,7 @@ from meshctl.services.ceph import Command
 from meshctl.services.ceph.rebalance import amount
 from meshctl.topology.cephpools import Pool as ConfiguredPool
 
-from .parse import Placement, Pool, Rule
+from .parse import PAIRED, Placement, Pool, Rule
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,9 +24,11 @@ class Difference:
         return f"pool '{self.pool}' gets {self.wanted} instead of {self.seen}"
 
 
-def placement(configured: ConfiguredPool) -> Placement | None:
-    """Return the configured device class and failure domain of a pool, or None if the topology sets neither."""
-    if not configured.placed:
+def placement(configured: ConfiguredPool, seen: Pool | None, wanted: Pool) -> Placement | None:
+    """Return the device class and failure domain that a pool should have, or None if it can keep any CRUSH rule."""
+    if wanted.paired:
+        return Placement(configured.stated.device_class or "", PAIRED)
+    if not (configured.placed or (seen and seen.paired)):
         return None
     return Placement(configured.stated.device_class or "", configured.stated.failure_domain or "host")
 
@@ -36,11 +38,13 @@ def rule_name(wanted: Placement, rules: Mapping[str, Rule]) -> str:
     return next((name for name, rule in rules.items() if rule.placement == wanted), wanted.rule)
 
 
-def differences(configured: ConfiguredPool, seen: Pool, rules: Mapping[str, Rule]) -> Iterator[Difference]:
+def differences(
+    configured: ConfiguredPool, seen: Pool, target: Pool, rules: Mapping[str, Rule]
+) -> Iterator[Difference]:
     """Yield the pool's settings that differ from the topology."""
     name, settings = configured.name, configured.stated
     current = next((rule.placement for rule in rules.values() if rule.id == seen.rule), None)
-    if (wanted := placement(configured)) and current != wanted:
+    if (wanted := placement(configured, seen, target)) and current != wanted:
         command = _set(name, "crush_rule", rule_name(wanted, rules))
         yield Difference(name, f"{wanted}", f"{current or 'a custom CRUSH rule'}", command, moves=True)
     if settings.bulk is not None and settings.bulk != seen.bulk:

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from meshctl.topology.cephpools import disks, failure_domain_count, pools, replicas
+from meshctl.topology.cephpools import disks, failure_domain_count, is_paired, pools, replicas
+from meshctl.topology.duties import full_hosts
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
 
@@ -41,7 +42,7 @@ def copies_without_place(topology: Topology) -> Iterator[Hit]:
     """
     for pool in (pool for pool in pools(topology) if pool.where):
         size, there = replicas(topology, pool), failure_domain_count(topology, pool)
-        if pool.placed and size > there:
+        if pool.placed and size > there and not is_paired(topology, pool):
             domain = "disks" if pool.stated.failure_domain == "osd" else "hosts with disks"
             of_class = f" of class {pool.stated.device_class}" if pool.stated.device_class else ""
             yield pool.where, f"{size} copies need as many {domain}{of_class}, but the topology has only {there}"
@@ -66,9 +67,9 @@ def mixed_pools(topology: Topology) -> Iterator[Hit]:
 def filesystem_servers(topology: Topology) -> Iterator[Hit]:
     """Check that there are no more CephFS file systems than hosts.
 
-    Each file system needs its own metadata server, and each host runs only one.
+    Each file system needs its own metadata server, and each host runs only one. A witness runs none.
     """
-    count, hosts = len(topology.ceph.filesystems), len(topology.nodes)
+    count, hosts = len(topology.ceph.filesystems), len(full_hosts(topology))
     if count > hosts:
         yield ("ceph", "filesystems"), f"{count} file systems need as many hosts, but the topology has only {hosts}"
 
