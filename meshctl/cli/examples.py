@@ -24,6 +24,7 @@ SUMMARIES = {
     "one-port": "Three mini PCs whose only port carries everything",
     "thunderbolt": "Three mini PCs in a Thunderbolt ring",
     "rented": "Three rented servers with one NIC and a provider's VLAN",
+    "witness": "Two servers and a small third machine that only votes",
     "homelab-single": "One host that can grow to three",
     "dual": "Three hosts with two cables per pair",
     "bonded": "Three hosts with two bonded cables per pair",

@@ -41,7 +41,7 @@ class Reason:
     """A reason why the cluster cannot tolerate the failure of a host or cable."""
 
     about: str
-    """The affected component: a quorum, "Ceph's data", "the mesh", "memory", "the uplink" or an unresponsive layer."""
+    """The affected component: a quorum, "Ceph's data", "the mesh", "memory", "instances", "the uplink" or a layer."""
     text: str
 
     def __str__(self) -> str:
@@ -76,6 +76,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
         *(reason for quorum in facts.quorums if (reason := _quorum(quorum, gone))),
         *_placement(facts.placement, gone),
         *_links(facts, gone, frozenset()),
+        *_instance_hosts(facts, gone),
         *(Reason("memory", text) for lacks in facts.lacks if (text := lacks(gone))),
         *(
             [Reason("the uplink", "no other host is connected to it")]
@@ -111,6 +112,17 @@ def _quorum(quorum: Quorum, gone: Collection[str]) -> Reason | None:
         return None
     text = f"{len(left)} of {len(quorum.voters)} voters would be left, {quorum.needed} are needed"
     return Reason(quorum.name, text)
+
+
+def _instance_hosts(facts: Facts, gone: frozenset[str]) -> Iterator[Reason]:
+    """Yield a reason if only hosts that run no instances would be left.
+
+    A topology with a single host for instances accepts that they stop with it, so maintenance stays possible there.
+    """
+    able = {node.name for node in facts.topology.instance_hosts}
+    left = facts.up - gone
+    if len(able) > 1 and able & gone and left and not able & left:
+        yield Reason("instances", "no host that runs instances would be left")
 
 
 def _placement(groups: Collection[PlacementGroup], gone: Collection[str]) -> Iterator[Reason]:

@@ -34,7 +34,7 @@ async def margin_change(cluster: Cluster) -> tuple[str, str] | None:
     found, totals = await asyncio.gather(read_inventory(cluster.leader), cluster.each(_memory))
     for removed in (node.name for node in old.nodes if node.name not in found.members):
         old = old.without(removed)
-    before, after = (margin(one, _healthy_inventory(one, found, totals)) for one in (old, cluster.topology))
+    before, after = (margin(one, _healthy_inventory(one, found, totals, old)) for one in (old, cluster.topology))
     return None if before == after else (before, after)
 
 
@@ -44,33 +44,37 @@ async def _memory(_node: Node, host: Host) -> int:
     )
 
 
-def _healthy_inventory(topology: Topology, found: Inventory, totals: dict[str, int]) -> Inventory:
+def _healthy_inventory(topology: Topology, found: Inventory, totals: dict[str, int], old: Topology) -> Inventory:
     """Return the memory inventory as it would be if all hosts of the topology were in service.
 
     Each host gets the memory reservation that the topology configures.
     """
     members = {}
+    opened = {one.name for one in topology.instance_hosts} - {one.name for one in old.instance_hosts}
     for node in topology.nodes:
         member = found.members.get(node.name, Member(node.name))
         known = member.capacity or Capacity(totals.get(node.name, 0), 0)
         capacity = replace(known, reserved=reservation(topology, node).of(known.total))
-        members[node.name] = replace(member, online=True, in_service=True, capacity=capacity)
+        scheduler = "all" if node.name in opened else member.scheduler if node.runs_instances else "manual"
+        members[node.name] = replace(member, scheduler=scheduler, online=True, in_service=True, capacity=capacity)
     return replace(found, members=members)
 
 
 def margin(topology: Topology, found: Inventory) -> str:
     """Describe how many host and cable failures the cluster tolerates, and any memory shortage after a host failure."""
     names = frozenset(node.name for node in topology.nodes)
-    facts = Facts(topology, names, quorums=(Quorum("the voters", names, names),))
+    voters = frozenset(node.name for node in topology.voters)
+    facts = Facts(topology, names, quorums=(Quorum("the voters", voters, voters),))
     missing = max(placement.shortfall(found, [name]).missing for name in names)
     hosts = 0
     while hosts < _spare_copies(topology) and not any(
         may_fail(facts, *some) or placement.shortfall(found, some).missing for some in combinations(names, hosts + 1)
     ):
         hosts += 1
-    cables = sum(not cable_may_fail(facts, index) for index in range(len(topology.cables)))
+    direct = [index for index, cable in enumerate(topology.cables) if not cable.shared]
+    cables = sum(not cable_may_fail(facts, index) for index in direct)
     parts = [{0: "no host may fail", 1: "any one host may fail"}.get(hosts, f"any {hosts} hosts may fail")]
-    parts += [f"{cables} of {len(topology.cables)} cables may fail"] if topology.cables else []
+    parts += [f"{cables} of {len(direct)} cables may fail"] if direct else []
     parts += [f"up to {shown(missing)} of memory is missing when a host is lost"] if missing else []
     return ", ".join(parts)
 
@@ -83,5 +87,7 @@ def _spare_copies(topology: Topology) -> int:
     spare = []
     for pool in cephpools.pools(topology):
         size = cephpools.replicas(topology, pool)
-        spare.append(0 if pool.stated.failure_domain == "osd" else size - (pool.stated.min_size or size - size // 2))
+        copies = size - (pool.stated.min_size or size - size // 2)
+        per_host = 2 if cephpools.is_paired(topology, pool) else 1
+        spare.append(0 if pool.stated.failure_domain == "osd" else copies // per_host)
     return min(spare)

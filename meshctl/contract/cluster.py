@@ -1,7 +1,7 @@
 """A role's view of the cluster: the topology, the hosts and the operator's state directory."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
@@ -73,8 +73,10 @@ class Cluster:
         disks = (*(disk.path for disk in node.osd_disks), *self.topology.pool_disks(node.name))
         return tuple(disk for disk in disks if (node.name, disk) in self.wipe)
 
-    async def each(self, ask: Callable[[Node, Host], Awaitable[T]]) -> dict[str, T]:
-        """Call `ask` for all hosts concurrently and return the results by node name, in topology order.
+    async def each(
+        self, ask: Callable[[Node, Host], Awaitable[T]], nodes: Sequence[Node] | None = None
+    ) -> dict[str, T]:
+        """Call `ask` concurrently for `nodes` or all hosts, and return the results by node name, in the same order.
 
         All calls are awaited, so that one error does not hide others. A single error is raised unchanged, and several
         errors are raised as a HostsError.
@@ -88,7 +90,7 @@ class Cluster:
             except MeshctlError as error:
                 errors[node.name] = error
 
-        nodes = self.topology.nodes
+        nodes = self.topology.nodes if nodes is None else nodes
         await asyncio.gather(*(query_node(node) for node in nodes))
         if found := [errors[node.name] for node in nodes if node.name in errors]:
             raise found[0] if len(found) == 1 else HostsError(found)

@@ -119,8 +119,8 @@ class Maintenance(Ability):
 
 
 def any_other_host(node: Node, cluster: Cluster) -> Host:
-    """Return the host of any node other than `node`, or raise RefusedError if there is none."""
-    for other in cluster.topology.nodes:
+    """Return the host of a node other than `node`, preferably a voter, or raise RefusedError if there is none."""
+    for other in (*cluster.topology.voters, *cluster.topology.nodes):
         if other.name != node.name:
             return cluster.host(other)
     raise RefusedError(node.name, "this is the only host in the cluster", advice="No other host can take over.")

@@ -105,12 +105,19 @@ def _survivor(cluster: Cluster) -> Node:
     here = [node for node in cluster.topology.nodes if node.name in cluster.hosts]
     if len(cluster.topology.nodes) == 1:
         raise RefusedError(here[0].name, "this is the only host of its cluster", advice="There is no quorum to lose.")
+    if not any(node.voter and not node.witness for node in here):
+        raise RefusedError(
+            here[0].name,
+            "no voter with data is reachable: a witness has no disks, and only voters have the cluster's databases",
+            advice="Start one of the other voters, if necessary with its disks in a different machine. Otherwise, "
+            "build a new cluster and run `meshctl restore-backup`.",
+        )
     if len(here) != 1:
         raise RefusedError(
             here[0].name,
             f"{', '.join(node.name for node in here)} are reachable, but a recovery needs exactly one survivor",
             advice="If most hosts are up, the quorum returns once their daemons run. Check with `meshctl status`. "
-            "If two of five or more hosts survived, see docs/how-to/recover.md.",
+            "If several hosts survived without a majority of the voters, see docs/how-to/recover.md.",
         )
     return here[0]
 

@@ -99,13 +99,16 @@ async def survey(roles: Sequence[Role], cluster: Cluster, new: Distribution) -> 
 
 
 def pending_hosts(nodes: Sequence[Node], outlooks: Outlooks, new: Distribution) -> list[Node]:
-    """Return the hosts that still need the upgrade. A host that is partly upgraded comes first."""
+    """Return the hosts that still need the upgrade. A host that is partly upgraded comes first.
+
+    Voters come last, because an old northd must keep running on one of them until the last host is drained.
+    """
     pending = [
         node
         for node in nodes
         if outlooks[node.name].standing.begun or outlooks[node.name].standing.codename != new.codename
     ]
-    return sorted(pending, key=lambda node: not outlooks[node.name].standing.begun)
+    return sorted(pending, key=lambda node: (not outlooks[node.name].standing.begun, node.voter))
 
 
 def _mixed_versions_action(roles: Sequence[Role], *, last: bool) -> OnHost:

@@ -30,7 +30,9 @@ from meshctl.operations.evacuate import evacuation
 from meshctl.operations.maintenance import PATIENCE
 from meshctl.operations.membership import host_resources, remove_member_steps
 from meshctl.operations.operation import Operation, Part, Parts, Session
-from meshctl.topology import Node
+from meshctl.services.voters import FEWEST
+from meshctl.topology import Node, Topology
+from meshctl.topology.duties import has_non_voters
 
 ADVICE = (
     "Fix any health problems first (meshctl doctor). If fewer hosts than replicas would remain, add a host first, or "
@@ -64,6 +66,8 @@ class RemoveHost(Operation):
         name = self.node.name
         advice = f"delete {name} and its cables from the topology file, or bootstrap will add the host again"
         advice += "; then run bootstrap to update the hosts' systemd timers" if cluster.topology.timers else ""
+        if self.node.voter and has_non_voters(cluster.topology):
+            advice += f"; replace {name} in `voters` with another host, and run bootstrap"
         return replace(report, notes=(*report.notes, *([advice] if report.ok else [])))
 
     def parts(
@@ -89,6 +93,7 @@ class RemoveHost(Operation):
         away = None if serves else self.missing or HostError(self.node.name, "the host was already removed")
 
         async def refuse(node: Node, _host: Host, cluster: Cluster) -> None:
+            refuse_needed_host(cluster.topology, node, running=serves)
             if reasons := await blockers(roles, node, cluster, {node.name: away} if away else {}):
                 raise RefusedError(
                     node.name,
@@ -107,6 +112,23 @@ class RemoveHost(Operation):
     def as_json(self) -> dict[str, Any]:
         """Return the node, its resources and its stale cluster entries for the JSON report."""
         return {"node": self.node.name, "held": dict(self.held), "forgotten": dict(self.stale)}
+
+
+def refuse_needed_host(topology: Topology, node: Node, *, running: bool) -> None:
+    """Raise RefusedError if another host must first take over the node's instances or its vote.
+
+    A voter that is down can be removed, because the voters can only be changed while all hosts are up.
+    """
+    rest = topology.without(node.name)
+    if rest.nodes and not rest.instance_hosts:
+        advice = "Let another host run instances first, or use meshctl replace."
+        raise RefusedError(node.name, "this is the only host that runs instances", advice=advice)
+    if running and node.voter and has_non_voters(rest) and len(rest.voters) < FEWEST <= len(rest.nodes):
+        names = ", ".join(one.name for one in sorted(rest.nodes, key=lambda one: not one.voter)[:FEWEST])
+        edit = f"Write `voters: [{names}]` in {topology.source}"
+        edit += f", give {node.name} `instances: false` instead of `witness: true`" if node.witness else ""
+        advice = f"{edit}, and run bootstrap. Then remove the host."
+        raise RefusedError(node.name, "fewer than three voters would remain", advice=advice)
 
 
 def leave_steps(roles: Sequence[Role], node: Node) -> list[Step]:

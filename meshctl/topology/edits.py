@@ -73,7 +73,8 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
         "segment", "To move from the management NIC to cables, add the cables in one run and delete it in the next."
     )
     | _applied("cables mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups")
-    | _applied("reboot backup renewal smoke secrets packages certify timeouts voters floating ntp")
+    | _applied("reboot backup renewal smoke secrets packages certify timeouts floating ntp")
+    | _applied("voters", "Each run must keep one current voter, and cannot reduce the voters to fewer than three.")
     | {"uplink": Edit(deleted=Effect.REFUSED, remark=_ISOLATED)},
     "AclSection": _applied("ingress egress"),
     "BackupTimer": _applied("every window rclone_config keep volumes without")
@@ -154,7 +155,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _refused("id loopback", _REJOIN)
     | _applied("loopback6", "The edit is refused in an IPv6-only mesh.")
     | _applied("uplink_nic", _NIC)
-    | _applied("witness instances", "Move the host's instances to other hosts first.")
+    | _applied("witness instances", "Move the host's instances away first. For a witness, also use `disk remove`.")
     | _applied("segment_nic macs paths renderer"),
     "OidcSection": _applied("issuer client audience claim"),
     "Ospf": _applied("area hello dead retransmit authentication redistribute"),

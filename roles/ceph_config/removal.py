@@ -26,6 +26,10 @@ async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
     del cluster
     if not await present(host, MESHCTL_DIRECTORY):
         return []
+    if not node.voter:
+        return [f"Ceph's configuration and keys on {node.name}"]
+    if node.witness:
+        return [f"Ceph monitor {node.name}, with its keys"]
     return [f"Ceph monitor and manager {node.name}, with their keys"]
 
 

@@ -19,7 +19,9 @@ from meshctl.services.ceph import ASK, CONF
 from meshctl.services.ceph.fsid import fsid
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
+from meshctl.services.voters import refuse_unsafe_change
 from meshctl.topology import Node, Topology, endpoint
+from meshctl.topology.duties import has_non_voters
 
 from . import parse
 from .identity import HostIdentity, Identity, entities, identify
@@ -30,6 +32,7 @@ BOOTSTRAP_OSD = "/var/lib/ceph/bootstrap-osd/ceph.keyring"
 FOUNDING = "/var/lib/ceph/meshctl"
 FOUNDING_KEYRING = f"{FOUNDING}/founding.keyring"
 FOUNDING_MONMAP = f"{FOUNDING}/founding.monmap"
+JOINING_MONMAP = f"{FOUNDING}/joining.monmap"
 SHIMS = "/usr/local/lib/meshctl/ceph-mgr"
 MODULES = "/usr/share/ceph/mgr"
 MGR_DROPIN = "/etc/systemd/system/ceph-mgr@.service.d/50-meshctl.conf"
@@ -98,6 +101,7 @@ class CephConfigRole(Role):
         super().__init__(topology)
         self._identity: Identity | None = None
         self._first_monmap = asyncio.Lock()
+        self._current_monmap = b""
 
     def render(self, node: Node) -> Files:
         """Return the role's files as they would be written on Debian 13, except for files that contain secrets."""
@@ -107,19 +111,25 @@ class CephConfigRole(Role):
     async def prepare(self, cluster: Cluster) -> None:
         """Read the cluster's identity from the hosts, or generate a new identity.
 
-        Raises RefusedError if the hosts belong to different clusters, or to a cluster that meshctl did not create.
+        Raises RefusedError if the hosts belong to different clusters, or to a cluster that meshctl did not create. An
+        unsafe change of `voters` is also refused.
         """
         found = await cluster.each(_read_identity)
         self._identity = identify(self.topology, found)
+        monitors = {name for name, one in found.items() if "mon." in one.live}
+        refuse_unsafe_change(self.topology, monitors)
+        joining = {node.name for node in self.topology.voters} - monitors
+        if monitors and joining and any(map(has_non_voters, (self.topology, *cluster.earlier))):
+            self._current_monmap = await _read_monmap(cluster.hosts[min(monitors)])
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Write the files, then create the monitor's store if it is missing.
+        """Write the files, then create a voter's monitor store if it is missing.
 
         Raises RefusedError if the store's directory is neither empty nor a complete store.
         """
         identity = self._require_identity()
         seen = await _read_state(node, host)
-        if seen.store == "partial":
+        if node.voter and seen.store == "partial":
             raise RefusedError(
                 host.name,
                 f"{_store(node)} is neither empty nor a complete monitor store",
@@ -140,16 +150,16 @@ class CephConfigRole(Role):
             )
         if (MGR_DROPIN in written or seen.stale_units) and await _stale_units(node, host):
             await host.run(["systemctl", "daemon-reload"], reason="the manager's unit file changed")
-        if seen.store != "complete":
+        if node.voter and seen.store != "complete":
             await self._create_store(node, host)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check that every host has a complete monitor store and belongs to the same cluster."""
+        """Check that every voter has a complete monitor store, and that every host belongs to the same cluster."""
         states = await cluster.each(_read_store_and_fsid)
         fsids = {conf for _, conf in states.values()}
         problems = []
         for name, (store, conf) in states.items():
-            if store != "complete":
+            if store != "complete" and self.topology.node(name).voter:
                 what = "the monitor has no store"
                 advice = "Run bootstrap again to create the store. The monitor then fetches the map from its peers."
                 problems.append(Problem(name, what, "a complete store", store, "ls /var/lib/ceph/mon", advice))
@@ -186,7 +196,9 @@ class CephConfigRole(Role):
 
     def _conf(self, node: Node, fsid: str) -> str:
         template = environment(__package__).get_template("ceph.conf.j2")
-        return template.render(node=node, nodes=self.topology.nodes, fsid=fsid, timers=slow_hosts.timers(self.topology))
+        return template.render(
+            node=node, nodes=self.topology.voters, fsid=fsid, timers=slow_hosts.timers(self.topology)
+        )
 
     def _keyring(self, identity: Identity, *wanted: str) -> str:
         return parse.render_keyring({entity: identity.keys[entity] for entity in wanted}, entities(self.topology))
@@ -194,7 +206,10 @@ class CephConfigRole(Role):
     async def _create_store(self, node: Node, host: Host) -> None:
         monmap = await self._monmap(host)
         await host.put({FOUNDING_MONMAP: File(monmap, 0o600, "ceph", "ceph")})
-        argv = ["sh", "-c", _MKFS, "sh", node.name, _store(node), FOUNDING_KEYRING, FOUNDING_MONMAP]
+        if self._current_monmap:
+            await host.put({JOINING_MONMAP: File(self._current_monmap, 0o600, "ceph", "ceph")})
+        path = JOINING_MONMAP if self._current_monmap else FOUNDING_MONMAP
+        argv = ["sh", "-c", _MKFS, "sh", node.name, _store(node), FOUNDING_KEYRING, path]
         await host.run(argv, reason="the monitor has no store")
 
     async def _monmap(self, host: Host) -> bytes:
@@ -218,7 +233,7 @@ class CephConfigRole(Role):
 
     def _monmap_options(self, fsid: str, release: str) -> list[str]:
         options = ["--create", "--fsid", fsid, "--enable-all-features", "--set-min-mon-release", release]
-        for node in self.topology.nodes:
+        for node in self.topology.voters:
             options += ["--addv", node.name, f"[v2:{endpoint(node.loopback, 3300)}]"]
         return options
 
@@ -237,7 +252,7 @@ def _secret(content: str) -> File:
 
 def _programs(topology: Topology, *, workarounds: bool) -> dict[str, File]:
     env = environment(__package__)
-    monitors = [(node.name, node.loopback, 3300) for node in topology.nodes]
+    monitors = [(node.name, node.loopback, 3300) for node in topology.voters]
     files = {ASK: text(env.get_template("ceph-ask.j2").render(conf=CONF, monitors=monitors), mode=0o755)}
     if workarounds:
         files[MGR_DROPIN] = text(env.get_template("mgr.conf.j2").render(shims=SHIMS))
@@ -260,6 +275,15 @@ async def _read_identity(node: Node, host: Host) -> HostIdentity:
         founding=_keys(host, FOUNDING_KEYRING, founding),
         monmap=base64.b64decode(encoded.stdout),
     )
+
+
+async def _read_monmap(host: Host) -> bytes:
+    """Return the current monmap, or b"" if the monitors have no quorum.
+
+    After a change of `voters`, the hosts in the initial monmap may no longer run monitors.
+    """
+    script = 'ceph --connect-timeout "$1" mon getmap -o /dev/stdout | base64 -w0'
+    return base64.b64decode((await host.query(["sh", "-c", script, "sh", host.patience(10)])).stdout)
 
 
 def _keys(host: Host, path: str, content: str | None) -> Mapping[str, str]:

@@ -7,28 +7,46 @@ from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services.ceph import FS_DUMP, OSD_DUMP, Command, survey, tell
+from meshctl.services.systemd.removal import stop
+from meshctl.services.systemd.units import units
 from meshctl.services.together import together
 from meshctl.topology import Node
 from meshctl.topology.cephpools import filesystem_pools
+from meshctl.topology.duties import manager_hosts
 
 from . import parse
 from .servers import run_server, service
 
 
 class CephFsRole(Role):
-    """The role that runs a metadata server on every host if the topology configures file systems."""
+    """The role that runs the metadata servers if the topology configures file systems."""
 
     name: ClassVar[str] = "ceph_fs"
-    summary: ClassVar[str] = "CephFS, with a metadata server on every host"
+    summary: ClassVar[str] = "CephFS, with active and standby metadata servers"
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_pool", "ceph_osd"})
     poll: ClassVar[float] = 0.2
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Start the metadata server. On the first host, also create the file systems."""
+        """Start or stop the metadata server. On the first host, also create the file systems."""
         if not self.topology.ceph.filesystems:
             return
         first = node == self.topology.nodes[0]
-        await together(run_server(node, host), *([self._create_filesystems(host)] if first else []))
+        converge = run_server if node in manager_hosts(self.topology) else self._stop_server
+        await together(converge(node, host), *([self._create_filesystems(host)] if first else []))
+
+    async def _stop_server(self, node: Node, host: Host) -> None:
+        """Stop a metadata server that the host should no longer have, once all configured servers run."""
+        unit = (await units(host, service(node), files=False))[service(node)]
+        if not (unit.runs or unit.enabled):
+            return
+
+        async def missing() -> str:
+            (dump,) = await survey(host, FS_DUMP)
+            running = dump.read(parse.servers).hosts
+            return ", ".join(one.name for one in manager_hosts(self.topology) if one.name not in running)
+
+        await host.until("the other metadata servers", missing, timeout=self.gate_timeout())
+        await stop(host, unit.name, reason="other hosts run the metadata servers")
 
     async def _create_filesystems(self, host: Host) -> None:
         """Create the missing file systems. Raise RefusedError if an existing file system uses different pools."""
@@ -54,7 +72,7 @@ class CephFsRole(Role):
             await tell(host, settings, reason="the snapshot setting differs from the topology")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check that each file system has an active metadata server, and that all other hosts run a standby."""
+        """Check that each file system has an active metadata server, and that the other servers are on standby."""
         wanted, leader = self.topology.ceph.filesystems, cluster.leader
         if not wanted:
             return []
@@ -90,7 +108,7 @@ class CephFsRole(Role):
                 "ceph fs status",
                 f"journalctl -u {service(node)}",
             )
-            for node in self.topology.nodes
+            for node in manager_hosts(self.topology)
             if node.name not in seen.hosts
         ]
         return problems

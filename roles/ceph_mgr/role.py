@@ -10,12 +10,13 @@ from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services.ceph import HEALTH, MGR_STAT, keep_running, survey
 from meshctl.topology import Node
+from meshctl.topology.duties import manager_hosts
 
 from . import parse
 
 
 class CephMgrRole(Role):
-    """The role that runs a Ceph manager on the first host."""
+    """The role that starts the first Ceph manager."""
 
     name: ClassVar[str] = "ceph_mgr"
     summary: ClassVar[str] = "an active Ceph manager with all its modules"
@@ -24,8 +25,9 @@ class CephMgrRole(Role):
     poll: ClassVar[float] = 0.1
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Start the manager."""
-        await keep_running(host, f"ceph-mgr@{node.name}.service", "ceph-mgr.target", "ceph.target")
+        """Start the manager on the first host that runs one."""
+        first = manager_hosts(self.topology)[0]
+        await keep_running(cluster.host(first), f"ceph-mgr@{first.name}.service", "ceph-mgr.target", "ceph.target")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that a manager is active on some host, and that none of its modules has failed."""
@@ -34,7 +36,7 @@ class CephMgrRole(Role):
         mgr = stat.read(parse.mgr_stat)
         if not mgr.available:
             seen = f"{mgr.active} is loading its modules" if mgr.active else "none"
-            advice = f"journalctl -u ceph-mgr@{mgr.active or leader.name}"
+            advice = f"journalctl -u ceph-mgr@{mgr.active or manager_hosts(self.topology)[0].name}"
             return [Problem(leader.name, "no manager is active", "an active manager", seen, "ceph mgr stat", advice)]
         advice = "Run ceph health detail to list the modules, and check the manager's journal for the cause."
         return [

@@ -63,10 +63,10 @@ async def host_files(node: Node, host: Host, cluster: Cluster) -> AsyncIterator[
 async def copy_store(cluster: Cluster) -> AsyncIterator[Piece]:
     """Stop one monitor cleanly, copy its store, and let the monitor rejoin the quorum.
 
-    The monitor on the last host in the topology is used. Raises RefusedError if stopping it would break the quorum. If
+    The monitor on the last voter in the topology is used. Raises RefusedError if stopping it would break the quorum. If
     meshctl is killed during the copy, a watchdog on the host restarts the monitor.
     """
-    node = cluster.topology.nodes[-1]
+    node = cluster.topology.voters[-1]
     host = cluster.host(node)
     if reasons := await maintenance.blockers(node, cluster):
         raise RefusedError(node.name, f"the monitor cannot be stopped to copy its store: {'; '.join(reasons)}")

@@ -23,6 +23,8 @@ ELECTION = 60.0
 
 async def blockers(node: Node, cluster: Cluster) -> list[str]:
     """Return the reason if `ceph mon ok-to-stop` reports that stopping the node's monitor is unsafe."""
+    if not node.voter:
+        return []
     (answer,) = await ask(any_other_host(node, cluster), {"prefix": "mon ok-to-stop", "ids": [node.name]}, ok=None)
     return (
         []
@@ -43,7 +45,7 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
     if node.name in await _quorum(node, host):
         argv = ["ceph", "daemon", f"mon.{node.name}", "quorum", "exit"]
         await host.run(argv, reason="the other monitors must elect a leader before this monitor stops")
-    other = next(other for other in cluster.topology.nodes if other.name != node.name)
+    other = next(other for other in cluster.topology.voters if other.name != node.name)
 
     async def election_pending() -> str:
         quorum = await _quorum(other, cluster.host(other))
@@ -60,6 +62,8 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
 async def restore(node: Node, host: Host, cluster: Cluster, *, by_itself: float = JOIN_TIMEOUT) -> None:
     """Start the monitor and wait until it is in the quorum."""
     del cluster
+    if not node.voter:
+        return
     service = _service(node)
     await start(host, await units(host, service), service)
 

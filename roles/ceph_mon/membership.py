@@ -19,7 +19,7 @@ async def stale_members(node: Node, host: Host, cluster: Cluster) -> list[str]:
 
     A leftover monitor is still in the monmap, but the node's current machine has no monitor store.
     """
-    known, _ = await _monitors(any_other_host(node, cluster))
+    known, _ = await read_monitors(any_other_host(node, cluster))
     return [f"Ceph monitor {node.name}"] if node.name in known and not await _has_store(node, host) else []
 
 
@@ -30,7 +30,7 @@ async def remove_member(node: Node, host: Host, cluster: Cluster) -> None:
     other = any_other_host(node, cluster)
 
     async def alive() -> str:
-        _, quorum = await _monitors(other)
+        _, quorum = await read_monitors(other)
         return "the monitor is still in the quorum" if node.name in quorum else ""
 
     try:
@@ -41,10 +41,11 @@ async def remove_member(node: Node, host: Host, cluster: Cluster) -> None:
             f"this node's monitor is running, but not on the machine at {node.management}",
             advice="Switch the old host off first. To remove a running host, use meshctl remove.",
         ) from None
-    await other.until("the monitors' quorum", despite_errors(lambda: _remove(node, other)), timeout=FAILURE_DETECTION)
+    removed = despite_errors(lambda: remove_from_monmap(node, other, f"removing {node.name} from the cluster"))
+    await other.until("the monitors' quorum", removed, timeout=FAILURE_DETECTION)
 
 
-async def _remove(node: Node, other: Host) -> str:
+async def remove_from_monmap(node: Node, other: Host, reason: str) -> str:
     """Remove the node's monitor from the monmap, and report whether the removal is complete.
 
     Returns "" once the monitor is removed and all remaining monitors are in quorum. Until then, returns a description
@@ -52,14 +53,15 @@ async def _remove(node: Node, other: Host) -> str:
 
     Success is checked in the monmap, because `mon rm` starts an election and can time out even if it succeeded.
     """
-    known, quorum = await _monitors(other)
+    known, quorum = await read_monitors(other)
     if node.name in known:
-        await tell(other, [{"prefix": "mon rm", "name": node.name}], reason=f"removing {node.name} from the cluster")
-        known, quorum = await _monitors(other)
+        await tell(other, [{"prefix": "mon rm", "name": node.name}], reason=reason)
+        known, quorum = await read_monitors(other)
     return "" if node.name not in known and quorum == known else f"in quorum: {', '.join(sorted(quorum))}"
 
 
-async def _monitors(host: Host) -> tuple[frozenset[str], frozenset[str]]:
+async def read_monitors(host: Host) -> tuple[frozenset[str], frozenset[str]]:
+    """Query the names of the monitors in the monmap and of those in the quorum."""
     (answer,) = await ask(host, _QUORUM)
     return answer.read(monitors)
 

@@ -1,4 +1,4 @@
-"""Start a monitor on every host, wait for a quorum, and apply the settings that later roles rely on."""
+"""Start a monitor on every voter, wait for a quorum, and apply the settings that later roles rely on."""
 
 import asyncio
 import errno
@@ -26,36 +26,44 @@ from meshctl.services.ceph import (
     tell,
 )
 from meshctl.services.systemd.units import Unit, UnitFailure, units
-from meshctl.topology import Node, endpoint
+from meshctl.topology import Node, Topology, endpoint
 
-from . import parse, silence
+from . import demotion, parse, silence
 from .settings import FOUNDING, permanent_changes, reset_deleted_settings
 
 _DUPLICATE_UNIT = "ceph-mon.service"
 
 
 class CephMonRole(Role):
-    """The role that runs one Ceph monitor per host."""
+    """The role that runs one Ceph monitor per voter."""
 
     name: ClassVar[str] = "ceph_mon"
-    summary: ClassVar[str] = "a Ceph monitor on every host, all in quorum"
+    summary: ClassVar[str] = "a Ceph monitor on every voter, all in quorum"
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_config", "frr", "firewall"})
     poll: ClassVar[float] = 0.1
     patience: ClassVar[float] = 10
-    """The maximum time in seconds that the first host waits for the other monitors before it starts its own."""
+    """The maximum time in seconds that the first voter waits for the other monitors before it starts its own."""
     quorum_timeout: ClassVar[float] = 60
     """The timeout in seconds for the monitors to form a quorum."""
 
-    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Start the host's monitor. On the first host, also wait for the quorum and apply the cluster's settings.
+    def __init__(self, topology: Topology) -> None:
+        super().__init__(topology)
+        self._one_demotion = asyncio.Lock()
 
-        The monitor on the topology's first host has rank 0, so it wins the election. It is started after the other
+    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        """Start or remove the host's monitor. On the first voter, also wait for the quorum and apply the settings.
+
+        The monitor on the topology's first voter has rank 0, so it wins the election. It is started after the other
         monitors, because a monitor that is not listening yet would miss its election proposal. The election would then
         last until its timeout of 5 s.
         """
-        first, service = node == self.topology.nodes[0], f"ceph-mon@{node.name}.service"
+        first, service = node == self.topology.voters[0], f"ceph-mon@{node.name}.service"
         seen = await units(host, _DUPLICATE_UNIT, service, "ceph-mon.target", "ceph.target", files=False)
         await _stop_duplicate_unit(host, seen.pop(_DUPLICATE_UNIT))
+        if not node.voter:
+            async with self._one_demotion:
+                await demotion.remove_monitor(node, host, cluster)
+            return
         if first and not seen[service].runs:
             await self._wait_for_peers(cluster)
         await start(host, seen, service)
@@ -79,9 +87,9 @@ class CephMonRole(Role):
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every monitor reports a quorum of exactly the configured monitors, each at its v2 address."""
-        statuses = await cluster.each(_status_or_failure)
+        statuses = await cluster.each(_status_or_failure, self.topology.voters)
         return [
-            problem for node in self.topology.nodes for problem in self._monitor_problems(node, statuses[node.name])
+            problem for node in self.topology.voters for problem in self._monitor_problems(node, statuses[node.name])
         ]
 
     def _monitor_problems(self, node: Node, status: parse.MonStatus | UnitFailure) -> list[Problem]:
@@ -89,13 +97,13 @@ class CephMonRole(Role):
         if isinstance(status, UnitFailure):
             return [silence.problem(node, status, str(self.topology.source))]
         problems = []
-        names = {n.name for n in self.topology.nodes}
+        names = {n.name for n in self.topology.voters}
         if missing := names - status.quorum:
             what = f"not in quorum: {', '.join(sorted(missing))}"
             seen = f"{status.state}, quorum {', '.join(sorted(status.quorum)) or 'none'}"
             advice = "Run journalctl -u ceph-mon@NODE on each missing host. Also check the clocks and the FRR routes."
             problems.append(Problem(node.name, what, "all monitors in quorum", seen, command, advice))
-        wanted = {n.name: (f"v2:{endpoint(n.loopback, 3300)}",) for n in self.topology.nodes}
+        wanted = {n.name: (f"v2:{endpoint(n.loopback, 3300)}",) for n in self.topology.voters}
         for name in sorted(status.monmap.keys() | wanted.keys()):
             expected, seen = (", ".join(addresses.get(name, ())) or "none" for addresses in (wanted, status.monmap))
             if expected != seen and not (missing and name in missing and seen == "none"):
@@ -112,6 +120,8 @@ class CephMonRole(Role):
         """
         if expected in seen:
             return f"`ceph mon set-addrs {name} '[{expected}]'`"
+        if expected == "none" and any(node.name == name for node in self.topology.nodes):
+            return f"{name} is not in `voters`. Run `meshctl bootstrap {self.topology.source}` to remove its monitor."
         if expected == "none":
             return (
                 f"Put {name} back into the topology. To remove the host, "
@@ -132,7 +142,7 @@ class CephMonRole(Role):
         try:
             await host.until(what, lacking, timeout=self.quorum_timeout, every=0.1)
         except WaitError as error:
-            statuses = await cluster.each(_status_or_failure)
+            statuses = await cluster.each(_status_or_failure, self.topology.voters)
             seen = "\n".join(
                 f"{name}: {status if isinstance(status, UnitFailure) else status.state}"
                 for name, status in statuses.items()
@@ -151,7 +161,7 @@ class CephMonRole(Role):
 
         async def silent() -> str:
             statuses = await asyncio.gather(
-                *(_read_status(node, cluster.host(node)) for node in self.topology.nodes[1:])
+                *(_read_status(node, cluster.host(node)) for node in self.topology.voters[1:])
             )
             return "; ".join(status for status in statuses if isinstance(status, str))
 

@@ -19,15 +19,16 @@ NAME = "Ceph's monitors"
 
 async def condition(cluster: Cluster) -> Condition:
     """Return the condition of the monitors, from each monitor's status and the free space for its store."""
-    space_checks = cluster.each(lambda node, host: answer_or_error(_check_space(node, host)))
+    voters = cluster.topology.voters
+    space_checks = cluster.each(lambda node, host: answer_or_error(_check_space(node, host)), voters)
     answers, low_space = await asyncio.gather(
-        cluster.each(lambda node, host: answer_or_error(_read_status(node, host))), space_checks
+        cluster.each(lambda node, host: answer_or_error(_read_status(node, host)), voters), space_checks
     )
     statuses, silent = split(answers)
     if not statuses:
         return no_answer(silent)
     problems = [problem for some in low_space.values() if not isinstance(some, HostError) for problem in some]
-    quiet = [node for node in cluster.topology.nodes if node.name in statuses and statuses[node.name] is None]
+    quiet = [node for node in voters if node.name in statuses and statuses[node.name] is None]
     failures = await asyncio.gather(
         *(answer_or_error(silence.read_failure(node, cluster.host(node))) for node in quiet)
     )
@@ -71,7 +72,7 @@ def quorum_condition(
     """Derive the condition of the quorum from the status of each monitor."""
     answers = {name: status for name, status in statuses.items() if status}
     best = max(answers.values(), key=lambda status: len(status.quorum), default=None)
-    voters = frozenset(best.monmap) if best else frozenset(node.name for node in topology.nodes)
+    voters = frozenset(best.monmap) if best else frozenset(node.name for node in topology.voters)
     alive = best.quorum if best else frozenset()
     leader = next((name for name in best.monmap if name in alive), None) if best else None  # the lowest rank leads
     quorum = Quorum(NAME, voters, alive, leader)

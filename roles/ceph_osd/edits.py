@@ -8,7 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.edits import Edits
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
-from meshctl.services.ceph import OSD_DUMP, ask, survey
+from meshctl.services.ceph import OSD_DUMP, ask, osd_outage, survey
 from meshctl.services.ceph.osdmap import addresses
 from meshctl.services.disks import read_disks
 from meshctl.topology import Disk, Node
@@ -20,10 +20,22 @@ async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
     """Yield an error for each disk whose changed settings cannot be applied. Disks named with --wipe are skipped."""
     before = [(node.name, disk) for old in cluster.earlier for node in old.nodes for disk in node.osd_disks]
     for node in cluster.topology.nodes:
+        if node.witness and (refusal := await _witness_refusal(cluster, node)):
+            yield refusal
         disks = {disk.path: disk for disk in node.osd_disks if disk.path not in cluster.wiped(node)}
         for old in (one for name, one in before if name == node.name and disks.get(one.path, one) != one):
             if refusal := await _refusal(cluster, node, old, disks[old.path]):
                 yield refusal
+
+
+async def _witness_refusal(cluster: Cluster, node: Node) -> RefusedError | None:
+    if not await osd_outage.osds_of(node, cluster.leader, cluster):
+        return None
+    advice = (
+        f"Undo the edit, and run `meshctl disk remove {cluster.topology.source} {node.name}:DISK` for each disk. "
+        "If only two hosts with disks will remain, first set `ceph: {replicas: 2}` and run bootstrap."
+    )
+    return RefusedError(node.name, "this host still has OSDs, so it cannot become a witness", advice=advice)
 
 
 async def _refusal(cluster: Cluster, node: Node, old: Disk, new: Disk) -> RefusedError | None:

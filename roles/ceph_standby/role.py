@@ -10,23 +10,25 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Host
-from meshctl.services.ceph import MGR_DUMP, ask, keep_running, survey
+from meshctl.services.ceph import MGR_DUMP, ask, keep_running, survey, tell
+from meshctl.services.systemd.removal import stop
 from meshctl.services.systemd.units import units
 from meshctl.topology import Node
+from meshctl.topology.duties import manager_hosts
 
 from . import parse
 
 
 class CephStandbyRole(Role):
-    """The role that runs a Ceph manager on every host other than the first."""
+    """The role that runs the standby Ceph managers."""
 
     name: ClassVar[str] = "ceph_standby"
-    summary: ClassVar[str] = "a Ceph manager on every host, ready to take over"
+    summary: ClassVar[str] = "standby Ceph managers, ready to take over"
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_health"})
     poll: ClassVar[float] = 0.8
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Start the host's Ceph manager if it is not running.
+        """Start the host's Ceph manager if it is not running, or stop it if the host should not have one.
 
         The manager's key is first registered with the monitors if they lack it. This is the case for any host that
         joined after the cluster was created.
@@ -35,12 +37,30 @@ class CephStandbyRole(Role):
         host joined after the cluster was created, its manager is started here too.
         """
         service = f"ceph-mgr@{node.name}.service"
+        if node not in manager_hosts(self.topology):
+            await self._stop_manager(host, service)
+            return
         if not (await units(host, service, files=False))[service].active:
             await _register_key(node, host)
         await keep_running(host, service, "ceph-mgr.target", "ceph.target")
 
+    async def _stop_manager(self, host: Host, service: str) -> None:
+        """Stop a manager once all configured managers run, and fail over without waiting for Ceph's timeout."""
+        unit = (await units(host, service, files=False))[service]
+        if not (unit.runs or unit.enabled):
+            return
+
+        async def missing() -> str:
+            (dump,) = await survey(host, MGR_DUMP)
+            return ", ".join(sorted({node.name for node in manager_hosts(self.topology)} - dump.read(parse.managers)))
+
+        await host.until("the other managers", missing, timeout=self.gate_timeout())
+        reason = "other hosts run Ceph's managers"
+        await stop(host, service, reason=reason)
+        await tell(host, [{"prefix": "mgr fail", "who": host.name}], reason=reason)
+
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check that every host's manager is active or on standby."""
+        """Check that every configured manager is active or on standby."""
         (dump,) = await survey(cluster.leader, MGR_DUMP)
         running = dump.read(parse.managers)
         return [
@@ -52,7 +72,7 @@ class CephStandbyRole(Role):
                 "ceph mgr dump",
                 f"systemctl status ceph-mgr@{node.name}; journalctl -u ceph-mgr@{node.name}",
             )
-            for node in self.topology.nodes
+            for node in manager_hosts(self.topology)
             if node.name not in running
         ]
 

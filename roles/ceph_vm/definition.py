@@ -122,7 +122,7 @@ def _network(disk: Disk) -> Json:
 
 
 def _conf(topology: Topology, node: Node, disk: Disk, fsid: str) -> str:
-    monitors = ",".join(f"[v2:{endpoint(one, 3300)}]" for one in topology.loopback_addresses)
+    monitors = ",".join(f"[v2:{endpoint(one.loopback, 3300)}]" for one in topology.voters)
     lines = (
         *("[global]", f"fsid = {fsid}", f"mon_host = {monitors}"),
         *(f"public_addr = {disk.vm}", f"cluster_addr = {disk.vm}", "ms_bind_msgr1 = false"),

@@ -8,6 +8,7 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
+from meshctl.services.northbound import remote_options
 from meshctl.services.systemd import resident
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
@@ -38,19 +39,25 @@ class GatewayWatchRole(Role):
 
     def render(self, node: Node) -> Files:
         """Return the program files and the systemd unit of the gateway watch service."""
-        if not is_needed(self.topology):
+        if node.witness or not is_needed(self.topology):
             return {}
         template, slow = environment(__package__).get_template("watch.service.j2"), self.topology.timeouts.stretched(1)
-        unit = template.render(folder=FOLDER, name=node.name, nic=node.uplink_plug, slow=f"{slow:g}")
+        unit = template.render(
+            folder=FOLDER,
+            name=node.name,
+            nic=node.uplink_plug,
+            slow=f"{slow:g}",
+            nbctl=remote_options(self.topology, node),
+        )
         return {resident.unit_file(UNIT): text(unit), **resident.program(watcher, FOLDER)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Install and start the service, or remove it if the topology has no uplink."""
+        """Install and start the service, or remove it if the host has no uplink."""
         cluster.harmless()
-        if is_needed(self.topology):
-            await resident.keep_running(host, UNIT, self.render(node))
+        if files := self.render(node):
+            await resident.keep_running(host, UNIT, files)
         else:
-            await resident.retire(host, UNIT, FOLDER, reason="the topology has no uplink")
+            await resident.retire(host, UNIT, FOLDER, reason="the host has no uplink")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that the service is running on every host."""

@@ -8,6 +8,7 @@ from meshctl.contract.condition import Condition, KnownIssue, State, Status, ans
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.topology import Node, Topology
+from meshctl.topology.duties import full_hosts
 
 from . import role
 from .watcher.loop import DOWN
@@ -24,7 +25,9 @@ async def condition(cluster: Cluster) -> Condition | None:
     """
     if not role.is_needed(cluster.topology):
         return None
-    looks, _ = split(await cluster.each(lambda node, host: answer_or_error(_read_uplink(node, host))))
+    looks, _ = split(
+        await cluster.each(lambda node, host: answer_or_error(_read_uplink(node, host)), full_hosts(cluster.topology))
+    )
     if not looks:
         return None
     problems = [one for _, own in looks.values() for one in own]
@@ -52,7 +55,7 @@ def derive_condition(topology: Topology, carriers: Mapping[str, bool], problems:
     )
     return Condition(
         State.BROKEN if not working else State.DEGRADED if findings or problems else State.HEALTHY,
-        f"{len(working)} of {len(topology.nodes)} uplinks have a carrier",
+        f"{len(working)} of {len(full_hosts(topology))} uplinks have a carrier",
         host_parts(carriers, problems, {}),
         findings=findings,
         problems=tuple(problems),

@@ -39,7 +39,8 @@ async def condition(cluster: Cluster) -> Condition | None:
         name: f"{word}: {why}" if word else "no agent" for name, (word, why) in states.items() if word != "watching"
     }
     parts = {name: Part(State.DEGRADED, degraded[name]) if name in degraded else Part(State.HEALTHY) for name in states}
-    watching = f"{len(states) - len(degraded)} of {len(cluster.hosts)} hosts are ready to take over instances"
+    able = {node.name for node in cluster.topology.instance_hosts}
+    watching = f"{len(able & states.keys() - degraded.keys())} of {len(able)} hosts are ready to take over instances"
     return Condition(
         State.DEGRADED if degraded or silent else State.HEALTHY,
         watching,

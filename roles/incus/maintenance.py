@@ -72,7 +72,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
         await host.until(f"{node.name}'s heartbeat in Incus' database", heard, timeout=STOP_TIMEOUT)
         await tunnels.await_sessions(host, cluster.topology)
     await evacuation.restore(node, host)
-    await tunnels.remove_group(host)
+    await tunnels.remove_group(host, cluster.topology)
 
     async def away() -> str:
         seen = await evacuation.state(node, other)

@@ -15,6 +15,7 @@ from meshctl.errors import CommandError, HostError, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.ceph import fencing
+from meshctl.services.incus import member_duties
 from meshctl.services.incus.database import execute, read_inventory
 from meshctl.services.instances import inventory, marks, placement
 from meshctl.services.parsing import parse_output, parser
@@ -147,15 +148,34 @@ async def _rescue_instances(node: Node, other: Host, cluster: Cluster) -> None:
     if saved:
         reason = f"the backup files were on {node.name}, and Incus cannot move an instance that has a backup record"
         await execute(other, marks.delete_backup_records(node.name), reason=reason)
+        targets = await _allowed_targets(targets, other, cluster)
     for instance in saved:
         await _take_over(instance, other, await _best_first(instance, other, targets))
     ran = {
         (instance.project, instance.name) for instance in everywhere if instance.running and instance.survives(remote)
     }
     states = await incusapi.read(other, STATES, statuses)
-    for instance in await _instances(other):
+    allowed = {one.name for one in cluster.topology.instance_hosts}
+    for instance in (one for one in await _instances(other) if one.member in allowed):
         if states.get((instance.project, instance.name)) == "Stopped" and (instance.project, instance.name) in ran:
             await _start(instance, other, cluster)
+
+
+async def _allowed_targets(online: list[str], other: Host, cluster: Cluster) -> list[str]:
+    """Return the online members that run instances.
+
+    If there are none, another member must keep the stopped instances, or Incus would delete them with the lost member.
+    The next bootstrap excludes that member from placement again.
+    """
+    if allowed := [node.name for node in cluster.topology.instance_hosts if node.name in online]:
+        return allowed
+    argv = ["incus", "cluster", "set", online[0], f"{member_duties.INSTANCES}="]
+    await other.run(argv, reason="no host that runs instances is left")
+    cluster.note(
+        f"the lost host's instances are kept on {online[0]}, and are stopped. When a host for instances has joined, "
+        "run `incus move NAME --target HOST` and `incus start NAME` for each"
+    )
+    return online[:1]
 
 
 async def _best_first(one: Instance, other: Host, targets: list[str]) -> list[str]:

@@ -8,7 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host, text
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Member, Resource, Wanted
+from meshctl.services.incus import Member, Resource, Wanted, member_duties
 from meshctl.services.systemd.units import start_units, units
 from meshctl.services.templates import environment
 from meshctl.services.together import together
@@ -74,6 +74,8 @@ class IncusRole(Role):
         seed, current_api = cluster.hosts[self._seed] if self._seed else None, found.apis.get(node.name)
         if seed and current_api is None and state is State.MEMBER:
             await damaged.repair(host, seed, cluster)
+        if seed and node.witness:  # Otherwise the witness would become a gateway as soon as it joins.
+            await member_duties.assign_gateway_roles(self.topology, seed, extend=False)
         if state is not State.MEMBER:
             current_api = await self._admit(state, node, host, cluster, seed) or current_api
         if idle := found.disabled[node.name]:

@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from meshctl.errors import WaitError
 from meshctl.host.base import Host
+from meshctl.services.northbound import remote_options
 from meshctl.topology import Topology
 
 SESSIONS = ("ovs-vsctl", "--bare", "--columns=bfd_status", "find", "Interface", "type=geneve")
@@ -20,8 +21,8 @@ COME_UP = 4.0
 
 async def start_sessions(host: Host, topology: Topology) -> None:
     """Create a temporary chassis group, so that all hosts start BFD sessions with each other."""
-    await remove_group(host)
-    argv, name = _nbctl(host), _name(host)
+    await remove_group(host, topology)
+    argv, name = _nbctl(host, topology), _name(host)
     for number, node in enumerate(topology.nodes):
         argv += ["--", f"--id=@c{number}", "create", "HA_Chassis", f'chassis_name="{node.name}"', f"priority={number}"]
     members = ",".join(f"@c{number}" for number in range(len(topology.nodes)))
@@ -43,13 +44,17 @@ async def await_sessions(host: Host, topology: Topology) -> None:
         await host.until("BFD on the tunnels", down, timeout=COME_UP)
 
 
-async def remove_group(host: Host) -> None:
+async def remove_group(host: Host, topology: Topology) -> None:
     """Remove the temporary chassis group if it exists. Its port must be deleted first, in a separate transaction."""
     name = _name(host)
-    found = await host.query([*_nbctl(host), "--bare", "--columns=name", "find", "HA_Chassis_Group", f"name={name}"])
+    found = await host.query(
+        [*_nbctl(host, topology), "--bare", "--columns=name", "find", "HA_Chassis_Group", f"name={name}"]
+    )
     if found.stdout.strip():
         for words in (("ls-del", name), ("destroy", "HA_Chassis_Group", name)):
-            await host.run([*_nbctl(host), "--if-exists", *words], reason=f"{name} was only needed for the restore")
+            await host.run(
+                [*_nbctl(host, topology), "--if-exists", *words], reason=f"{name} was only needed for the restore"
+            )
 
 
 def _name(host: Host) -> str:
@@ -61,6 +66,11 @@ def _name(host: Host) -> str:
     return f"meshctl-restore-{host.name}"
 
 
-def _nbctl(host: Host) -> list[str]:
-    """Return the ovn-nbctl command for the host's own database server, which forwards writes to the leader."""
-    return ["ovn-nbctl", f"--timeout={host.patience(10)}", "--no-leader-only"]
+def _nbctl(host: Host, topology: Topology) -> list[str]:
+    """Return the ovn-nbctl command for this host. Any database server forwards writes to the leader."""
+    return [
+        "ovn-nbctl",
+        f"--timeout={host.patience(10)}",
+        "--no-leader-only",
+        *remote_options(topology, topology.node(host.name)),
+    ]

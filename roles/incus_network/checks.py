@@ -8,6 +8,7 @@ from meshctl.host.base import Result
 from meshctl.services.incus import Resource, Wanted, wrong_settings
 from meshctl.services.network import arp
 from meshctl.topology import Node, Topology
+from meshctl.topology.duties import full_hosts
 
 from . import nb, uplink_config, wanted
 
@@ -89,12 +90,15 @@ def router_problems(topology: Topology, host: str, found: nb.Routers, network: R
 
 
 def missing_gateways(topology: Topology, found: nb.Routers) -> frozenset[str]:
-    """Return the hosts that at least one OVN router with an uplink does not list as a gateway chassis."""
-    hosts = frozenset(node.name for node in topology.nodes)
+    """Return the hosts that at least one OVN router with an uplink does not list as a gateway chassis.
+
+    A witness is returned in the opposite case, because it must not be listed.
+    """
     routers = (
         found.router(address) for address in (str(topology.overlay[0]), *uplink_config.router_addresses(topology))
     )
-    return frozenset(host for router in routers if router for host in hosts - found.chassis(router))
+    groups = [found.chassis(router) for router in routers if router]
+    return frozenset(node.name for node in topology.nodes for group in groups if (node.name in group) == node.witness)
 
 
 def routers(listing: Result) -> nb.Routers | None:
@@ -118,11 +122,13 @@ def _no_router(host: str, found: nb.Routers, network: Routed, command: str) -> P
 
 
 def _gateways(topology: Topology, host: str, found: nb.Routers, name: str, command: str) -> list[Problem]:
-    hosts, seen = {node.name for node in topology.nodes}, found.chassis(name)
+    hosts, seen = {node.name for node in full_hosts(topology)}, found.chassis(name)
     if seen == hosts:
         return []
     what = f"not every host can be the gateway of {name}"
     advice = "If the missing host is evacuated, restore it; otherwise restart incus on the missing host."
+    if any(node.witness and node.name in seen for node in topology.nodes):
+        what, advice = f"a witness can become the gateway of {name}", "Run bootstrap to correct the members' roles."
     return [Problem(host, what, _list(hosts), _list(seen) or "none", command, advice)]
 
 

@@ -9,15 +9,21 @@ than the chassis of the failed host.
 """
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 
+from meshctl.errors import WaitError
 from meshctl.host.base import RUN_TIMEOUT, Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus import member_duties
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import start_units
 from meshctl.services.together import together
 from meshctl.topology import Topology
 
 from . import checks, nb
+
+ROLE_TIMEOUT = 15.0
+"""Seconds to wait for members to apply a changed role, which they learn from the next heartbeat."""
 
 
 async def missing_members(topology: Topology, host: Host) -> list[str]:
@@ -42,10 +48,24 @@ async def restart_members(
     names: Iterable[str],
     timeout: float = RUN_TIMEOUT,  # noqa: ASYNC109  (contract of Host)
 ) -> None:
-    """Restart Incus on the named hosts, so that they become gateway chassis again."""
+    """Correct the members' gateway roles, and restart Incus on the named hosts if that does not register them."""
+    pending = list(names)
+    if not pending:
+        return
+    host = hosts[pending[0]]
+
+    async def unregistered() -> str:
+        pending[:] = await missing_members(topology, host)
+        return ", ".join(pending)
+
+    if await member_duties.assign_gateway_roles(topology, host, extend=True):
+        with suppress(WaitError):
+            await host.until("the overlay's gateways", unregistered, timeout=ROLE_TIMEOUT)
 
     async def restart(name: str) -> None:
         reason = f"{name} is online but is not a gateway of the network {topology.incus.network!r}"
+        if topology.node(name).witness:
+            reason = f"the witness {name} is still a gateway"
         await start_units(hosts[name], "incus.service", reason=reason, restart=True, timeout=timeout)
 
-    await together(*(restart(name) for name in names))
+    await together(*(restart(name) for name in pending))

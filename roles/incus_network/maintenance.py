@@ -17,7 +17,7 @@ BY_ITSELF = 15.0
 async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     """Wait until OVN lists all online hosts as gateway chassis, and restart Incus on any host that stays unlisted."""
     del node
-    if cluster.topology.uplink is None:
+    if cluster.topology.uplink_network is None:
         return
     names: list[str] = []
 

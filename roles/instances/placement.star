@@ -23,6 +23,10 @@ def needs(instance, host):
     return host.get("used:" + directory, limit or 64 * MIB)
 
 def instance_placement(request, candidate_members):
+    # Incus offers a member with scheduler.instance=manual only if it is the explicit target.
+    for member in candidate_members:
+        if len(candidate_members) == 1 and member.config.get("user.meshctl.instances") == "false":
+            fail(member.server_name + " runs no instances (`witness` or `instances: false` in the topology); choose another host")
     hosts = {member.server_name: published(member) for member in candidate_members}
     if len(hosts) < 2 or not all(["total" in host and "reserved" in host for host in hosts.values()]):
         return

@@ -12,14 +12,14 @@ from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host
 from meshctl.host.managed import HEADER
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import virtualization
+from meshctl.services.incus import member_duties, virtualization
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.reservation import reservation
 from meshctl.services.instances.inventory import APART, Inventory
 from meshctl.services.systemd.units import Unit, units
 from meshctl.topology import Node, Topology
 
-from . import live_default, presence, service
+from . import live_default, membership, presence, service
 
 SCRIPTLET = "instances.placement.scriptlet"
 
@@ -65,6 +65,9 @@ class InstancesRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Install and start the services. On the first host, also apply the cluster-wide Incus settings."""
         cluster.harmless()
+        await member_duties.configure_scheduling(node, host)
+        if not node.runs_instances:
+            await membership.purge_name(node, cluster)
         await service.install(self.topology, node, host)
         if node == self.topology.nodes[0]:
             await self._configure(host, cluster)
@@ -79,6 +82,8 @@ class InstancesRole(Role):
                 f"a custom {SCRIPTLET} chooses the host for new instances, "
                 "so incus.keep_apart applies only to migrations"
             )
+        if self.topology.instance_hosts != self.topology.nodes and _has_own_scriptlet(self.topology, config):
+            cluster.note(f"with a custom {SCRIPTLET}, `--target` can put an instance on a host that should run none")
         if self.topology.incus.virtual_machines and live_default.DONE not in config:
             await live_default.enable_live_migration(host, cluster)
 
@@ -129,7 +134,11 @@ def problems(topology: Topology, node: Node, facts: HostFacts, inventory: Invent
         what, expected = "at shutdown, instances would not be stopped before Ceph", f"{service.SHUTDOWN_UNIT} active"
         shown = f"systemctl status {service.SHUTDOWN_UNIT}"
         yield Problem(node.name, what, expected, facts.shutdown.state, shown, "Run bootstrap to start the unit.")
-    if topology.incus.virtual_machines and facts.support.kvm and facts.support.firmware and not facts.runs_vms:
+    if not node.runs_instances:
+        if (member := inventory.members.get(node.name)) and member.scheduler != "manual":
+            what, shown = "Incus may place instances on this host", f"incus cluster get {node.name} scheduler.instance"
+            yield Problem(node.name, what, "manual", member.scheduler, shown, "Run bootstrap to correct the setting.")
+    elif topology.incus.virtual_machines and facts.support.kvm and facts.support.firmware and not facts.runs_vms:
         yield Problem(
             node.name,
             "Incus cannot run virtual machines, although the host has KVM and UEFI firmware",

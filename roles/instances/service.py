@@ -3,6 +3,7 @@
 from meshctl.host.base import Files, Host, text
 from meshctl.services import instances
 from meshctl.services.incus.reservation import reservation
+from meshctl.services.northbound import remote_options
 from meshctl.services.systemd import resident
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
@@ -27,7 +28,11 @@ def files(topology: Topology, node: Node) -> Files:
     """Return the source files of the programs that run on the host, and the migration monitor's systemd unit."""
     template = environment(__package__).get_template("instances.service.j2")
     unit = template.render(
-        folder=DIRECTORY, name=node.name, slow=slowness(topology), reservation=reservation(topology, node)
+        folder=DIRECTORY,
+        name=node.name,
+        slow=slowness(topology),
+        reservation=reservation(topology, node),
+        nbctl=remote_options(topology, node),
     )
     return {resident.unit_file(UNIT): text(unit), **resident.program(guard, DIRECTORY, instances)}
 

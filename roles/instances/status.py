@@ -77,8 +77,11 @@ def build_condition(
     )
     details = [presence.count_summary(inventory, running, hosts), _memory_detail(inventory, short)]
     if topology.incus.virtual_machines:
-        findings += [*_host_findings(topology, hosts), *_restart_findings(inventory)]
-        details.append(f"{sum(one.runs_vms for one in hosts.values())} of {len(topology.nodes)} hosts can run VMs")
+        used = {name: facts for name, facts in hosts.items() if topology.node(name).runs_instances}
+        findings += [*_host_findings(topology, used), *_restart_findings(inventory)]
+        details.append(
+            f"{sum(one.runs_vms for one in used.values())} of {len(topology.instance_hosts)} hosts can run VMs"
+        )
     return Condition(
         State.DEGRADED if problems or any(not one.advisory for one in findings) else State.HEALTHY,
         ", ".join(details),

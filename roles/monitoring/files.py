@@ -86,6 +86,7 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "slow": topology.timeouts.stretched(1),
         "heals": topology.heals,
         "watches": node in rules.watchers(topology),
+        **({} if node.voter else {"voter": False}),
         "ports": [_port(node, port) for port in node.ports],
         "routers": sorted({daemon for family, daemon in routers.items() if family in topology.families}),
         "uplink": node.uplink_plug,

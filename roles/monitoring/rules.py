@@ -11,6 +11,7 @@ import yaml
 
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
+from meshctl.topology.duties import full_hosts, has_non_voters
 
 WATCHERS = 3
 """The number of hosts that run Prometheus and Alertmanager. One surviving host is enough to send alerts."""
@@ -48,7 +49,7 @@ _RECORDED = {
 
 def watchers(topology: Topology) -> Sequence[Node]:
     """Return the nodes that run Prometheus and Alertmanager."""
-    return topology.nodes[:WATCHERS]
+    return full_hosts(topology)[:WATCHERS]
 
 
 def alerts(topology: Topology) -> dict[str, dict[str, Any]]:
@@ -61,7 +62,10 @@ def alerts(topology: Topology) -> dict[str, dict[str, Any]]:
         environment(__package__).get_template("alerts.yaml.j2"),
         [node.name for node in watchers(topology)],
     )
-    rendered = template.render(source="TOPOLOGY", hosts=len(topology.nodes), heals=topology.heals, watchers=names)
+    voters = [node.name for node in topology.voters] if has_non_voters(topology) else []
+    rendered = template.render(
+        source="TOPOLOGY", hosts=len(topology.voters), voters=voters, heals=topology.heals, watchers=names
+    )
     address = "".join(
         f'{{{{ if eq $labels.host "{node.name}" }}}}{node.management}{{{{ end }}}}' for node in topology.nodes
     )

@@ -17,14 +17,16 @@ from .databases import databases
 
 async def database_snapshots(host: Host, cluster: Cluster) -> AsyncIterator[Piece]:
     """Yield a snapshot of the northbound and southbound databases. This works without quorum."""
+    host = next((cluster.host(node) for node in cluster.topology.voters if node.name in cluster.hosts), host)
     for database in databases(cluster.topology):
         argv = ["ovsdb-client", "-t", "20", "backup", database.socket, database.schema]
         yield await output(host, f"ovn/{database.schema}.db", argv)
 
 
 async def raft_status(node: Node, host: Host, cluster: Cluster) -> AsyncIterator[Piece]:
-    """Yield the host's Raft status for both databases, as text."""
-    del node
+    """Yield a voter's Raft status for both databases, as text."""
+    if not node.voter:
+        return
     for database in databases(cluster.topology):
         yield await output(host, f"hosts/{host.name}/ovn/{database.schema}.status", database.status())
 

@@ -37,8 +37,9 @@ def ovn_problems(
     server is reported instead.
     """
     waits = False
+    voters = {node.name: looks[node.name] for node in topology.voters if node.name in looks}
     for database in databases(topology):
-        servers = {name: look.servers[database.letter] for name, look in looks.items()}
+        servers = {name: look.servers[database.letter] for name, look in voters.items()}
         if too_few := _too_few(topology, database, servers):
             silent = {name: None for name, server in servers.items() if server is None}
             yield from _servers(topology, database, silent) if silent else [too_few]
@@ -47,7 +48,7 @@ def ovn_problems(
         yield from _servers(topology, database, servers)
         yield from _leaders(topology, database, servers)
     if not waits:
-        yield from _northd(topology, looks)
+        yield from _northd(topology, voters)
         yield from _controllers(looks)
     if chassis is not None:
         yield from _chassis(topology, chassis)
@@ -80,15 +81,15 @@ def port_problem(node: Node, fault: str, port: str) -> Problem:
 def _too_few(topology: Topology, database: Database, servers: Mapping[str, ClusterStatus | None]) -> Problem | None:
     """Return a problem if a database cluster is waiting for more hosts, as happens after a power outage."""
     here = [name for name, server in servers.items() if server]
-    away = [node.name for node in topology.nodes if node.name not in here]
-    missing = len(topology.nodes) // 2 + 1 - len(here)
+    away = [node.name for node in topology.voters if node.name not in here]
+    missing = len(topology.voters) // 2 + 1 - len(here)
     if not here or missing <= 0 or any(server.member for server in servers.values() if server):
         return None
     more = "one more host" if missing == 1 else f"{missing} more hosts"
     return Problem(
         here[0],
         f"{database.schema} waits for {more}",
-        expected=f"servers on {len(topology.nodes) // 2 + 1} of {len(topology.nodes)} hosts",
+        expected=f"servers on {len(topology.voters) // 2 + 1} of {len(topology.voters)} hosts",
         seen=_list(here),
         command=" ".join(database.status()),
         advice=f"The database recovers by itself once {database.unit} is reachable on {more} out of {_list(away)}.",
@@ -96,7 +97,7 @@ def _too_few(topology: Topology, database: Database, servers: Mapping[str, Clust
 
 
 def _servers(topology: Topology, database: Database, servers: Mapping[str, ClusterStatus | None]) -> Iterator[Problem]:
-    voters = frozenset(database.raft(node) for node in topology.nodes)
+    voters = frozenset(database.raft(node) for node in topology.voters)
     for name, server in servers.items():
         if server is None:
             yield _server_problem(name, database, "a member of the cluster", "no answer")
@@ -139,7 +140,7 @@ def _leaders(topology: Topology, database: Database, servers: Mapping[str, Clust
     clusters = {status.cluster for status in statuses.values()}
     if statuses and (len(leaders) != 1 or len(clusters) != 1):
         yield Problem(
-            topology.nodes[0].name,
+            topology.voters[0].name,
             f"{database.schema} cluster",
             expected="one cluster with one leader",
             seen=f"leaders: {_list(leaders)}; clusters: {_list(clusters)}",
@@ -157,7 +158,7 @@ def _northd(topology: Topology, looks: Mapping[str, DaemonState]) -> Iterator[Pr
             yield _daemon_problem(name, "ovn-northd", "active or standby", look.northd, "status")
     if len(active) != 1:
         yield _daemon_problem(
-            topology.nodes[0].name, "ovn-northd", "active on exactly one host", _list(active), "status"
+            topology.voters[0].name, "ovn-northd", "active on exactly one host", _list(active), "status"
         )
 
 
@@ -214,7 +215,10 @@ def _chassis(topology: Topology, registered: tuple[Chassis, ...]) -> Iterator[Pr
         if row.name not in names:
             advice = f"If no host uses that name, run `ovn-sbctl --no-leader-only chassis-del {shlex.quote(row.name)}`."
             yield _chassis_problem(
-                topology.nodes[0].name, "only the nodes of the topology", f"the additional chassis {row.name!r}", advice
+                topology.voters[0].name,
+                "only the nodes of the topology",
+                f"the additional chassis {row.name!r}",
+                advice,
             )
 
 

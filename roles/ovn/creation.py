@@ -16,7 +16,7 @@ def creators(topology: Topology, stores: Stores) -> dict[str, str]:
     """Return, for each database, the host whose Raft cluster the other hosts will join.
 
     A host that is already a cluster member is preferred. Otherwise, the cluster is created by the host that has data in
-    its standalone northbound database, or else by the first host in the topology.
+    its standalone northbound database, or else by the first voter in the topology.
 
     Raises RefusedError if hosts belong to different or unknown clusters, or if data would be lost.
     """
@@ -33,14 +33,15 @@ def damaged_files(topology: Topology, stores: Stores) -> list[tuple[str, str]]:
     """Return (host, path) for each standalone database file that cannot be read."""
     return [
         (node.name, database.file)
-        for node in topology.nodes
+        for node in topology.voters
         for database in databases(topology)
         if stores[node.name][database.letter].kind == "damaged"
     ]
 
 
 def _members(topology: Topology, database: Database, stores: Stores) -> list[str]:
-    return [node.name for node in topology.nodes if stores[node.name][database.letter].member]
+    voters_first = sorted(topology.nodes, key=lambda node: not node.voter)
+    return [node.name for node in voters_first if stores[node.name][database.letter].member]
 
 
 def _refuse_damaged(topology: Topology, database: Database, stores: Stores) -> None:
@@ -69,7 +70,7 @@ def _rejoin_advice(topology: Topology, database: Database, stores: Stores) -> st
 
     The advice is to move the file away only if a majority of the hosts have intact copies.
     """
-    if len(_members(topology, database, stores)) <= len(topology.nodes) // 2:
+    if len(_members(topology, database, stores)) <= len(topology.voters) // 2:
         return "Keep the file, because the hosts with an intact copy are not a majority. See docs/how-to/recover.md."
     return (
         f"The other hosts have intact copies. On this host, run `systemctl stop {database.unit}; "
@@ -128,4 +129,10 @@ def _host_with_data(topology: Topology, stores: Stores) -> str:
             advice="If you do not need these networks, "
             "move that file away on this host and restart ovn-ovsdb-server-nb.",
         )
-    return (members or with_data or [topology.nodes[0].name])[0]
+    if with_data and not topology.node(with_data[0]).voter:
+        raise RefusedError(
+            with_data[0],
+            f"{northbound.file} has logical networks, but only a voter can bring them into the cluster",
+            advice="Add this host to `voters`. If you do not need these networks, move that file away instead.",
+        )
+    return (members or with_data or [topology.voters[0].name])[0]

@@ -9,7 +9,8 @@ from meshctl.topology import Node, Topology, bracketed, endpoint
 NORTHD = "ovn-northd.service"
 CONTROLLER = "ovn-controller.service"
 FORWARDER = "ovs-vswitchd.service"
-UMBRELLAS = ("ovn-central.service", "ovn-host.service")
+CENTRAL = "ovn-central.service"
+UMBRELLAS = (CENTRAL, "ovn-host.service")
 """The systemd units that start all other OVN units at boot."""
 
 SERVER_ARGUMENTS = frozenset({f"--private-key={KEY}", f"--certificate={CERTIFICATE}", f"--ca-cert={CA}"})
@@ -66,7 +67,7 @@ class Database:
 
     def clients(self, topology: Topology) -> str:
         """Return the comma-separated addresses at which clients reach all members."""
-        return ",".join(f"ssl:{endpoint(address, self.port)}" for address in topology.loopback_addresses)
+        return ",".join(f"ssl:{endpoint(node.loopback, self.port)}" for node in topology.voters)
 
     @property
     def listener(self) -> str:
@@ -99,7 +100,9 @@ def databases(topology: Topology) -> tuple[Database, Database]:
 
 
 def central_options(topology: Topology, node: Node) -> list[str]:
-    """Return a host's ovn-ctl options for /etc/default/ovn-central."""
+    """Return a host's ovn-ctl options for /etc/default/ovn-central. Only voters have any."""
+    if not node.voter:
+        return []
     both = databases(topology)
     options = [option for database in both for option in _database_options(topology, node, database)]
     options += [f"--ovn-northd-ssl-{name}={path}" for name, path in _FILES]
@@ -119,7 +122,7 @@ def _database_options(topology: Topology, node: Node, database: Database) -> lis
         f"{cluster}-local-port={database.raft_port}",
         f"{cluster}-local-proto=ssl",
     ]
-    others = [other for other in topology.nodes if other.name != node.name]
+    others = [other for other in topology.voters if other.name != node.name]
     if others:
         options += [
             f"{cluster}-remote-addr={bracketed(others[0].loopback)}",

@@ -16,7 +16,7 @@ async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
     Changes to the Raft ports are detected in `creation.py` instead, because those ports are stored in the database
     files.
     """
-    host, topology = cluster.leader, cluster.topology
+    host, topology = cluster.host(cluster.topology.voters[0]), cluster.topology
     for database in databases(topology):
         before = {one.listener for old in cluster.earlier for one in databases(old) if one.letter == database.letter}
         if (edited := before - {database.listener}) and (present := edited & await listeners(host, database)):

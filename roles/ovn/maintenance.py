@@ -32,8 +32,8 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
 
 async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     """Start the host's stopped OVN services, beginning with the databases."""
-    del node
-    for names in ([db.unit for db in databases(cluster.topology)], [NORTHD, CONTROLLER]):
+    servers = [database.unit for database in databases(cluster.topology)]
+    for names in (servers, [NORTHD, CONTROLLER]) if node.voter else ([CONTROLLER],):
         # northd is masked during a release upgrade (see upgrade.py).
         found = (await units(host, *names)).values()
         if stopped := [unit.name for unit in found if not (unit.active or unit.masked)]:

@@ -23,7 +23,8 @@ def defaults() -> Files:
 async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
     """List the OVN databases and tunnels that removal would delete from the host."""
     del cluster
-    return [f"{node.name}'s copy of OVN's databases, and its tunnels"] if await present(host, OURS) else []
+    what = "copy of OVN's databases, and its tunnels" if node.voter else "OVN tunnels"
+    return [f"{node.name}'s {what}"] if await present(host, OURS) else []
 
 
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:

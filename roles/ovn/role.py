@@ -1,4 +1,4 @@
-"""The ovn role, which runs both clustered databases, northd and a chassis on every host, all over TLS."""
+"""The ovn role, which runs both clustered databases and northd on the voters, and a chassis on every host."""
 
 import asyncio
 from collections.abc import Awaitable, Mapping
@@ -12,10 +12,10 @@ from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
-from . import central, chassis, gate
+from . import central, chassis, demotion, gate
 from .checks import ovn_problems, port_problem, unknown_chassis
 from .creation import creators, damaged_files
-from .databases import NORTHD, central_options, databases
+from .databases import CENTRAL, NORTHD, central_options, databases
 from .parse import Store
 
 OPTIONS = "/etc/default/ovn-central"
@@ -36,9 +36,10 @@ class Ovn(Role):
 
     def __init__(self, topology: Topology) -> None:
         super().__init__(topology)
-        first = topology.nodes[0].name
+        first = topology.voters[0].name
         self._founders = {database.letter: first for database in databases(topology)}
         self._stores: Mapping[str, Mapping[str, Store]] = {}
+        self._one_demotion = asyncio.Lock()
 
     def render(self, node: Node) -> Files:
         """Return ovn-ctl's options, the drop-in for northd's unit, and the file with the chassis id."""
@@ -80,9 +81,14 @@ class Ovn(Role):
             chassis.read_switch(host),
             central.erase_drafts(host, self.topology),
         )
+        if not node.voter:
+            await self._remove_servers(node, stores, cluster)
         written = await host.put(self.render(node))
-        if seen.asleep:
-            await host.run(["systemctl", "enable", *seen.asleep], reason="OVN would not start at boot")
+        if asleep := [unit for unit in seen.asleep if node.voter or unit != CENTRAL]:
+            await host.run(["systemctl", "enable", *asleep], reason="OVN would not start at boot")
+        if not node.voter:
+            await chassis.converge(host, self.topology, node, switch, seen)
+            return
         own = central.Central(host, node, self.topology)
         await together(
             own.ready_northd(seen.northd, rewritten=DROP_IN in written),
@@ -96,19 +102,26 @@ class Ovn(Role):
             chassis.converge(host, self.topology, node, switch, seen),
         )
 
+    async def _remove_servers(self, node: Node, stores: Mapping[str, Store], cluster: Cluster) -> None:
+        async with self._one_demotion:
+            for database in databases(self.topology):
+                await demotion.leave_database(database, stores[database.letter], node, cluster)
+        await demotion.stop_central(cluster.host(node), cluster)
+
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check both databases' voters and leaders, the active northd, all chassis, and TLS on every port."""
+        voters = self.topology.voters
         looks, registered = await asyncio.gather(
             cluster.each(lambda _node, host: gate.read_daemons(host, self.topology)),
-            gate.registered_chassis(cluster.leader, self.topology),
+            gate.registered_chassis(cluster.host(voters[0]), self.topology),
         )
         problems = list(ovn_problems(self.topology, looks, registered))
         if registered is None:
-            problems.append(unknown_chassis(cluster.leader.name))
+            problems.append(unknown_chassis(voters[0].name))
         if problems:
             return problems
-        ports = await cluster.each(lambda node, host: gate.bad_ports(host, node, self.topology))
-        return [port_problem(node, *line.split()) for node in self.topology.nodes for line in ports[node.name]]
+        ports = await cluster.each(lambda node, host: gate.bad_ports(host, node, self.topology), voters)
+        return [port_problem(node, *line.split()) for node in voters for line in ports[node.name]]
 
 
 async def _refuse_foreign_ovn(

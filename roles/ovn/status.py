@@ -88,7 +88,7 @@ async def _read_status(host: Host, topology: Topology) -> HostStatus:
         answer_or_error(host.query(client_query(host, databases(topology)[1], *_REGISTERED), ok=None)),
     )
     ids = parse_output(host.name, argv, parse.open_vswitch, switch.stdout).external_ids if switch.ok else {}
-    if isinstance(registered, HostError) or not registered.ok:
+    if isinstance(registered, HostError) or not registered.ok or not topology.node(host.name).voter:
         return HostStatus(daemons, ids)
     return HostStatus(daemons, ids, parse_output(host.name, registered.argv, chassis, registered.stdout))
 
@@ -145,7 +145,7 @@ def quorum(topology: Topology, database: Database, looks: Mapping[str, HostStatu
     members = {name: status for name, status in statuses.items() if status.member}
     leader = next((name for name, status in members.items() if status.role == "leader"), None)
     views = [statuses[leader].servers] if leader else [status.servers for status in statuses.values()]
-    voters = max(views, key=len, default=frozenset(names))
+    voters = max(views, key=len, default=frozenset(map(database.raft, topology.voters)))
     return Quorum(
         _NAMES[database.letter],
         frozenset(names.get(address, address.removeprefix("ssl:")) for address in voters),

@@ -98,11 +98,13 @@ async def defer_northd(node: Node, last: bool, cluster: Cluster) -> None:  # noq
     converted while an old database server is still active in the cluster. This is because Open vSwitch 3.1 and earlier
     cannot read the conversion record that newer versions write (see ovsdb(7)).
     """
+    if not (last or node.voter):
+        return
     if not last:
         argv = ["systemctl", "mask", NORTHD]
         await cluster.host(node).run(argv, reason="the new northd must wait for the schema conversion")
         return
-    others = [cluster.host(other) for other in cluster.topology.nodes if other.name != node.name]
+    others = [cluster.host(other) for other in cluster.topology.voters if other.name != node.name]
     if others:
         await _convert(others[0], cluster)
     await together(*(_unmask(host) for host in others))

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from meshctl.contract.role import Problem
 from meshctl.services.apt import distributions
 from meshctl.topology import Node, Topology
+from meshctl.topology.duties import manager_hosts
 
 from .parse import HostFacts, Space
 
@@ -171,16 +172,22 @@ def _same_machine(facts: Mapping[str, HostFacts]) -> Iterator[Problem]:
         )  # fmt: skip
 
 
+def _daemons(topology: Topology, node: Node) -> dict[str, int]:
+    runs = {"ceph-mon": node.voter, "ceph-mgr": any(one.name == node.name for one in manager_hosts(topology))}
+    return {name: size for name, size in DAEMONS.items() if runs.get(name, True)}
+
+
 def memory_needed(topology: Topology, node: Node) -> int:
     """Return the memory in bytes that a node's daemons need, not counting any instances."""
-    return sum(DAEMONS.values()) + node.osd_count * (topology.ceph.osd_memory_target or OSD)
+    return sum(_daemons(topology, node).values()) + node.osd_count * (topology.ceph.osd_memory_target or OSD)
 
 
 def _memory(topology: Topology, node: Node, facts: HostFacts) -> Iterator[Problem]:
     needed = memory_needed(topology, node)
     if facts.memory < needed:
-        parts = [f"{name} {size // MIB}" for name, size in DAEMONS.items()]
-        parts += [f"{node.osd_count} OSDs {(needed - sum(DAEMONS.values())) // MIB}"] if node.disks else []
+        daemons = _daemons(topology, node)
+        parts = [f"{name} {size // MIB}" for name, size in daemons.items()]
+        parts += [f"{node.osd_count} OSDs {(needed - sum(daemons.values())) // MIB}"] if node.disks else []
         yield Problem(
             node.name, "too little memory for the daemons", f"{needed // MIB} MiB ({', '.join(parts)})",
             f"{facts.memory // MIB} MiB", "grep MemTotal /proc/meminfo",

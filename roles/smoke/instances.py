@@ -56,7 +56,8 @@ class Instances:
         self._route = route
         self._topology = topology
         self._cluster = cluster
-        self._lead = cluster.leader
+        self._nodes = topology.instance_hosts
+        self._lead = cluster.host(self._nodes[0])
 
     async def remove_leftovers(self) -> None:
         """Remove the project that an interrupted test left behind. Raise RefusedError if meshctl did not create it."""
@@ -85,7 +86,7 @@ class Instances:
 
     async def remove(self, reason: str = "the smoke test has finished") -> None:
         """Delete the test instances and then the test project. The instances stop in parallel, to save time."""
-        containers = self._cluster.each(lambda node, host: self._discard(node, host, reason))
+        containers = self._cluster.each(lambda node, host: self._discard(node, host, reason), self._nodes)
         await together(containers, *([machine.discard(self._cluster, self._route, reason)] if self._route else []))
         # The command prompts for confirmation and has no flag to skip the prompt.
         argv = ["incus", "project", "delete", "--force", PROJECT]
@@ -122,13 +123,13 @@ class Instances:
         addresses = await self._addresses()
         targets = [f"{address}/{self._payload(address)}" for address in (*addresses, *gateways(self._topology))]
         targets += [f"{server}/names" for server in servers]
-        results = await self._cluster.each(lambda node, host: self._ping(node, host, targets))
+        results = await self._cluster.each(lambda node, host: self._ping(node, host, targets), self._nodes)
         self._check_pings(results, addresses)
         if note := dns.failure_note(servers, results):
             self._cluster.note(note)
 
     async def _pool(self) -> str:
-        able = await self._cluster.each(lambda _node, host: host.query(["sh", "-c", _CAN_MAP], ok=None))
+        able = await self._cluster.each(lambda _node, host: host.query(["sh", "-c", _CAN_MAP], ok=None), self._nodes)
         unable = [name for name, result in able.items() if not result.ok]
         if not unable:
             return self._topology.incus.remote_pool
@@ -153,11 +154,11 @@ class Instances:
         On the Ceph pool, one container is created first, which imports the image for all members. Otherwise every
         member tries to import it, and all but one fail with "UNIQUE constraint failed" (Incus 6.0.4).
         """
-        ahead = self._topology.nodes[:1] if pool == self._topology.incus.remote_pool else ()
+        ahead = self._nodes[:1] if pool == self._topology.incus.remote_pool else ()
         for node in ahead:
             await self._launch(node, self._lead, pool, "create")
         await self._cluster.each(
-            lambda node, host: self._launch(node, host, pool, "start" if node in ahead else "launch")
+            lambda node, host: self._launch(node, host, pool, "start" if node in ahead else "launch"), self._nodes
         )
 
     async def _launch(self, node: Node, host: Host, pool: str, verb: str) -> None:
@@ -202,7 +203,7 @@ class Instances:
         """Wait until the instances have their addresses, and return the instance names keyed by address."""
         found: dict[str, dict[int, str]] = {}
         path = f"/1.0/instances?recursion=2&project={PROJECT}"
-        wanted = [(instance(node.name), one.version) for node in self._topology.nodes for one in self._topology.overlay]
+        wanted = [(instance(node.name), one.version) for node in self._nodes for one in self._topology.overlay]
 
         async def missing() -> str:
             found.update(await incusapi.read(self._lead, path, parse.addresses))

@@ -55,9 +55,10 @@ async def choose_route(cluster: Cluster) -> Route | None:
     """
     if not cluster.topology.incus.virtual_machines:
         return None
+    nodes = cluster.topology.instance_hosts
     able, support = await asyncio.gather(
-        cluster.each(lambda _node, host: incusapi.read(host, "/1.0", virtualization.incus_runs_vms)),
-        cluster.each(lambda _node, host: virtualization.read_support(host)),
+        cluster.each(lambda _node, host: incusapi.read(host, "/1.0", virtualization.incus_runs_vms), nodes),
+        cluster.each(lambda _node, host: virtualization.read_support(host), nodes),
     )
     names = [name for name in reversed(able) if able[name]]  # The first host is the busiest, so it comes last.
     pairs = (Route(a, b) for a in names for b in names if a != b and support[a].vendor == support[b].vendor)

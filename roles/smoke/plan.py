@@ -66,6 +66,8 @@ def gateways(topology: Topology) -> list[str]:
     natted = topology.incus.network_nat6
     versions = {one.version for one in topology.overlay if natted or isinstance(one, IPv4Interface)}
     found = topology.uplink.gateways if topology.uplink else ()
+    if (bridge := topology.incus.networks.get(topology.incus.uplink)) and bridge.type == "bridge":
+        found = tuple(address for address in (bridge.address, bridge.address6) if address)
     return [str(gateway.ip) for gateway in found if gateway.version in versions]
 
 
@@ -94,4 +96,6 @@ def digest(topology: Topology) -> str:
     }
     if six := [str(address) for address in topology.overlay if address.version == 6]:  # noqa: PLR2004
         facts["six"] = [*six, topology.incus.network_nat6, str(topology.uplink and topology.uplink.gateway6)]
+    if topology.instance_hosts != topology.nodes:
+        facts["instance_hosts"] = [node.name for node in topology.instance_hosts]
     return hashlib.sha256(json.dumps(facts, sort_keys=True).encode()).hexdigest()[:16]

@@ -3,8 +3,13 @@
 from collections import Counter
 from collections.abc import Iterator
 
+from meshctl.topology.cephpools import is_paired, pools
+from meshctl.topology.duties import full_hosts, has_non_voters, has_witness
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
+
+MOST_VOTERS = 5
+"""The largest number of voters that is useful."""
 
 
 @rule(Severity.ERROR)
@@ -23,11 +28,66 @@ def disk_twice(topology: Topology) -> Iterator[Hit]:
 def even_voters(topology: Topology) -> Iterator[Hit]:
     """Check that the number of voting hosts is odd.
 
-    Every host votes in the quorums of the Ceph monitors, both OVN databases and Incus. Four voters tolerate only one
-    failure, the same as three, but there is one more host that can fail.
+    Unless `voters` is set, every host votes in the quorums of the Ceph monitors and both OVN databases. Four voters
+    tolerate only one failure, the same as three, but there is one more host that can fail.
     """
-    if len(topology.nodes) % 2 == 0:
-        yield ("nodes",), f"{len(topology.nodes)} voters survive no more failures than {len(topology.nodes) - 1}"
+    count = len(topology.voters)
+    if count % 2 == 0 and count < MOST_VOTERS:
+        fix = _suggest_voters(topology, 3) if topology.nodes[2:] else "add a small third host with `witness: true`"
+        yield _voters_key(topology), f"{count} voters survive no more failures than {count - 1}; {fix}"
+
+
+@rule(Severity.WARNING)
+def voter_count(topology: Topology) -> Iterator[Hit]:
+    """Check that a larger cluster has three or five voters.
+
+    Every change to Ceph's maps and OVN's databases waits for a majority of the voters, and five voters already tolerate
+    two failures. With a single voter, the whole cluster depends on one host.
+    """
+    count = len(topology.voters)
+    if count > MOST_VOTERS:
+        yield (
+            _voters_key(topology),
+            f"{count} hosts vote, but five are enough; {_suggest_voters(topology, MOST_VOTERS)}",
+        )
+    elif count == 1 and topology.nodes[2:]:
+        yield ("voters",), f"the cluster stops when its only voter fails; {_suggest_voters(topology, 3)}"
+
+
+def _voters_key(topology: Topology) -> tuple[str]:
+    return ("voters",) if has_non_voters(topology) else ("nodes",)
+
+
+def _suggest_voters(topology: Topology, count: int) -> str:
+    chosen = sorted(topology.nodes, key=lambda node: (not node.witness, not node.voter))[:count]
+    return f"write `voters: [{', '.join(node.name for node in topology.nodes if node in chosen)}]`"
+
+
+@rule(Severity.ERROR)
+def witness_only_votes(topology: Topology) -> Iterator[Hit]:
+    """Check that each witness is a voter and has no disks.
+
+    A witness exists to complete a majority. A host that stores data but runs no instances has `instances: false`.
+    """
+    for node in (node for node in topology.nodes if node.witness):
+        if node.osd_disks:
+            fix = "delete `disks`, or write `instances: false` instead of `witness: true`"
+            yield ("nodes", node.name, "disks"), f"a witness has no disks; {fix}"
+        if not node.voter:
+            yield ("voters",), f"the witness {node.name} must vote; add it to `voters`"
+
+
+@rule(Severity.ERROR)
+def hosts_for_instances(topology: Topology) -> Iterator[Hit]:
+    """Check that some host runs instances, including every host with OSDs in virtual machines.
+
+    Incus refuses to create any instance on a witness or on a host with `instances: false`.
+    """
+    if not topology.instance_hosts:
+        yield ("nodes",), "no host runs instances; delete `witness: true` or `instances: false` from at least one host"
+    for node in full_hosts(topology):
+        if node.vm_disks and not node.runs_instances:
+            yield ("nodes", node.name, "instances"), "the host's OSDs run in instances; delete `instances: false`"
 
 
 @rule(Severity.WARNING)
@@ -35,10 +95,16 @@ def too_few_disks(topology: Topology) -> Iterator[Hit]:
     """Check that enough hosts have disks for Ceph's replicas.
 
     With fewer hosts than replicas, a pool stays undersized. A pool with only two replicas still accepts writes after
-    one replica fails. If the other replica then fails too, those writes are lost.
+    one replica fails. If the other replica then fails too, those writes are lost. Two hosts are enough if each
+    keeps two replicas, which is the default with a witness and two disks in each host.
     """
     hosts = sum(1 for node in topology.nodes if node.osd_disks)
-    if hosts < 3:  # noqa: PLR2004  (Ceph's own default of osd_pool_default_size)
+    if all(is_paired(topology, pool) for pool in pools(topology)):
+        return
+    if hosts == 2 and has_witness(topology):  # noqa: PLR2004
+        risk = "while one of the two hosts with disks is down, new data has a single copy"
+        yield ("nodes",), f"{risk}; four replicas on two disks in each host avoid that (docs/how-to/witness.md)"
+    elif hosts < 3:  # noqa: PLR2004  (Ceph's own default of osd_pool_default_size)
         have = "1 host has" if hosts == 1 else f"{hosts} hosts have"
         yield ("nodes",), f"{have} disks; three copies need three hosts with disks"
     if hosts < topology.replicas:
@@ -50,7 +116,7 @@ def too_few_disks(topology: Topology) -> Iterator[Hit]:
 
 @rule(Severity.WARNING)
 def healing_impossible(topology: Topology) -> Iterator[Hit]:
-    """Check that a cluster with `incus.healing` has three hosts, two replicas and no OSDs in virtual machines.
+    """Check that a cluster with `incus.healing` has enough hosts and replicas, and no OSDs in virtual machines.
 
     Healing restarts the instances of a failed host on the other hosts, which is impossible with fewer hosts or
     replicas. If OSDs ran in virtual machines, a host that returns after a failure would wait for its own OSD, whose
@@ -59,5 +125,5 @@ def healing_impossible(topology: Topology) -> Iterator[Hit]:
     if topology.incus.healing and not topology.can_heal:
         yield (
             ("incus", "healing"),
-            "healing stays off: it needs three hosts, two replicas and no OSDs in virtual machines",
+            "healing stays off: it needs three voters, two hosts for instances, two replicas and no OSDs in VMs",
         )

@@ -78,8 +78,8 @@ def _vty(daemon: str, *commands: str) -> list[str]:
 
 
 def ovn(settings: Settings, daemons: Daemons) -> Iterator[str]:
-    """Report the state of both OVN database servers and of this host's chassis."""
-    for name, schema in _DATABASES.items():
+    """Report the state of this host's chassis and, on a voter, of both OVN database servers."""
+    for name, schema in _DATABASES.items() if settings.get("voter", True) else ():
         output = daemons.run("ovn-appctl", "-T5", "-t", f"/run/ovn/ovn{name}_db.ctl", "cluster/status", schema)
         yield sample("ovn_connected", "Status: cluster member" in output and "Leader: unknown" not in output, part=name)
         yield sample("ovn_voters", len(re.findall(r"^ +\S+ \(\S+ at ", output, re.MULTILINE)), part=name)

@@ -49,7 +49,7 @@ async def test_incus_is_restarted_on_the_host_that_took_the_instances_over() -> 
     """Incus' healing takes the member that heals off the gateways."""
     host, healer = (
         Quick(name="node3").on("ovn-nbctl *", NORTHBOUND.replace('"node2"', '"gone"')),
-        FakeHost(name="node2"),
+        FakeHost(name="node2").on("incus query */cluster/members*", MEMBERS),
     )
 
     def remembered() -> None:

@@ -202,6 +202,9 @@ CASES = {
     "disconnected": mesh(5, (1, 2), (2, 3), (4, 5)),
     "single-point": mesh(3, (1, 2), (2, 3)),
     "even-voters": mesh(4, (1, 2), (2, 3), (3, 4), (4, 1)),
+    "voter-count": TRIANGLE + "voters: [node1]\n",
+    "witness-only-votes": TRIANGLE.replace("disks: [/dev/sdb]", "disks: [/dev/sdb], witness: true", 1),
+    "hosts-for-instances": TRIANGLE.replace("disks: [/dev/sdb]", "disks: [/dev/sdb], instances: false"),
     "too-few-disks": TRIANGLE.replace(", disks: [/dev/sdb]", "", 2),
 }
 

@@ -1,0 +1,114 @@
+"""Three of four hosts vote. The first host does not vote, and the second is a witness."""
+
+import os
+import re
+from pathlib import Path
+
+import pytest
+
+from tests.lab.conftest import running_lab
+from tests.lab.test_fencing import IMAGE, until
+from tests.lab.test_replace import fingerprint
+from tests.lab.test_witness import ceph, gateways, no_write_lost, start_writer, wait_for_write
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NODES = ("node1", "node2", "node3", "node4")
+VOTERS = "node2, node3, node4"
+TOPOLOGY = f"""
+cluster: voters
+nodes:
+  node1: {{address: 172.31.25.11}}
+  node2: {{address: 172.31.25.12, witness: true}}
+  node3: {{address: 172.31.25.13, disks: [/dev/sdb]}}
+  node4: {{address: 172.31.25.14, disks: [/dev/sdb], instances: false}}
+voters: [{VOTERS}]
+segment: {{nic: eth0}}
+mesh: {{loopbacks: 10.50.25.0/24}}
+uplink: {{nic: eth3, gateway: 203.0.113.1/24, range: 203.0.113.100-203.0.113.199}}
+ceph: {{filesystems: {{shared: {{}}}}}}
+incus: {{virtual_machines: false}}
+"""
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    path = tmp_path_factory.mktemp("voters") / "voters.yaml"
+    path.write_text(TOPOLOGY)
+    yield from running_lab(f"vote{os.getpid()}", topology=str(path))
+
+
+def assert_voters(lab, voters):
+    """Check the members of all three quorums, and that no other host runs their daemons."""
+    names = voters.split(", ")
+    assert sorted(one["name"] for one in ceph(lab, "mon dump", "node2")["mons"]) == names
+    for letter, schema in (("nb", "OVN_Northbound"), ("sb", "OVN_Southbound")):
+        status = lab.ssh("node2", f"ovn-appctl -t /run/ovn/ovn{letter}_db.ctl cluster/status {schema}")
+        assert sorted(f"node{one}" for one in re.findall(r" at ssl:10.50.25.(\d)", status)) == names
+    for node in NODES:
+        running = set(lab.there(node, "ps -o comm= -C ceph-mon,ovn-northd,ceph-mgr,ceph-mds").stdout.split())
+        expected = {"ceph-mon", "ovn-northd"} | (set() if node == "node2" else {"ceph-mgr", "ceph-mds"})
+        assert running == (expected if node in names else set()), node
+
+
+def test_only_the_voters_run_the_databases(lab):
+    assert lab.bootstrap()["ok"]
+    assert_voters(lab, VOTERS)
+    assert gateways(lab, "node2") == {"node1", "node3", "node4"}
+    lab.ssh("node1", "sh -s default writer writer", given=IMAGE)
+    start_writer(lab, "writer", "node1", "remote")
+    assert lab.bootstrap()["changed"] == 0
+    assert lab.report("doctor", lab.topology)["margin"]["hosts"] == 1
+
+
+def test_a_non_voter_without_an_uplink_stops_being_the_gateway(lab):
+    lab.ssh("node1", "ip link set eth3 down")
+    try:
+        find = "ovn-nbctl --no-leader-only --bare --columns=priority find HA_Chassis chassis_name=node1"
+        until(lab, "node2", f"{find} | grep -x 0", 30)
+    finally:
+        lab.ssh("node1", "ip link set eth3 up")
+
+
+def test_a_backup_is_complete(lab, tmp_path):
+    (tmp_path / "passphrase").write_text("a passphrase for this test")
+    options = ("--mon-store", "--passphrase-file", str(tmp_path / "passphrase"), "--out", str(tmp_path))
+    assert lab.report("backup", lab.topology, *options)["complete"]
+
+
+def test_two_voters_are_refused(lab):
+    refused = lab.call("remove", lab.topology, "node4", "--yes", "node4")
+    assert (refused.returncode, "fewer than three voters" in refused.stdout + refused.stderr) == (6, True)
+    Path(lab.topology).write_text(TOPOLOGY.replace(VOTERS, "node2, node3"))
+    refused = lab.call("bootstrap", lab.topology, "--yes")
+    Path(lab.topology).write_text(TOPOLOGY)
+    assert (refused.returncode, "cannot stop voting" in refused.stdout + refused.stderr) == (6, True)
+
+
+@pytest.mark.parametrize("voters", ["node1, node2, node3", VOTERS], ids=["forth", "back"])
+def test_the_voters_change(lab, voters):
+    Path(lab.topology).write_text(TOPOLOGY.replace(VOTERS, voters))
+    with no_write_lost(lab, "writer"):
+        assert lab.bootstrap()["ok"]
+    assert_voters(lab, voters)
+
+
+def test_a_non_voter_reboots(lab):
+    lab.ok("reboot", lab.topology, "--nodes", "node1", "--yes")
+    assert_voters(lab, VOTERS)
+
+
+def test_a_lost_non_voter_is_healed_and_replaced(lab):
+    with no_write_lost(lab, "writer"):
+        lab.ok("lab", "power-off", lab.topology, "node1")
+        wait_for_write(lab, "writer", ["node3"])
+    lab.ok("lab", "renew", lab.topology, "node1")
+    report = lab.report("replace", lab.topology, "node1", "--yes", "node1", "--host-key", fingerprint(lab, "node1"))
+    assert report["forgotten"]["ovn"] == ["chassis node1 of OVN"]
+    assert_voters(lab, VOTERS)
+
+
+def test_a_non_voter_is_removed(lab):
+    lab.ok("remove", lab.topology, "node1", "--yes", "node1")
+    assert_voters(lab, VOTERS)
+    assert gateways(lab, "node2") == {"node3", "node4"}
