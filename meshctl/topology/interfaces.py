@@ -4,6 +4,9 @@ import re
 
 from meshctl.topology.values import HARDWARE
 
+LAN_BRIDGE = "br-lan"
+"""The default bridge for a management NIC that the host shares with instances."""
+
 _KINDS = {"vlan": r"vlan.*|.*\.[0-9]+", "bond": "bond.*", "bridge": "(vm)?br.*"}
 
 

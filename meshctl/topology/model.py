@@ -15,7 +15,7 @@ from pathlib import Path
 
 from meshctl.topology.addresses import unique_local
 from meshctl.topology.document import BondSection, Uplink
-from meshctl.topology.interfaces import vlan_parent
+from meshctl.topology.interfaces import LAN_BRIDGE, vlan_parent
 from meshctl.topology.settings import Settings
 from meshctl.topology.storage import Disk
 from meshctl.topology.timers import Timer
@@ -226,6 +226,11 @@ class Node:
     def lan_ports(self) -> tuple[Port, ...]:
         """The ports that share the management interface with the rest of the LAN."""
         return tuple(port for port in self.ports if port.in_lan)
+
+    @property
+    def lan_interfaces(self) -> tuple[str, ...]:
+        """The interfaces on which routing and the firewall expect the management address, before and after bridging."""
+        return tuple(dict.fromkeys((self.management_nic, self.management_bridge or LAN_BRIDGE)))
 
     @property
     def single_address(self) -> bool:

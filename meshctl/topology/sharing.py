@@ -1,15 +1,12 @@
 """Decide how the uplink, the `lan` networks and the host itself share a host's interfaces."""
 
 from meshctl.topology.document import Document
-from meshctl.topology.interfaces import may_be_bridge, vlan_parent
+from meshctl.topology.interfaces import LAN_BRIDGE, may_be_bridge, vlan_parent
 from meshctl.topology.model import Attachment, Uplinked
 from meshctl.topology.networks import NetworkSection
 
 UPLINK_BRIDGE = "br-uplink"
 """The default bridge for an uplink that OVN shares with BGP or with instances."""
-
-LAN_BRIDGE = "br-lan"
-"""The default bridge for a management NIC that the host shares with instances."""
 
 WITNESS_STUB = "br-witness"
 

@@ -22,6 +22,7 @@ def rules(topology: Topology, node: Node) -> str:
     return environment(__package__).get_template("firewall.nft.j2").render(
         nics=sorted({port.nic for port in node.own_ports}),
         lan=node.lan_ports,
+        lan_nics=node.lan_interfaces,
         mesh=by_family(own),
         sources=by_family([*own, LINK_LOCAL]),
         clients=by_family([*topology.firewall.clients, *_osd_vm_prefixes(topology)]),

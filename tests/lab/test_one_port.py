@@ -137,3 +137,16 @@ def test_moving_to_cables_loses_no_packet(lab):
     answered = sorted(map(int, re.findall(r"seq=(\d+) ttl", lab.ssh("node1", "systemctl stop pings; cat /run/pings"))))
     assert len(answered) == answered[-1] > 100
     assert lab.bootstrap()["changed"] == 0
+
+
+def test_routing_follows_the_address_to_a_new_bridge(tmp_path):
+    unbridged = write(tmp_path / "my.yaml", example("one-port", networks={}))
+    mesh = ("bootstrap", unbridged, "--yes", "--only", "nics", "wiring", "system", "links", "firewall", "frr")
+    works = "ping -c1 -W1 10.50.21.2 && ping -c1 -W1 10.50.21.3 && ip route get 10.50.21.3"
+    for lab in running_lab(f"later{os.getpid()}", topology=unbridged):
+        lab.ok(*mesh)
+        write(lab.topology, ONE_PORT)
+        lab.ok("bootstrap", lab.topology, "--yes", "--only", "nics")
+        wait_for("routes over the bridge", lambda lab=lab: "dev br-lan" in lab.there("node1", works).stdout, 10)
+        lab.ok(*mesh)
+        assert lab.report(*mesh)["changed"] == 0
