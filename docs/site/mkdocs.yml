@@ -35,6 +35,8 @@ nav:
           - how-to/wiring.md
           - how-to/links.md
           - how-to/one-port.md
+          - how-to/witness.md
+          - how-to/voters.md
           - how-to/lan.md
           - how-to/uplink.md
           - how-to/floating.md
