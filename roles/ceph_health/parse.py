@@ -53,7 +53,7 @@ def status(output: str) -> Status:
         checks={
             name: check["summary"]["message"]
             for name, check in data["health"]["checks"].items()
-            if not check.get("muted")
+            if not check.get("muted") and check.get("severity") != "HEALTH_OK"
         },
         pgs={state["state_name"]: state["count"] for state in data["pgmap"]["pgs_by_state"]},
         pg_count=data["pgmap"]["num_pgs"],

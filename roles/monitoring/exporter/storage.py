@@ -34,7 +34,7 @@ def ceph(settings: Settings, daemons: Daemons) -> Iterator[str]:
         return
     status, tree, osdmap, timers = daemons.ceph(*({**one, "format": "json"} for one in _CEPH_COMMANDS))
     for name, check in status["health"]["checks"].items():
-        yield sample("ceph_check", not check["muted"], check=name)
+        yield sample("ceph_check", not check["muted"] and check.get("severity") != "HEALTH_OK", check=name)
     for key, name in _FIGURES.items():
         yield sample(f"ceph_{name}", status["pgmap"].get(key, 0))
     for group in status["pgmap"]["pgs_by_state"]:

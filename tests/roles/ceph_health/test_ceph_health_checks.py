@@ -54,3 +54,9 @@ def test_muted_checks_are_no_checks() -> None:
 
 def test_copies_that_differ_have_a_cure() -> None:
     assert "`ceph pg repair PG`" in checks.advice("PG_DAMAGED")
+
+
+async def test_an_informational_check_is_not_a_problem() -> None:
+    check = {"severity": "HEALTH_OK", "summary": {"message": "Some pool(s) have the noscrub flag(s) set"}}
+    health = {"status": "HEALTH_OK", "checks": {"POOL_SCRUB_FLAGS": check}}
+    assert await verify({"health": health, "pgmap": CLEAN}) == ([], [])
