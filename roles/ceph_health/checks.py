@@ -59,7 +59,8 @@ NON_BLOCKING: Mapping[str, str] = {
     "DAEMON_OLD_VERSION": _UPGRADE,
     "MON_DISK_LOW": "A monitor stops itself when less than 5 % of its file system is free. `meshctl doctor` lists "
     "the largest directories.",
-    "TELEMETRY_CHANGED": "Accept or decline telemetry with `ceph telemetry on` or `ceph telemetry off`.",
+    "TELEMETRY_CHANGED": "Accept the new telemetry reports and their license with "
+    "`ceph telemetry on --license sharing-1-0`, or stop all reports with `ceph telemetry off`.",
 }
 """Advice for each Ceph health check that does not stop a meshctl run."""
 

@@ -141,7 +141,7 @@ def unarmed_timers(topology: Topology, kept: dict[str, Record]) -> list[str]:
 async def _public_keys(_node: Node, host: Host) -> list[str]:
     result = await host.query(_KEYS, ok=(0, 1))
     if not result.stdout.startswith("ssh-ed25519 "):
-        raise RefusedError(
-            host.name, f"the timers need the SSH key {KEY}, which is missing", advice="Run `ssh-keygen -A` on the host."
-        )
+        # `ssh-keygen -A` does not restore the public key if the private key exists.
+        advice = f"Run `ssh-keygen -A && ssh-keygen -yf {KEY} >{KEY}.pub` on the host."
+        raise RefusedError(host.name, f"the timers need the SSH key {KEY}, which is missing", advice=advice)
     return list(dict.fromkeys(" ".join(line.split()[:2]) for line in result.stdout.splitlines() if line))
