@@ -17,6 +17,9 @@ async def condition(cluster: Cluster) -> Condition | None:
     if not (states := {name: state for name, state in answers.items() if state}):
         return no_answer(silent)
     holders = [name for name, state in states.items() if state.holds]
+    if silent and not holders and any(state.reaches for state in states.values()):
+        detail = f"{floating.address} works, but its host does not answer meshctl"
+        return Condition(State.DEGRADED, detail, {**host_parts(answers, (), {}), **silent})
     problems = health.problems(topology, floating, states)
     works = len(holders) == 1 and states[holders[0]].reaches
     return Condition(

@@ -164,6 +164,15 @@ def busy_clients(lab, event):
     assert all(s3("GET", f"/{event}/{number}") == b"%8d" % number * 8192 for number in range(len(times["S3"])))
 
 
+def await_holder_in_status(lab):
+    """Repeat `status`, which gives up on slow answers, until it names the host that answers on the address."""
+
+    def shown():
+        return f"{FLOATING} is on {answering_member(lab, 'floating')}" in lab.call("status", lab.topology).stdout
+
+    wait_for("the holder in the status", shown, 90)
+
+
 def await_all_ready(lab):
     """Wait until the latest priority that each keepalived has logged is the highest possible."""
     log = f"journalctl -q -o cat _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID {UNIT})"
@@ -179,7 +188,7 @@ def test_unusable_servers_and_addresses_are_refused_before_any_change(lab):
         ({"mirror": f"{MIRROR}/typo"}, {}, "contains `dists`"),
         ({"mirror": f"{ABSENT}/debian"}, {}, "cannot use the package mirror"),
         ({"proxy": f"http://{ADDRESS}:3143"}, {}, "cannot use the package proxy"),
-        ({}, {"floating": ADDRESS}, "already uses the address"),
+        ({}, {"floating": ADDRESS, "ntp": []}, "already uses the address"),
         ({}, {"floating": "172.31.9.10"}, "not a host address in the network of eth0"),
     ):
         write_topology(lab.topology, packages, **keys)
@@ -213,13 +222,16 @@ def test_the_address_is_added_through_the_proxy_and_clients_stay_valid(lab, requ
     assert bootstrap(lab)["changed"] == 0
 
 
-def test_access_and_status_name_the_address(lab):
+def test_access_hands_out_the_address(lab):
     lab.ok("access", lab.topology, "--revoke", "early")
     incus(lab, "remote", "add", "floating", lab.report("access", lab.topology, "--name", "laptop")["token"])
     assert f"floating,https://{FLOATING}:8443" in incus(lab, "remote", "list", "-f", "csv")
     (holder,) = holders(lab)
     assert answering_member(lab, "floating") == holder
-    assert f"{FLOATING} is on {holder}" in lab.call("status", lab.topology).stdout
+
+
+def test_the_certificates_status_and_buckets_name_the_address(lab):
+    await_holder_in_status(lab)
     for port, ca in ((8443, "/var/lib/incus/cluster.crt"), (7480, "/etc/ovn/pki/ca.pem")):
         for name in (FLOATING, NAME):
             handshake(lab, port, lab.ssh("node1", f"cat {ca}"), name)
@@ -250,7 +262,7 @@ def test_clients_continue_when_the_holder_loses_power(lab):
     try:
         with busy_clients(lab, "power-loss") as pauses:
             lab.ok("lab", "power-off", lab.topology, holder)
-        assert f"{FLOATING} is on {answering_member(lab, 'floating')}" in lab.call("status", lab.topology).stdout
+        await_holder_in_status(lab)
     finally:
         lab.ok("lab", "power-on", lab.topology, holder)
     assert pauses["TLS"] < 10

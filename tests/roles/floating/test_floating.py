@@ -110,6 +110,12 @@ async def test_the_gate_and_status_report_faults(holders, failing, state, proble
     assert [problem.what for problem in await FloatingRole(TOPOLOGY).verify(cluster)] == problems
 
 
+async def test_a_working_address_is_not_broken_because_its_host_cannot_be_queried():
+    cluster = cluster_with()
+    cluster.leader.on(HELD, status=1)
+    assert (await status.condition(cluster)).state is State.DEGRADED
+
+
 async def test_maintenance_waits_for_another_holder():
     cluster = cluster_with("node1")
     cluster.leader.slow = 0.001
