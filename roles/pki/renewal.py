@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Rollout
-from meshctl.errors import SecretsError
+from meshctl.errors import CommandTimeout, SecretsError
 from meshctl.host.base import Host, text
 from meshctl.pki.ca import CA_FILE, Authority, authorities
 from meshctl.pki.certs import bundle, serial
@@ -116,10 +116,19 @@ async def certificates(host: Host) -> dict[str, str]:
     paths = (CA, CERTIFICATE, *INCUS)
     setting = ["incus", "config", "get", "network.ovn.client_cert"]
     found, client = await asyncio.gather(
-        asyncio.gather(*(host.read(path) for path in paths)), host.query(setting, ok=None)
+        asyncio.gather(*(host.read(path) for path in paths)), _read_setting(host, setting)
     )
-    named = {**dict(zip(paths, found, strict=True)), " ".join(setting): client.stdout if client.ok else None}
+    named = {**dict(zip(paths, found, strict=True)), " ".join(setting): client}
     return {label: pem for path, content in named.items() for label, pem in _labelled_certificates(path, content or "")}
+
+
+async def _read_setting(host: Host, argv: list[str]) -> str | None:
+    """Return an Incus setting, or None if Incus fails or hangs, as it does when its own certificate has expired."""
+    try:
+        result = await host.query(argv, ok=None)
+    except CommandTimeout:
+        return None
+    return result.stdout if result.ok else None
 
 
 def _labelled_certificates(path: str, content: str) -> list[tuple[str, str]]:

@@ -5,8 +5,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from meshctl.contract.condition import State
+from meshctl.errors import CommandTimeout
+from meshctl.host.base import text
+from meshctl.host.fake import FakeHost
+from meshctl.roles.pki.renewal import certificates
 from meshctl.roles.pki.status import derive_condition
 from tests.roles import golden
+from tests.unit.topology.certificates import keyed
 
 MESH = golden.topology("triangle")
 NOW = datetime(2026, 11, 20, 12, tzinfo=UTC)
@@ -34,3 +39,12 @@ def test_a_certificate_of_incus_is_not_meshctls_to_renew() -> None:
         MESH, {"node1": {"/var/lib/incus/cluster.crt": end, "/etc/ovn/pki/cert.pem": end}}, {}, NOW
     )
     assert ["certs renew" in one.fix for one in found.findings] == [False, True]
+
+
+async def test_certificate_files_are_read_while_incus_hangs() -> None:
+    def hang() -> None:
+        raise CommandTimeout("node1", ["incus"], 5)
+
+    host = FakeHost().on("incus config get *", then=hang)
+    await host.put({"/var/lib/incus/server.crt": text(keyed("node1")[0])})
+    assert list(await certificates(host)) == ["/var/lib/incus/server.crt"]
