@@ -29,17 +29,26 @@ ROLE_TIMEOUT = 15.0
 async def missing_members(topology: Topology, host: Host) -> list[str]:
     """Return the online members that are not gateway chassis. Evacuated members are expected to be missing.
 
+    A member that still needs the gateway role is returned in any state.
+
     If OVN does not answer, the list is empty, and the health check of the `ovn` role reports the failure. Raises
     ParseError for unexpected output.
     """
-    result = await host.query(nb.routers_command(host, topology), ok=None)
-    missing = result.ok and checks.missing_gateways(
-        topology, parse_output(host.name, result.argv, nb.routers, result.stdout)
-    )
+    missing = await _missing_chassis(topology, host)
     if not missing:
         return []
     members = await incusapi.read(host, incusapi.MEMBERS, incusapi.members)
-    return [name for name in sorted(missing) if name in members and members[name].status == "Online"]
+    holders = {name for name, member in members.items() if member_duties.CHASSIS in member.roles}
+    # A former witness may be listed as offline, because Incus has just restarted there to use the new uplink.
+    due = {name for name, member in members.items() if member.status == "Online" or (holders and name not in holders)}
+    return sorted(missing & due)
+
+
+async def _missing_chassis(topology: Topology, host: Host) -> frozenset[str]:
+    result = await host.query(nb.routers_command(host, topology), ok=None)
+    if not result.ok:
+        return frozenset()
+    return checks.missing_gateways(topology, parse_output(host.name, result.argv, nb.routers, result.stdout))
 
 
 async def restart_members(
@@ -55,7 +64,7 @@ async def restart_members(
     host = hosts[pending[0]]
 
     async def unregistered() -> str:
-        pending[:] = await missing_members(topology, host)
+        pending[:] = sorted((await _missing_chassis(topology, host)).intersection(pending))
         return ", ".join(pending)
 
     if await member_duties.assign_gateway_roles(topology, host, extend=True):

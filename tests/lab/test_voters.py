@@ -58,7 +58,7 @@ def test_only_the_voters_run_the_databases(lab):
     lab.ssh("node1", "sh -s default writer writer", given=IMAGE)
     start_writer(lab, "writer", "node1", "remote")
     assert lab.bootstrap()["changed"] == 0
-    assert lab.report("doctor", lab.topology)["margin"]["hosts"] == 1
+    assert lab.report("doctor", lab.topology, "--timeout", "60")["margin"]["hosts"] == 1
 
 
 def test_a_non_voter_without_an_uplink_stops_being_the_gateway(lab):

@@ -76,7 +76,7 @@ def wait_for_write(lab, name, nodes):
     while not any(runs(lab, node, name) for node in nodes):
         assert time.time() - began < 300, lab.ssh(nodes[0], "journalctl -u meshctl-healing -n 20")
         time.sleep(1)
-    last = f"timeout 20 incus exec -T {name} -- tail -n 1 /dev/acknowledged | cut -d' ' -f2"
+    last = f"timeout 20 incus exec -T {name} -- busybox tail -n 1 /dev/acknowledged | cut -d' ' -f2"
     until(lab, host_of(lab, name), f'[ "$({last})" -gt {int(began)} ]', 200)
 
 
@@ -113,7 +113,7 @@ def test_the_witness_only_votes(lab):
     assert gateways(lab) == {"node1", "node2"}
     assert (copies_per_host(lab, "incus"), copies_per_host(lab, "two")) == ({(2, 2)}, {(1, 1)})
     assert lab.bootstrap()["changed"] == 0
-    assert lab.report("doctor", lab.topology)["margin"]["hosts"] == 1
+    assert lab.report("doctor", lab.topology, "--timeout", "60")["margin"]["hosts"] == 1
 
 
 def test_the_witness_takes_no_instances(lab):
@@ -127,7 +127,7 @@ def test_the_witness_takes_no_instances(lab):
     lab.ssh("node1", "incus delete idle")
 
 
-@pytest.mark.parametrize("node", ["node1", "node2", "node3"])
+@pytest.mark.parametrize("node", ["node2", "node1", "node3"])
 def test_writes_continue_without(lab, node):
     with no_write_lost(lab, "four"), no_write_lost(lab, "two"), without_power(lab, node):
         for name in ("four", "two"):

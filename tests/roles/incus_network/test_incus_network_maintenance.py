@@ -6,7 +6,7 @@ import pytest
 
 from meshctl.errors import WaitError
 from meshctl.host.fake import FakeHost
-from meshctl.roles.incus_network import maintenance
+from meshctl.roles.incus_network import gateways, maintenance
 from tests.clusters import cluster_of
 from tests.roles import golden
 from tests.roles.incus_network.test_incus_network import NORTHBOUND
@@ -64,3 +64,12 @@ async def test_a_host_that_stays_no_gateway_is_named() -> None:
     host = Quick(name="node3").on("ovn-nbctl *", WITHOUT).on("systemctl restart incus.service")
     with pytest.raises(WaitError, match="node3 is not a gateway"):
         await restored(host)
+
+
+async def test_a_former_witness_becomes_a_gateway_although_it_is_listed_as_offline() -> None:
+    *full, former = json.loads(MEMBERS)
+    members = [*(one | {"roles": ["ovn-chassis"]} for one in full), former | {"status": "Offline"}]
+    host = Quick(name="node3").on("ovn-nbctl *", WITHOUT).on("incus query */cluster/members*", json.dumps(members))
+    host.on("incus cluster role *").on("systemctl restart *")
+    await gateways.restart_members(TRIANGLE, {"node3": host}, await gateways.missing_members(TRIANGLE, host))
+    assert host.ran == ["incus cluster role add node3 ovn-chassis", "systemctl restart incus.service"]
