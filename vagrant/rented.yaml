@@ -1,12 +1,11 @@
-# This is topologies/rented.yaml with one unnumbered cable and a second VLAN for instances.
+# This is topologies/rented.yaml with two hosts, an unnumbered cable, and two VLANs for instances.
 cluster: rented
 
 nodes:
   node1: {address: 172.31.23.11, disks: [/dev/sdb]}
   node2: {address: 172.31.23.12, disks: [/dev/sdb]}
-  node3: {address: 172.31.23.13, disks: [/dev/sdb]}
 
-cables: ["node1:eth1 <-> node2:eth1"]
+cables: [{cable: "node1:eth1 <-> node2:eth1", cost: 5000}]    # The VLAN is preferred.
 segment: {nic: eth0, vlan: 4011, prefix: 192.168.33.0/24}
 
 mesh:
