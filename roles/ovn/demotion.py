@@ -40,4 +40,7 @@ async def leave_database(database: Database, store: Store, node: Node, cluster: 
 async def stop_central(host: Host, cluster: Cluster) -> None:
     """Stop and disable northd and the database servers, which the package starts on every host."""
     servers = (database.unit for database in databases(cluster.topology))
-    await stop(host, CENTRAL, NORTHD, *servers, reason="only voters run OVN's databases and northd")
+    reason = "only voters run OVN's databases and northd"
+    # Disabling a server's own unit would only delete the alias by which northd's unit refers to it.
+    await stop(host, NORTHD, *servers, reason=reason, disable=False)
+    await stop(host, CENTRAL, reason=reason)

@@ -238,7 +238,7 @@ def _unknown_chassis_findings(topology: Topology, host: str, look: HostStatus) -
                 host,
                 f"the chassis {row.name} ({', '.join(sorted(row.ends)) or 'no tunnel'}) is not a host in the topology"
                 + (f"; {of} registered it" if of else ""),
-                f"If no host uses that name any more, run this on any host: `ovn-sbctl --no-leader-only chassis-del "
+                f"If no host uses that name any more, run this on a voter: `ovn-sbctl --no-leader-only chassis-del "
                 f"{shlex.quote(row.name)}`. If a host still uses that name, the chassis will reappear.",
                 "ovn-sbctl --no-leader-only show",
             )

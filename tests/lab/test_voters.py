@@ -70,6 +70,24 @@ def test_a_non_voter_without_an_uplink_stops_being_the_gateway(lab):
         lab.ssh("node1", "ip link set eth3 up")
 
 
+@pytest.mark.parametrize("voters", ["node1, node2, node3", VOTERS], ids=["forth", "back"])
+def test_the_voters_change(lab, voters):
+    Path(lab.topology).write_text(TOPOLOGY.replace(VOTERS, voters))
+    with no_write_lost(lab, "writer"):
+        assert lab.bootstrap()["ok"]
+    assert_voters(lab, voters)
+
+
+def test_a_lost_non_voter_is_healed_and_replaced(lab):
+    with no_write_lost(lab, "writer"):
+        lab.ok("lab", "power-off", lab.topology, "node1")
+        wait_for_write(lab, "writer", ["node3"])
+    lab.ok("lab", "renew", lab.topology, "node1")
+    report = lab.report("replace", lab.topology, "node1", "--yes", "node1", "--host-key", fingerprint(lab, "node1"))
+    assert report["forgotten"]["ovn"] == ["chassis node1 of OVN"]
+    assert_voters(lab, VOTERS)
+
+
 def test_a_backup_is_complete(lab, tmp_path):
     (tmp_path / "passphrase").write_text("a passphrase for this test")
     options = ("--mon-store", "--passphrase-file", str(tmp_path / "passphrase"), "--out", str(tmp_path))
@@ -85,26 +103,8 @@ def test_two_voters_are_refused(lab):
     assert (refused.returncode, "cannot stop voting" in refused.stdout + refused.stderr) == (6, True)
 
 
-@pytest.mark.parametrize("voters", ["node1, node2, node3", VOTERS], ids=["forth", "back"])
-def test_the_voters_change(lab, voters):
-    Path(lab.topology).write_text(TOPOLOGY.replace(VOTERS, voters))
-    with no_write_lost(lab, "writer"):
-        assert lab.bootstrap()["ok"]
-    assert_voters(lab, voters)
-
-
 def test_a_non_voter_reboots(lab):
     lab.ok("reboot", lab.topology, "--nodes", "node1", "--yes")
-    assert_voters(lab, VOTERS)
-
-
-def test_a_lost_non_voter_is_healed_and_replaced(lab):
-    with no_write_lost(lab, "writer"):
-        lab.ok("lab", "power-off", lab.topology, "node1")
-        wait_for_write(lab, "writer", ["node3"])
-    lab.ok("lab", "renew", lab.topology, "node1")
-    report = lab.report("replace", lab.topology, "node1", "--yes", "node1", "--host-key", fingerprint(lab, "node1"))
-    assert report["forgotten"]["ovn"] == ["chassis node1 of OVN"]
     assert_voters(lab, VOTERS)
 
 
