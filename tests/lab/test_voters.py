@@ -89,6 +89,7 @@ def test_a_lost_non_voter_is_healed_and_replaced(lab):
 
 
 def test_a_backup_is_complete(lab, tmp_path):
+    (tmp_path / "passphrase").touch(mode=0o600)
     (tmp_path / "passphrase").write_text("a passphrase for this test")
     options = ("--mon-store", "--passphrase-file", str(tmp_path / "passphrase"), "--out", str(tmp_path))
     assert lab.report("backup", lab.topology, *options)["complete"]
