@@ -41,21 +41,20 @@ def bootstrap(machines: Machines) -> str:
 
 
 def shared_nic(machines: Machines) -> str:
-    """The variant `rented` is built with a NIC pinned by PCI path, and its VLANs return after a reboot."""
+    """The networks of the variant `rented` work, and the VLAN and a NIC pinned by path return after a reboot."""
     content = yaml.safe_load(machines.topology.read_text())
     ask = 'udevadm info -q property --property=ID_PATH --value "$(ls -d /sys/class/net/* | grep -E "/(eth|slot)1$")"'
     content["nodes"]["node1"]["paths"] = {"slot1": machines.on("node1", "sh", "-c", ask).strip()}
     content["cables"][0]["cable"] = "node1:slot1 <-> node2:eth1"
     machines.topology.write_text(yaml.safe_dump(content))
-    run = ("bootstrap", str(machines.topology), "--yes", "--accept-new-host-keys")
-    machines.meshctl(*run, "--only", "nics", "wiring", "links")
-    machines.on("node1", "sync")
-    machines.vagrant("reload", "node1")
-    up(machines)
-    machines.on("node1", "sh", "-c", "ping -c1 -w120 -Mdo -s1372 192.168.33.2 && ip link show slot1")
-    report = machines.meshctl(*run)
+    layers = ("nics", "wiring", "system", "links", "firewall", "frr", "pki", "ovn", "ceph_packages", "ceph_config")
+    layers += ("incus_packages", "incus", "incus_network", "lan")
+    report = machines.meshctl("bootstrap", str(machines.topology), "--yes", "--accept-new-host-keys", "--only", *layers)
     shown = machines.on("node2", "sh", "-c", "ip -d link show master public; ip -d link show master shared")
     _want("id 4012" in shown and "id 4013" in shown, "a VLAN in each bridge", shown)
+    machines.vagrant("reload", "node1")
+    machines.ssh_config.write_text(machines.vagrant("ssh-config", seconds=300) + _PATIENCE)
+    machines.on("node1", "sh", "-c", "ping -c1 -w120 -Mdo -s1372 192.168.33.2 && ip link show slot1")
     return f"{report['changed']} changes in {report['wall_s']:.0f} s"
 
 
