@@ -57,7 +57,7 @@ CASES = {name: (TRIANGLE | {"uplink": TRIANGLE["uplink"] | keys}, word) for name
 TOOLS = {
     "ifupdown": ("node1", "ifup -avn --force -i etc/network/interfaces; find . -path '*if-up.d/*' -exec sh -nv {} +"),
     "netplan": ("node2", "netplan generate --root-dir $PWD; cat run/systemd/network/*"),
-    "ifupdown2": ("node3", "ifquery -a -i $PWD/etc/network/interfaces; ifup -a -s -i $PWD/etc/network/interfaces"),
+    "ifupdown2": ("node3", "cd etc/network; ifquery -a -i $PWD/interfaces; ifup -a -s -i $PWD/interfaces"),
 }
 
 BRIDGES = {
