@@ -228,11 +228,12 @@ class _Interview:
         return replace(self._so_far, uplink=replace(uplink, **answered) if uplink else None)
 
     def _lan(self) -> None:
+        """Ask about the LAN only in the full dialogue, so that scripts which pass options meet no new question."""
         from meshctl.discover.answers import faults
 
         if self._given.lan is not None:
             self._take("--lan", replace(self._so_far, in_lan=self._given.lan))
-        elif not faults(replace(self._so_far, in_lan=True)):
+        elif not self._given.nodes and not faults(replace(self._so_far, in_lan=True)):
             question = "Should new instances get their addresses from your router, like PCs in the LAN"
             usual = "y" if self._so_far.shared or not self._so_far.uplink else "n"
             self._ask(question, usual, lambda text: replace(self._so_far, in_lan=text in YES), _yes_or_no)

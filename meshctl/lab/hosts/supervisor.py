@@ -49,9 +49,8 @@ async def _boot(lab: LabPlan, host: HostPlan, power: asyncio.Event) -> int:
     process = await asyncio.create_subprocess_exec(
         *boot_argv(lab, host, cgroup, attached), stdin=asyncio.subprocess.DEVNULL, env=boot_environment()
     )
-    has_ovs = (
-        bool(host.tunnel_nics) or host == lab.hosts[0]
-    )  # Routers have no OVS. A single host has OVS but no cables.
+    # Routers have no OVS. A single host has OVS but no cables.
+    has_ovs = bool(host.tunnel_nics) or host == lab.hosts[0]
     shim = asyncio.create_task(_emulate(lab, host)) if lab.userspace_ovs and has_ovs else None
     status = await _until_off(process, power, cgroup)
     if shim:

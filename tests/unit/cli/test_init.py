@@ -143,7 +143,7 @@ def test_wrong_words_name_the_option_and_nothing_is_written(
 
 
 def test_a_few_questions_with_their_defaults() -> None:
-    operator = script("", "", "172.31.0.11", "", "", "", "", "", "", "y", "-", "", "")
+    operator = script("", "", "172.31.0.11", "", "", "", "", "", "", "y", "-", "n", "", "")
     answers = interview(Given(), operator)
     assert loads(topology_text(answers), TRIANGLE) == loads(
         TRIANGLE.read_text().replace("cluster: triangle", "cluster: mesh").partition("uplink:")[0], TRIANGLE
@@ -155,9 +155,10 @@ def test_a_few_questions_with_their_defaults() -> None:
 
 
 def test_instances_can_share_the_hosts_lan() -> None:
-    operator = script("", "", "192.0.2.11", "", "", "", "-", "-", "-", "y", "eth0", "", "", "", "")
+    operator = script("", "", "192.0.2.11", "", "", "", "-", "-", "-", "y", "eth0", "", "", "", "", "")
     made = loads(topology_text(interview(Given(), operator)), TRIANGLE)
     assert made.uplink
+    assert made.incus.networks[made.default_network].type == "lan"
     assert (made.nodes[0].lan_bridge, str(made.uplink.gateway)) == ("lan", "192.0.2.1/24")
     assert str(made.uplink.range) == "192.0.2.200-192.0.2.239"
     assert operator.refused == []
@@ -169,7 +170,7 @@ def test_wrong_answers_are_asked_again_and_told_why() -> None:
         *("eth 0", "eno1", "sdb", "/dev/sdb /dev/sdc", "-"),
         *("maybe", "n", "pve1:eth1", "pve1:eth1=pve3:eth1", "", "pve1:eno1=pve2:eth1", "pve1:eth1=pve2:eth1", ""),
         *("eth1", "eth2", "203.0.113.1/99", "203.0.113.1/24", "203.0.113.1-203.0.113.9", "203.0.113.2-203.0.113.9"),
-        *("192.0.2.0/24", "10.1.0.0/24", "203.0.113.0/24", "10.1.1.0/24"),
+        *("", "192.0.2.0/24", "10.1.0.0/24", "203.0.113.0/24", "10.1.1.0/24"),
     )
     answers = interview(Given(), operator)
     assert answers == Answers(
