@@ -8,12 +8,12 @@ from meshctl.lab.image import mirror
 from meshctl.lab.image.recipe import RELEASE
 
 
-def fetch(rootfs: Path, folder: Path, *packages: str) -> list[Path]:
+def fetch(rootfs: Path, folder: Path, *packages: str, release: str = RELEASE) -> list[Path]:
     """Download them for a host that has what this root has."""
     for part in ("lists/partial", "archives/partial"):
         (folder / part).mkdir(parents=True)
     listed, options = folder / "sources.list", folder / "apt.conf"
-    listed.write_text(asyncio.run(mirror.sources(RELEASE)))
+    listed.write_text(asyncio.run(mirror.sources(release)))
     own = {
         "Dir::Etc::sourcelist": listed,
         "Dir::Etc::sourceparts": "/dev/null",
@@ -25,6 +25,7 @@ def fetch(rootfs: Path, folder: Path, *packages: str) -> list[Path]:
     }
     given = "".join(f'{name} "{value}";\n' for name, value in own.items())
     options.write_text(asyncio.run(mirror.proxy_options()) + given)
-    for words in (["update"], ["-y", "-d", "--no-install-recommends", "install", *packages]):
+    again = [] if release == RELEASE else ["--reinstall"]
+    for words in (["update"], ["-y", "-d", "--no-install-recommends", *again, "install", *packages]):
         subprocess.run(["apt-get", "-q", "-c", options, *words], check=True, stdout=subprocess.DEVNULL)
     return sorted((folder / "archives").glob("*.deb"))
