@@ -10,10 +10,14 @@ from pathlib import Path
 import pytest
 from pyrage import x25519
 
-from meshctl.lab.names import paths
+from meshctl.lab.names import lab_namespace, paths
+from meshctl.lab.network.netns import call_in
+from tests.fakes.inbox import Inbox
+from tests.lab.advice import doctor, follow, issue, refusal
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import launch_containers, wait_for
 from tests.lab.test_bootstrap import wait_until_healthy
+from tests.lab.test_timers import window
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -21,6 +25,7 @@ TEXT = (ROOT / TRIANGLE).read_text() + "incus: {virtual_machines: false}\n"
 TWO_DISKS = TEXT.replace("13, disks: [/dev/sdb", "13, disks: [/dev/sdb, /dev/sdc")
 PREFLIGHT = ("bootstrap", "--yes", "--only=preflight")
 DOCTOR = ("doctor", "--timeout=20")
+CONTROLLER = "172.31.0.254"
 
 
 def advised(lab, command, pattern):
@@ -69,6 +74,16 @@ class TestNewHosts:
         subprocess.run(["sh", "-ec", advised(lab, PREFLIGHT, r"chmod go= [\w/-]+")], check=True)
         lab.ok(*PREFLIGHT, "--", lab.topology)
 
+    def test_a_package_conflict(self, lab):
+        control = "Package: router\nVersion: 1\nArchitecture: all\nMaintainer: me\nDescription: test\nConflicts: frr\n"
+        lab.ssh("node1", "mkdir -p router/DEBIAN && cat >router/DEBIAN/control", given=control)
+        lab.ssh("node1", "dpkg-deb --build router && dpkg -i router.deb && apt-get update")
+        remove, explain = re.findall(r"apt-get .*?(?=\. |$)", refusal(lab)["advice"])
+        assert "Remv router" in lab.ssh("node1", explain)
+        lab.ssh("node1", remove, given="y\n")
+        lab.ok("bootstrap", lab.topology, "--yes", "--only", "wiring", "system")
+        assert lab.ssh("node1", "dpkg-query -W -f '${Status}' frr") == "install ok installed"
+
     def test_a_reinstalled_host(self, lab):
         lab.ok("lab", "renew", lab.topology, "node3")
         subprocess.run(["sh", "-ec", advised(lab, PREFLIGHT, r"(for host in|mkdir -p) .*known_hosts")], check=True)
@@ -111,6 +126,93 @@ def test_a_pool_with_one_copy(lab):
     lab.ssh("node1", "rbd pool init own; ceph osd pool set own size 1 --yes-i-really-mean-it")
     lab.ssh("node1", advised(lab, DOCTOR, "ceph osd pool set POOL size 3").replace("POOL", "own"))
     wait_for_ceph(lab)
+
+
+def test_late_scrubs(lab):
+    lab.ssh("node1", "ceph osd pool create late 1 --autoscale-mode=off && rbd pool init late")
+    intervals = "ceph osd pool set late scrub_max_interval {0} && ceph osd pool set late deep_scrub_interval {0}"
+    lab.ssh("node1", "ceph osd pool set late noscrub 1 && ceph osd pool set late nodeep-scrub 1")
+    lab.ssh("node1", intervals.format(30))
+    try:
+        late = r"pg (\S+) not deep-scrubbed"
+        groups = wait_for("a late scrub", lambda: re.findall(late, lab.ssh("node1", "ceph health detail")), 120)
+        assert "PG_NOT_SCRUBBED" in lab.ssh("node1", "ceph health detail")
+        command = advised(lab, DOCTOR, "ceph pg deep-scrub PG")
+        for group in groups:
+            lab.ssh("node1", command.replace("PG", group))
+        wait_for_ceph(lab)
+    finally:
+        lab.ssh("node1", intervals.format(0))
+
+
+@pytest.fixture
+def local_telemetry(lab):
+    """Direct Ceph's telemetry reports to a web server inside the lab."""
+    with call_in(lab_namespace(lab.name), lambda: Inbox(CONTROLLER)) as inbox:
+        for option in ("url", "device_url"):
+            lab.ssh("node1", f"ceph config set mgr mgr/telemetry/{option} {inbox.url}")
+        wait_for("the local URLs", lambda: lab.ssh("node1", "ceph telemetry status").count(inbox.url) == 2, 60)
+        yield
+        lab.ssh("node1", "ceph telemetry off")
+
+
+@pytest.mark.usefixtures("local_telemetry")
+@pytest.mark.parametrize("choice", ["on", "off"])
+def test_telemetry_that_needs_a_new_opt_in(lab, choice):
+    lab.ssh("node1", "ceph config set mgr mgr/telemetry/enabled true")
+    lab.ssh("node1", advised(lab, DOCTOR, rf"ceph telemetry {choice}[^`]*"))
+    wait_for_ceph(lab)
+    assert json.loads(lab.ssh("node1", "ceph telemetry status"))["enabled"] == (choice == "on")
+
+
+@pytest.mark.parametrize(("node", "suffix"), [("node2", ".pub"), ("node3", "*")])
+def test_a_missing_host_key(lab, node, suffix):
+    key = "/etc/ssh/ssh_host_ecdsa_key"
+    public = lab.ssh(node, f"ssh-keygen -q -t ecdsa -N '' -f {key} && systemctl restart ssh && cat {key}.pub")
+    address = f"172.31.0.1{node[-1]}"
+    for file in (paths(lab.name).known_hosts, *paths(lab.name).state.rglob("known_hosts")):
+        file.write_text(re.sub(rf"(?m)^(\S*{address}\S*) .*\n", rf"\1 {public}", file.read_text()))
+    lab.ssh(node, f"rm /etc/ssh/ssh_host_ed25519_key{suffix} && systemctl restart ssh")
+    Path(lab.topology).write_text(f"{TWO_DISKS}reboot: {{{window(6)}}}\n")
+    problem = refusal(lab)
+    assert problem["host"] == node
+    follow(lab, node, problem["advice"])
+    assert lab.bootstrap()["ok"]  # The gate of the timers logs in with the key.
+    Path(lab.topology).write_text(TWO_DISKS)
+    assert lab.bootstrap()["ok"]
+
+
+SHORTEN_CERTIFICATE = """set -e; cd /var/lib/incus
+openssl x509 -in server.crt -key server.key -not_after $(date -u -d +$2 +%Y%m%d%H%M%SZ) -out short.crt
+encoded=$(openssl x509 -in short.crt -outform DER | base64 -w0)
+incus query -X POST -d '{"type": "server", "name": "'$1'", "certificate": "'$encoded'"}' /1.0/certificates
+mv short.crt server.crt
+systemctl restart incus
+"""
+
+
+@pytest.mark.parametrize("expired", [False, True])
+def test_a_member_certificate_that_expires(lab, expired):
+    name = "after-expiry" if expired else "before-expiry"
+    launch_containers(lab, **{name: "--target node3 -s local"})
+    process = f"incus info {name} | grep ^PID"
+    before = lab.ssh("node1", process)
+    lab.ssh("node3", "sh -s node3", "40sec" if expired else "5days", given=SHORTEN_CERTIFICATE)
+    if expired:
+        valid = "openssl x509 -in /var/lib/incus/server.crt -checkend 0"
+        wait_for("the expiry", lambda: "will expire" in lab.there("node3", valid).stdout, 60)
+        lab.ssh("node3", "systemctl kill --kill-whom=main -s KILL incus")  # Open connections outlast the expiry.
+    renew, trust, install = issue(lab, "certificate-expiring")["fix"].split("`")[1::2]
+    lab.ssh("node3", renew)
+    if expired:
+        lab.ssh("node1", "cat >/root/node3.crt", given=lab.ssh("node3", "cat /root/node3.crt"))
+    lab.ssh("node1" if expired else "node3", trust)
+    lab.ssh("node3", install)
+    wait_until_healthy(lab, 180)
+    assert doctor(lab)["issues"] == []
+    lab.ssh("node3", "incus info --target node1 && incus info --target node2")
+    assert lab.ssh("node1", process) == before
+    lab.ssh("node1", f"incus delete -f {name}")
 
 
 def test_time_sources_that_are_offline(lab):
