@@ -206,6 +206,8 @@ class Node:
     uplink_stub: str | None = None
     """The empty bridge that a witness has instead of an uplink, because Incus needs a parent on every member."""
     attachments: tuple[Attachment, ...] = ()
+    single_address: bool = False
+    """Whether the management address is also the loopback address, by intent and not by a clash of prefixes."""
 
     @property
     def management_device(self) -> str:
@@ -231,11 +233,6 @@ class Node:
     def lan_interfaces(self) -> tuple[str, ...]:
         """The interfaces on which routing and the firewall expect the management address, before and after bridging."""
         return tuple(dict.fromkeys((self.management_nic, self.management_bridge or LAN_BRIDGE)))
-
-    @property
-    def single_address(self) -> bool:
-        """Whether the management address is also the loopback address."""
-        return self.management_address == self.loopback
 
     @property
     def uplink_addresses(self) -> tuple[IPv4Interface | IPv6Interface, ...]:

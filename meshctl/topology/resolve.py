@@ -328,6 +328,7 @@ class _Resolver:
     def _node(self, name: str, loopbacks: Loopbacks, strung: list[_AddressedCable]) -> Node:
         section = self.doc.nodes[name]
         uplinked = sharing.uplink_interfaces(self.doc, name)
+        chosen = {section.loopback, section.loopback6, self._single_addresses.get(name)}
         return Node(
             name=name,
             id=self.ids[name],
@@ -347,6 +348,7 @@ class _Resolver:
             uplinked=uplinked if uplinked and (uplinked.bridge or uplinked.vlan) else None,
             host_key=section.host_key,
             witness=section.witness,
+            single_address=section.address == loopbacks[name] and loopbacks[name] in chosen,
             paths=tuple(section.paths.items()),
             management_bridge=sharing.management_bridge(self.doc, name),
             uplink_stub=sharing.WITNESS_STUB if self.doc.uplink and not uplinked else None,

@@ -20,8 +20,7 @@ _BRIDGES = {"bridge", "openvswitch"}
 def check(topology: Topology, node: Node, facts: HostFacts) -> Iterator[Problem]:
     """Yield the problems with a host's NICs and addresses."""
     configured, node = node.management, with_resolved_address(node, facts)
-    intended = configured == node.management and node.single_address
-    inside = [] if intended else list(_inside_mesh(topology, node, configured))
+    inside = [] if node.single_address else list(_inside_mesh(topology, node, configured))
     yield from inside
     if facts.nics is None:
         yield Problem(
