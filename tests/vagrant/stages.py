@@ -48,7 +48,7 @@ def shared_nic(machines: Machines) -> str:
     content["cables"][0]["cable"] = "node1:slot1 <-> node2:eth1"
     machines.topology.write_text(yaml.safe_dump(content))
     layers = ("nics", "wiring", "system", "links", "firewall", "frr", "pki", "ovn", "ceph_packages", "ceph_config")
-    layers += ("incus_packages", "incus", "incus_network", "lan")
+    layers += ("ceph_mon", "incus_packages", "incus", "incus_network", "lan")
     report = machines.meshctl("bootstrap", str(machines.topology), "--yes", "--accept-new-host-keys", "--only", *layers)
     shown = machines.on("node2", "sh", "-c", "ip -d link show master public; ip -d link show master shared")
     _want("id 4012" in shown and "id 4013" in shown, "a VLAN in each bridge", shown)
