@@ -106,6 +106,14 @@ class Answers:
         """Whether the uplink uses the management NIC or bridge."""
         return self.uplink is not None and self.uplink.nic == self.management_nic
 
+    @property
+    def only_lan(self) -> bool:
+        """Whether the hosts' LAN is the only outside network, because the uplink is missing or in that LAN."""
+        if self.uplink is None or self.shared:
+            return True
+        outside = networks([self.uplink.gateway or ""])
+        return any(host.subnet_of(one) for host in networks(self.nodes.values()) for one in outside)
+
     def lan(self) -> tuple[str | None, str | None]:
         """Propose a gateway and an address range in the hosts' LAN, assuming that the router has the first address."""
         addresses = [one.network_address for one in networks(self.nodes.values())]

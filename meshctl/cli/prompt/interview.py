@@ -233,10 +233,9 @@ class _Interview:
 
         if self._given.lan is not None:
             self._take("--lan", replace(self._so_far, in_lan=self._given.lan))
-        elif not self._given.nodes and not faults(replace(self._so_far, in_lan=True)):
+        elif not self._given.nodes and self._so_far.only_lan and not faults(replace(self._so_far, in_lan=True)):
             question = "Should new instances get their addresses from your router, like PCs in the LAN"
-            usual = "y" if self._so_far.shared or not self._so_far.uplink else "n"
-            self._ask(question, usual, lambda text: replace(self._so_far, in_lan=text in YES), _yes_or_no)
+            self._ask(question, "y", lambda text: replace(self._so_far, in_lan=text in YES), _yes_or_no)
 
     def _prefixes(self) -> None:
         loopbacks, links = self._so_far.prefixes()

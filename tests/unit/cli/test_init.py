@@ -170,7 +170,7 @@ def test_wrong_answers_are_asked_again_and_told_why() -> None:
         *("eth 0", "eno1", "sdb", "/dev/sdb /dev/sdc", "-"),
         *("maybe", "n", "pve1:eth1", "pve1:eth1=pve3:eth1", "", "pve1:eno1=pve2:eth1", "pve1:eth1=pve2:eth1", ""),
         *("eth1", "eth2", "203.0.113.1/99", "203.0.113.1/24", "203.0.113.1-203.0.113.9", "203.0.113.2-203.0.113.9"),
-        *("", "192.0.2.0/24", "10.1.0.0/24", "203.0.113.0/24", "10.1.1.0/24"),
+        *("192.0.2.0/24", "10.1.0.0/24", "203.0.113.0/24", "10.1.1.0/24"),
     )
     answers = interview(Given(), operator)
     assert answers == Answers(

@@ -104,10 +104,9 @@ def test_instances_can_be_in_the_only_lan(found: Survey) -> None:
         in alone
     )
     assert f"# uplink:\n#   nic: eth3\n{SHARED}" in _at_home(found, f"{ONE} {UPLINK}")
-    text = alone.partition("# uplink:")
-    made = loads(
-        text[0] + "".join(line.removeprefix("# ") for line in f"# uplink:{text[2]}".splitlines(True)), Path("x")
-    )
+    head, _, offered = alone.partition("# uplink:")
+    made = loads(f"{head}uplink:" + offered.replace("\n#  ", "\n ").replace("# incus:", "incus:"), Path("x"))
+    assert made.incus.networks[made.default_network].type == "lan"
     assert made.uplink
     assert made.nodes[0].lan_bridge == "lan"
 

@@ -94,7 +94,7 @@ def test_five_hosts(tmp_path: Path) -> None:
         ("dual", {"disks": [{"size": "8G"}]}, "", "node1 wants /dev/sdc, but the settings give it /dev/sdb"),
         ("dual", {"disks": []}, "", "but the settings give it none; add to `disks`"),
         ("none", {}, "", "none.yaml is not there"),
-        ("triangle", {}, "bondde", "variants: bonded, five, mapper, vlan"),
+        ("triangle", {}, "bondde", "variants: bonded, five, mapper, rented, vlan"),
     ],
 )
 def test_faults_are_one_sentence(tmp_path: Path, name: str, settings: dict[str, Any], variant: str, said: str) -> None:
