@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Add the CRUSH rule $1, which chooses two OSDs on each host, optionally of the device class $2. No Ceph command creates
 # such a rule, so the map is edited. Ceph rejects the new map if its version has changed since it was read, which
 # happens while OSDs are created.
