@@ -153,7 +153,11 @@ class LabPlan:
 
     def to_json(self) -> str:
         """Return the plan as indented JSON, which `from_json` can read."""
-        return json.dumps(asdict(self), indent=1) + "\n"
+        content = asdict(self)
+        for host in content["hosts"]:
+            if not host["mesh_on_management"]:  # Released versions reject unknown keys, and tests run them in labs.
+                del host["mesh_on_management"]
+        return json.dumps(content, indent=1) + "\n"
 
 
 def _comparable_plan(lab: LabPlan) -> LabPlan:
