@@ -17,6 +17,7 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.reservation import reservation
 from meshctl.services.instances.inventory import APART, Inventory
 from meshctl.services.systemd.units import Unit, units
+from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
 from . import live_default, membership, presence, service
@@ -65,10 +66,9 @@ class InstancesRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Install and start the services. On the first host, also apply the cluster-wide Incus settings."""
         cluster.harmless()
-        await member_duties.configure_scheduling(node, host)
+        await together(member_duties.configure_scheduling(node, host), service.install(self.topology, node, host))
         if not node.runs_instances:
             await membership.purge_name(node, cluster)
-        await service.install(self.topology, node, host)
         if node == self.topology.nodes[0]:
             await self._configure(host, cluster)
 

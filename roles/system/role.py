@@ -93,12 +93,14 @@ class System(Role):
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Write the files, then set the hostname, apply sysctls and install packages in parallel. Start chrony last."""
-        seen, time = await asyncio.gather(self._read_state(node, host), clock.read_clock(host))
+        seen, time, redirected = await asyncio.gather(
+            self._read_state(node, host), clock.read_clock(host), mirrors.is_configured(host)
+        )
         if "incus" in seen.missing and self.topology.packages.install:
             seen = await self._match_incus_source(host, cluster, seen)
         if seen.missing and self.topology.packages.install:
             await conflicts.refuse_removals(host, seen.missing)
-        await self._configure_apt(host, seen)
+        await self._configure_apt(host, seen, redirected=redirected)
         written = await host.put(self._files(node, seen))
         await reboot_due.request(host, cluster)
         await together(
@@ -161,9 +163,12 @@ class System(Role):
             files[f"{CLOUD}/99-meshctl.cfg"] = text("preserve_hostname: true\nmanage_etc_hosts: false\n")
         return {path: file for path, file in files.items() if path != mirrors.PROXY}  # `_configure_apt` writes it.
 
-    async def _configure_apt(self, host: Host, seen: SystemState) -> None:
+    async def _configure_apt(self, host: Host, seen: SystemState, *, redirected: bool) -> None:
         section = self.topology.packages
         added = packages.sources(seen.release, seen.repositories) if section.install else {}
+        if not (redirected or section.servers):
+            await host.put(added)
+            return
         await mirrors.configure(host, section, seen.release, added, installing=section.install and bool(seen.missing))
 
     async def _hostname(self, node: Node, host: Host, seen: SystemState) -> None:

@@ -69,9 +69,14 @@ async def configure(host: Host, packages: Packages, release: Distribution, added
         await give_back(host, [PROXY], reason="no package proxy is configured")
 
 
+async def is_configured(host: Host) -> bool:
+    """Return whether the host has meshctl's files for a proxy or a mirror."""
+    return any(await asyncio.gather(host.read(MIRRORS), host.read(PROXY)))
+
+
 async def restore(host: Host) -> None:
     """Remove the proxy and the mirrors from a host, and enable its own sources again."""
-    if any(await asyncio.gather(host.read(MIRRORS), host.read(PROXY))):
+    if await is_configured(host):
         await configure(host, Packages(), await _release(host), {}, installing=False)
 
 
