@@ -79,11 +79,15 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
+class Bmc(HTTPServer):
+    state = "On"
+
+
 @contextmanager
-def serving(certificate):
-    with HTTPServer(("127.0.0.1", 0), Handler) as bmc:
+def serving(certificate, server_class=Bmc):
+    with server_class(("127.0.0.1", 0), Handler) as bmc:
         bmc.fingerprint, bmc.url = write_certificate(certificate), f"https://127.0.0.1:{bmc.server_port}"
-        bmc.state, bmc.systems, bmc.resets, bmc.requests = "On", [SYSTEM], [], 0
+        bmc.systems, bmc.resets, bmc.requests = [SYSTEM], [], 0
         bmc.effects = {"On": "On", "GracefulShutdown": "Off", "ForceOff": "Off"}
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(certificate)

@@ -1,10 +1,12 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
 """The `bootstrap` command, which builds the cluster, and the `verify` command, which only checks its health."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+from click.core import ParameterSource
 
 from meshctl.cli.helptext import examples
 from meshctl.cli.limits import LimitedCommand, as_words, limit_options, limits_of, skip_instances_option
@@ -92,7 +94,7 @@ def bootstrap(
     metavar="SECONDS",
     default=10.0,
     show_default=True,
-    help="How long a layer may take to become healthy.",
+    help="How long a layer may take to become healthy. If given, it also applies to hosts that are still booting.",
 )
 @accept_new_option
 @click.pass_obj
@@ -102,4 +104,8 @@ def verify(options: Options, topology: Path, *, wait: float, accept_new: bool) -
     from meshctl.operations.bootstrap import Verify
     from meshctl.topology import load
 
-    return converge.run(converge.Job("verify", load(topology), options, Verify(wait), accept_new=accept_new))
+    loaded = load(topology)
+    given = click.get_current_context().get_parameter_source("wait") is not ParameterSource.DEFAULT
+    if given and wait > loaded.ssh.connect_timeout:
+        loaded = replace(loaded, ssh=loaded.ssh.model_copy(update={"connect_timeout": wait}))
+    return converge.run(converge.Job("verify", loaded, options, Verify(wait), accept_new=accept_new))

@@ -2,6 +2,7 @@
 
 import re
 
+import asyncssh
 import pytest
 
 from meshctl.cli.main import run
@@ -82,3 +83,14 @@ def test_doctor_tells_off_from_unreachable(meshctl, bmc):
     assert check(meshctl("doctor -o json", 4), "meshctl/doctor/1")["unreachable"][0]["power"] == "off"
     with closed_port() as port:
         assert "power: unknown; the BMC at" in meshctl("doctor", 4, url=f"https://127.0.0.1:{port}")
+
+
+@pytest.mark.parametrize(("options", "seconds"), [([], 0.1), (["--wait=0"], 0.1), (["--wait=0.3"], 0.3)])
+def test_verify_waits_for_a_booting_host(tmp_path, capsys, options, seconds):
+    with closed_port() as port:
+        arguments = write_topology(tmp_path, port, url=f"https://127.0.0.1:{port}")
+        asyncssh.generate_private_key("ssh-ed25519").write_private_key(tmp_path / "key")
+        with (tmp_path / "my.yaml").open("a") as file:
+            file.write(f"  connect_timeout: 0.1\n  identity: {tmp_path}/key\n")
+        assert run(["verify", *arguments, *options]) == 1
+    assert f"tried for {seconds} s" in capsys.readouterr().err
