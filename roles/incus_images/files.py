@@ -8,17 +8,12 @@ from pathlib import Path
 
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
+from meshctl.services.incus.images import SYNCING
 from meshctl.topology import Topology
 from meshctl.topology.images import ImageSection
 from meshctl.topology.values import MOST_ENTRIES
 
 from .wanted import Seen, Wanted
-
-SYNCING = "syncing image between servers"
-"""The harmless error that Incus returns if copying an image to a busy member times out.
-
-That member fetches the image later, when it needs it.
-"""
 
 # $1: project, $2: size of the first file, $3: number of files on standard input, $4: error text to ignore,
 # $5: size of all files.

@@ -10,9 +10,9 @@ from dataclasses import replace
 from meshctl.errors import CommandError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus.images import SYNCING
 
 from . import wanted
-from .files import SYNCING
 from .wanted import Found, Seen, Wanted
 
 DOWNLOAD = 1800.0

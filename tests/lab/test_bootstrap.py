@@ -51,7 +51,10 @@ def test_smoke_test_left_nothing_behind(cluster: Lab) -> None:
 def test_an_image_has_its_name_when_a_busy_member_did_not_take_its_copy(cluster: Lab) -> None:
     cluster.ssh("node1", "mkdir /tmp/busy; cat >/tmp/busy/incus; chmod +x /tmp/busy/incus", given=BUSY_MEMBER)
     cluster.ssh("node1", "PATH=/tmp/busy:$PATH sh -s default late late", given=IMAGE_SCRIPT)
-    cluster.ssh("node1", "rm -r /tmp/busy; incus image delete late")
+    of_rehearsals = (ROOT / "meshctl/operations/rehearsal/image.sh").read_text()
+    cluster.ssh("node1", "incus image delete late")
+    cluster.ssh("node1", "PATH=/tmp/busy:$PATH sh -s default /etc/hostname", given=of_rehearsals)
+    cluster.ssh("node1", "rm -r /tmp/busy; incus image delete load")
 
 
 @pytest.mark.parametrize("mount", ["-pf --mount-proc true", "-nm mount -t sysfs sysfs /mnt"])

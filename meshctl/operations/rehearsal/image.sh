@@ -29,4 +29,9 @@ SCRIPT
 chmod 755 rootfs/sbin/init rootfs/etc/udhcpc.script
 printf 'architecture: %s\ncreation_date: 1\n' "$(uname -m)" >metadata.yaml
 tar -cf image.tar metadata.yaml rootfs
-incus image import -q --project "$1" image.tar --alias load
+# If copying the image to a busy member times out, that member fetches it when it needs it.
+output=$(incus image import -q --project "$1" image.tar 2>&1) || case $output in
+*'syncing image between servers'*) ;;
+*) echo "$output" >&2 && exit 1 ;;
+esac
+incus image alias create -q --project "$1" load "$(sha256sum image.tar | cut -c 1-64)"

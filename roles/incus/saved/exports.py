@@ -14,6 +14,7 @@ from meshctl.services import incus as incusapi
 from meshctl.services.backups import streams
 from meshctl.services.ceph.usage import size
 from meshctl.services.incus.database import select
+from meshctl.services.incus.images import SYNCING
 from meshctl.services.parsing import parse_output
 
 from . import catalog
@@ -134,7 +135,8 @@ def importer(cluster: Cluster, item: Item, refusals: dict[Item, str]) -> Callabl
         except RefusedError as error:
             refusals[item] = f"{error.message}. {error.advice}"
         except CommandError as error:
-            refusals[item] = error.stderr.strip().removeprefix("Error: ") or error.message
+            if SYNCING not in error.stderr:
+                refusals[item] = error.stderr.strip().removeprefix("Error: ") or error.message
 
     return load
 

@@ -2,10 +2,16 @@
 
 from dataclasses import replace
 
+import pytest
+
+from meshctl.host.fake import FakeHost
 from meshctl.roles.incus.saved import merging
 from meshctl.roles.incus.saved.catalog import Item
+from meshctl.roles.incus.saved.exports import importer
 from meshctl.roles.incus.saved.snapshot_groups import group_items
+from meshctl.services.backups.streams import Stream
 from meshctl.topology.settings import Incus
+from tests.clusters import cluster_of
 from tests.roles import golden
 
 TOPOLOGY = replace(
@@ -74,3 +80,17 @@ def test_routes_that_were_added_for_tenants_are_no_difference():
     saved, new = (network("UPLINK", {"ipv4.routes": routes}) for routes in ("198.51.100.0/24", "0.0.0.0/32"))
     assert merging.differences(saved, new) == ["ipv4.routes"]
     assert merging.differences(saved, merging.merge_settings(TOPOLOGY, saved, new, ())) == []
+
+
+@pytest.mark.parametrize(
+    ("error", "reported"), [("Failed syncing image between servers: i/o timeout", []), ("No space", ["No space"])]
+)
+async def test_a_busy_member_does_not_fail_the_restore_of_an_image(error, reported):
+    async def chunks():
+        yield b"image"
+
+    host, refusals = FakeHost("node1"), {}
+    host.on("*incus image import*", status=1, stderr=f"Error: {error}")
+    load = importer(cluster_of(TOPOLOGY, [host]), Item("image", "default", "images", "ab12", {}), refusals)
+    await load(Stream("images", b"", chunks()))
+    assert list(refusals.values()) == reported
