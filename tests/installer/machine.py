@@ -29,7 +29,7 @@ class Machine:
         while not re.search(pattern, text := self.console()):
             assert healthy, f"{self.log} lacks {pattern!r}, and ends with: {text[-1500:]}"
             healthy = self.process.poll() is None and time.monotonic() < deadline and not re.search(FAILED, text)
-            time.sleep(1 if healthy else 10)
+            time.sleep(1 if healthy else 10)  # After a failure, let the console finish its message.
             if not healthy and self.process.poll() is None and not re.search(pattern, self.console()):
                 self.type("\x014")  # Ctrl-A 4 shows the installer's syslog.
 
@@ -37,7 +37,7 @@ class Machine:
         with socket.socket(socket.AF_UNIX) as serial:
             serial.connect("serial")
             serial.sendall(keys.encode())
-            time.sleep(1)
+            time.sleep(1)  # Stay connected until QEMU has read the keys.
 
 
 @contextmanager

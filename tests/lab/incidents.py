@@ -29,7 +29,7 @@ def wait_for_takeover(lab, instance, lost):
     while not any(runs(lab, node, instance) for node in NODES if node != lost):
         assert time.monotonic() < deadline
         time.sleep(1)
-    time.sleep(5)
+    time.sleep(5)  # Healing logs the restart after the instance runs.
 
 
 def wait_for_return(lab, node):
@@ -54,7 +54,7 @@ def cut_cable(lab, ends=("node1", "node2"), options=()):
     lab.ok("lab", "cut", lab.topology, *ends, *options)
     try:
         until(lab, ends[0], NEIGHBOURS.format(1), 60)
-        time.sleep(8)
+        time.sleep(8)  # Give the other layers time to log consequences.
         yield
     finally:
         lab.ok("lab", "heal", lab.topology, *ends)
@@ -68,7 +68,7 @@ def silent_cable(lab):
 @contextmanager
 def killed_osd(lab, node="node3"):
     lab.ssh(node, "systemctl reset-failed 'ceph-osd@*'; systemctl kill --kill-who=main --signal=KILL 'ceph-osd@*'")
-    time.sleep(8)
+    time.sleep(8)  # Give the monitors time to log that the OSD is down.
     yield
     wait_for_ceph(lab)
 
@@ -79,11 +79,13 @@ def full_ceph(lab):
     osd = max(json.loads(lab.ssh("node1", "ceph osd df -f json"))["nodes"], key=lambda one: one["kb_used"])
     lab.ssh("node1", RATIOS.format(*(f"{(osd['kb_used'] + mib * 1024) / osd['kb']:.6f}" for mib in (10, 15, 20))))
     try:
-        lab.there("node1", "head -c 80M /dev/urandom | timeout 20 rados -p incus put filler -")
-        until(lab, "node1", "sleep 2; ceph health detail | grep OSD_FULL", 120)
+        # One write is not always enough, because the usage includes the OSD's database, which can shrink.
+        write = "head -c 80M /dev/urandom | timeout 20 rados -p incus put filler-$$ -"
+        until(lab, "node1", f"{write}; sleep 5; ceph health detail | grep OSD_FULL", 120)
         yield
     finally:
-        lab.ssh("node1", RATIOS.format(0.85, 0.9, 0.95) + " && rados -p incus rm filler")
+        lab.ssh("node1", RATIOS.format(0.85, 0.9, 0.95))
+        lab.ssh("node1", "rados -p incus ls | grep ^filler- | xargs rados -p incus rm")
         wait_for_ceph(lab)
 
 

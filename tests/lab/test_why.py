@@ -54,7 +54,7 @@ def test_bootstrap_makes_a_volatile_journal_persistent(lab):
 
 
 def test_nothing_is_blamed_in_a_quiet_period(lab):
-    time.sleep(3)
+    time.sleep(3)  # Keep the last events of the setup out of the period.
     since = datetime.now(UTC)
     time.sleep(float(os.environ.get("MESHCTL_QUIET", "3600")))
     assert new_incidents(lab, since) == []
