@@ -44,10 +44,12 @@ class Lab:
         """Bootstrap this lab's hosts."""
         return self.report("bootstrap", self.topology, "--yes")
 
-    def there(self, node: str, *command: str, given: str | bytes = b"") -> subprocess.CompletedProcess[str]:
+    def there(
+        self, node: str, *command: str, given: str | bytes = b"", timeout: float = 600
+    ) -> subprocess.CompletedProcess[str]:
         """A command on a host, whatever its exit code: as `lab ssh` runs it, without a second Python's 0.7 s."""
         argv, content = ssh_argv(self.name, node, command), given.encode() if isinstance(given, str) else given
-        done = subprocess.run(argv, input=content, capture_output=True, timeout=600, check=False)
+        done = subprocess.run(argv, input=content, capture_output=True, timeout=timeout, check=False)
         said = (stream.decode(errors="replace") for stream in (done.stdout, done.stderr))
         return subprocess.CompletedProcess(argv, done.returncode, *said)
 
