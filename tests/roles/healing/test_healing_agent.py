@@ -5,76 +5,10 @@ import json
 import pytest
 
 from meshctl.roles.healing.agent.facts import KEYS, Record
-from meshctl.roles.healing.agent.loop import EVERY, Agent
-from meshctl.roles.healing.agent.watch import Watch
 from meshctl.services.instances import mobility, moving, placement
-from tests.fakes.incus_daemons import IncusDaemons
+from tests.fakes.healing_world import World
 
 FENCE = "10.50.1.3:0/0"
-
-
-class World(IncusDaemons):
-    """The daemons of three hosts; `web` and `db` run on node3."""
-
-    def __init__(self):
-        super().__init__()
-        self.now, self.keys, self.blocklist, self.servers = 1e6, {}, set(), {}
-        self.osd_up, self.locked, self.neighbours = True, False, True
-
-    def agent(self, number):
-        watch = Watch(1)
-        watch.running = watch.date = lambda: self.now
-        return Agent(f"node{number}", f"10.50.1.{number}", self, watch, lambda: self.locked, ovn=["6641"])
-
-    def passes(self, seconds, *agents):
-        failures = set()
-        for _ in range(seconds // EVERY):
-            self.now += EVERY
-            for agent in agents:
-                try:
-                    agent.check_cluster()
-                except OSError as error:
-                    failures.add(str(error))
-        assert failures <= self.failing
-
-    def node3(self, *, up):
-        self.osd_up = up
-        self.running -= set() if up else set(self.on("node3"))
-        self.database.execute("UPDATE nodes SET heartbeat = ? WHERE id = 3", ["2999-01-01" if up else "2000-01-01"])
-
-    def ceph(self, *commands):
-        self.does("ceph", change=False)
-        for one in commands:
-            self.keys |= {one["key"]: one["val"]} if "val" in one else {}
-            if "addr" in one:
-                self.does(f"blocklist {one['blocklistop']}")
-                self.blocklist = (self.blocklist - {one["addr"]}) | (
-                    {one["addr"]} if one["blocklistop"] == "add" else set()
-                )
-        osd = {"osd": 2, "up": self.osd_up, "in": 1, "public_addr": "10.50.1.3:6800/1"}
-        told = {
-            "osd dump": {"osds": [osd], "blocklist": self.blocklist},
-            "config-key dump": dict(self.keys),
-            "status": {"quorum_names": ["node3"], "pgmap": {"pgs_by_state": [{"state_name": "active+clean"}]}},
-            "fs dump": {"filesystems": [{"mdsmap": {"info": self.servers}}]},
-            "mon dump": {"mons": [{"name": "node3"}]},
-        }
-        return [told.get(one["prefix"]) for one in commands]
-
-    ran = ()
-
-    def run(self, *argv, seconds=0):
-        self.ran = (*self.ran, " ".join(argv))
-        if "--on-ceph" in argv:
-            self.does("release")
-        if argv[:2] == ("ceph", "tell"):
-            return json.dumps([{"entity": {"addr": {"addr": f"10.50.1.{n}:0", "nonce": 77}}} for n in (2, 3)])
-        return super().run(*argv) or "connected"
-
-    def reaches(self, _address):
-        return self.neighbours
-
-
 TAKEN = ["blocklist add", "web to node1", "start web", "db to node2", "start db"]
 
 

@@ -1,0 +1,178 @@
+"""The process of a healing agent on one host of the simulated cluster, and its calls to the daemons."""
+
+import re
+from functools import partial
+from urllib.parse import parse_qs, urlsplit
+
+from meshctl.roles.healing.agent.loop import EVERY
+from meshctl.services.instances import marks
+from meshctl.services.onhost import ANSWER, OPERATION
+from tests.fakes.healing_cluster import MIGRATION
+from tests.fakes.simulated_time import Ended
+
+RESTART = 5
+"""`RestartSec` of the agent's unit."""
+
+
+class Process:
+    """Runs the real agent as `loop.main` does, and stands in for its `Daemons`.
+
+    `faults` decides how each call goes (`mishap`), and may begin a fault after it (`after_call`).
+    """
+
+    def __init__(self, cluster, host, faults, delay):
+        self._cluster, self._host, self._faults = cluster, host, faults
+        self.failure = ""  # The error that ended the last check.
+        self.agent, host.process = cluster.agent(host.number, self), self
+        cluster.scheduler.after(delay, self._step)
+
+    def _step(self):
+        self._await_processor()
+        before, busy = self.agent.state[0], False
+        try:
+            busy, self.failure = self.agent.check_cluster(), ""
+        except OSError as error:
+            self.failure = str(error)
+        if self.agent.state[0] != before:
+            self._cluster.note(f"{self._host.name} is {self.agent.state[0]}")
+        self._cluster.assert_one_writer()
+        self._cluster.scheduler.after(0.1 if busy else EVERY, self._step)
+
+    def _pause(self):
+        return max(self._host.until.get("freeze", 0), self._host.until.get("agent freeze", 0)) - self._cluster.now
+
+    def _await_processor(self):
+        while self._host.process is self and self._pause() > 0:
+            self._cluster.scheduler.sleep(max(self._pause(), 0.001))
+        if self._host.process is not self:
+            raise Ended
+
+    def _sleep(self, seconds):
+        self._cluster.scheduler.sleep(seconds)
+        self._await_processor()
+
+    def _call(self, daemon, action, *, change="", takes=0, timeout=ANSWER):
+        """Make one call. `change` describes its effect, if it has one.
+
+        A call takes effect within seconds or never, but its answer can be late, and a freeze delays it for any time.
+        """
+        cluster, began = self._cluster, self._cluster.now
+        mishap, delay = self._faults.mishap(self._host, daemon, timeout)
+        if takes:
+            self._sleep(takes)
+        if mishap == "hangs" or cluster.now - began > ANSWER or not self._answers(daemon):
+            self._sleep(max(0, min(timeout, 60) - (cluster.now - began)))
+            mishap = "times out"
+        outcome = mishap
+        try:
+            result = None if mishap in {"fails", "times out"} else action()
+        except OSError as error:
+            outcome = str(error)
+        self._finish_call(change, outcome)
+        if delay:
+            self._sleep(delay)
+        if outcome:
+            raise OSError(f"{daemon}: {outcome}")
+        return result
+
+    def _finish_call(self, change, outcome):
+        if change:
+            self._cluster.note(f"{self._host.name}: {change}" + f" ({outcome})" * bool(outcome))
+            self._cluster.assert_one_writer()
+        self._faults.after_call(self._host, change)
+        self._await_processor()
+
+    def _answers(self, daemon):
+        if daemon == "Incus":
+            return self._cluster.incus_answers(self._host)
+        return daemon != "Ceph" or self._cluster.reaches_ceph(self._host)
+
+    @property
+    def locked(self):
+        """Whether meshctl holds this host's lock, which a host that is cut off gives up."""
+        return self._cluster.locked_until > self._cluster.now and self._cluster.reaches_ceph(self._host)
+
+    def stretched(self, seconds):
+        return seconds
+
+    def sql(self, *statements):
+        if all(one.startswith("SELECT") for one in statements):
+            return self._call("Incus", lambda: self._cluster.sql(*statements))
+        return [self._write_sql(one) for one in statements]  # Each statement has a transaction of its own.
+
+    def _write_sql(self, statement):
+        def write():
+            if marks.literal(marks.FAILED) in statement and self.agent.state[0] == "returning":
+                self._cluster.given_up.add(int(re.search(r"VALUES \((\d+)", statement)[1]))
+            return self._cluster.sql(statement)[0]
+
+        return self._call("Incus", write, change=_readable(statement))
+
+    def ceph(self, *commands):
+        first = commands[0]
+        words = [first.get(key) for key in ("prefix", "blocklistop", "addr", "key", "val")]
+        changes = "addr" in first or ("val" in first and not first["key"].endswith("/alive"))
+        change = " ".join(filter(None, words)) if changes else ""
+        answers = self._call("Ceph", lambda: self._cluster.ceph(*commands), change=change)
+        if first["prefix"] == "status":  # A host that reaches the monitors has its own in the quorum.
+            answers[0]["quorum_names"] = list(self._cluster.hosts)
+        return answers
+
+    def incus(self, method, path, body=None, seconds=OPERATION):
+        cluster, host, (name, target) = self._cluster, self._host, _instance_and_target(path)
+        if method == "GET":
+            return self._call("Incus", lambda: self._instance_status(name), timeout=seconds)
+        if target:
+            change, action, takes = f"move {name} to {target}", lambda: cluster.move_instance(host, name, target), 1
+        elif body["action"] == "restore":
+            change, action, takes = "restore", lambda: cluster.restore_member(host), 2
+        else:
+            assert body["action"] == "start", f"the simulation does not know {method} {path} {body}"
+            change, action, takes = f"start {name}", lambda: cluster.start_instance(host, name), 2
+        return self._call("Incus", action, change=change, takes=takes, timeout=seconds)
+
+    def _instance_status(self, name):
+        host = self._cluster.forward(self._host, self._cluster.host_of(name))
+        return {"status": "Running" if self._cluster.runs(host, name) else "Stopped"}
+
+    def begin(self, method, path, body, seconds):
+        """Begin a live migration, which continues even if the agent is killed or gets no answer."""
+        assert (method, body["live"]) == ("POST", True), f"the simulation does not know {method} {path} {body}"
+        name, target = _instance_and_target(path)
+        migrate = partial(self._cluster.begin_migration, self._host, name, target)
+        return self._call("Incus", migrate, change=f"migrate {name} live to {target}", timeout=seconds)
+
+    def wait(self, operation, seconds):
+        self._sleep(MIGRATION + 0.1)
+        if error := self._call("Incus", lambda: operation["err"]):
+            raise OSError(error)
+        return self._cluster.wait(operation, seconds)
+
+    def run(self, *argv, seconds=60):
+        if "--on-ceph" in argv:
+            release = self._cluster.release_disks
+            self._call("host", lambda: release(self._host), change="close the disks", takes=2, timeout=seconds)
+        elif argv[0] == "rbd" and "map" in argv:
+            self._call("Ceph", self._map_image, timeout=seconds)
+        return "connected" if argv[0] == "ovn-appctl" else ""
+
+    def _map_image(self):
+        if self._cluster.fenced(self._host):
+            raise OSError("the client is blocklisted")
+
+    def reaches(self, address):
+        (peer,) = (host for host in self._cluster.hosts.values() if host.address == address)
+        if not (answered := self._cluster.connected(self._host, peer)):
+            self._sleep(2)
+        return answered
+
+
+def _instance_and_target(path):
+    url = urlsplit(path)
+    return url.path.split("/")[3], parse_qs(url.query).get("target", [""])[0]
+
+
+def _readable(statement):
+    """Return an SQL statement with the hexadecimal strings of `marks.literal` decoded."""
+    decoded = re.sub(r"CAST\(x'(\w*)' AS TEXT\)", lambda found: bytes.fromhex(found[1]).decode(), statement)
+    return decoded.replace("INSERT OR REPLACE INTO instances_config (instance_id, key, value)", "SET")[:100]
