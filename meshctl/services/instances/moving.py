@@ -96,11 +96,16 @@ def start(daemons: Daemons, one: Instance) -> None:
 
 
 def start_or_mark(daemons: Daemons, one: Instance) -> None:
-    """Start an instance. If that fails, record the failure for `meshctl doctor` and raise the error."""
+    """Start an instance. If that fails, record the failure for `meshctl doctor` and raise the error.
+
+    A request can fail although the instance has started. The failure is recorded only if Incus confirms it, because
+    neither healing nor a boot restarts an instance that is recorded as stopped.
+    """
     try:
         start(daemons, one)
     except OSError:
-        daemons.sql(marks.set_key(one.id, marks.POWER, "STOPPED"), marks.set_key(one.id, marks.START, marks.FAILED))
+        if is_stopped(daemons, one):
+            daemons.sql(marks.set_key(one.id, marks.POWER, "STOPPED"), marks.set_key(one.id, marks.START, marks.FAILED))
         raise
 
 
@@ -109,7 +114,8 @@ def move(daemons: Daemons, one: Instance, target: str, *, live: bool) -> None:
 
     The record is removed when the instance returns to its original host.
     """
-    daemons.sql(marks.note_origin(one.id, one.member))
+    if one.origin in {"", one.member}:
+        daemons.sql(marks.note_origin(one.id, one.member))
     origin = one.origin or one.member
     operation = daemons.begin("POST", one.path(target=target), {"migration": True, "live": live}, START)
     _follow(daemons, one, operation, LIVE if live else STALLED)

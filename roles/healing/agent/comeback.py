@@ -7,7 +7,6 @@ service.
 import logging
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 
 from meshctl.services.instances import marks, mobility, moving, placement
 from meshctl.services.instances.inventory import Instance, Inventory
@@ -80,11 +79,11 @@ class Comeback:
                 -1
             ] if self._failures else "Incus, Ceph and OVN are healthy; waiting to confirm that they stay healthy"
         if member.state != NORMAL:
-            self._daemons.ceph(replace(record, starting=()).store_command(member.name))
             self._resume(member)
-        self._start_waiting(member.name)
+        if waiting := self._start_waiting(member.name, record):
+            return "returning", f"waiting to start {', '.join(map(str, waiting))}"
         self._take_back_machines(member.name)
-        self._daemons.ceph(Record(losses=() if record.flaps else record.losses).store_command(member.name))
+        self._close_record(member.name, record)
         _log.warning("%s is restored; instances that cannot move live stay where they are", member.name)
         return "watching", ""
 
@@ -98,14 +97,42 @@ class Comeback:
             self._failures.append(str(failure))
             raise
 
-    def _start_waiting(self, name: str) -> None:
-        """Start the instances that no other host could take over, and record any failure for `meshctl doctor`."""
-        for instance in moving.read_inventory(self._daemons).on(name):
+    def _close_record(self, name: str, record: Record) -> None:
+        """Record that the host is back in service, unless it was lost again while its instances started or moved."""
+        read_at = self._watch.running()
+        storage, member = facts.storage(self._daemons), facts.members(self._daemons).get(name)
+        if storage.record(name) != record or storage.fenced(self._address) or not member or member.state != NORMAL:
+            raise OSError("the host's state changed while it returned to service")
+        self._watch.require_fresh_state(read_at)
+        self._daemons.ceph(Record(losses=() if record.flaps else record.losses).store_command(name))
+
+    def _start_waiting(self, name: str, record: Record) -> list[Instance]:
+        """Start the instances that the takeover left stopped, and return those that need another attempt.
+
+        An instance that fails to start is recorded for `meshctl doctor`, and is not tried again. An instance on an
+        evacuated host keeps its mark, and starts when that host is restored.
+        """
+        found = moving.read_inventory(self._daemons)
+        for one in found.instances:
+            if one.id in record.starting and one.member != name:
+                self._daemons.sql(marks.set_key(one.id, marks.START, marks.PENDING))
+        for instance in self._pending(name, record):
             try:
-                if instance.config.get(marks.START) == marks.PENDING:
+                if found.members[instance.member].online:
                     moving.start_or_mark(self._daemons, instance)
             except OSError as error:
                 _log.warning("%s failed to restart: %s", instance, error)
+        return self._pending(name, record)
+
+    def _pending(self, name: str, record: Record) -> list[Instance]:
+        """Return the instances of this host, here or on another host in service, that are marked to be started."""
+        found = moving.read_inventory(self._daemons)
+        own = (
+            one
+            for one in found.instances
+            if one.member == name or (one.id in record.starting and found.members[one.member].in_service)
+        )
+        return [one for one in own if one.config.get(marks.START) == marks.PENDING]
 
     def _take_back_machines(self, name: str) -> None:
         """Live-migrate this host's virtual machines back to it.
@@ -114,7 +141,7 @@ class Comeback:
         """
         tried: set[int] = set()
         while not self._locked():
-            inventory = moving.read_inventory(self._daemons)
+            read_at, inventory = self._watch.running(), moving.read_inventory(self._daemons)
             one = next(
                 (one for one in inventory.instances if one.id not in tried and _should_move_back(one, inventory, name)),
                 None,
@@ -123,11 +150,21 @@ class Comeback:
                 return
             tried.add(one.id)
             try:
-                moving.move(self._daemons, one, name, live=True)
+                self._migrate_back(one, name, read_at)
             except OSError as error:
                 _log.warning("%s stays on %s, because its live migration failed: %s", one, one.member, error)
                 with suppress(OSError):  # its host's Incus may be restarting to cancel the migration
                     moving.start(self._daemons, one)
+
+    def _migrate_back(self, one: Instance, name: str, read_at: float) -> None:
+        """Live-migrate a virtual machine to this host, provided that the Incus daemon on its current host answers.
+
+        If the source is offline, Incus changes only its database and reports success, while the machine keeps running.
+        """
+        if moving.is_stopped(self._daemons, one):
+            raise OSError("it is not running")
+        self._watch.require_fresh_state(read_at)
+        moving.move(self._daemons, one, name, live=True)
 
     def _fault(self, member: Member, storage: Storage) -> str:
         if not member.online:
@@ -146,6 +183,8 @@ class Comeback:
 
 def _should_move_back(one: Instance, found: Inventory, name: str) -> bool:
     if not (one.running and one.origin == name and name in placement.candidates(one, found)):
+        return False
+    if not found.members[one.member].online:
         return False
     stays = one.backup or mobility.bound_because(one, found) or mobility.restarts_because(one, found)
     welcome = placement.fits(one, found, name) and not found.neighbours_to_avoid(one, name)

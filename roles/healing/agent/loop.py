@@ -21,8 +21,6 @@ ALONE = 20
 
 The actual delay is longer, because the agent's queries must first time out.
 """
-STALE = 20
-"""Seconds after which the result of a check is too old to act on, because this host may have hung meanwhile."""
 
 _log = logging.getLogger(__name__)
 
@@ -48,7 +46,7 @@ class Agent:
         Raises OSError if a step fails.
         """
         self._watch.next_check()
-        began, members = self._watch.running(), self._members()
+        members = self._members()
         serving = [one.name for one in members.values() if one.serves]
         if self._locked() or (members and all(one.online for one in members.values())):
             self._avoid([])
@@ -63,8 +61,7 @@ class Agent:
         self._update_own_host(members.get(self._name), storage)
         if members and not self._locked():
             self._avoid([one.address for one in members.values() if self._down(one, storage)])
-        stale = self._watch.running() - began > self._watch.stretched(STALE)
-        if serving[:1] != [self._name] or self._locked() or stale:
+        if serving[:1] != [self._name] or self._locked() or self._watch.stale():
             return False
         return any(self._takeover.step(one, storage) for one in members.values() if not one.serves)
 

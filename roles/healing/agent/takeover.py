@@ -10,6 +10,7 @@ from meshctl.services.instances import cephfs, marks, mobility, moving, placemen
 from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.services.onhost import Daemons
 
+from . import facts
 from .facts import DAY, EVACUATED, NORMAL, Member, Record, Storage, blocklist
 from .watch import Watch
 
@@ -44,7 +45,7 @@ class Takeover:
         if not lost and not record.starting:
             return False
         inventory = moving.read_inventory(self._daemons)
-        ran = [instance for instance in inventory.on(member.name) if mobility.heals(instance, inventory)]
+        ran = _instances_to_heal(member, storage, inventory)
         if lost and ran and not self._is_out(member, storage):
             self._fence(member, record, ran)
             return True
@@ -82,10 +83,24 @@ class Takeover:
         again = record.out and member.state == EVACUATED
         losses = record.losses if again else (*(then for then in record.losses if SILENCE < now - then < DAY), now)
         starting = tuple({*record.starting, *(one.id for one in ran)})
+        self._watch.require_fresh_state()
         self._daemons.ceph(Record(out=True, losses=losses, starting=starting).store_command(member.name))
+        self._watch.require_fresh_state()
         self._daemons.sql(f"UPDATE nodes SET state = {EVACUATED:d} WHERE id = {member.id:d}")  # noqa: S608  (numbers)
         self._ban_cephfs_clients(member)
+        self._confirm_loss(member.name)
         self._daemons.ceph(blocklist("add", member.address))
+
+    def _confirm_loss(self, name: str) -> None:
+        """Raise OSError unless a member is still offline and evacuated by healing.
+
+        Listing the CephFS clients can be slow, and a host that has returned to service does not look for a fence.
+        """
+        read_at = self._watch.running()
+        member, record = facts.members(self._daemons).get(name), facts.storage(self._daemons).record(name)
+        if not member or member.online or member.state != EVACUATED or not record.out:
+            raise OSError(f"{name} has returned or was removed before it could be fenced")
+        self._watch.require_fresh_state(read_at)
 
     def _ban_cephfs_clients(self, member: Member) -> None:
         for argv in cephfs.session_commands(self._daemons.ceph(cephfs.SERVERS)[0], member.address):
@@ -109,7 +124,8 @@ class Takeover:
         left = tuple(number for number in record.starting if number != one.id)
         delayed = self._watch.running() + one.number("boot.autostart.delay")
         self._not_before |= {number: max(delayed, self._not_before.get(number, 0)) for number in left}
-        self._daemons.ceph(replace(record, starting=left).store_command(member.name))
+        if not self._watch.stale():  # Otherwise, the next check finds the instance running and updates the record.
+            self._daemons.ceph(replace(record, starting=left).store_command(member.name))
 
     def _move(self, one: Instance, found: Inventory) -> None:
         """Move an instance to the best host with enough memory, and record its original host."""
@@ -119,4 +135,15 @@ class Takeover:
         for other in found.neighbours_to_avoid(one, target):
             _log.warning("%s must run on %s together with %s, despite incus.keep_apart", one, target, other)
         self._daemons.sql(marks.note_origin(one.id, one.member))
+        self._watch.require_fresh_state()
         self._daemons.incus("POST", one.path(target=target), {"migration": True, "live": False}, moving.START)
+
+
+def _instances_to_heal(member: Member, storage: Storage, found: Inventory) -> list[Instance]:
+    """Return the member's instances that can restart elsewhere, including those that healing has yet to start."""
+    starting = {number for name in found.members for number in storage.record(name).starting}
+    return [
+        one
+        for one in found.on(member.name)
+        if mobility.heals(replace(one, running=one.running or one.id in starting), found)
+    ]
