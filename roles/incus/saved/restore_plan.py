@@ -15,6 +15,7 @@ from meshctl.services.instances.marks import CREATION
 
 from . import catalog, layers, merging
 from .catalog import Item
+from .dependencies import with_dependencies
 from .layers import Image
 from .restoring import ADDRESSES, UNFINISHED, Disk, Work, restore
 from .volumes import OSD_POOL
@@ -40,10 +41,13 @@ async def plan_restore(cluster: Cluster, chain: Sequence[Saved], only: Sequence[
 
     Raises UsageError if the archive lacks a requested name, and RefusedError if Ceph has images unknown to Incus.
     """
-    wanted, images = _selected_items(chain[-1], only), [layers.images(one) for one in chain]
+    archived, images = _archived_items(chain[-1]), [layers.images(one) for one in chain]
+    selected = _selected_items(archived, only)
     existing, pools, drivers = await _read_cluster(cluster)
+    missing = {one for one in archived if one not in existing or _unfinished(existing[one])}
+    wanted = with_dependencies(selected, archived, missing)
     _refuse_recreated(cluster, wanted, existing)
-    lacking = [one for one in wanted if one not in existing or _unfinished(existing[one])]
+    lacking = [one for one in wanted if one in missing]
     merged = _merged_items(cluster, [one for one in wanted if one not in lacking], existing, named=bool(only))
     exported, newest = streams.directories(chain[-1]), {(one.pool, one.name): one for one in images[-1].values()}
     imports = [_without_duplicate_identity(one, existing) for one in lacking if one.export in exported]
@@ -133,14 +137,17 @@ async def _read_cluster(cluster: Cluster) -> tuple[dict[Item, Item], Pools, dict
     return {one: one for one in items}, pools, await catalog.drivers(cluster.leader)
 
 
-def _selected_items(saved: Saved, only: Sequence[str]) -> list[Item]:
+def _archived_items(saved: Saved) -> list[Item]:
     if catalog.FILE not in saved.files:
         advice = (
             "The archive was written by meshctl 0.1.0 or without an Incus quorum. "
             "Restore it manually, as described in docs/how-to/backup.md."
         )
         raise UsageError(f"the archive has no {catalog.FILE}", advice=advice)
-    items = catalog.decode(saved.files[catalog.FILE])
+    return catalog.decode(saved.files[catalog.FILE])
+
+
+def _selected_items(items: Sequence[Item], only: Sequence[str]) -> list[Item]:
     names = {name.removeprefix("default/") for name in only if not name.startswith(PREFIXES)}
     if unknown := sorted(names - {one.full_name for one in items}):
         known = ", ".join(one.full_name for one in items if one.images) or "none"

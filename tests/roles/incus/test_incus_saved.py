@@ -7,6 +7,7 @@ import pytest
 from meshctl.host.fake import FakeHost
 from meshctl.roles.incus.saved import merging
 from meshctl.roles.incus.saved.catalog import Item
+from meshctl.roles.incus.saved.dependencies import with_dependencies
 from meshctl.roles.incus.saved.exports import importer
 from meshctl.roles.incus.saved.snapshot_groups import group_items
 from meshctl.services.backups.streams import Stream
@@ -74,6 +75,22 @@ def test_instances_that_share_a_volume_are_frozen_together_and_one_without_volum
         (["a", "b", "off", "x", "y"], ["a", "b"]),
         (["c"], []),
     ]
+
+
+def test_a_selected_instance_brings_the_missing_objects_that_it_needs():
+    devices = {"data": {"pool": "remote", "source": "data/www"}, "eth0": {"network": "inner"}}
+    web = Item("instance", "shop", "instances", "web", {"profiles": ["small"], "expanded_devices": devices})
+    needed = [
+        Item("project", "default", "projects", "shop", {}),
+        Item("ACL", "default", "network-acls", "closed", {}),
+        network("inner", {"security.acls": "closed, kept"}),
+        replace(volume("data"), project="shop"),
+        Item("profile", "shop", "profiles", "small", {}),
+    ]
+    kept, others = Item("ACL", "default", "network-acls", "kept", {}), [volume("data"), instance("db", "data")]
+    archived = [kept, *needed, *others, web]
+    assert with_dependencies([web], archived, {*needed, *others, web}) == [*needed, web]
+    assert with_dependencies([web], archived, {*needed, *others}) == [web], "an existing instance needs nothing"
 
 
 def test_routes_that_were_added_for_tenants_are_no_difference():
