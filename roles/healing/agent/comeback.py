@@ -114,7 +114,7 @@ class Comeback:
         """
         found = moving.read_inventory(self._daemons)
         for one in found.instances:
-            if one.id in record.starting and one.member != name:
+            if one.id in record.starting:
                 self._daemons.sql(marks.set_key(one.id, marks.START, marks.PENDING))
         for instance in self._pending(name, record):
             try:

@@ -87,6 +87,14 @@ def test_the_returning_host_starts_an_instance_that_was_moved_but_did_not_start(
     assert cluster.runs(cluster.hosts["node1"], "web")
 
 
+def test_the_returning_host_starts_an_instance_that_an_earlier_takeover_failed_to_start_on_it(faults):
+    cluster = faults.cluster
+    cluster.sql("INSERT INTO instances_backups VALUES (2, 'web/backup0')")  # The takeover cannot move it.
+    failed = {marks.POWER: "STOPPED", marks.START: marks.FAILED}
+    faults.once_after("blocklist rm", lambda: cluster.configure("web", failed))
+    assert settle(faults).runs(cluster.hosts["node3"], "web")
+
+
 def test_an_instance_that_never_starts_is_left_to_doctor_and_does_not_delay_the_return(faults):
     faults.break_instance("web", FOR_GOOD)
     assert settle(faults).setting("web", marks.START) == marks.FAILED
