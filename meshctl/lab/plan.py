@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from ipaddress import IPv4Interface, IPv6Interface
 from pathlib import Path
@@ -60,6 +60,8 @@ class HostPlan:
     image: str = ""
     """The directory of the host's image. It is empty in labs from older versions, where all hosts use one image."""
     mesh_on_management: bool = False
+    kernel: bool = False
+    """Whether the host boots its own kernel in QEMU, instead of running as a container."""
 
     @property
     def tunnel_nics(self) -> tuple[str, ...]:
@@ -147,6 +149,11 @@ class LabPlan:
         hosts = (replace(h, release=release, image=str(image)) if h.name == name else h for h in self.hosts)
         return replace(self, hosts=tuple(hosts))
 
+    def with_kernels(self, names: Collection[str], image: Path) -> "LabPlan":
+        """Return a copy of the plan in which the named hosts boot their own kernel from the image."""
+        hosts = (replace(h, kernel=True, image=str(image)) if h.name in names else h for h in self.hosts)
+        return replace(self, hosts=tuple(hosts))
+
     def same_as(self, other: "LabPlan") -> bool:
         """Return whether two plans are equal, ignoring changes to image recipes and to the kernel's modules."""
         return _comparable_plan(self) == _comparable_plan(other)
@@ -155,8 +162,9 @@ class LabPlan:
         """Return the plan as indented JSON, which `from_json` can read."""
         content = asdict(self)
         for host in content["hosts"]:
-            if not host["mesh_on_management"]:  # Released versions reject unknown keys, and tests run them in labs.
-                del host["mesh_on_management"]
+            for key in ("mesh_on_management", "kernel"):
+                if not host[key]:  # Released versions reject unknown keys, and tests run them in labs.
+                    del host[key]
         return json.dumps(content, indent=1) + "\n"
 
 

@@ -3,13 +3,14 @@
 import asyncio
 import shutil
 import socket
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from meshctl.lab import capabilities, plan, releases, requirements, sockets
+from meshctl.lab import capabilities, kernels, plan, releases, requirements, sockets
 from meshctl.lab.errors import LabError
-from meshctl.lab.hosts import cgroups, disks, machines, seed
+from meshctl.lab.hosts import cgroups, disks, machines, qemu, seed
 from meshctl.lab.image import build, guest
+from meshctl.lab.image.recipe import KERNEL
 from meshctl.lab.locks import locked
 from meshctl.lab.names import NETNS, LabPaths, check_lab_name, host_namespace, lab_lock, namespaces_of, paths
 from meshctl.lab.network import wiring
@@ -43,14 +44,15 @@ async def up(
     image_name: str = "full",
     release: Sequence[str] = (),
     backports: bool = False,
+    kernel: Collection[str] = (),
     disk_size: int = plan.DISK_SIZE,
     progress: Progress = _silent,
 ) -> LabPlan:
     """Boot the topology as a lab, and wait until sshd responds on every host.
 
     If the lab exists, only its powered-off hosts are started. The name defaults to the cluster's name. The `releases`
-    module interprets `release` and `backports`. Raise LabError if a lab of that name has a different topology, image or
-    release.
+    module interprets `release` and `backports`. The hosts in `kernel` boot their own kernel, as do those that already
+    have one. Raise LabError if a lab of that name has a different topology, image, release or kernel.
     """
     requirements.check()
     if capabilities.loads_modules():
@@ -67,12 +69,16 @@ async def up(
     )
     if image_name == "full" and (topology.monitoring or topology.ups or topology.floating):
         image_name = "monitored"
+    with_kernel = {*kernel, *(host.name for host in (stored.hosts if stored else ()) if host.kernel)}
+    kernels.check(with_kernel, {node.name: chosen[node.name] for node in topology.nodes}, image_name)
     images = {key: await build.ensure(image_name, progress, key) for key in dict.fromkeys(chosen.values())}
     await guest.ensure(progress)
     image = (image_name, next(iter(images.values())))
     shim = not capabilities.kernel_has_ovs()
     wanted = plan.from_topology(topology, lab_name, image, userspace_ovs=shim, disk_size=disk_size)
     wanted = wanted.with_releases(chosen, images)
+    if with_kernel:
+        wanted = wanted.with_kernels(with_kernel, await build.ensure(KERNEL, progress))
     async with locked(lab_lock(lab_name), f"lab {lab_name}", BUSY_SECONDS):
         lab = await _prepare(wanted)
         await wiring.build(lab)
@@ -91,7 +97,7 @@ async def _prepare(lab: LabPlan) -> LabPlan:
         return lab
     if not stored.same_as(lab):
         raise LabError(
-            f"lab {lab.name} already exists with a different topology, image or release",
+            f"lab {lab.name} already exists with a different topology, image, release or kernel",
             advice=f"Remove lab {lab.name} with `meshctl lab down`, or choose a different name with --lab=NAME.",
         )
     return stored
@@ -114,7 +120,10 @@ async def _prepare_host(lab: LabPlan, host: HostPlan, at: LabPaths, public: str)
     here = at.host(host.name)
     for directory in (here.upper, here.work, here.root, here.disks):
         directory.mkdir(parents=True, exist_ok=True)
-    return await seed.seed(lab, host, here.upper, public)
+    known_host = await seed.seed(lab, host, here.upper, public)
+    if host.kernel:
+        await qemu.install(lab, host)
+    return known_host
 
 
 async def start(lab: LabPlan, hosts: Iterable[HostPlan]) -> None:
@@ -155,7 +164,8 @@ async def _start_one(lab: LabPlan, host: HostPlan) -> None:
 
     # Use two separate waits, because sshd temporarily rejects clients that keep connecting without logging in.
     await wait_until(f"sshd on {host.name}", BOOT_SECONDS, answers, advice=f"See {console}.")
-    await wait_until(f"the NICs of {host.name}", BOOT_SECONDS, has_nics, advice=f"See {console}.")
+    if not host.kernel:  # QEMU has all NICs from its start.
+        await wait_until(f"the NICs of {host.name}", BOOT_SECONDS, has_nics, advice=f"See {console}.")
 
 
 def existing_plan(name: str) -> LabPlan:
@@ -193,7 +203,10 @@ async def renew(name: str, node: str, release: str = "", *, progress: Progress =
     if release:
         now = {host.name: host.release for host in lab.hosts}
         chosen = releases.choose_releases(now, [f"{node}={release}"], now=now)[node]
-        lab = lab.with_host(node, chosen, await build.ensure(lab.image_name, progress, chosen))
+        if lab.host(node).kernel:
+            kernels.check([node], {node: chosen}, lab.image_name)
+        else:
+            lab = lab.with_host(node, chosen, await build.ensure(lab.image_name, progress, chosen))
     host = lab.host(node)
     async with locked(lab_lock(name), f"lab {name}", BUSY_SECONDS):
         await machines.power_off(lab, host)

@@ -26,6 +26,7 @@ class HostStatus:
     management: str
     release: str
     leader: int | None
+    kernel: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,4 +96,4 @@ def _host_status(lab: LabPlan, host: HostPlan) -> HostStatus:
     leader = machines.leader(lab.name, host.name)
     supervised = machines.supervisor(lab.name, host.name) is not None
     state: HostState = "on" if supervised else "unsupervised" if leader else "off"
-    return HostStatus(host.name, state, host.management, host.release, leader)
+    return HostStatus(host.name, state, host.management, host.release, leader, host.kernel)

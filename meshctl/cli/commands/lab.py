@@ -15,7 +15,7 @@ from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:
-    from meshctl.lab.status import CableStatus, LabStatus
+    from meshctl.lab.status import CableStatus, HostStatus, LabStatus
 
 _snapshot_argument = click.argument("snapshot", metavar="SNAPSHOT")
 _ends = (click.argument("a", metavar="A"), click.argument("b", metavar="B"))
@@ -51,15 +51,33 @@ def group() -> None:
     help="Debian release for all hosts or for one host: trixie (13, the default) or bookworm (12). May be repeated.",
 )
 @click.option("--backports", is_flag=True, help="Use Debian 13 with Incus from backports.")
+@click.option(
+    "--kernel",
+    metavar="HOST",
+    multiple=True,
+    help="Boot this host on Debian's own kernel in an emulated machine, which is slow. May be repeated.",
+)
 @click.pass_obj
-def up(options: Options, topology: Path, image: str, releases: tuple[str, ...], *, backports: bool) -> None:
+def up(
+    options: Options, topology: Path, image: str, releases: tuple[str, ...], kernel: tuple[str, ...], *, backports: bool
+) -> None:
     """Boot the topology's hosts and connect their cables and uplink. Running hosts are not changed."""
     from meshctl.lab import running
     from meshctl.topology import load
 
     loaded = load(topology)
     name = options.lab_name(loaded)
-    _run(running.up(loaded, name=name, image_name=image, release=releases, backports=backports, progress=_progress))
+    _run(
+        running.up(
+            loaded,
+            name=name,
+            image_name=image,
+            release=releases,
+            backports=backports,
+            kernel=kernel,
+            progress=_progress,
+        )
+    )
     _show(options, "up", [name])
 
 
@@ -316,7 +334,13 @@ def _as_json(lab: "LabStatus") -> dict[str, Any]:
         "state": lab.state,
         "image": lab.image,
         "hosts": [
-            {"name": host.name, "state": host.state, "management": host.management, "release": host.release}
+            {
+                "name": host.name,
+                "state": host.state,
+                "management": host.management,
+                "release": host.release,
+                "kernel": host.kernel,
+            }
             for host in lab.hosts
         ],
         "cables": [{"cable": cable.name, "whole": cable.whole, "silent": list(cable.silent)} for cable in lab.cables],
@@ -324,9 +348,13 @@ def _as_json(lab: "LabStatus") -> dict[str, Any]:
 
 
 def _as_text(lab: "LabStatus") -> str:
-    hosts = [[host.name, host.state, host.management, host.release] for host in lab.hosts]
+    hosts = [[host.name, host.state, host.management, _system(host)] for host in lab.hosts]
     cables = [[cable.name, _condition(cable)] for cable in lab.cables]
     return "\n".join([f"lab {lab.name} is {lab.state}", columns(hosts), *([columns(cables)] if cables else [])])
+
+
+def _system(host: "HostStatus") -> str:
+    return f"{host.release}, with its own kernel" if host.kernel else host.release
 
 
 def _condition(cable: "CableStatus") -> str:

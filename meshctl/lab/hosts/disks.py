@@ -1,4 +1,3 @@
-# ruff: noqa: ASYNC240  (checking a few local paths takes microseconds; a thread for each would cost more)
 """The disks of lab hosts, which are sparse files attached to loop devices."""
 
 import json
@@ -8,15 +7,21 @@ from meshctl.lab.plan import HostPlan
 from meshctl.lab.proc import run
 
 
+def create_files(directory: Path, host: HostPlan) -> None:
+    """Create an empty backing file for each disk that has none."""
+    directory.mkdir(parents=True, exist_ok=True)
+    for disk in host.disks:
+        if not (directory / disk.file).exists():
+            with (directory / disk.file).open("wb") as file:
+                file.truncate(disk.size)
+
+
 async def attach(directory: Path, host: HostPlan) -> dict[str, str]:
     """Give each disk a backing file and a loop device. Return the devices, keyed by their path in the topology."""
-    directory.mkdir(parents=True, exist_ok=True)
+    create_files(directory, host)
     devices = {}
     for disk in host.disks:
         backing = directory / disk.file
-        if not backing.exists():
-            with backing.open("wb") as file:
-                file.truncate(disk.size)
         attached = await devices_of(backing)
         devices[disk.path] = attached[0] if attached else await _attach(backing)
     return devices
@@ -56,5 +61,5 @@ async def detach_all(directory: Path) -> None:
 
 
 def tmpfiles(devices: dict[str, str]) -> str:
-    """Return tmpfiles.d lines that link each disk's configured path to its loop device at every boot."""
+    """Return tmpfiles.d lines that link each disk's configured path to its device at every boot."""
     return "".join(f"L+ {path} - - - - {device}\n" for path, device in sorted(devices.items()) if path != device)

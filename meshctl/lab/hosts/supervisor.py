@@ -8,22 +8,24 @@ import asyncio
 import signal
 import sys
 import traceback
+from collections.abc import Awaitable, Callable
 from pathlib import Path
+from typing import cast
 
 from meshctl.lab import plan
 from meshctl.lab.errors import LabError
-from meshctl.lab.hosts import cgroups, devices, disks
+from meshctl.lab.hosts import cgroups, devices, disks, qemu
 from meshctl.lab.hosts.machines import boot_argv, boot_environment
 from meshctl.lab.image.rootfiles import RootFiles
 from meshctl.lab.locks import held_for_life
 from meshctl.lab.names import paths
-from meshctl.lab.network import wiring
+from meshctl.lab.network import carriers, wiring
 from meshctl.lab.network.shim import Shim
 from meshctl.lab.plan import HostPlan, LabPlan
 
 # nspawn exits with this code when the host requests a reboot that the caller must perform.
 _REBOOT = 133
-_SHIM_AGAIN = 1.0
+_RESTART_SECONDS = 1.0
 
 
 async def supervise(lab: LabPlan, host: HostPlan, power: asyncio.Event) -> int:
@@ -40,9 +42,29 @@ async def supervise(lab: LabPlan, host: HostPlan, power: asyncio.Event) -> int:
 
 async def _boot(lab: LabPlan, host: HostPlan, power: asyncio.Event) -> int:
     """Boot the host once, wait for nspawn to exit, and return its exit code."""
-    at = paths(lab.name).host(host.name)
     cgroup = await cgroups.create_host_cgroup(lab.name, host.name)
     devices.confine(cgroup)
+    status = await (_run_qemu if host.kernel else _run_container)(lab, host, power, cgroup)
+    print(f"--- nspawn of {host.name} exited with {status}", flush=True)  # noqa: T201  (the console log)
+    return status
+
+
+async def _run_qemu(lab: LabPlan, host: HostPlan, power: asyncio.Event, cgroup: Path) -> int:
+    await wiring.plug_in(lab, host)
+    process = await asyncio.create_subprocess_exec(
+        *qemu.boot_argv(lab, host, cgroup), stdin=asyncio.subprocess.PIPE, env=boot_environment()
+    )
+    qmp = cast("asyncio.StreamWriter", process.stdin)
+    qmp.write(carriers.HANDSHAKE)
+    following = asyncio.create_task(_keep_running(lambda: carriers.follow(lab, host, qmp)))
+    status = await _until_off(process, power, cgroup)
+    following.cancel()
+    await asyncio.wait({following})
+    return status
+
+
+async def _run_container(lab: LabPlan, host: HostPlan, power: asyncio.Event, cgroup: Path) -> int:
+    at = paths(lab.name).host(host.name)
     attached = await disks.attach(at.disks, host)
     RootFiles(at.upper).write("etc/tmpfiles.d/50-lab-disks.conf", disks.tmpfiles(attached))
     await wiring.plug_in(lab, host)
@@ -51,12 +73,11 @@ async def _boot(lab: LabPlan, host: HostPlan, power: asyncio.Event) -> int:
     )
     # Routers have no OVS. A single host has OVS but no cables.
     has_ovs = bool(host.tunnel_nics) or host == lab.hosts[0]
-    shim = asyncio.create_task(_emulate(lab, host)) if lab.userspace_ovs and has_ovs else None
+    shim = asyncio.create_task(_keep_running(lambda: Shim(lab, host).run())) if lab.userspace_ovs and has_ovs else None
     status = await _until_off(process, power, cgroup)
     if shim:
         shim.cancel()
         await asyncio.wait({shim})
-    print(f"--- nspawn of {host.name} exited with {status}", flush=True)  # noqa: T201  (the console log)
     return status
 
 
@@ -70,17 +91,14 @@ async def _until_off(process: asyncio.subprocess.Process, power: asyncio.Event, 
     return await exited
 
 
-async def _emulate(lab: LabPlan, host: HostPlan) -> None:
-    """Run the task that keeps Open vSwitch on the userspace datapath.
-
-    If the task raises an exception, write the exception to the host's console log and restart the task.
-    """
+async def _keep_running(task: Callable[[], Awaitable[None]]) -> None:
+    """Run a task. If it raises an exception, write the exception to the host's console log and restart the task."""
     while True:
         try:
-            await Shim(lab, host).run()
+            await task()
         except Exception:  # noqa: BLE001
             traceback.print_exc()
-            await asyncio.sleep(_SHIM_AGAIN)
+            await asyncio.sleep(_RESTART_SECONDS)
 
 
 async def _main(lab_name: str, node: str) -> int:

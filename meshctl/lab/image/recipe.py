@@ -104,6 +104,42 @@ _VM_FILES = {
     "etc/modprobe.d/51-lab.conf": "install vhost_vsock /bin/true\n",
 }
 
+KERNEL = "kernel"
+"""The name of the image for hosts that boot their own kernel in QEMU."""
+
+_KERNEL_PACKAGES = ("apparmor", "e2fsprogs", "initramfs-tools", "linux-image-amd64", "zstd")
+
+_NAME_NICS = """[Unit]
+Description=Name the NICs as the topology does
+DefaultDependencies=no
+Before=systemd-udevd.service systemd-networkd.service
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/usr/lib/lab/name-nics
+"""
+
+# A host with its own kernel has no stand-ins. It shares only these settings with the containers.
+_SHARED_FILES = (
+    "etc/systemd/system/incus.service.d/51-lab.conf",
+    "etc/systemd/system/lvm2-monitor.service.d/50-lab.conf",
+    "etc/default/locale",
+    "etc/apt/apt.conf.d/50-lab",
+    "etc/systemd/journald.conf.d/50-lab.conf",
+)
+_KERNEL_FILES = {name: _FILES[name] for name in _SHARED_FILES} | {
+    "etc/fstab": "/dev/vda / ext4 errors=remount-ro 0 1\n",
+    # On an emulated CPU, a daemon can need more than systemd's default of 90 s to start.
+    "etc/systemd/system.conf.d/50-lab.conf": "[Manager]\nDefaultTimeoutStartSec=15min\n",
+    "etc/systemd/system/systemd-udevd.service.d/50-lab.conf": "[Unit]\nWants=lab-name-nics.service\n",
+    "etc/systemd/system/lab-name-nics.service": _NAME_NICS,
+    "usr/lib/lab/name-nics": Path(__file__).with_name("name-nics.sh").read_text(),
+    # The image is up to date, so the first boot can skip ldconfig and similar (systemd-update-done(8)).
+    "etc/.updated": "",
+    "var/.updated": "",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Recipe:
@@ -131,15 +167,19 @@ class Recipe:
 
 
 def recipe(name: str, release: str = RELEASE) -> Recipe:
-    """Return the recipe of the image `full`, `bare` or `monitored`.
+    """Return the recipe of the image `full`, `bare`, `monitored` or `kernel`.
 
     `full` has all cluster packages installed. `bare` has only sshd, and offers the cluster packages in a local
-    repository. `monitored` is `full` plus a local repository for `monitoring`, `ups` and `floating`.
+    repository. `monitored` is `full` plus a local repository for `monitoring`, `ups` and `floating`. `kernel` has
+    the packages of `full`, Debian's kernel and AppArmor, and replaces no program.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
     if name in {"full", "monitored"}:
         offered = (*MONITORING, *ZABBIX, NUT_CLIENT, NUT_SERVER, KEEPALIVED) if name == "monitored" else ()
         return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, release=release)
+    if name == KERNEL:
+        packages = tuple(sorted({*_HOST, *stack, *_KERNEL_PACKAGES}))
+        return Recipe(KERNEL, packages, files=_KERNEL_FILES, diverted=(), release=release)
     if name == "bare":
         return Recipe("bare", _HOST, offered=stack, alternatives=NETWORKS, release=release)
     raise LabError(f"there is no lab image called {name!r}", advice="Use --image full or --image bare.")

@@ -1,7 +1,8 @@
 """Manage the lab's network namespace, with the management and uplink bridges and a virtual patch panel.
 
 Every NIC of a host is one end of a veth pair. The other end, called the patch panel port or panel end, is in this
-namespace. A cable is a bridge with exactly two such ports. The state of the cabling is stored only in the kernel.
+namespace. The ports of a host with its own kernel are tap devices instead. A cable is a bridge with exactly two ports.
+The state of the cabling is stored only in the kernel.
 
 * The ports of a powered-off host do not exist, so the bridges' aliases record the cabling
   (`meshctl.lab.network.plugs`).
@@ -20,7 +21,7 @@ from meshctl.lab.names import NETNS, host_namespace, lab_namespace, paths
 from meshctl.lab.network.kernelnet import stop_tx_offload
 from meshctl.lab.network.netns import acall_in
 from meshctl.lab.network.plugs import Plugs, alias_commands, bridge_of, current_plugs, is_switch, planned_plugs
-from meshctl.lab.plan import CABLE_MTU, HostPlan, LabPlan
+from meshctl.lab.plan import CABLE_MTU, HostPlan, LabPlan, NicPlan
 from meshctl.lab.proc import ip_batch, run
 
 # A cable forwards all frames, including LLDP and LACP. The kernel filters only STP, pause and similar (bits 0 to 2).
@@ -77,25 +78,33 @@ def _allow_ipv6(bridge: str) -> None:
 
 
 async def plug_in(lab: LabPlan, host: HostPlan) -> None:
-    """Give the host a fresh network namespace with all its NICs."""
+    """Create the host's NICs and connect them. A container also gets a fresh network namespace."""
     await unplug(lab, host)
     namespace = host_namespace(lab.name, host.name)
-    await run(["ip", "netns", "add", namespace])
-    await acall_in(namespace, _reset_inherited)
+    if not host.kernel:
+        await run(["ip", "netns", "add", namespace])
+        await acall_in(namespace, _reset_inherited)
     bridges = bridge_of(current_plugs(lab, await links(lab.name)))
     lines = ["link set lo up"]
     for nic in host.nics:
-        near = f"link add {nic.panel} mtu {CABLE_MTU} type veth"
-        lines.append(f"{near} peer name {nic.name} address {nic.mac} netns {namespace}")
+        lines += _tap_commands(nic) if host.kernel else _veth_commands(nic, namespace)
         lines.append(f"link set {nic.panel} alias {host.name}:{nic.name}")
         bridge = bridges.get(nic.panel, None if nic.name in host.mesh else nic.bridge)
         lines += [f"link set {nic.panel} master {bridge}"] if bridge else []
         if nic.name not in host.mesh:
             lines.append(f"link set {nic.panel} up")
     await ip_batch(lab_namespace(lab.name), lines)
-    if lab.userspace_ovs:
+    if lab.userspace_ovs and not host.kernel:
         await _stop_offloads(lab, host)
     await update_carriers(lab)
+
+
+def _veth_commands(nic: NicPlan, namespace: str) -> list[str]:
+    return [f"link add {nic.panel} mtu {CABLE_MTU} type veth peer name {nic.name} address {nic.mac} netns {namespace}"]
+
+
+def _tap_commands(nic: NicPlan) -> list[str]:
+    return [f"tuntap add {nic.panel} mode tap", f"link set {nic.panel} mtu {CABLE_MTU}"]
 
 
 async def _stop_offloads(lab: LabPlan, host: HostPlan) -> None:
