@@ -1,6 +1,7 @@
 """Install and configure rclone on the hosts if the backup timer writes to an rclone remote."""
 
 from configparser import ConfigParser, Error
+from hashlib import sha256
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
@@ -8,12 +9,15 @@ from meshctl.errors import RefusedError
 from meshctl.host.base import File, Host
 from meshctl.services.apt.distributions import RCLONE
 from meshctl.services.apt.software import install_for_section
-from meshctl.services.systemd.removal import erase
+from meshctl.services.systemd.removal import erase, present
 from meshctl.topology import Topology
 from meshctl.topology.named_files import resolve_path
 from meshctl.topology.timers import BackupTimer
 
 from .files import RCLONE_CONFIG
+
+_COPIED = f"{RCLONE_CONFIG}.sha256"
+"""The checksum of the owner's file when it was last copied to the host."""
 
 
 def configuration(topology: Topology, host: str) -> File | None:
@@ -47,9 +51,20 @@ async def converge(host: Host, cluster: Cluster) -> None:
     """Install rclone and write its configuration, or remove the configuration when no timer uses it."""
     if file := configuration(cluster.topology, host.name):
         await install_for_section(host, cluster, "backup", [RCLONE])
-        await host.put({RCLONE_CONFIG: file})
+        await _copy_if_changed(host, file)
     else:
-        await erase(host, RCLONE_CONFIG, reason="scheduled backups no longer use an rclone remote")
+        await erase(host, RCLONE_CONFIG, _COPIED, reason="scheduled backups no longer use an rclone remote")
+
+
+async def _copy_if_changed(host: Host, file: File) -> None:
+    """Write the configuration only if the host lacks it, or if the owner's file has changed since the last copy.
+
+    rclone itself edits the host's copy, in which it saves renewed tokens and what it has learned about an SFTP server.
+    """
+    checksum = f"{sha256(file.content).hexdigest()}\n"
+    if await host.read(_COPIED) != checksum or not await present(host, RCLONE_CONFIG):
+        await host.put({RCLONE_CONFIG: file})
+        await host.put({_COPIED: File(checksum.encode(), mode=0o600, secret=True)})
 
 
 async def remote_problems(host: Host, topology: Topology) -> list[Problem]:
