@@ -124,3 +124,8 @@ def any_other_host(node: Node, cluster: Cluster) -> Host:
         if other.name != node.name:
             return cluster.host(other)
     raise RefusedError(node.name, "this is the only host in the cluster", advice="No other host can take over.")
+
+
+def observer(node: Node, cluster: Cluster) -> Host:
+    """Return the host to ask about a running node: another host if there is one, and otherwise the node itself."""
+    return any_other_host(node, cluster) if len(cluster.topology.nodes) > 1 else cluster.host(node)

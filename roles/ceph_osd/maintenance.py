@@ -1,7 +1,7 @@
 """Stop a host's OSDs for maintenance while they can still notify the monitors, and start them afterwards."""
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.maintenance import STOP_TIMEOUT, Maintenance, any_other_host
+from meshctl.contract.maintenance import STOP_TIMEOUT, Maintenance, any_other_host, observer
 from meshctl.host.base import Host
 from meshctl.services.ceph import osd_outage
 from meshctl.services.ceph.osd_outage import blockers, set_maintenance
@@ -39,7 +39,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     await osd_outage.admit(node, cluster)
     if node.vm_disks:
         return
-    osds = await osd_outage.osds_of(node, any_other_host(node, cluster), cluster)
+    osds = await osd_outage.osds_of(node, observer(node, cluster), cluster)
     await resume(host, osds)
     await osd_outage.finish(node, cluster, osds)
 

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.maintenance import any_other_host
+from meshctl.contract.maintenance import any_other_host, observer
 from meshctl.contract.membership import BACKFILL_TIMEOUT, FAILURE_DETECTION, Membership, despite_errors
 from meshctl.errors import ConnectError, ConnectionLost, RefusedError, WaitError
 from meshctl.host.base import Host
@@ -54,9 +54,9 @@ async def remove_member(node: Node, host: Host, cluster: Cluster) -> None:
 async def wait_recovered(node: Node, host: Host, cluster: Cluster) -> None:
     """Wait until every placement group is clean."""
     del host
-    other = any_other_host(node, cluster)
-    unclean = despite_errors(lambda: osd_outage.unclean(other))
-    await copying.Copying(cluster, other, "clean placement groups", unclean, every=1).wait(seconds=BACKFILL_TIMEOUT)
+    asked = observer(node, cluster)
+    unclean = despite_errors(lambda: osd_outage.unclean(asked))
+    await copying.Copying(cluster, asked, "clean placement groups", unclean, every=1).wait(seconds=BACKFILL_TIMEOUT)
 
 
 async def blockers(node: Node, cluster: Cluster) -> list[str]:

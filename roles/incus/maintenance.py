@@ -3,7 +3,7 @@
 import asyncio
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.maintenance import RESTORE_TIMEOUT, STOP_TIMEOUT, Maintenance, any_other_host
+from meshctl.contract.maintenance import RESTORE_TIMEOUT, STOP_TIMEOUT, Maintenance, any_other_host, observer
 from meshctl.contract.membership import despite_errors
 from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import Host
@@ -61,7 +61,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     if not active.ok:
         argv = ["systemctl", "start", *sorted(wanted, reverse=True), "incus.service"]
         await host.run(argv, reason="Incus is not running", timeout=RESTORE_TIMEOUT)
-    other = any_other_host(node, cluster)
+    other = observer(node, cluster)
     await host.until("Incus", lambda: database_error(host), timeout=RESTORE_TIMEOUT)
     if await evacuation.state(node, host) in evacuation.AWAY:
         await tunnels.start_sessions(host, cluster.topology)

@@ -12,7 +12,7 @@ import json
 from collections.abc import Collection, Iterable
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.maintenance import RESTORE_TIMEOUT, any_other_host
+from meshctl.contract.maintenance import RESTORE_TIMEOUT, any_other_host, observer
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services.ceph import Answer, Command, ask, copying, tell
@@ -85,7 +85,7 @@ async def wait_until_served(other: Host, osds: Collection[int]) -> None:
 
 async def admit(node: Node, cluster: Cluster) -> None:
     """Unset `noup`, so that the host's OSDs can join."""
-    other = any_other_host(node, cluster)
+    other = observer(node, cluster)
     if WAIT in await _flags(node, other):
         await tell(other, [group("unset", node, WAIT)], reason="the host's monitor is running, so its OSDs may join")
 
@@ -95,7 +95,7 @@ async def finish(node: Node, cluster: Cluster, osds: Collection[int], seconds: f
 
     `seconds` is the timeout for the OSDs to come up.
     """
-    other = any_other_host(node, cluster)
+    other = observer(node, cluster)
     if osds:
         await other.until("the host's OSDs to come up", lambda: _down_osds(other, osds), timeout=seconds)
         await copying.Copying(cluster, other, "clean placement groups", lambda: unclean(other)).wait(seconds=CATCH_UP)

@@ -6,7 +6,7 @@ import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import RefusedError
-from meshctl.roles.ceph_osd import maintenance
+from meshctl.roles.ceph_osd import maintenance, membership
 from tests.clusters import cluster_of
 from tests.fakes.maintenance_host import MaintenanceHost
 from tests.roles import golden
@@ -88,6 +88,16 @@ async def test_both_flags_are_set_under_the_eyes_of_all_others(
         (watchdog,) = other.safeguards
         assert "meshctl-vigil-noout-node1.service" in watchdog
         assert watchdog.endswith("ceph --connect-timeout 10 osd unset-group noout,noup node1")
+
+
+async def test_a_single_host_is_restored_and_waits_for_its_own_recovery(hosts, world):
+    single = cluster_of(golden.topology("homelab-single"), hosts[:1])
+    node, world.flags = single.topology.nodes[0], {"node1": ["noout"]}
+    await maintenance.restore(node, hosts[0], single)
+    await membership.wait_recovered(node, hosts[0], single)
+    assert world.flags == {"node1": []}
+    with pytest.raises(RefusedError, match="the only host"):
+        await maintenance.drain(node, hosts[0], single)
 
 
 async def test_osds_stop_once(cluster: Cluster, hosts: list[MaintenanceHost], world: World) -> None:
