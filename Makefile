@@ -19,7 +19,7 @@ PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 n
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
 TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso
 
-.PHONY: help setup packages images demo test test-long fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-drain bench-failover bench-soak bench-status lock clean \
+.PHONY: help setup packages images demo test test-long test-life fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-drain bench-failover bench-soak bench-status lock clean \
 	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc
 
 help: ## Show this list
@@ -93,14 +93,19 @@ images: setup ## Build the missing images of the lab's hosts (root)
 	    [asyncio.run(build.ensure(name, print, release)) for name, release in \
 	        (("full", "trixie"), ("bare", "trixie"), ("full", "bookworm"))]'
 
-test: setup test-packages ## Run the linters, the unit tests and the short lab tests (root)
+test: setup test-packages ## Run the linters, the unit tests, the short lab tests and a short life (root)
 	@$(MAKE) -j -Otarget lint typecheck site images
 	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB) --durations=10
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=10 tests/lab
+	$(BIN)/pytest -s -m lab tests/life
 
 test-long: setup ## Run the lab tests that take hours or need an idle machine (root)
 	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) rclone"
 	$(BIN)/pytest -m "lab and long" tests/lab
+
+test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)
+	@$(MAKE) packages PACKAGES="mtools qemu-utils rclone"
+	$(BIN)/python -m tests.life $(LIFE)
 
 test-unit: $(READY) test-packages ## Run the tests that need no lab
 	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB)

@@ -108,6 +108,7 @@ nav:
       - development/roles.md
       - development/role-packages.md
       - development/testing.md
+      - development/life.md
       - development/lab.md
       - development/installer.md
       - development/vagrant.md

@@ -103,5 +103,7 @@ def place(old: Path, new: Path) -> None:
         first, second, third = schema["version"].split(".")
         schema["version"] = f"{first}.{second}.{int(third) + 1}"
         new.write_text(json.dumps(schema, indent=4))
-    else:
+    elif old.stat().st_dev == new.parent.stat().st_dev:
         os.link(old, new)
+    else:
+        shutil.copy2(old, new)

@@ -14,7 +14,13 @@ _RUNNING_COPIES = r"""
 grep -ls 'populated 1' /sys/fs/cgroup/lxc.payload.*/cgroup.events | sed -E 's|.*payload\.(.*)/.*|\1|'
 pgrep -af '^[^ ]*qemu-system' | sed -nE 's|.* -readconfig /run/incus/([^/]*)/.*|\1|p'
 """
-_OVN_DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
+_NETWORK = """set -e
+vtysh -c 'show ip ospf neighbor'
+ovn-appctl -T5 -t ovn-controller connection-status
+[ -e /var/lib/ovn/ovnnb_db.db ] || exit 0
+ovs-appctl -T5 -t /run/ovn/ovnnb_db.ctl cluster/status OVN_Northbound
+ovs-appctl -T5 -t /run/ovn/ovnsb_db.ctl cluster/status OVN_Southbound
+"""
 
 
 class NoAnswerError(Exception):
@@ -99,19 +105,12 @@ class Daemons:
 
     def _network_faults(self):
         with ThreadPoolExecutor() as pool:
-            for found in pool.map(lambda host: [*self._routing_faults(host), *self._ovn_faults(host)], self.hosts):
-                yield from found
-
-    def _routing_faults(self, host):
-        neighbours = self.ask(host, "vtysh -c 'show ip ospf neighbor'")
-        for nic in re.findall(rf"\b{host}:(\w+)", str(self.topology.get("cables", ""))):
-            if not re.search(rf"Full/.* {nic}:", neighbours):
-                yield f"{host} has no OSPF neighbour on {nic}"
-
-    def _ovn_faults(self, host):
-        if (state := self.ask(host, "ovn-appctl -T5 -t ovn-controller connection-status").strip()) != "connected":
-            yield f"ovn-controller on {host} is {state}"
-        for short, name in _OVN_DATABASES.items() if host in self.hosts[:3] else ():
-            status = self.ask(host, f"ovs-appctl -T5 -t /run/ovn/ovn{short}_db.ctl cluster/status {name}")
-            if "Status: cluster member" not in status or "Leader: unknown" in status:
-                yield f"{name} on {host} has no leader"
+            answers = list(pool.map(lambda host: self.ask(host, _NETWORK), self.hosts))
+        for host, answer in zip(self.hosts, answers, strict=True):
+            for nic in re.findall(rf"\b{host}:(\w+)", str(self.topology.get("cables", ""))):
+                if not re.search(rf"Full/.* {nic}:", answer):
+                    yield f"{host} has no OSPF neighbour on {nic}"
+            if "connected" not in answer.splitlines():
+                yield f"ovn-controller on {host} is not connected"
+            if answer.count("Status: cluster member") != answer.count("Cluster ID:") or "Leader: unknown" in answer:
+                yield f"an OVN database on {host} has no leader"

@@ -1,0 +1,50 @@
+"""Choose the events of a life from a seed."""
+
+import random
+from functools import partial
+
+from tests.life import failures, maintenance, overlaps
+
+_ON_ONE_HOST = (
+    maintenance.edit,
+    maintenance.renew_certificates,
+    maintenance.backup,
+    maintenance.scheduled_backup,
+    maintenance.restore_instance,
+    maintenance.shutdown,
+    failures.blackout,
+    failures.replace_disk,
+)
+_WITH_A_WITNESS = (
+    *_ON_ONE_HOST,
+    maintenance.reboot,
+    maintenance.evacuate,
+    maintenance.upgrade,
+    failures.cut_cable,
+    failures.silent_cable,
+    failures.flapping_cable,
+    failures.power_loss,
+    failures.freeze,
+    failures.replace_host,
+    overlaps.loss_during_backup,
+    overlaps.loss_during_migration,
+    overlaps.loss_during_reboot,
+)
+_POSSIBLE = {"single": _ON_ONE_HOST, "witness": _WITH_A_WITNESS, "triangle": (*_WITH_A_WITNESS, failures.isolation)}
+"""`reboot` and `upgrade` refuse a single host. With a witness, the LAN takes over from cut cables."""
+
+EVENTS = {event.__name__: event for event in _POSSIBLE["triangle"]}
+EVENTS |= {f"killed_{name}": partial(overlaps.killed, EVENTS[name]) for name in overlaps.KILL_POINTS}
+
+
+def choose_events(layout, seed, count):
+    """Return the names of the events. No kind is repeated before all have occurred, and a third of the runs is killed.
+
+    A longer life with the same seed begins with the same events.
+    """
+    chance, names = random.Random(f"{layout} {seed}"), []  # noqa: S311  (a seed must repeat its events)
+    while len(names) < count:
+        for event in chance.sample(_POSSIBLE[layout], len(_POSSIBLE[layout])):
+            killed = event.__name__ in overlaps.KILL_POINTS and chance.random() < 1 / 3
+            names.append(f"killed_{event.__name__}" if killed else event.__name__)
+    return names[:count]

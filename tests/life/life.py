@@ -1,0 +1,122 @@
+"""Take one cluster through a sequence of events, and run the checker after each."""
+
+import pickle
+import random
+import shutil
+import time
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from meshctl.lab.names import lab_namespace, paths
+from meshctl.lab.network.netns import call_in
+from tests.fakes.inbox import Inbox
+from tests.lab.conftest import Lab
+from tests.life import topologies
+from tests.life.cluster import Cluster, Memory
+from tests.life.workload import running_workload
+
+
+@dataclass(frozen=True)
+class Life:
+    """`events` pairs names with functions. `directory` receives the topology, the history and all logs."""
+
+    name: str
+    directory: Path
+    layout: str
+    seed: int
+    events: list
+    unattended: bool = True
+    """Whether the cluster has alerts and scheduled backups."""
+
+    @property
+    def lab(self):
+        return Lab(self.name, str(self.directory / "life.yaml"))
+
+    def say(self, text):
+        line = f"{time.strftime('%H:%M:%S')} {text}"
+        print(line, flush=True)
+        with (self.directory / "events.log").open("a") as log:
+            log.write(f"{line}\n")
+
+    def run(self, *, keep=False, resume=False):
+        """Raise the first failure. `keep` leaves the lab up after a failure, and `resume` continues in that lab."""
+        memory = self._load_memory() if resume else self._create_memory()
+        try:
+            if not resume:
+                self.lab.ok("lab", "up", self.lab.topology, timeout=1200)
+            with self._surroundings(memory) as cluster:
+                self._live(cluster)
+            keep = False
+        except BaseException as error:
+            error.add_note(self._describe_failure(memory))
+            self._save_journals()
+            raise
+        finally:
+            (self.directory / "memory.pickle").write_bytes(pickle.dumps(memory))
+            if not keep:
+                self.lab.ok("lab", "down", self.lab.topology)
+
+    def _create_memory(self):
+        shutil.rmtree(self.directory, ignore_errors=True)
+        self.directory.mkdir(parents=True)
+        memory = Memory(topologies.create_topology(self.layout, self.directory))
+        if self.unattended:
+            memory.topology |= topologies.unattended_sections(self.directory)
+        for image in ("workload.tar", "workload-vm.tar"):
+            (self.directory / image).touch()  # The images are built when the lab is up, but `lab up` looks for them.
+        memory.write_topology(self.lab)
+        self.lab.ok("lab", "down", self.lab.topology)
+        return memory
+
+    def _load_memory(self):
+        return pickle.loads((self.directory / "memory.pickle").read_bytes())  # noqa: S301  (this test wrote it)
+
+    @contextmanager
+    def _surroundings(self, memory):
+        with ExitStack() as stack:
+            inbox = None
+            if self.unattended:
+                stack.enter_context(topologies.serving_nas(self.lab, self.directory))
+                receiver = call_in(lab_namespace(self.name), lambda: Inbox(topologies.ROUTER, (80, 25)))
+                inbox = stack.enter_context(receiver)
+            workload = stack.enter_context(running_workload(self.lab, self.directory, memory.history, memory.guests))
+            yield Cluster(workload, memory, inbox, self.say)
+
+    def _live(self, cluster):
+        memory = cluster.memory
+        if memory.guests:
+            cluster.may_restart = set(memory.guests)
+            cluster.apply_topology()  # The code may have changed since the failure.
+        else:
+            self.say(f"building the {self.layout} cluster")
+            cluster.build()
+        cluster.check()
+        for number, (name, event) in list(enumerate(self.events, 1))[memory.finished_events :]:
+            self.say(f"event {number} of {len(self.events)}: {name}")
+            began = time.monotonic()
+            event(cluster, random.Random(f"{self.seed} {number}"))  # noqa: S311  (a seed must repeat its choices)
+            cluster.check()
+            memory.finished_events = number
+            self.say(f"  passed after {time.monotonic() - began:.0f} s")
+        self.say(f"all {len(self.events)} events passed, with {memory.history.acknowledged()} acknowledged records")
+
+    def _describe_failure(self, memory):
+        names = [name for name, _ in self.events[: memory.finished_events + 1]]
+        return (
+            f"The life with seed {self.seed} on the {self.layout} cluster has failed after {memory.finished_events} "
+            f"events. Its events were: {' '.join(names)}\nThe logs and the hosts' journals are in {self.directory}."
+        )
+
+    def _save_journals(self):
+        """Copy the journals from outside, which also works for hosts that are off. Read them with `journalctl -D`."""
+        lab = paths(self.name)
+        for source in (*lab.nodes.glob("*/upper/var/log/journal"), *lab.nodes.glob("*/upper/var/log/incus")):
+            target = self.directory / source.name / source.relative_to(lab.nodes).parts[0]
+            shutil.copytree(source, target, dirs_exist_ok=True, symlinks=True, ignore=_special_files)
+        if (lab.state / "runs").is_dir():
+            shutil.copytree(lab.state / "runs", self.directory / "runs", dirs_exist_ok=True)
+
+
+def _special_files(directory, names):
+    return [name for name in names if not (Path(directory, name).is_file() or Path(directory, name).is_dir())]

@@ -1,0 +1,138 @@
+"""The events that an owner plans. Each takes the cluster and the random numbers of this event."""
+
+from meshctl.lab.hosts.machines import supervisor
+from meshctl.services.instances.marks import ORIGIN
+from tests.lab.guests import wait_for
+from tests.lab.newer import Newer
+from tests.lab.repacked import SOURCES
+from tests.life import topologies
+from tests.life.checker import wait_until_none
+from tests.life.cluster import Backup
+
+_SERVICES_WITH_OLD_PROGRAMS = """for pid in $(systemctl show --value -p MainPID '*.service'); do
+    readlink /proc/$pid/exe | grep '(deleted)'
+done; true"""
+
+
+def edit(cluster, random):
+    """Open or close a port in the ACL, and change the memory of a running container."""
+    cluster.acl_rule["destination_port"] = "80" if "81" in cluster.acl_rule["destination_port"] else "80,81"
+    memory = f"{random.randrange(65, 128)}MiB"
+    cluster.memory.topology["incus"]["instances"]["web"]["memory"] = memory
+    cluster.apply_topology()
+    assert cluster.workload.incus("config get web limits.memory").strip() == memory
+
+
+def reboot(cluster, random):
+    hosts = random.sample(cluster.hosts, random.choice((1, 1, 2, 3)))
+
+    def boots():
+        return {cluster.lab.ssh(host, "cat /proc/sys/kernel/random/boot_id") for host in hosts}
+
+    before, cluster.may_restart = boots(), cluster.containers()
+    cluster.owner.operate("reboot", f"--nodes={','.join(hosts)}")
+    assert before.isdisjoint(boots()), f"not all of {hosts} were rebooted"
+
+
+def evacuate(cluster, random, host=""):
+    """Evacuate a host that has guests, perhaps switch it off for a repair, and restore it."""
+    host = host or cluster.host_with_guests(random)
+    instances = cluster.checker.daemons.instances(host)
+    own = {one["name"] for one in instances if one["location"] == host and ORIGIN not in one["config"]}
+    cluster.may_restart = cluster.guests_on(host) & cluster.containers()
+    cluster.owner.operate("evacuate", host)
+    if repaired := random.random() < 0.5:
+        cluster.hardware("power-off", host)
+    cluster.check_degraded(host)
+    if repaired:
+        cluster.hardware("power-on", host)
+    cluster.may_restart = cluster.containers()
+    cluster.owner.operate("restore", host)
+    assert cluster.guests_on(host) >= own, f"not all of {own} have returned to {host}"
+
+
+def upgrade(cluster, random, sources=()):
+    """Upgrade the packages of one or two of the cluster's programs."""
+    sources = sources or tuple(random.sample(SOURCES, random.choice((1, 2))))
+    number = len(cluster.memory.updates) + 1
+    cluster.say(f"  new packages of {', '.join(sources)}")
+    update = Newer.made(cluster.directory / f"update{number}", f"+life{number:03}", sources)
+    cluster.memory.updates.append(update)
+    update.offer(cluster.lab, *cluster.hosts)
+    if {"frr", "openvswitch"} & set(sources):  # Only these need each host to be drained.
+        cluster.may_restart = cluster.containers()
+    cluster.owner.operate("upgrade")
+    for host in cluster.hosts:
+        installed = dict(
+            map(str.split, cluster.lab.ssh(host, "dpkg-query -Wf '${Package} ${Version}\\n'").splitlines())
+        )
+        assert {name: installed[name] for name in update.versions} == update.versions
+        assert not cluster.lab.ssh(host, _SERVICES_WITH_OLD_PROGRAMS)
+
+
+def renew_certificates(cluster, random):
+    def serials():
+        return {
+            cluster.lab.ssh(host, "openssl x509 -noout -serial -in /etc/ovn/pki/cert.pem") for host in cluster.hosts
+        }
+
+    before = serials()
+    cluster.owner.operate("certs renew", *random.choice(((), ("--ca",))))
+    assert before.isdisjoint(serials()), "a host has kept its certificate"
+
+
+def backup_options(cluster):
+    (directory := cluster.directory / "backups").mkdir(exist_ok=True)
+    return "--volumes", f"--out={directory}", "--keep=3"
+
+
+def backup(cluster, random):
+    acknowledged = cluster.workload.history.snapshot()
+    report = cluster.owner.operate("backup", *backup_options(cluster))
+    cluster.memory.backup = Backup(report["file"], acknowledged)
+
+
+def scheduled_backup(cluster, random):
+    """Move the window of the nightly backup to now, and wait for the archive on the NAS."""
+
+    def archives():
+        return set(cluster.directory.glob("nas/*/life-*.tar.age"))
+
+    before, acknowledged = archives(), cluster.workload.history.snapshot()
+    cluster.memory.topology["backup"]["window"] = topologies.window(0)
+    cluster.apply_topology()
+
+    def unfinished():
+        command = "systemctl start --no-block meshctl-timers.service; ceph config-key get meshctl/timers/backup"
+        record = cluster.checker.daemons.ask(cluster.hosts[0], command)
+        return [] if archives() - before and '"over": true' in record else [f"the backup timer has the record {record}"]
+
+    wait_until_none(unfinished, 600, pause=10)
+    cluster.memory.backup = Backup(str(max(archives())), acknowledged)
+
+
+def restore_instance(cluster, random, name=""):
+    """Delete an instance with its volumes, and get it back from the newest backup."""
+    if not cluster.memory.backup:
+        backup(cluster, random)
+    guest, saved = cluster.guests[name or random.choice(sorted(cluster.guests))], cluster.memory.backup
+    cluster.say(f"  incus delete {guest.name}")
+    cluster.workload.incus(f"delete --force --project {guest.project} {guest.name}")
+    for disk in guest.disks[1:]:
+        cluster.workload.incus(f"storage volume delete --project {guest.project} remote {guest.name}_{disk}")
+    cluster.workload.history.roll_back(guest.mac, saved.acknowledged)
+    cluster.owner.operate("restore-backup", saved.file, f"--only={guest.project}/{guest.name}")
+    if guest.name in cluster.memory.topology["incus"]["instances"]:
+        cluster.apply_topology()  # This starts the instance, and repeats the edits that followed the backup.
+    else:
+        cluster.workload.incus(f"start --project {guest.project} {guest.name}")
+    cluster.may_restart = {guest.name}
+
+
+def shutdown(cluster, random):
+    cluster.may_restart = set(cluster.guests)
+    cluster.owner.operate("shutdown")
+    wait_for("the hosts to be off", lambda: not any(supervisor(cluster.lab.name, host) for host in cluster.hosts), 300)
+    for host in random.sample(cluster.hosts, len(cluster.hosts)):
+        cluster.hardware("power-on", host)
+    cluster.owner.operate("verify", "--wait=600")

@@ -1,0 +1,26 @@
+"""A seed determines the events of a life, and every life's topology is valid."""
+
+import pytest
+import yaml
+
+from meshctl.topology import load
+from tests.life.events import EVENTS, choose_events
+from tests.life.topologies import LAYOUTS, create_topology
+
+
+def test_a_seed_repeats_its_events_and_a_longer_life_begins_with_them():
+    events = choose_events("triangle", 7, 20)
+    assert choose_events("triangle", 7, 50)[:20] == events
+    assert choose_events("triangle", 8, 20) != events
+
+
+def test_every_event_can_be_chosen():
+    assert {name for seed in range(30) for name in choose_events("triangle", seed, 21)} == set(EVENTS)
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_the_topology_is_valid(layout, tmp_path):
+    for image in ("workload.tar", "workload-vm.tar"):
+        (tmp_path / image).touch()
+    (path := tmp_path / "life.yaml").write_text(yaml.safe_dump(create_topology(layout, tmp_path)))
+    assert len(load(path).nodes) == (1 if layout == "single" else 3)

@@ -1,0 +1,111 @@
+"""The topologies of the life test, and the machines around the cluster: a NAS and a receiver of alerts."""
+
+import shutil
+import subprocess
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+
+import pyrage
+
+from meshctl.lab.names import lab_namespace
+from tests.lab.conftest import ROOT
+
+ROUTER = "172.31.40.1"
+"""The LAN's router. In the lab, this is the machine that runs the test."""
+LAYOUTS = ("triangle", "witness", "single")
+_TWO_DISKS = ["/dev/sdb", "/dev/sdc"]
+
+
+def _hardware(layout):
+    def nodes(*settings):
+        return {f"node{number}": {"address": f"172.31.40.1{number}", **own} for number, own in enumerate(settings, 1)}
+
+    if layout == "single":
+        return {"nodes": nodes({"disks": _TWO_DISKS}), "ceph": {"pools": {"incus": {"failure_domain": "osd"}}}}
+    if layout == "witness":
+        hosts = nodes({"disks": [*_TWO_DISKS]}, {"disks": [*_TWO_DISKS]}, {"witness": True})
+        return {"nodes": hosts, "cables": ["node1:eth1 <-> node2:eth1"], "segment": {"nic": "eth0"}}
+    cables = [f"node{number}:eth1 <-> node{number % 3 + 1}:eth2" for number in (1, 2, 3)]
+    return {"nodes": nodes(*({"disks": ["/dev/sdb"]} for _ in range(3))), "cables": cables}
+
+
+def _incus(host):
+    web = {
+        "image": "workload",
+        "host": host,
+        "memory": "64MiB",
+        "disks": {"root": "1GiB", "data": {"size": "256MiB", "path": "/mnt/data"}},
+        "networks": {"eth0": {"network": "service", "address": "10.20.1.200"}},
+        "port": 80,
+    }
+    machine = {
+        "type": "virtual-machine",
+        "image": "workload-vm",
+        "host": host,
+        "memory": "256MiB",
+        "disks": {"root": "1GiB"},
+        "networks": {"eth0": "service"},
+        "config": {"security.secureboot": False},
+    }
+    ingress = [{"action": "allow", "protocol": "tcp", "destination_port": "80"}]
+    return {
+        "images": {
+            "workload": {"file": "workload.tar", "projects": ["default", "shop"]},
+            "workload-vm": {"file": "workload-vm.tar"},
+        },
+        "acls": {"service": {"ingress": ingress, "egress": [{"action": "allow"}]}},
+        "networks": {
+            "home": {"type": "lan"},
+            "service": {"address": "10.20.1.1/24", "acls": ["service"]},
+            "shopnet": {"address": "10.20.5.1/24"},
+        },
+        "projects": {"shop": {"pools": {"remote": "20GiB"}, "networks": ["shopnet"], "instance": {"disk": "1GiB"}}},
+        "certificates": {"tenant": {"certificate": "tenant.crt", "projects": ["shop"]}},
+        "instances": {"web": web, "vm": machine},
+    }
+
+
+def create_topology(layout, directory):
+    """Return the topology as data, and write the files that it needs, apart from the images."""
+    identity = pyrage.x25519.Identity.generate()
+    (directory / "key").touch(0o600)
+    (directory / "key").write_text(f"{identity}\n")
+    shutil.copy(ROOT / "topologies/anna.crt", directory / "tenant.crt")
+    return {
+        "cluster": "life",
+        **_hardware(layout),
+        "mesh": {"loopbacks": "10.50.40.0/24", "links": "10.50.140.0/24"},
+        "uplink": {"nic": "eth3", "gateway": f"{ROUTER}/24", "range": "172.31.40.200-172.31.40.239"},
+        "secrets": {"age_recipients": [str(identity.to_public())]},
+        "incus": _incus("node1" if layout == "single" else "node2"),
+    }
+
+
+def unattended_sections(directory):
+    """Return the sections for alerts and scheduled backups, and write the rclone configuration."""
+    obscure = ["rclone", "obscure", "nas"]
+    password = subprocess.run(obscure, capture_output=True, text=True, check=True, timeout=30).stdout.strip()
+    (directory / "rclone.conf").touch(0o600)
+    (directory / "rclone.conf").write_text(f"[nas]\ntype = sftp\nhost = {ROUTER}\nuser = nas\npass = {password}\n")
+    backup = {"to": "rclone:nas:", "rclone_config": "rclone.conf", "volumes": True, "keep": 2, "window": window(12)}
+    return {"backup": backup, "monitoring": {"webhook": {"url": f"http://{ROUTER}/hook"}}}
+
+
+def window(hours):
+    """Return a window of two hours that opens this many hours from now. The lab's hosts use UTC."""
+    start = datetime.now(UTC) + timedelta(hours=hours)
+    return f"{start:%H:%M}-{start + timedelta(hours=2):%H:%M}"
+
+
+@contextmanager
+def serving_nas(lab, directory):
+    """Serve the subdirectory `nas` by SFTP in the lab's LAN."""
+    (directory / "nas").mkdir(exist_ok=True)
+    serve = ["rclone", "serve", "sftp", f"--addr={ROUTER}:22", "--user=nas", "--pass=nas", "--dir-cache-time=0"]
+    private = ["--config=/dev/null", "--authorized-keys=", f"--cache-dir={directory}"]
+    argv = ["ip", "netns", "exec", lab_namespace(lab.name), *serve, *private, directory / "nas"]
+    with (directory / "nas.log").open("a") as log, subprocess.Popen(argv, stderr=log) as server:
+        try:
+            yield
+        finally:
+            server.terminate()
