@@ -1,4 +1,4 @@
-"""A filter that keeps LVM from scanning RBD devices."""
+"""Keep LVM and udev from taking the RBD devices of instances for disks of the host."""
 
 import asyncio
 from typing import ClassVar
@@ -13,13 +13,19 @@ PATH = "/etc/lvm/lvmlocal.conf"
 PATTERN = "r|^/dev/rbd|"
 
 _FILE = text(f'# {HEADER}\ndevices {{\n    global_filter = [ "{PATTERN}" ]\n}}\n')
+RULE_PATH = "/etc/udev/rules.d/59-meshctl-rbd.rules"
+_RULE = text(f"""\
+# {HEADER}
+# A guest chooses the labels and UUIDs on its disk. If a disk of the host has the same one, that disk keeps the link.
+SUBSYSTEM=="block", KERNEL=="rbd*", OPTIONS+="link_priority=-100"
+""")
 _FILTER = ("lvmconfig", "devices/global_filter")
 
 
 class LvmFilterRole(Role):
-    """The role that writes the LVM filter to lvmlocal.conf.
+    """The role that writes the LVM filter to lvmlocal.conf, and a udev rule for the links in /dev/disk.
 
-    The file is not written if it contains the operator's settings, or if the operator has configured another filter.
+    The filter is not written if the file contains the operator's settings, or if the operator has another filter.
     """
 
     name: ClassVar[str] = "lvm_filter"
@@ -28,17 +34,19 @@ class LvmFilterRole(Role):
     carries: ClassVar[bool] = False
 
     def render(self, node: Node) -> Files:
-        """Return the file with the filter."""
+        """Return the files with the filter and the udev rule."""
         del node
-        return {PATH: _FILE}
+        return {PATH: _FILE, RULE_PATH: _RULE}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Write lvmlocal.conf, unless that would replace or override the operator's settings."""
+        """Write the udev rule, and lvmlocal.conf unless that would replace or override the operator's settings."""
         cluster.harmless()
         content, active = await _read_filter(host)
         if HEADER in content or not (active or has_settings(content)):
             await host.put(self.render(node))
-        elif "rbd" not in active:
+            return
+        await host.put({RULE_PATH: _RULE})
+        if "rbd" not in active:
             cluster.note(f'{node.name}: LVM can hang when Ceph is full; add "{PATTERN}" to your devices/global_filter')
 
     async def verify(self, cluster: Cluster) -> list[Problem]:

@@ -20,7 +20,7 @@ class Verdict(Enum):
 
     MISSING = "does not exist"
     UNUSABLE = "can't be used"
-    """The disk cannot be read or cannot be written."""
+    """The disk cannot be read, cannot be written, or is an RBD image."""
     FOREIGN = "is not empty"
     """The disk holds data that is not Ceph's, or a damaged label that may belong to a real OSD."""
     OTHER_CLUSTER = "belongs to another Ceph cluster"
@@ -76,6 +76,8 @@ def describe(disk: DiskFacts) -> str:
 
 
 def _fault(disk: DiskFacts) -> str:
+    if disk.real.startswith("/dev/rbd"):  # A guest can give its partition the label or UUID of a missing disk.
+        return f"the RBD image {disk.real}, which is not a disk of this host"
     if not disk.size:
         return "a size of 0 bytes"
     if disk.read_only:

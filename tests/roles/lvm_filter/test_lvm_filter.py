@@ -3,7 +3,7 @@
 import pytest
 
 from meshctl.host.base import text
-from meshctl.roles.lvm_filter.role import PATH, LvmFilterRole
+from meshctl.roles.lvm_filter.role import PATH, RULE_PATH, LvmFilterRole
 from tests.clusters import cluster_of
 from tests.roles import golden
 
@@ -25,7 +25,7 @@ async def test_settings_of_the_owner_stay(content, active, written, noted):
     cluster = cluster_of(TRIANGLE, note=notes.append)
     cluster.leader.on("lvmconfig *", active).files[PATH] = text(content)
     await LvmFilterRole(TRIANGLE).apply(TRIANGLE.nodes[0], cluster.leader, cluster)
-    assert (cluster.leader.written, len(notes)) == (written, noted)
+    assert (cluster.leader.written, len(notes)) == ([*written, RULE_PATH], noted)
 
 
 async def test_the_gate_fails_where_lvm_does_not_use_the_filter():

@@ -1,6 +1,7 @@
 """What a disk is to a cluster: one table with every kind of disk."""
 
 import struct
+from dataclasses import replace
 
 import pytest
 
@@ -48,6 +49,7 @@ TABLE = {
         *[UNUSABLE] * 3,
     ),
     "an OSD, but read-only": (disk(label(RUNS, ceph_fsid=FSID, **FINISHED), ro=True), UNUSABLE, UNUSABLE, UNUSABLE),
+    "a guest's partition": (replace(disk(), real="/dev/rbd0p1"), UNUSABLE, UNUSABLE, UNUSABLE),
     "no size": (disk(size=0), UNUSABLE, UNUSABLE, UNUSABLE),
     "an empty MBR": (disk(MBR, signatures=["dos"]), EMPTY, EMPTY, EMPTY),
     "an empty GPT": (disk(GPT.ljust(4096, b"\0"), signatures=["gpt", "PMBR"]), EMPTY, EMPTY, EMPTY),
