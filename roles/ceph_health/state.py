@@ -9,6 +9,7 @@ from meshctl.contract.condition import answer_or_error
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services.ceph import MGR_STAT, OSD_DUMP, OSD_TREE, STATUS, Command, ask
+from meshctl.services.ceph.fencing import blocklist
 from meshctl.services.ceph.osdmap import addresses, buckets, homes, strays
 from meshctl.services.parsing import parser
 from meshctl.topology import Node
@@ -67,6 +68,7 @@ class CephState:
     groups: tuple[Group, ...] | None = None
     """All placement groups, or None if no manager responds."""
     manager: str = ""
+    blocklist: frozenset[str] = frozenset()
 
 
 async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:
@@ -83,6 +85,7 @@ async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:
     where = homes(nodes, dump.read(addresses), crush)
     map_ = replace(dump.read(osds), hosts=where, strays=await strays(host, where, crush))
     seen = CephState(host.name, status.read(parse.status), used, total, map_, manager=manager.read(active_manager))
+    seen = replace(seen, blocklist=dump.read(blocklist))
     if isinstance(managers, HostError):
         return seen
     placed, usage = managers

@@ -13,6 +13,7 @@ from meshctl.services.parsing import parser
 from meshctl.topology import Node, Topology
 
 from .diagnosis import FLAG_LEFT, FULL_OSD, PAUSED, STALLED, STRAY, diagnose, pause_flags, problems, stalled_groups
+from .kernel_clients import BLOCKED_CLIENT, blocked_clients
 from .osds_down import DEAD_DISK, FAILING_DISK, OSD_DOWN_CHECKS, STOPPED_OSD, down_osds, failing_disks
 from .state import CephState, read_state
 
@@ -39,10 +40,11 @@ async def _data_condition(cluster: Cluster) -> Condition:
     answer = await answer_or_error(read_state(cluster.hosts[in_quorum[0]], cluster.topology.nodes))
     if isinstance(answer, HostError):
         return Condition(State.BROKEN, f"{in_quorum[0]}: {why(answer)}", unknown=why(answer))
-    found, dead = condition_from_state(cluster.topology, answer), await down_osds(cluster, answer)
+    found = condition_from_state(cluster.topology, answer)
+    dead, blocked = await asyncio.gather(down_osds(cluster, answer), blocked_clients(cluster, answer.blocklist))
     if dead:
         found = replace(found, problems=tuple(one for one in found.problems if one.seen not in OSD_DOWN_CHECKS))
-    return replace(found, findings=(*found.findings, *dead))
+    return replace(found, findings=(*found.findings, *dead, *blocked))
 
 
 async def _has_quorum(node: Node, host: Host) -> bool:
@@ -133,5 +135,5 @@ def placement(ceph: CephState) -> tuple[PlacementGroup, ...]:
 
 STATUS = Status(
     condition=condition,
-    known_issues=(FLAG_LEFT, PAUSED, FULL_OSD, STALLED, STRAY, DEAD_DISK, FAILING_DISK, STOPPED_OSD),
+    known_issues=(FLAG_LEFT, PAUSED, FULL_OSD, STALLED, STRAY, DEAD_DISK, FAILING_DISK, STOPPED_OSD, BLOCKED_CLIENT),
 )
