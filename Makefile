@@ -20,7 +20,7 @@ PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 n
 TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso
 
 .PHONY: help setup packages images demo test test-long test-life fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-drain bench-failover bench-soak bench-status lock clean \
-	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc
+	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 25
@@ -139,6 +139,10 @@ test-vagrant: test-vagrantfile vagrant-box ## Run or resume the tests in virtual
 test-ordinary: images ## Run `make demo` on Debian's kernels, emulated, for up to two hours; ORDINARY="--release trixie" (root)
 	@$(MAKE) packages PACKAGES="qemu-system-x86 qemu-utils"
 	$(BIN)/python -m tests.ordinary $(ORDINARY)
+
+test-kernel: setup ## Run or resume the tests with one host on Debian's kernel, for an hour; KERNEL="--list" (root)
+	@$(MAKE) packages PACKAGES="e2fsprogs"
+	$(BIN)/python -m tests.kernel $(KERNEL)
 
 UDEB_PACKAGES := build-essential debhelper dh-di kmod libdebconfclient0-dev libdebian-installer4-dev libparted-dev pkg-config
 test-installer: setup ## Install and bootstrap an emulated machine, or resume that; INSTALLER="--from install" (root)

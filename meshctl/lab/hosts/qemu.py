@@ -34,8 +34,9 @@ _COMMAND_LINE += " tsc=reliable quiet"
 # One thread of QEMU does the work of a whole host, and competes with every daemon of the containers. If the kernel
 # schedules each session as a group (sched(7), "The autogroup feature"), only the group's priority counts.
 _PREFERRED = '[ ! -e /proc/self/autogroup ] || echo -10 >/proc/self/autogroup; exec nice --adjustment=-10 "$@"'
-# Incus kills its own `rbd info` after 10 s, which is too short for an emulated CPU that has other work.
-_PREFER_INCUS = "[Service]\nNice=-15\n"
+# Incus kills its own `rbd info` after 10 s, which is too short for an emulated CPU that has other work. The healing
+# agent must keep up with Incus, or the other hosts take a busy host for a lost one.
+_PRIORITIES = {"incus.service": -15, "meshctl-healing.service": -10}
 
 _INSTALL = 'mount -t overlay mesh -o "$1" "$2" && mkfs.ext4 -q -F -d "$2" "$3" "$4"'
 _ENTER = 'echo $$ >"$1/cgroup.procs" && shift && exec "$@"'
@@ -62,7 +63,8 @@ async def install(lab: LabPlan, host: HostPlan) -> None:
     root = RootFiles(at.upper)
     root.write("etc/lab/nics", "".join(f"{nic.mac} {nic.name}\n" for nic in host.nics))
     root.write("etc/tmpfiles.d/50-lab-disks.conf", disks.tmpfiles(disk_devices(host)))
-    root.write("etc/systemd/system/incus.service.d/52-lab.conf", _PREFER_INCUS)
+    for unit, nice in _PRIORITIES.items():
+        root.write(f"etc/systemd/system/{unit}.d/52-lab.conf", f"[Service]\nNice={nice}\n")
     root.folder("srv")
     await asyncio.to_thread(shutil.copyfile, guest.path(), at.upper / guest.ON_HOSTS.lstrip("/"))
     disks.create_files(at.disks, host)

@@ -1,0 +1,64 @@
+"""The stage in which Ceph blocks the kernel's RBD and CephFS clients."""
+
+import time
+from contextlib import contextmanager
+
+from tests.kernel.cluster import KERNEL, NEIGHBOURS, WRITER
+
+_REJECTED = "result -108"
+"""The end of the RBD driver's message about a request that Ceph has rejected because of the blocklist."""
+
+
+@contextmanager
+def cut_off(cluster):
+    try:
+        for other in NEIGHBOURS:
+            cluster.hardware("cut", KERNEL, other)
+        cluster.wait_for(KERNEL, "the loss of both carriers", "! grep -x 1 /sys/class/net/eth[12]/carrier")
+        yield
+    finally:
+        for other in NEIGHBOURS:
+            cluster.hardware("heal", KERNEL, other)
+
+
+def cut(cluster):
+    """The host is cut off and healed. No write of the old copy arrives, and the host returns by itself."""
+    prepare_loss(cluster)
+    boot = cluster.on_kernel("dmesg --clear; cat /proc/sys/kernel/random/boot_id")
+    old_copy = cluster.workload.guests[WRITER].boot
+    with cut_off(cluster):
+        away = wait_for_takeover(cluster)
+        acknowledged = _last_records(cluster, old_copy)
+    back = wait_for_return(cluster)
+    rejected = [line for line in cluster.on_kernel("dmesg").splitlines() if line.endswith(_REJECTED)]
+    assert any(" write " in line for line in rejected), f"the old copy had no write for Ceph to reject: {rejected}"
+    assert cluster.on_kernel("cat /proc/sys/kernel/random/boot_id") == boot
+    cluster.check()
+    assert _last_records(cluster, old_copy) == acknowledged, "the old copy has acknowledged a record after the takeover"
+    return f"taken over after {away:.0f} s, back after {back:.0f} s; Ceph rejected {len(rejected)} requests"
+
+
+def _last_records(cluster, boot):
+    return {one.disk: one.last for one in cluster.workload.history.snapshot().values() if one.boot == boot}
+
+
+def prepare_loss(cluster):
+    """Let the writer use the kernel's clients, and forget earlier losses, after three of which a host stays out."""
+    cluster.write_through_kernel()
+    cluster.on_container(f"ceph config-key rm meshctl/healing/{KERNEL}")
+
+
+def wait_for_takeover(cluster):
+    """Check that the writer continues on another host with all its records, and return the seconds that this took."""
+    began = time.monotonic()
+    cluster.check_writer(restarted=True, down=[KERNEL])
+    cluster.checker.check_fenced(KERNEL)
+    return time.monotonic() - began
+
+
+def wait_for_return(cluster):
+    """Wait until healing has put the host back into service, and return the seconds that this took."""
+    began = time.monotonic()
+    restored = f"ceph config-key get meshctl/healing/{KERNEL} | grep -q 'out.: false'"
+    cluster.wait_for(NEIGHBOURS[0], f"the return of {KERNEL}", restored)
+    return time.monotonic() - began
