@@ -51,8 +51,8 @@ class Cluster:
 
     def build(self):
         """Bootstrap the hosts with the declared guests, and create the other guests by hand."""
-        for virtual in (False, True):
-            self.workload.image(virtual=virtual)
+        for alias in self.memory.topology["incus"]["images"]:
+            self.workload.image(virtual=alias.endswith("-vm"))
         self.owner.operate("bootstrap")
         options = f"--network home -d root,size=1GiB --target {self.servers[0]}"
         self.workload.launch("files", options, volumes={"data": "remote"})

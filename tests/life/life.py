@@ -26,8 +26,8 @@ class Life:
     layout: str
     seed: int
     events: list
-    unattended: bool = True
-    """Whether the cluster has alerts and scheduled backups."""
+    all_features: bool = True
+    """Whether the cluster has a virtual machine, alerts and scheduled backups, which take the most time."""
 
     @property
     def lab(self):
@@ -61,8 +61,8 @@ class Life:
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir(parents=True)
         memory = Memory(topologies.create_topology(self.layout, self.directory))
-        if self.unattended:
-            memory.topology |= topologies.unattended_sections(self.directory)
+        if self.all_features:
+            topologies.add_slow_features(memory.topology, self.directory)
         for image in ("workload.tar", "workload-vm.tar"):
             (self.directory / image).touch()  # The images are built when the lab is up, but `lab up` looks for them.
         memory.write_topology(self.lab)
@@ -76,7 +76,7 @@ class Life:
     def _surroundings(self, memory):
         with ExitStack() as stack:
             inbox = None
-            if self.unattended:
+            if self.all_features:
                 stack.enter_context(topologies.serving_nas(self.lab, self.directory))
                 receiver = call_in(lab_namespace(self.name), lambda: Inbox(topologies.ROUTER, (80, 25)))
                 inbox = stack.enter_context(receiver)

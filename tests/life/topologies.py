@@ -38,21 +38,10 @@ def _incus(host):
         "networks": {"eth0": {"network": "service", "address": "10.20.1.200"}},
         "port": 80,
     }
-    machine = {
-        "type": "virtual-machine",
-        "image": "workload-vm",
-        "host": host,
-        "memory": "256MiB",
-        "disks": {"root": "1GiB"},
-        "networks": {"eth0": "service"},
-        "config": {"security.secureboot": False},
-    }
     ingress = [{"action": "allow", "protocol": "tcp", "destination_port": "80"}]
     return {
-        "images": {
-            "workload": {"file": "workload.tar", "projects": ["default", "shop"]},
-            "workload-vm": {"file": "workload-vm.tar"},
-        },
+        "virtual_machines": False,
+        "images": {"workload": {"file": "workload.tar", "projects": ["default", "shop"]}},
         "acls": {"service": {"ingress": ingress, "egress": [{"action": "allow"}]}},
         "networks": {
             "home": {"type": "lan"},
@@ -61,7 +50,7 @@ def _incus(host):
         },
         "projects": {"shop": {"pools": {"remote": "20GiB"}, "networks": ["shopnet"], "instance": {"disk": "1GiB"}}},
         "certificates": {"tenant": {"certificate": "tenant.crt", "projects": ["shop"]}},
-        "instances": {"web": web, "vm": machine},
+        "instances": {"web": web},
     }
 
 
@@ -81,7 +70,24 @@ def create_topology(layout, directory):
     }
 
 
-def unattended_sections(directory):
+def add_slow_features(topology, directory):
+    """Add a virtual machine, alerts and scheduled backups to the topology."""
+    incus = topology["incus"]
+    incus["virtual_machines"] = True
+    incus["images"]["workload-vm"] = {"file": "workload-vm.tar"}
+    incus["instances"]["vm"] = {
+        "type": "virtual-machine",
+        "image": "workload-vm",
+        "host": incus["instances"]["web"]["host"],
+        "memory": "256MiB",
+        "disks": {"root": "1GiB"},
+        "networks": {"eth0": "service"},
+        "config": {"security.secureboot": False},
+    }
+    topology |= _unattended_sections(directory)
+
+
+def _unattended_sections(directory):
     """Return the sections for alerts and scheduled backups, and write the rclone configuration."""
     obscure = ["rclone", "obscure", "nas"]
     password = subprocess.run(obscure, capture_output=True, text=True, check=True, timeout=30).stdout.strip()
