@@ -33,6 +33,7 @@ EVERY: dict[Subject, int] = {
     system.ups: 10,
     system.names: 60,
     system.certificates: 600,
+    storage.ceph_clients: 60,
     storage.smart: 600,
 }
 """The interval in seconds at which each collector runs."""

@@ -3,6 +3,7 @@
 import json
 import shutil
 from collections.abc import Iterator
+from pathlib import Path
 
 from meshctl.services.onhost import TIMERS, Daemons
 
@@ -22,6 +23,8 @@ _FIGURES = {
 }
 # In the exit status of smartctl(8), bit 3 means "DISK FAILING" and bit 4 that an attribute passed its threshold.
 _SMART = 'smartctl -q silent --nocheck=standby -H "$1"; echo $(($? & 24))'
+# An evicted CephFS client answers at once. Any other client may hang while Ceph is down.
+_STAT = 'LC_ALL=C timeout -s KILL 2 stat "$1" 2>&1 || true'
 
 
 def ceph(settings: Settings, daemons: Daemons) -> Iterator[str]:
@@ -47,6 +50,17 @@ def ceph(settings: Settings, daemons: Daemons) -> Iterator[str]:
         record, timer = json.loads(value), key.removeprefix(TIMERS)
         yield sample("timer_due_timestamp_seconds", record["due"], timer=timer)
         yield sample("timer_failed", bool(record["failure"]), timer=timer, why=record["failure"])
+
+
+def ceph_clients(_settings: Settings, daemons: Daemons, root: Path = Path("/")) -> Iterator[str]:
+    """Report whether Ceph has blocked one of the kernel's RBD or CephFS clients."""
+    addresses = {file.read_text().strip() for file in root.glob("sys/bus/rbd/devices/*/client_addr")}
+    if addresses:
+        (osdmap,) = daemons.ceph({"prefix": "osd dump", "format": "json", "keep": ["blocklist"]})
+        yield sample("ceph_client_blocked", not addresses.isdisjoint(osdmap["blocklist"]), kind="RBD")
+    mounts = [line.split() for line in (root / "proc/self/mounts").read_text().splitlines()]
+    if answers := [daemons.run("sh", "-c", _STAT, "sh", mount[1]) for mount in mounts if mount[2] == "ceph"]:
+        yield sample("ceph_client_blocked", any("Permission denied" in one for one in answers), kind="CephFS")
 
 
 def smart(settings: Settings, daemons: Daemons) -> Iterator[str]:

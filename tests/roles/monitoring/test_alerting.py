@@ -6,6 +6,7 @@ import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -17,6 +18,7 @@ from meshctl.roles.monitoring import exporter, files, rules
 from meshctl.roles.monitoring.exporter.messages import truncate_text
 from meshctl.roles.monitoring.exporter.network import adjacent_nics
 from meshctl.roles.monitoring.exporter.server import Exporter
+from meshctl.roles.monitoring.exporter.storage import ceph_clients
 from meshctl.roles.monitoring.role import MonitoringRole
 from meshctl.services import instances
 from meshctl.services.apt.distributions import MONITORING
@@ -100,6 +102,18 @@ def test_each_channel_gets_the_message_in_its_own_form():
     assert (ntfy.path, ntfy.body) == ("/", {"topic": "topic", "title": "c: S", "message": TEXT, "priority": 4})
     assert matrix.path.startswith("/_matrix/client/v3/rooms/%21r%3Aexample.net/send/m.room.message/")
     assert matrix.body["body"] == hook.body["text"] == f"c: {TEXT}"
+
+
+@pytest.mark.parametrize(
+    ("blocked", "answer", "values"),
+    [("10.0.0.1:0/7", "File: /mnt", ["1.0", "0.0"]), ("10.0.0.1:0/8", "stat: Permission denied", ["0.0", "1.0"])],
+)
+def test_a_blocked_kernel_client_is_a_metric(blocked, answer, values, tmp_path):
+    for name, text in {"sys/bus/rbd/devices/0/client_addr": "10.0.0.1:0/7", "proc/self/mounts": "a /mnt ceph"}.items():
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    daemons = SimpleNamespace(ceph=lambda _: [{"blocklist": {blocked: "2030-01-01"}}], run=lambda *_: answer)
+    assert [line.split()[1] for line in ceph_clients({}, daemons, tmp_path)] == values
 
 
 def test_what_fails_is_a_metric():
