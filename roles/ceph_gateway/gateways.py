@@ -5,7 +5,7 @@ import asyncio
 from meshctl.host.base import Files, Host, text
 from meshctl.services.ceph import start
 from meshctl.services.ceph.daemon_keys import ensure_key
-from meshctl.services.systemd.units import start_units, units
+from meshctl.services.systemd.units import reload_if_stale, start_units, units
 from meshctl.services.templates import environment
 from meshctl.services.tls import CERTIFICATE, KEY
 from meshctl.topology import Node
@@ -71,7 +71,7 @@ async def run_gateway(gateway: GatewaySection, node: Node, host: Host) -> None:
         ensure_key(host, entity(node), key_directory(node), _CAPS),
     )
     if seen[unit].stale:
-        await host.run(["systemctl", "daemon-reload"], reason="the gateway's unit file changed")
+        await reload_if_stale(host, unit, reason="the gateway's unit file changed")
     if seen[unit].active and not current.ok:
         await start_units(host, unit, reason="the gateway's port or certificate changed", restart=True)
     await start(host, seen, unit)

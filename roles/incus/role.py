@@ -9,7 +9,7 @@ from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host, text
 from meshctl.services import incus as incusapi
 from meshctl.services.incus import Member, Resource, Wanted, member_duties
-from meshctl.services.systemd.units import start_units, units
+from meshctl.services.systemd.units import reload_if_stale, start_units, units
 from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
@@ -76,8 +76,10 @@ class IncusRole(Role):
         seen = await units(host, *HELPER_UNITS, files=False)
         if idle := [unit for unit in HELPER_UNITS if not seen[unit].enabled]:  # enabling a unit also reloads systemd
             await host.run(["systemctl", "enable", *idle], reason="these units would not start at boot")
-        elif changed or node.name in found.unread:
+        elif changed:
             await host.run(["systemctl", "daemon-reload"], reason="Incus' units have changed")
+        elif node.name in found.unread:
+            await reload_if_stale(host, census.SERVICE, *census.UNITS, reason="Incus' units have changed")
         if strays.SCRIPT in changed or not seen[strays.UNIT].runs:
             reason = "this service stops local containers that another host has taken over"
             await start_units(host, strays.UNIT, reason=reason, restart=True)

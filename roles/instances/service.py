@@ -5,7 +5,7 @@ from meshctl.services import instances
 from meshctl.services.incus.reservation import reservation
 from meshctl.services.northbound import remote_options
 from meshctl.services.systemd import resident
-from meshctl.services.systemd.units import units
+from meshctl.services.systemd.units import reload_if_stale
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 
@@ -54,5 +54,4 @@ async def install(topology: Topology, node: Node, host: Host) -> None:
     """Install and start the migration monitor and the shutdown service."""
     await resident.keep_running(host, UNIT, files(topology, node))
     await resident.keep_running(host, SHUTDOWN_UNIT, shutdown_files(topology, node))
-    if any(unit.stale for unit in (await units(host, "incus.service", "ceph-osd@*")).values()):
-        await host.run(["systemctl", "daemon-reload"], reason="the order in which the daemons stop has changed")
+    await reload_if_stale(host, "incus.service", "ceph-osd@*", reason="the order in which the daemons stop has changed")

@@ -10,7 +10,7 @@ from meshctl.errors import CommandTimeout
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.removal import erase
-from meshctl.services.systemd.units import Unit, refuse_masked, start_units, units
+from meshctl.services.systemd.units import Unit, refuse_masked, reload_if_stale, start_units, units
 from meshctl.topology import Node, Topology
 
 from . import parse
@@ -211,8 +211,10 @@ class Central:
 
     async def ready_northd(self, northd: Northd, *, rewritten: bool) -> None:
         """Reload northd's unit if it changed, and stop northd if it uses the wrong databases or no TLS."""
-        if rewritten or northd.unit.stale:
+        if rewritten:
             await self.host.run(["systemctl", "daemon-reload"], reason="northd's unit has changed")
+        elif northd.unit.stale:
+            await reload_if_stale(self.host, NORTHD, reason="northd's unit has changed")
         if northd.unit.active and not northd.settled(self.topology):
             reason = "northd runs with different databases or without TLS"
             await self.host.run(["systemctl", "stop", NORTHD], reason=reason)

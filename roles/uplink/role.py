@@ -10,7 +10,7 @@ from meshctl.host.base import Files, Host, text
 from meshctl.services.network import routers, vtysh
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.removal import erase, present, stop
-from meshctl.services.systemd.units import start_units, units
+from meshctl.services.systemd.units import reload_if_stale, start_units, units
 from meshctl.services.templates import environment
 from meshctl.topology import Node
 
@@ -64,8 +64,8 @@ class UplinkRole(Role):
         written = await host.put(files)
         if not unit[UNIT].enabled:  # `--root` avoids reloading all systemd units.
             await host.run(["systemctl", "--root=/", "enable", UNIT], reason="the uplink unit would not start at boot")
-        if (written or unit[UNIT].stale) and (await units(host, UNIT))[UNIT].stale:
-            await host.run(["systemctl", "daemon-reload"], reason=f"{UNIT} has changed")
+        if written or unit[UNIT].stale:
+            await reload_if_stale(host, UNIT, reason=f"{UNIT} has changed")
         if reason := "; ".join(await _missing(host)):
             await start_units(host, UNIT, reason=reason, restart=True)
 

@@ -7,7 +7,7 @@ from types import ModuleType
 from meshctl.host.base import Files, Host, text
 from meshctl.host.managed import HEADER
 from meshctl.services.systemd.removal import erase, give_back, present, stop
-from meshctl.services.systemd.units import refuse_masked, start_units, units, unread
+from meshctl.services.systemd.units import refuse_masked, reload_if_stale, start_units, units, unread
 
 
 def unit_file(unit: str) -> str:
@@ -36,8 +36,8 @@ async def keep_running(host: Host, unit: str, files: Files) -> bool:
     refuse_masked(host, seen.values())
     if not seen[unit].enabled:  # with `--root` systemd doesn't read all its units again
         await host.run(["systemctl", "--root=/", "enable", unit], reason="the service would not start at boot")
-    if (written or seen[unit].stale) and (await units(host, unit))[unit].stale:
-        await host.run(["systemctl", "daemon-reload"], reason=f"{unit} has changed")
+    if written or seen[unit].stale:
+        await reload_if_stale(host, unit, reason=f"{unit} has changed")
     if written or behind or not seen[unit].runs:
         await start_units(host, unit, reason="the service is stopped or its files have changed", restart=True)
     return not seen[unit].enabled

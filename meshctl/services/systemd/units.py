@@ -63,6 +63,15 @@ async def units(host: Host, *names: str, files: bool = True) -> dict[str, Unit]:
     return {name: found.get(name, Unit(name)) for name in names if "*" not in name} | matching
 
 
+async def reload_if_stale(host: Host, *names: str, reason: str) -> None:
+    """Reload systemd if one of the units is stale now.
+
+    An earlier answer is not enough, because all units are stale for a moment while another role enables a unit.
+    """
+    if any(unit.stale for unit in (await units(host, *names)).values()):
+        await host.run(["systemctl", "daemon-reload"], reason=reason)
+
+
 async def unread(host: Host, unit: str, *paths: str) -> list[str]:
     """Return the files that have changed since the unit last started. Missing files count as unchanged.
 

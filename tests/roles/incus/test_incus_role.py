@@ -177,6 +177,16 @@ async def test_units_that_would_not_start_at_boot_are_enabled(
     assert hosts["node2"].ran == ["systemctl enable --now incus.socket incus-startup.service"]
 
 
+async def test_units_that_were_stale_only_while_another_role_enabled_one_cause_no_reload(triangle, hosts):
+    await bootstrap(triangle, hosts)
+    before, host = incusworld.changes(hosts), hosts["node2"]
+    stale = incusworld.UNITS.replace("NeedDaemonReload=no", "NeedDaemonReload=yes")
+    pattern = "systemctl show *NeedDaemonReload*"
+    host.on(pattern, stale, then=lambda: host.on(pattern, incusworld.UNITS)).on("systemctl daemon-reload")
+    await bootstrap(triangle, hosts)
+    assert incusworld.changes(hosts) == before
+
+
 @pytest.mark.parametrize("killed", [False, True])
 async def test_systemd_reads_the_changed_unit_also_after_a_run_that_was_killed(
     triangle: Topology, hosts: dict[str, IncusHost], *, killed: bool
