@@ -18,6 +18,7 @@ def ssh_argv(name: str, node: str, command: Sequence[str] = ()) -> list[str]:
         "Port": str(lab.ssh_port),
         "User": lab.ssh_user,
         "LogLevel": "ERROR",
+        "KexAlgorithms": "curve25519-sha256",  # The default of Debian 12 costs ten times as much CPU time.
     }
     argv = ["nsenter", f"--net={NETNS / lab_namespace(name)}", "ssh", "-F", "/dev/null"]
     for key, value in options.items():

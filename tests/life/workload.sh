@@ -1,7 +1,7 @@
 #!/bin/sh
 # The first process of a test guest, which is a container or a virtual machine with only busybox.
 #
-# One writer for each disk appends the record "NUMBER BOOT" twice a second and syncs it. BOOT identifies this start of
+# One writer for each disk appends the record "NUMBER BOOT" once a second and syncs it. BOOT identifies this start of
 # the guest, and the numbers continue those on the disk. The disks are the root disk and all volumes under /mnt.
 # After each sync, the writer sends "MAC ADDRESS BOOT DISK FIRST LAST" by UDP to the address in /etc/history.
 #
@@ -44,7 +44,7 @@ write_records() {
         [ ! -s /run/address ] || read -r address </run/address
         echo "$mac $address $boot ${1##*/} $first $number"
         number=$((number + 1))
-        usleep 500000
+        sleep 1
     done
 }
 
