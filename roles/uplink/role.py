@@ -62,8 +62,8 @@ class UplinkRole(Role):
         if SCRIPT in differing and unit[UNIT].runs:
             await stop(host, UNIT, reason="the gateway device or the routing rules have changed", disable=False)
         written = await host.put(files)
-        if not unit[UNIT].enabled:  # `--root` avoids reloading all systemd units.
-            await host.run(["systemctl", "--root=/", "enable", UNIT], reason="the uplink unit would not start at boot")
+        if not unit[UNIT].enabled:
+            await host.run(["systemctl", "enable", UNIT], reason="the uplink unit would not start at boot")
         if written or unit[UNIT].stale:
             await reload_if_stale(host, UNIT, reason=f"{UNIT} has changed")
         if reason := "; ".join(await _missing(host)):

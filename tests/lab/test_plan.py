@@ -66,6 +66,7 @@ SERVICES = {
     "a stopped ovn-controller": Drift("node1", "systemctl stop ovn-controller", "ovn@node1", "ovn-controller"),
     "a stopped clock": Drift("node2", "systemctl stop chrony", "system@node2", "chrony is not running"),
     "a disabled unit": Drift("node2", "systemctl -q disable frr", "frr@node2", "would not start at boot"),
+    "a disabled agent": Drift("node1", "systemctl -q disable meshctl-healing", "healing@node1", "start at boot"),
     "a disabled monitor": Drift("node3", "systemctl -q disable ceph-mon@node3", "ceph_mon@node3", "ceph-mon@node3"),
 }
 

@@ -238,8 +238,6 @@ async def start(host: Host, seen: Mapping[str, Unit], *services: str) -> None:
     stopped = [name for name in services if not seen[name].runs]
     idle = [name for name, other in seen.items() if not other.enabled]
     if idle:
-        # For a stopped unit, `--root=/` creates the same links without a systemd reload (0.15 s of CPU time).
-        offline = ["--root=/"] if len(stopped) == len(services) else []
-        await host.run(["systemctl", *offline, "enable", "--", *idle], reason="Ceph would not start at boot")
+        await host.run(["systemctl", "enable", "--", *idle], reason="Ceph would not start at boot")
     if stopped:
         await start_units(host, *stopped, reason=", ".join(f"{name} is {seen[name].state}" for name in stopped))

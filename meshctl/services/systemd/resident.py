@@ -34,8 +34,8 @@ async def keep_running(host: Host, unit: str, files: Files) -> bool:
     """Write a service's files, enable it, and restart it if needed. Return whether it was newly enabled."""
     written, seen, behind = await asyncio.gather(host.put(files), units(host, unit), unread(host, unit, *files))
     refuse_masked(host, seen.values())
-    if not seen[unit].enabled:  # with `--root` systemd doesn't read all its units again
-        await host.run(["systemctl", "--root=/", "enable", unit], reason="the service would not start at boot")
+    if not seen[unit].enabled:
+        await host.run(["systemctl", "enable", unit], reason="the service would not start at boot")
     if written or seen[unit].stale:
         await reload_if_stale(host, unit, reason=f"{unit} has changed")
     if written or behind or not seen[unit].runs:

@@ -84,7 +84,7 @@ async def bootstrap(cluster: Cluster) -> CephMonRole:
 async def test_monitors_start_and_the_founding_is_marked(cluster: Cluster, hosts: list[MonHost]) -> None:
     mons = await bootstrap(cluster)
     assert hosts[2].ran == [
-        "systemctl --root=/ enable -- ceph-mon@node3.service",
+        "systemctl enable -- ceph-mon@node3.service",
         "systemctl start ceph-mon@node3.service",
     ]
     world = hosts[0].world

@@ -55,7 +55,7 @@ async def test_every_disk_becomes_an_osd_that_starts_at_boot(cluster: Cluster, h
     assert UNIT in hosts[1].files
     assert hosts[1].ran[0].endswith(f"sh /dev/sdb {VOLUME} raw prepare --bluestore --data /dev/sdb")
     assert hosts[1].ran[1:] == [
-        "systemctl --root=/ enable -- ceph-osd@1.service meshctl-osd@1.service",
+        "systemctl enable -- ceph-osd@1.service meshctl-osd@1.service",
         "systemctl start ceph-osd@1.service",
     ]
     assert world.config == {(f"osd/host:node{n}", "osd_memory_target"): "4966055936" for n in (1, 2, 3)}

@@ -29,7 +29,7 @@ async def test_it_starts_once_and_again_after_a_run_that_was_killed_before_that(
     host.on("systemctl restart *", then=lambda: host.on("systemctl show *", runs))
     for unread, restarts in (("", 1), ("", 1), ("a file", 2)):
         await HealingRole(cluster.topology).apply(cluster.topology.nodes[0], host.on("sh -c *", unread), cluster)
-        assert host.ran == [f"systemctl --root=/ enable {UNIT}", *[f"systemctl restart {UNIT}"] * restarts]
+        assert host.ran == [f"systemctl enable {UNIT}", *[f"systemctl restart {UNIT}"] * restarts]
 
 
 @pytest.mark.parametrize(

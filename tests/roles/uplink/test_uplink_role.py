@@ -36,7 +36,7 @@ class Router(FakeHost):
         self.on(SHOW, f"Id={UNIT}\nActiveState=inactive\nUnitFileState=\nNeedDaemonReload=no\n")
         self.on(f"{SCRIPT} check", "no 203.0.113.1 on vrrp4-5\n")
         self.on("systemctl daemon-reload")
-        self.on(f"systemctl --root=/ enable {UNIT}")
+        self.on(f"systemctl enable {UNIT}")
         self.on(f"systemctl restart {UNIT}", then=self.up)
         self.on("sh -c for p*")
         self.on("perl - bgpd *", ANSWERS if name == "node1" else ANSWERS.replace('"Master"', '"Backup"'))
@@ -75,7 +75,7 @@ async def test_first_and_second_run(mesh: Topology) -> None:
     host = Router()
     await apply(mesh, host)
     assert host.written == [UNIT_FILE, SCRIPT]
-    assert host.ran == [f"systemctl --root=/ enable {UNIT}", f"systemctl restart {UNIT}"]
+    assert host.ran == [f"systemctl enable {UNIT}", f"systemctl restart {UNIT}"]
     host.forget()
     await apply(mesh, host)
     assert (host.ran, host.written) == ([], [])
@@ -86,7 +86,7 @@ async def test_killed_after_writing_the_files(mesh: Topology) -> None:
     host.files.update(UplinkRole(mesh).render(mesh.nodes[0]))
     host.on(SHOW, f"Id={UNIT}\nActiveState=inactive\nUnitFileState=disabled\nNeedDaemonReload=yes\n")
     await apply(mesh, host)
-    assert host.ran == [f"systemctl --root=/ enable {UNIT}", "systemctl daemon-reload", f"systemctl restart {UNIT}"]
+    assert host.ran == [f"systemctl enable {UNIT}", "systemctl daemon-reload", f"systemctl restart {UNIT}"]
 
 
 async def test_a_changed_unit_is_read_again(mesh: Topology) -> None:

@@ -69,11 +69,11 @@ async def test_nonsense_is_a_parse_error() -> None:
         await ceph.ask(host, {"prefix": "status"})
 
 
-async def test_a_stopped_unit_is_linked_without_a_reload_and_started(host: CephHost) -> None:
+async def test_a_stopped_unit_is_enabled_and_started(host: CephHost) -> None:
     host.enabled.discard("ceph-mon.target")
     await ceph.keep_running(host, "ceph-mon@a.service", "ceph-mon.target")
     assert host.ran == [
-        "systemctl --root=/ enable -- ceph-mon@a.service ceph-mon.target",
+        "systemctl enable -- ceph-mon@a.service ceph-mon.target",
         "systemctl start ceph-mon@a.service",
     ]
 
