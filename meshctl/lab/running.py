@@ -17,6 +17,7 @@ from meshctl.lab.network import wiring
 from meshctl.lab.network.netns import acall_in
 from meshctl.lab.plan import HostPlan, LabPlan
 from meshctl.lab.proc import run, wait_until
+from meshctl.lab.threads import with_threads
 
 if TYPE_CHECKING:
     from meshctl.topology import Topology
@@ -45,6 +46,7 @@ async def up(
     release: Sequence[str] = (),
     backports: bool = False,
     kernel: Collection[str] = (),
+    threads: Sequence[str] = (),
     disk_size: int = plan.DISK_SIZE,
     progress: Progress = _silent,
 ) -> LabPlan:
@@ -52,7 +54,7 @@ async def up(
 
     If the lab exists, only its powered-off hosts are started. The name defaults to the cluster's name. The `releases`
     module interprets `release` and `backports`. The hosts in `kernel` boot their own kernel, as do those that already
-    have one. Raise LabError if a lab of that name has a different topology, image, release or kernel.
+    have one. `threads` limits the CPUs of hosts. Raise LabError if a lab of that name has different hosts.
     """
     requirements.check()
     if capabilities.loads_modules():
@@ -76,7 +78,7 @@ async def up(
     image = (image_name, next(iter(images.values())))
     shim = not capabilities.kernel_has_ovs()
     wanted = plan.from_topology(topology, lab_name, image, userspace_ovs=shim, disk_size=disk_size)
-    wanted = wanted.with_releases(chosen, images)
+    wanted = with_threads(wanted.with_releases(chosen, images), threads, stored)
     if with_kernel:
         wanted = wanted.with_kernels(with_kernel, await build.ensure(KERNEL, progress))
     async with locked(lab_lock(lab_name), f"lab {lab_name}", BUSY_SECONDS):
@@ -97,7 +99,7 @@ async def _prepare(lab: LabPlan) -> LabPlan:
         return lab
     if not stored.same_as(lab):
         raise LabError(
-            f"lab {lab.name} already exists with a different topology, image, release or kernel",
+            f"lab {lab.name} already exists with a different topology, image, release, kernel or CPU",
             advice=f"Remove lab {lab.name} with `meshctl lab down`, or choose a different name with --lab=NAME.",
         )
     return stored

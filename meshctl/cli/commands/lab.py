@@ -57,9 +57,22 @@ def group() -> None:
     multiple=True,
     help="Boot this host on Debian's own kernel in an emulated machine, which is slow. May be repeated.",
 )
+@click.option(
+    "--threads",
+    metavar="HOST=NUMBER",
+    multiple=True,
+    help="Let Incus see only this many CPU threads on a host, to try unequal hosts. May be repeated.",
+)
 @click.pass_obj
 def up(
-    options: Options, topology: Path, image: str, releases: tuple[str, ...], kernel: tuple[str, ...], *, backports: bool
+    options: Options,
+    topology: Path,
+    image: str,
+    releases: tuple[str, ...],
+    *,
+    kernel: tuple[str, ...],
+    threads: tuple[str, ...],
+    backports: bool,
 ) -> None:
     """Boot the topology's hosts and connect their cables and uplink. Running hosts are not changed."""
     from meshctl.lab import running
@@ -75,6 +88,7 @@ def up(
             release=releases,
             backports=backports,
             kernel=kernel,
+            threads=threads,
             progress=_progress,
         )
     )
