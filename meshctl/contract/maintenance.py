@@ -37,6 +37,8 @@ class Action(StrEnum):
     STAY = "stay"
     REFUSED = "refused"
     """No other host has enough memory for the instance."""
+    BLOCKED = "blocked"
+    """Incus would refuse to start the instance again, on any host."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,11 +67,18 @@ class Move:
             Action.STOP: "stops and waits",
             Action.STAY: "stays",
             Action.REFUSED: "does not fit",
+            Action.BLOCKED: "would not start",
         }[self.action]
 
 
 def refuse_what_does_not_fit(moves: Sequence[Move], topology: Topology) -> None:
-    """Raise RefusedError for the first host whose instances do not fit into the other hosts' memory."""
+    """Raise RefusedError if an instance would not start again, or does not fit into the other hosts' memory."""
+    if blocked := [move for move in moves if move.action is Action.BLOCKED]:
+        raise RefusedError(
+            blocked[0].host,
+            ". ".join(f"{move.instance} would not start again, because {move.reason}" for move in blocked),
+            advice="Fix the cause on a host, and then run the same meshctl command again.",
+        )
     if refused := [move for move in moves if move.action is Action.REFUSED]:
         own = [move for move in refused if move.host == refused[0].host]
         raise RefusedError(

@@ -40,6 +40,7 @@ def restart_step(topology: Topology, entry: Entry) -> Step:
         survey = await read_survey(host)
         refuse(cluster, [entry], survey)
         if instance["status"] != "Stopped":
+            await changes.require_unique_addresses(host, entry, RefusedError)
             await changes.stop(host, entry, instance, f"restart {entry}")
         try:
             await changes.update(host, cluster, entry, survey.with_stopped(entry))

@@ -9,7 +9,9 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus.database import read_inventory
 from meshctl.services.instances import marks, moving
+from meshctl.services.instances.conflicts import conflict_of
 from meshctl.topology.instances import Entry
 
 from .definition import PROFILES, Settings, volumes, wanted_settings
@@ -99,9 +101,21 @@ def _without_empty(settings: Settings) -> Settings:
 
 
 async def start(host: Host, entry: Entry) -> None:
-    """Start an instance."""
-    advice = f"On a host, run `{' '.join(entry.command('info', '--show-log'))}`."
-    await _run(host, entry.command("start", "-q"), f"the instance {entry} is not running", advice)
+    """Start an instance. Raises HostError with the reason that Incus gives."""
+    advice = f"Fix that cause, and then run `{' '.join(entry.command('start'))}` on a host."
+    try:
+        await _run(host, entry.command("start", "-q"), f"the instance {entry} is not running", advice)
+    except HostError as error:
+        if "already defined on another NIC" in error.message:
+            await require_unique_addresses(host, entry, HostError)
+        raise
+
+
+async def require_unique_addresses(host: Host, entry: Entry, error: type[HostError]) -> None:
+    """Raise the error if Incus does not start the instance, because another one has its fixed address."""
+    if conflict := conflict_of(str(entry), await read_inventory(host)):
+        advice = f"On a host, run `{conflict.command}`. Then run the same meshctl command again."
+        raise error(host.name, f"{entry} cannot start, because {conflict.reason}", advice=advice)
 
 
 async def stop(host: Host, entry: Entry, instance: Json, reason: str) -> None:

@@ -14,6 +14,7 @@ from meshctl.services.together import together
 from meshctl.topology import Node
 
 from . import survey
+from .guard.mover import CRASHED
 from .movers import Movers, wait_for_earlier_runs
 from .planning import Decision
 
@@ -39,8 +40,8 @@ class Evacuation:
     async def run(self) -> None:
         """Move or stop all instances of the host.
 
-        Raise RefusedError before the first move if the other hosts do not have enough memory. Raise HostError if a
-        planned live migration fails; the virtual machine and the host then keep running.
+        Raise RefusedError before the first move if an instance would not start again. Raise HostError if a planned live
+        migration fails; the virtual machine and the host then stay in service.
         """
         await together(wait_for_earlier_runs(self.cluster), wait_until_ended(self.node, self._other_host))
         inventory, movers = await survey.current_inventory(self._other_host), Movers(self.cluster)
@@ -67,11 +68,18 @@ class Evacuation:
         return planner.plan_evacuation(self.node.name, permanent=self.permanent)
 
     async def _move_all(self, plan: Sequence[Decision], movers: Movers) -> list[Decision]:
-        """Run the planned migrations, retry each failure once with a different target, and return those that failed."""
+        """Run the planned migrations, retry each failure once with a different target, and return those that failed.
+
+        A live migration that has crashed its guest is not retried, because the next one would probably do the same.
+        """
         failed = await self._attempt([decision for decision in plan if decision.move.target], movers)
         if not failed:
             return []
-        live = {decision.instance.id: decision.move.action is Action.LIVE for decision in failed}
+        live = {
+            decision.instance.id: decision.move.action is Action.LIVE
+            for decision in failed
+            if not self._crashed(decision.instance)
+        }
         replanned = await self._plan(await survey.current_inventory(self._other_host))
         retries = [decision for decision in replanned if decision.instance.id in live and decision.move.target]
         retries = [
@@ -99,13 +107,17 @@ class Evacuation:
         failures = ((target, error) for (number, target), error in self._failures.items() if number == instance.id)
         return "; ".join(f"the migration to {target} failed: {error}" for target, error in failures)
 
+    def _crashed(self, instance: Instance) -> bool:
+        return CRASHED in self._errors(instance)
+
     def _abort_if_stuck(self, stuck: Sequence[Decision]) -> None:
         if stuck:
             restart = "; ".join(one.instance.command("config set", "cluster.evacuate=migrate") for one in stuck)
             raise HostError(
                 self.node.name,
                 "; ".join(
-                    f"the live migration of {one.instance} failed, so it still runs on this host "
+                    f"the live migration of {one.instance} failed, so it "
+                    f"{'has restarted' if self._crashed(one.instance) else 'still runs'} on this host "
                     f"({self._errors(one.instance)})"
                     for one in stuck
                 ),

@@ -6,10 +6,12 @@ memory into account.
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 
 from meshctl.contract.maintenance import Action, Move
-from meshctl.services.instances import marks, mobility, placement
+from meshctl.services.instances import marks, mobility, placement, processors
 from meshctl.services.instances.capacity import shown
+from meshctl.services.instances.conflicts import Conflict, address_conflicts
 from meshctl.services.instances.inventory import Instance, Inventory
 
 
@@ -40,6 +42,10 @@ class Planner:
     failed: Collection[tuple[int, str]] = ()
     """The migrations that have already failed, as pairs of instance ID and target host."""
 
+    @cached_property
+    def _conflicts(self) -> dict[int, Conflict]:
+        return address_conflicts(self.inventory)
+
     def plan_evacuation(self, member: str, *, permanent: bool = False) -> list[Decision]:
         """Decide what happens to each instance of a host that is being drained.
 
@@ -58,6 +64,8 @@ class Planner:
                 yield self._assign(one, member)
 
     def _plan_departure(self, instance: Instance, *, permanent: bool) -> Decision:
+        if instance.running and instance.id in self._conflicts:
+            return self._decide(instance, Action.BLOCKED, str(self._conflicts[instance.id]))
         stays = Action.STOP if instance.should_run else Action.STAY
         if obstacle := mobility.bound_because(instance, self.inventory) or mobility.backup_obstacle(instance):
             return self._decide(instance, stays, obstacle)
@@ -82,6 +90,8 @@ class Planner:
         return self._assign(instance, (live or fitting)[0])
 
     def _why_cannot_return(self, instance: Instance, member: str) -> str:
+        if instance.running and instance.id in self._conflicts:
+            return f"it would not start again, because {self._conflicts[instance.id]}"
         if obstacle := mobility.bound_because(instance, self.inventory) or mobility.backup_obstacle(instance):
             return obstacle
         if member not in placement.candidates(instance, self.inventory):
@@ -104,8 +114,8 @@ class Planner:
     def _restart_reason(self, instance: Instance, target: str) -> str:
         if reason := mobility.restarts_because(instance, self.inventory):
             return reason
-        if not placement.same_vendor(self.inventory, instance.member, target):
-            return f"{target} has a CPU from a different vendor"
+        if reason := processors.migration_obstacle(instance, self.inventory, target):
+            return reason
         return "" if instance.running else "an earlier meshctl run stopped it"
 
     def _assign(self, instance: Instance, target: str) -> Decision:

@@ -59,5 +59,10 @@ def _finding(instance: Instance, failure: Failure | None) -> Finding:
     )
     evidence = f"{instance} should be running but is not" + (f": {moving.brief(failure.message)}" if failure else "")
     return Finding(
-        NOT_RUNNING.name, instance.member, evidence, fix, instance.command("info", "--show-log"), leftover=not failure
+        NOT_RUNNING.name,
+        instance.member,
+        evidence,
+        fix,
+        f"incus warning show {failure.warning}" if failure else instance.command("info"),
+        leftover=not failure,
     )

@@ -15,6 +15,7 @@ from meshctl.services import incus as incusapi
 from meshctl.services.incus import member_duties, virtualization
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.reservation import reservation
+from meshctl.services.instances import conflicts
 from meshctl.services.instances.inventory import APART, Inventory
 from meshctl.services.systemd.units import Unit, units
 from meshctl.services.together import together
@@ -95,6 +96,8 @@ class InstancesRole(Role):
                 "an earlier version of meshctl built this cluster; run bootstrap to prepare it for virtual machines"
             )
             return []
+        for instance, conflict in conflicts.of_running(inventory):
+            cluster.note(f"{instance} would not start again, because {conflict}")
         return [
             problem
             for node in self.topology.nodes

@@ -5,7 +5,7 @@ from meshctl.contract.maintenance import Action, Move
 from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services.incus.database import execute
-from meshctl.services.instances import marks, stop_order
+from meshctl.services.instances import conflicts, marks, stop_order
 from meshctl.services.instances.inventory import Instance, Inventory
 
 from . import survey
@@ -16,7 +16,10 @@ async def forecast(cluster: Cluster) -> list[Move]:
     """List the running instances in the order in which they stop."""
     _, inventory = await _survey(cluster)
     ordered = (one for batch in stop_order.batches(_guests(cluster, inventory)) for one in batch)
-    return [Move(one.member, str(one), Action.STOP, stop_order.afterwards(one)) for one in ordered]
+    blocked = {one.id: f"it will not start again, because {why}" for one, why in conflicts.of_running(inventory)}
+    return [
+        Move(one.member, str(one), Action.STOP, blocked.get(one.id) or stop_order.afterwards(one)) for one in ordered
+    ]
 
 
 async def shut_down(cluster: Cluster) -> None:

@@ -12,7 +12,7 @@ from meshctl.host.base import Host
 from meshctl.services.apt.distributions import MACHINES
 from meshctl.services.incus import oversized_mtu, virtualization
 from meshctl.services.incus.database import read_inventory
-from meshctl.services.instances import marks, mobility, placement
+from meshctl.services.instances import conflicts, marks, mobility, placement
 from meshctl.services.instances.capacity import shown
 from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.topology import Node, Topology
@@ -24,10 +24,16 @@ SHORT = KnownIssue("memory-shortfall", "If a host fails, the other hosts do not 
 NOT_STARTED = KnownIssue(
     "instance-not-started", "An instance that was running was not restarted after healing or maintenance."
 )
+WOULD_NOT_START = KnownIssue(
+    "duplicate-address", "A running instance would not start again, because another instance has its fixed address."
+)
 NO_VMS = KnownIssue(
     "no-virtual-machines", "A host cannot run virtual machines, but it can run containers.", advisory=True
 )
 VENDORS = KnownIssue("mixed-cpu-vendors", "Virtual machines cannot migrate live between some hosts.", advisory=True)
+THREADS = KnownIssue(
+    "mixed-cpu-threads", "Before Incus 7.0.2, virtual machines cannot migrate live between some hosts.", advisory=True
+)
 RESTARTS = KnownIssue(
     "vm-restarts", "Maintenance restarts a virtual machine instead of migrating it live.", advisory=True
 )
@@ -67,6 +73,7 @@ def build_condition(
     findings = [
         *_memory_findings(topology, short),
         *_not_started_findings(inventory),
+        *_conflict_findings(inventory),
         *_shared_host_findings(inventory),
         *_displaced_findings(topology, inventory),
     ]
@@ -152,9 +159,16 @@ def _not_started_findings(inventory: Inventory) -> Iterator[Finding]:
                 instance.member,
                 evidence,
                 fix,
-                instance.command("info", "--show-log"),
+                "journalctl -u meshctl-healing" if failed else instance.command("info"),
                 leftover=not failed,
             )
+
+
+def _conflict_findings(inventory: Inventory) -> Iterator[Finding]:
+    for instance, conflict in conflicts.of_running(inventory):
+        evidence = f"{instance} would not start again, because {conflict.reason}"
+        fix = f"Run `{conflict.command}` to remove the duplicate."
+        yield Finding(WOULD_NOT_START.name, instance.member, evidence, fix, instance.command("config show", "-e"))
 
 
 def _host_findings(topology: Topology, hosts: Mapping[str, HostFacts]) -> Iterator[Finding]:
@@ -166,7 +180,11 @@ def _host_findings(topology: Topology, hosts: Mapping[str, HostFacts]) -> Iterat
             fix = f"Run `meshctl bootstrap {topology.source}`. If `packages.install` is off, first run "
             fix += f"`apt-get install {' '.join(MACHINES)}` on this host. {off}"
             yield NO_VMS.on(name, "the UEFI firmware for virtual machines is not installed", fix, "dpkg-query -W ovmf")
-    if evidence := virtualization.vendors_differ({name: facts.support for name, facts in hosts.items()}):
+    support = {name: facts.support for name, facts in hosts.items()}
+    if evidence := virtualization.threads_differ(support):
+        fix = "Maintenance live-migrates VMs to a host with as many CPU threads if possible, or else restarts them."
+        yield THREADS.on(next(iter(hosts)), evidence, fix, "lscpu")
+    if evidence := virtualization.vendors_differ(support):
         fix = "Maintenance live-migrates VMs to a host with the same CPU vendor if possible, or else restarts them."
         yield VENDORS.on(next(iter(hosts)), evidence, fix, "grep -m1 vendor_id /proc/cpuinfo")
 
@@ -257,9 +275,11 @@ STATUS = Status(
         SHORT,
         NOT_STARTED,
         presence.NOT_RUNNING,
+        WOULD_NOT_START,
         oversized_mtu.TOO_LARGE,
         NO_VMS,
         VENDORS,
+        THREADS,
         RESTARTS,
         TOGETHER,
         AWAY,

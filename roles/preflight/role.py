@@ -57,13 +57,13 @@ class Preflight(Role):
         ]
 
     async def _machine_notes(self, cluster: Cluster) -> list[str]:
-        """Return notes about missing KVM and mixed CPU vendors. These are not errors, because containers still work."""
+        """Return notes about missing KVM and unequal CPUs. These are not errors, because containers still work."""
         if not self.topology.incus.virtual_machines:
             return []
         found = await cluster.each(lambda _node, host: virtualization.read_support(host))
         unable = ((name, one.without_kvm) for name, one in found.items() if one.without_kvm)
         notes = _merge_notes((name, f"containers can run, but virtual machines cannot: {why}") for name, why in unable)
-        return [*notes, *filter(None, [virtualization.vendors_differ(found)])]
+        return [*notes, *filter(None, [virtualization.vendors_differ(found), virtualization.threads_differ(found)])]
 
     async def _inspect_host(self, node: Node, host: Host, wiped: Sequence[str]) -> tuple[HostFacts, clocks.Offset]:
         """Collect a host's facts and its clock offset.

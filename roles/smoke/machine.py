@@ -51,7 +51,7 @@ class Route:
 async def choose_route(cluster: Cluster) -> Route | None:
     """Choose the source and target hosts for the test VM, or return None if no host can run virtual machines.
 
-    Both hosts must have the same CPU vendor. If there is no such pair, only a source is chosen.
+    Both hosts must have the same CPU vendor and number of threads. If there is no such pair, only a source is chosen.
     """
     if not cluster.topology.incus.virtual_machines:
         return None
@@ -61,7 +61,8 @@ async def choose_route(cluster: Cluster) -> Route | None:
         cluster.each(lambda _node, host: virtualization.read_support(host), nodes),
     )
     names = [name for name in reversed(able) if able[name]]  # The first host is the busiest, so it comes last.
-    pairs = (Route(a, b) for a in names for b in names if a != b and support[a].vendor == support[b].vendor)
+    cpus = {name: (support[name].vendor, support[name].threads) for name in names}
+    pairs = (Route(a, b) for a in names for b in names if a != b and cpus[a] == cpus[b])
     alone = Route(names[0]) if names else None
     return next(pairs, alone) if timers(cluster.topology).smoke_moves else alone
 

@@ -47,10 +47,10 @@ class IncusDaemons:
             "REPLACE INTO instances_config VALUES (?, ?, ?)", [(number, *one) for one in config.items()]
         )
 
-    def memory(self, *, vendor="Intel", runs_vms=True, used=None, **gibibytes):
+    def memory(self, *, vendor="Intel", runs_vms=True, used=None, threads=8, **gibibytes):
         """Publish how much memory members have for instances."""
         for name, size in gibibytes.items():
-            value = str(Capacity((size + 2) * GIB, 2 * GIB, runs_vms, vendor, used or {}))
+            value = str(Capacity((size + 2) * GIB, 2 * GIB, runs_vms, vendor, used or {}, threads))
             self.database.execute("REPLACE INTO nodes_config VALUES (?, ?, ?)", [int(name[-1]), capacity.KEY, value])
 
     def keep_apart(self, *names):

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from meshctl.host.base import Host
+from meshctl.services.instances.capacity import MOST_HOTPLUG_CPUS, THREADS
 from meshctl.services.parsing import parse_output, parser
 
 STATEFUL = "migration.stateful"
@@ -13,9 +14,10 @@ STATEFUL = "migration.stateful"
 FIRMWARE = ("/usr/share/OVMF", "/usr/share/AAVMF", "/opt/incus/share/qemu")
 """The directories in which the distributions and Zabbly install UEFI firmware."""
 
-_LOOK = r"""
-awk -F '[ \t]*: *' '/^$/ { exit } $1 == "vendor_id" || $1 == "CPU implementer" { print "vendor=" $2 }
-    $1 == "flags" { print $2 }' /proc/cpuinfo | tr ' ' '\n' | grep -xE 'vendor=.*|vmx|svm|hypervisor'
+_LOOK = rf"""
+awk -F '[ \t]*: *' '/^$/ {{ exit }} $1 == "vendor_id" || $1 == "CPU implementer" {{ print "vendor=" $2 }}
+    $1 == "flags" {{ print $2 }}' /proc/cpuinfo | tr ' ' '\n' | grep -xE 'vendor=.*|vmx|svm|hypervisor'
+echo "threads=$(ls -d /{THREADS} | wc -l)"
 [ ! -e /dev/kvm ] || echo kvm
 for directory; do [ ! -d "$directory" ] || echo firmware; done
 """
@@ -33,6 +35,8 @@ class Support:
     """Whether the host is a virtual machine itself."""
     kvm: bool = False
     firmware: bool = False
+    threads: int = 0
+    """The number of CPU threads, up to the number that makes a difference for a live migration."""
 
     @property
     def without_kvm(self) -> str:
@@ -55,8 +59,9 @@ async def read_support(host: Host) -> Support:
 def support(output: str) -> Support:
     """Parse the output of the script that detects CPU features, KVM and UEFI firmware."""
     words = set(output.split())
-    vendor = next((word.removeprefix("vendor=") for word in words if word.startswith("vendor=")), "")
-    return Support(vendor, bool(words & {"vmx", "svm"}), "hypervisor" in words, "kvm" in words, "firmware" in words)
+    values = dict(word.partition("=")[::2] for word in words)
+    features = bool(words & {"vmx", "svm"}), "hypervisor" in words, "kvm" in words, "firmware" in words
+    return Support(values.get("vendor", ""), *features, min(int(values.get("threads", 0)), MOST_HOTPLUG_CPUS))
 
 
 @parser
@@ -67,9 +72,19 @@ def incus_runs_vms(server: Any) -> bool:
 
 def vendors_differ(found: Mapping[str, Support]) -> str:
     """Return a message if different CPU vendors prevent live migration between hosts, and otherwise ""."""
+    listed = _unequal_hosts({name: one.vendor for name, one in found.items() if one.kvm})
+    return listed and f"virtual machines cannot migrate live between the CPUs of {listed}"
+
+
+def threads_differ(found: Mapping[str, Support]) -> str:
+    """Return a message if different numbers of CPU threads prevent live migration between hosts, and otherwise ""."""
+    listed = _unequal_hosts({name: str(one.threads) for name, one in found.items() if one.kvm})
+    return listed and f"before Incus 7.0.2, VMs cannot migrate live between hosts with {listed} CPU threads"
+
+
+def _unequal_hosts(values: Mapping[str, str]) -> str:
+    """Return a list of the values with their hosts, or "" if all hosts have the same value."""
     hosts: dict[str, list[str]] = {}
-    for name, one in found.items():
-        if one.kvm:
-            hosts.setdefault(one.vendor, []).append(name)
-    listed = " and ".join(f"{vendor} ({', '.join(names)})" for vendor, names in hosts.items())
-    return f"virtual machines cannot migrate live between the CPUs of {listed}" if len(hosts) > 1 else ""
+    for name, value in values.items():
+        hosts.setdefault(value, []).append(name)
+    return " and ".join(f"{value} ({', '.join(names)})" for value, names in hosts.items()) if len(hosts) > 1 else ""

@@ -18,6 +18,12 @@ ADVISED_OSD_MEMORY = 2 * GIB
 See https://docs.ceph.com/en/reef/start/hardware-recommendations/#memory.
 """
 
+MOST_HOTPLUG_CPUS = 64
+"""The limit of Incus for the CPU hotplug slots of a virtual machine (`qemuCPU` in driver_qemu_templates.go)."""
+
+THREADS = "sys/devices/system/cpu/cpu[0-9]*/topology"
+"""The pattern, relative to the root directory, that matches once for each CPU thread that Incus counts."""
+
 _USED = "used:"
 _SIZE = re.compile(r"(\d+) ?(?:([kKMGTPE])(i?)B|B?)")
 
@@ -34,11 +40,13 @@ class Capacity:
     """The CPU vendor. Live migration requires the same vendor on both hosts."""
     used: Mapping[str, int] = field(default_factory=dict)
     """The memory that each running container uses, keyed by the name of its directory."""
+    threads: int = 0
+    """The number of CPU threads, or 0 if an older version of meshctl has published the capacity."""
 
     def __str__(self) -> str:
         own = {"total": self.total, "reserved": self.reserved, "vms": int(self.runs_vms), "vendor": self.vendor}
         used = {f"{_USED}{name}": size for name, size in sorted(self.used.items())}
-        return " ".join(f"{name}={value}" for name, value in {**own, **used}.items())
+        return " ".join(f"{name}={value}" for name, value in {**own, "threads": self.threads, **used}.items())
 
     @property
     def available(self) -> int:
@@ -51,7 +59,8 @@ def published(text: str) -> Capacity | None:
     pairs = dict(word.rpartition("=")[::2] for word in text.split())
     try:
         used = {name.removeprefix(_USED): int(size) for name, size in pairs.items() if name.startswith(_USED)}
-        return Capacity(int(pairs["total"]), int(pairs["reserved"]), pairs["vms"] == "1", pairs["vendor"], used)
+        total, reserved, threads = int(pairs["total"]), int(pairs["reserved"]), int(pairs.get("threads", 0))
+        return Capacity(total, reserved, pairs["vms"] == "1", pairs["vendor"], used, threads)
     except (KeyError, ValueError):
         return None
 

@@ -19,6 +19,9 @@ APART = "user.meshctl.apart"
 The value is a JSON list of groups, and each group is a list of PROJECT/NAME strings.
 """
 
+BOOT_STATE = "volatile.vm.boot_state"
+"""The key in which Incus 7 records the virtual hardware with which a virtual machine has started."""
+
 VM_MEMORY = GIB
 """The memory that Incus gives a virtual machine without `limits.memory`."""
 CONTAINER_MEMORY = 64 * MIB
@@ -27,16 +30,20 @@ CONTAINER_MEMORY = 64 * MIB
 NONE, NIC, DISK, TPM = 0, 1, 2, 10
 """The device type codes in the Incus database (internal/server/db/cluster/devices.go)."""
 
+_OVN = 3
+"""The type code of OVN networks in the Incus database (internal/server/db/networks.go)."""
+
 _TRUE = frozenset({"true", "1", "yes", "on"})
 
-_CONFIG = """SELECT instance_id, key, value FROM (
+_CONFIG = f"""SELECT instance_id, key, value FROM (
 SELECT instance_id, key, value, apply_order FROM instances_profiles JOIN profiles_config USING (profile_id)
 UNION ALL SELECT instance_id, key, value, 1000000 FROM instances_config)
 WHERE key LIKE 'boot.%' OR key LIKE '%cluster.%' OR key LIKE 'user.meshctl%' OR key LIKE 'volatile.%.host_name'
 OR key LIKE 'volatile.%last_state.%' OR key LIKE 'volatile.%.hwaddr'
-OR key IN ('volatile.evacuate.origin', 'volatile.uuid', 'limits.memory', 'migration.stateful')
-ORDER BY apply_order"""
-_SETTINGS_OF_DEVICES = "(key IN ('pool', 'network', 'source', 'path') OR key LIKE 'security.acls%')"
+OR key IN ('volatile.evacuate.origin', 'volatile.uuid', 'limits.memory', 'limits.cpu', 'migration.stateful')
+OR key = '{BOOT_STATE}' ORDER BY apply_order"""  # noqa: S608  (a constant)
+_SETTINGS_OF_DEVICES = """(key IN ('pool', 'network', 'source', 'path', 'ipv4.address', 'ipv6.address', 'hwaddr')
+OR key LIKE 'security.acls%')"""
 _DEVICES = f"""SELECT instance_id, name, type, apply_order, COALESCE(key, ''), COALESCE(value, '') FROM (
 SELECT instance_id, name, type, key, value, apply_order FROM instances_profiles
 JOIN profiles_devices d USING (profile_id)
@@ -57,6 +64,7 @@ _SETTINGS = f"""SELECT 'pool', name, driver FROM storage_pools
 UNION ALL SELECT 'project', p.name, c.value FROM projects p JOIN projects_config c ON c.project_id = p.id
 WHERE c.key = 'restricted.cluster.groups' AND c.value != ''
 AND p.id IN (SELECT project_id FROM projects_config WHERE key = 'restricted' AND value = 'true')
+UNION ALL SELECT 'ovn', p.name, n.name FROM networks n JOIN projects p ON p.id = n.project_id WHERE n.type = {_OVN}
 UNION ALL SELECT 'config', key, value FROM config WHERE key = '{APART}'"""  # noqa: S608  (a constant)
 
 STATEMENTS = (_CONFIG, _DEVICES, _INSTANCES, _MEMBERS, _SETTINGS)
@@ -182,6 +190,8 @@ class Inventory:
     """The cluster groups that each restricted project may use."""
     apart: Sequence[Collection[str]] = ()
     """Groups of instances, as PROJECT/NAME, that should not share a host."""
+    ovn_networks: Collection[tuple[str, str]] = ()
+    """The project and the name of each OVN network."""
 
     def on(self, member: str) -> list[Instance]:
         """Return the instances that are located on a member."""
@@ -216,6 +226,7 @@ def inventory(results: Sequence[Sequence[Any]]) -> Inventory:
         {name: value for kind, name, value in settings if kind == "pool"},
         {name: _names(value) for kind, name, value in settings if kind == "project"},
         next((json.loads(value) for kind, _, value in settings if kind == "config"), ()),
+        {(project, name) for kind, project, name in settings if kind == "ovn"},
     )
 
 

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from copy import deepcopy
 from dataclasses import dataclass
 
-from . import mobility
+from . import mobility, processors
 from .capacity import shown
 from .inventory import Instance, Inventory, Member
 
@@ -23,13 +23,14 @@ def free_memory(found: Inventory, member: str) -> int:
 def candidates(one: Instance, found: Inventory) -> list[str]:
     """Return the other members that may run the instance, best first, even if they lack the memory.
 
-    Members that satisfy `incus.keep_apart` come first, then the instance's original member, then the members with the
-    most free memory.
+    Members that satisfy `incus.keep_apart` come first, then the instance's original member, then those from which a
+    virtual machine could return live, and then the members with the most free memory.
     """
     members = [other for other in found.members.values() if other.name != one.member and _may_run(one, other, found)]
 
-    def rank(name: str) -> tuple[int, bool, int]:
-        return len(found.neighbours_to_avoid(one, name)), name != one.origin, -free_memory(found, name)
+    def rank(name: str) -> tuple[int, bool, bool, int]:
+        other_cpu = bool(processors.migration_obstacle(one, found, name))
+        return len(found.neighbours_to_avoid(one, name)), name != one.origin, other_cpu, -free_memory(found, name)
 
     return sorted((member.name for member in members), key=rank)
 
@@ -39,18 +40,12 @@ def _may_run(one: Instance, member: Member, found: Inventory) -> bool:
     scheduled = member.name == one.origin or member.scheduler == "all" or (member.scheduler == "group" and bool(group))
     able = not one.is_vm or member.capacity is None or member.capacity.runs_vms
     in_groups = (not group or group in member.groups) and (allowed is None or bool(allowed & member.groups))
-    return member.serves and scheduled and able and in_groups
+    return member.serves and scheduled and able and in_groups and processors.has_enough_threads(one, found, member.name)
 
 
 def fits(one: Instance, found: Inventory, member: str) -> bool:
     """Return whether a member has enough memory for the instance. An instance that stays stopped always fits."""
     return not one.should_run or one.memory <= free_memory(found, member)
-
-
-def same_vendor(found: Inventory, source: str, target: str) -> bool:
-    """Return whether two hosts have the same CPU vendor. An unknown vendor counts as the same."""
-    capacities = (found.members[name].capacity for name in (source, target))
-    return len({one.vendor for one in capacities if one}) <= 1
 
 
 def in_order(instances: Collection[Instance]) -> list[Instance]:

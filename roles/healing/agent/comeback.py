@@ -8,7 +8,7 @@ import logging
 from collections.abc import Callable
 from contextlib import suppress
 
-from meshctl.services.instances import marks, mobility, moving, placement
+from meshctl.services.instances import marks, mobility, moving, placement, processors
 from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.services.onhost import Daemons
 
@@ -188,4 +188,4 @@ def _should_move_back(one: Instance, found: Inventory, name: str) -> bool:
         return False
     stays = one.backup or mobility.bound_because(one, found) or mobility.restarts_because(one, found)
     welcome = placement.fits(one, found, name) and not found.neighbours_to_avoid(one, name)
-    return welcome and not stays and placement.same_vendor(found, one.member, name)
+    return welcome and not stays and not processors.migration_obstacle(one, found, name)

@@ -30,6 +30,8 @@ CONNECTED = 120
 
 Incus does not reconnect until the next heartbeat.
 """
+CRASHED = "the VM stopped during the migration and was started again"
+"""The end of the error after a live migration that failed so late that the source had already ended its QEMU."""
 _NOT_CONNECTED = ("Server isn't ready yet", "Missing event connection")
 
 
@@ -94,7 +96,7 @@ class Mover:
                 failure = moving.brief(str(error))
             if moving.is_stopped(self._daemons, self._instance):
                 self.start()
-                raise OSError(f"{failure}; the VM stopped during the migration and was started again") from error
+                raise OSError(f"{failure}; {CRASHED}") from error
             raise OSError(failure) from error
 
     def _await_target(self, target: str) -> None:

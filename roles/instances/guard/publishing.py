@@ -19,10 +19,11 @@ AND instance_id IN (SELECT instance_id FROM instances_config WHERE key = '{marks
 
 
 def measure_capacity(reservation: Reservation, *, runs_vms: bool) -> Capacity:
-    """Return this host's current memory, memory usage, CPU vendor and support for virtual machines."""
+    """Return this host's current memory, memory usage, CPU and support for virtual machines."""
     total = int(Path("/proc/meminfo").read_text().split()[1]) * 1024
     vendor = re.search(r"^(?:vendor_id|CPU implementer)\s*: *(\S+)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
-    return Capacity(total, reservation.of(total), runs_vms, vendor[1] if vendor else "", container_memory(_CGROUPS))
+    used, threads = container_memory(_CGROUPS), len(list(Path("/").glob(capacity.THREADS)))
+    return Capacity(total, reservation.of(total), runs_vms, vendor[1] if vendor else "", used, threads)
 
 
 def container_memory(cgroups: Path) -> dict[str, int]:

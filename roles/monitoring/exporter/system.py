@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from meshctl.services.instances import expected, marks, moving, mtu, placement
+from meshctl.services.instances import conflicts, expected, marks, moving, mtu, placement
 from meshctl.services.onhost import HEALING, Daemons, operated
 
 from .sample import Settings, sample
@@ -41,6 +41,8 @@ def instances(settings: Settings, daemons: Daemons) -> Iterator[str]:
     failed = [one for one in found.instances if one.config.get(marks.START) == marks.FAILED and not one.running]
     for one in (*stranded, *failed):
         yield sample("instance_not_started", 1, name=one)
+    for one, _ in conflicts.of_running(found):
+        yield sample("instance_duplicate_address", 1, name=one)
     running = daemons.run("sh", "-c", expected.PROCESSES).split()
     for one in (one for one in found.instances if one.member == settings["host"] and one.running):
         yield sample("instance_running", 1, name=one)

@@ -16,8 +16,10 @@ from meshctl.operations.instance import configured_entry, delete_step, restart_s
 from meshctl.roles.incus_instances.definition import wanted_settings
 from meshctl.roles.incus_instances.importing import importable_instances
 from meshctl.roles.incus_instances.role import IncusInstancesRole
+from meshctl.services.instances.inventory import STATEMENTS
 from meshctl.topology import load, loads
 from tests.clusters import cluster_of
+from tests.fakes.incus_daemons import IncusDaemons
 from tests.roles.golden import TOPOLOGIES
 
 PROFILE = {
@@ -44,7 +46,7 @@ class Incus(FakeHost):
     def __init__(self, *instances):
         super().__init__("node1")
         self.bodies, self.notes = [], []
-        self.on("incus *").on("*/internal/sql", '{"Results": [{"rows": []}]}')
+        self.on("incus *").on("*/internal/sql", json.dumps({"Results": [{"rows": []}] * len(STATEMENTS)}))
         self.on("* /1.0/profiles?*", json.dumps([{"project": "default", "name": "default", "devices": PROFILE}]))
         self.on("* /1.0/instances?recursion*", json.dumps(instances))
         for one in instances:
@@ -182,3 +184,15 @@ def test_the_zabbix_entry_has_its_address_and_the_template_of_the_manual():
     assert (ethernet["addresses"], ethernet["match"]) == (["172.31.11.20/24"], {"macaddress": settings["eth0:hwaddr"]})
     template = yaml.safe_load(settings["cloud-init.user-data"])["write_files"][-1]["content"]
     assert template == (TOPOLOGIES.parent / "docs/how-to/zabbix/template.yaml").read_text()
+
+
+async def test_a_restart_stops_nothing_if_a_copy_has_the_fixed_address():
+    daemons, host = IncusDaemons(), Incus(instance(name="app"))
+    nic = {"eth0": {"type": "nic", "network": "overlay", "ipv4.address": "10.20.1.201"}}
+    daemons.add("app", "node1", devices=nic)
+    daemons.add("app-test", "node1", running=False, devices=nic)
+    host.on("*volatile.uuid*/internal/sql", daemons.internal_sql(json.dumps({"query": ";".join(STATEMENTS)})))
+    cluster = host.cluster("app: {}")
+    with pytest.raises(RefusedError, match="app cannot start, because app-test also has its fixed address") as raised:
+        await restart_step(cluster.topology, configured_entry(cluster.topology, "app")).do(cluster)
+    assert (host.ran, raised.value.advice.split("`")[1]) == ([], "incus config device set app-test eth0 ipv4.address=")

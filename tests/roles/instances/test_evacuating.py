@@ -216,6 +216,54 @@ async def test_a_virtual_machine_prefers_a_host_to_which_it_can_move_live(world)
     assert (await world.table())["vm"].reason == "node1 has a CPU from a different vendor"
 
 
+@pytest.mark.parametrize(
+    ("threads", "config", "action"),
+    [
+        ((4, 12), {}, Action.RESTART),
+        ((4, 8), {}, Action.LIVE),
+        ((0, 0), {}, Action.LIVE),
+        ((4, 12), {"limits.cpu": "0-1"}, Action.LIVE),
+        ((4, 12), {"volatile.vm.boot_state": '{"version":1,"max_cpus":8}'}, Action.LIVE),
+        ((4, 4), {"limits.cpu": "6"}, Action.STOP),
+        ((4, 4), {"limits.cpu": "2,4"}, Action.STOP),
+    ],
+)
+async def test_a_virtual_machine_moves_only_in_a_way_that_the_other_cpus_allow(world, threads, config, action):
+    world.memory(node3=32, threads=8)
+    world.memory(node1=64, threads=threads[0])
+    world.memory(node2=32, threads=threads[1])
+    world.add("vm", "node3", vm=True, config=config)
+    assert (await world.table())["vm"].action is action
+
+
+async def test_a_live_migration_that_has_crashed_its_guest_is_not_repeated(world):
+    world.add("vm", "node3", vm=True)
+    real, attempts = world.does, []
+
+    def crash(what, **options):
+        if what.startswith("vm live"):
+            attempts.append(what)
+            world.running.remove("vm")
+            raise OSError("the target cannot load the state")
+        real(what, **options)
+
+    world.does = crash
+    with pytest.raises(HostError, match="the live migration of vm failed, so it has restarted on this host"):
+        await world.drain()
+    assert (len(attempts), "vm" in world.running) == (1, True)
+
+
+async def test_an_instance_whose_copy_has_its_address_is_not_stopped(world):
+    nic = {"eth0": {"type": "nic", "network": "overlay", "ipv4.address": "10.20.1.201"}}
+    world.add("app-test", "node1", running=False, devices=nic)
+    world.add("app", "node3", devices=nic)
+    reason = "app would not start again, because app-test also has its fixed address 10.20.1.201; "
+    with pytest.raises(RefusedError, match=f"{reason}`incus config device set app-test eth0 ipv4.address=`"):
+        await world.drain()
+    assert world.done == []
+    assert "will not start again" in {one.instance: one for one in await shutdown.forecast(world.cluster)}["app"].reason
+
+
 async def test_a_guest_that_had_to_be_killed_is_named(world):
     world.failing, longer = {"stop db"}, "incus config set db boot.host_shutdown_timeout=600"
     await world.drain()

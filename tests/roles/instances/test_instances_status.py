@@ -21,7 +21,7 @@ from tests.roles import golden
 TRIANGLE = replace(golden.topology("triangle"), incus=Incus(reserved_memory=2 * GIB))
 ABLE = HostFacts(
     Unit("guard", "active"),
-    Support("GenuineIntel", extensions=True, kvm=True, firmware=True),
+    Support("GenuineIntel", extensions=True, kvm=True, firmware=True, threads=8),
     runs_vms=True,
     shutdown=Unit("shutdown", "active", enabled=True),
 )
@@ -51,6 +51,23 @@ def test_free_memory_on_two_hosts_does_not_add_up_for_one_instance(daemons):
     facts = collect_facts(TRIANGLE, ["node1", "node2", "node3"], {"instances": condition})
     assert list(map(str, may_fail(facts, "node3"))) == ["memory: the other hosts lack 2.1 GiB of memory for big"]
     assert may_fail(facts, "node1") == []
+
+
+@pytest.mark.parametrize(
+    ("network", "address", "issues"),
+    [("overlay", "10.20.1.5", ["duplicate-address"]), ("overlay", "none", []), ("bridge", "10.20.1.5", [])],
+)
+def test_a_running_instance_that_ovn_would_not_start_again_is_an_issue(daemons, network, address, issues):
+    nic = {"eth0": {"type": "nic", "network": network, "ipv4.address": address}}
+    daemons.add("app", "node1", devices=nic)
+    daemons.add("copy", "node1", running=False, devices=nic)
+    assert [one.issue for one in judged(daemons).findings] == issues
+
+
+def test_hosts_with_different_numbers_of_threads_get_a_note(daemons):
+    (note,) = judged(daemons, node2=replace(ABLE, support=replace(ABLE.support, threads=4))).findings
+    assert (note.issue, note.advisory) == ("mixed-cpu-threads", True)
+    assert note.evidence.endswith("between hosts with 8 (node1, node3) and 4 (node2) CPU threads")
 
 
 def test_a_container_counts_with_its_use_once_that_is_measured(daemons):
