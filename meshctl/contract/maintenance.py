@@ -125,6 +125,8 @@ class Maintenance(Ability):
     """
     forecast_shutdown: Callable[[Cluster], Awaitable[list[Move]]] | None = None
     """Predict what `shut_down` does to each instance."""
+    wait_until_started: Callable[[Cluster], Awaitable[None]] | None = None
+    """Wait until the workloads that `shut_down` has stopped run again, after the only host has rebooted."""
 
 
 def any_other_host(node: Node, cluster: Cluster) -> Host:
@@ -137,4 +139,4 @@ def any_other_host(node: Node, cluster: Cluster) -> Host:
 
 def observer(node: Node, cluster: Cluster) -> Host:
     """Return the host to ask about a running node: another host if there is one, and otherwise the node itself."""
-    return any_other_host(node, cluster) if len(cluster.topology.nodes) > 1 else cluster.host(node)
+    return cluster.host(node) if cluster.topology.is_single_host else any_other_host(node, cluster)

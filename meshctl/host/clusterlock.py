@@ -89,22 +89,22 @@ class locked:  # noqa: N801  (lower case, like other context managers)
         """Allow a host to go down inside the block, and lock it again over its new connection afterwards.
 
         The host accepts changes until it goes down. A second host must stay locked throughout, so that no other run can
-        lock the whole cluster. Raises RefusedError if there is no second host, and LostLockError if the second host's
-        lock is lost meanwhile.
+        lock the whole cluster. Raises RefusedError if no second host is locked, and LostLockError if that host's
+        lock is lost meanwhile. A cluster with only one host is unlocked while that host is down.
 
         A competing run may hold the lock of the returning host briefly, until that run finds the other hosts locked and
         gives up. Locking is therefore retried. If the block raises an exception, the host stays unlocked.
         """
         old = next(lock for lock in self._locks if lock.host.name == name)
         others = [lock for lock in self._locks if lock is not old and lock.held]
-        if not others:
+        if not others and len(self._locks) > 1:
             raise RefusedError(name, "no other host can hold the cluster lock while this host is down")
         old.expect_end()
         yield
         await until(
             f"the lock of {name} after its maintenance", lambda: self._retake(old), timeout=RETAKE * old.host.slow
         )
-        if not any(lock.held for lock in others):
+        if others and not any(lock.held for lock in others):
             raise old.error()
 
     async def _retake(self, old: HostLock) -> str:

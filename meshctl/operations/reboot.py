@@ -14,7 +14,7 @@ from meshctl.contract.role import Role
 from meshctl.engine.events import Report, Step
 from meshctl.engine.steps import host_step, in_turn
 from meshctl.host.base import Host
-from meshctl.operations import power
+from meshctl.operations import power, single_host
 from meshctl.operations.forecast import forecast
 from meshctl.operations.gates import health_gate
 from meshctl.operations.maintenance import (
@@ -87,7 +87,12 @@ class RebootHosts(Operation):
             if session.lease:
                 await power.reboot(host, session.machines[node.name], session.lease)
 
-        each = {node.name: steps(roles, node, host_step(node, "reboot", reboot)) for node in self.nodes}
+        def cycle(node: Node) -> list[Step]:
+            if session.cluster.topology.is_single_host:
+                return single_host.reboot_steps(session, node)
+            return steps(roles, node, host_step(node, "reboot", reboot))
+
+        each = {node.name: cycle(node) for node in self.nodes}
         last = return_instances_steps(roles, [node for node in nodes if node not in self.nodes])
         report = await self.one_by_one(session, cleanup_steps(roles, nodes), each, last)
         return replace(report, notes=(*report.notes, *self._notes()))

@@ -32,9 +32,15 @@ def steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
 
     While a host powers off, systemd stops the cluster's daemons in reverse dependency order.
     """
+    return in_turn(stop_steps(roles, nodes[0]), (host_step(node, "poweroff", _power_off) for node in nodes))
+
+
+def stop_steps(roles: Sequence[Role], node: Node) -> list[Step]:
+    """Return the steps that stop the workloads of all hosts in such a way that they start again at the next boot."""
     able = [(one.name, one.offers.shut_down) for one in reversed(layers(roles, Maintenance)) if one.offers.shut_down]
-    stops = (host_step(nodes[0], f"{name}.shutdown", for_cluster(work), shown=f"stop {name}") for name, work in able)
-    return in_turn(*stops, (host_step(node, "poweroff", _power_off) for node in nodes))
+    return in_turn(
+        *(host_step(node, f"{name}.shutdown", for_cluster(work), shown=f"stop {name}") for name, work in able)
+    )
 
 
 async def _power_off(_node: Node, host: Host, _cluster: Cluster) -> None:

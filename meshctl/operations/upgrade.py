@@ -23,7 +23,7 @@ from meshctl.engine.abilities import Layer, layers
 from meshctl.engine.events import Report, Step
 from meshctl.engine.steps import for_cluster, host_step, in_turn, with_id_suffix
 from meshctl.host.base import Host
-from meshctl.operations import reboot
+from meshctl.operations import reboot, single_host
 from meshctl.operations.gates import health_gate, wait_for_gate
 from meshctl.operations.maintenance import cleanup_steps, return_instances_steps
 from meshctl.operations.operation import Operation, Part, Parts, Session
@@ -61,10 +61,7 @@ class UpgradeCluster(Operation):
         first = (
             (new, at_once, old, one_by_one) if _partly_upgraded(roles, self.offers) else (old, new, at_once, one_by_one)
         )
-        drained = {
-            node.name: reboot.steps(roles, node, host_step(node, "restart", restart_drained_action(roles)))
-            for node in nodes
-        }
+        drained = {node.name: _drained_steps(session, node) for node in nodes}
         last = in_turn(return_instances_steps(roles, nodes), guest_steps(roles, nodes), finalize_steps(roles, nodes[0]))
 
         before = self.before(nodes)
@@ -129,8 +126,8 @@ def runbook(roles: Sequence[Role], offers: Offers) -> list[str]:
         if daemons.guests_of:
             names = [name for name in names if daemons.guests_of(roles[0].topology.node(name))]
         if names:
-            how = "at once" if daemons.together else "one by one"
-            found.append(f"{daemons.name} on {', '.join(names)}, {how}: {daemons.does}")
+            how = "" if roles[0].topology.is_single_host else ", at once" if daemons.together else ", one by one"
+            found.append(f"{daemons.name} on {', '.join(names)}{how}: {daemons.does}")
     return found
 
 
@@ -154,8 +151,8 @@ def restart_steps(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool
         *(
             host_step(node, daemons.name, restart_action(layer, daemons, daemons_needing_drain(roles)))
             for layer in layers(roles, Upgrade)
-            for daemons in layer.offers.daemons
-            if daemons.restart and daemons.together is at_once and daemons.there(layer.role.topology)
+            for daemons in _daemons_of(layer)
+            if daemons.restart and daemons.together is at_once
             for node in (nodes[:1] if at_once else nodes)
             if not daemons.guests_of
         )
@@ -227,6 +224,13 @@ def restart_action(layer: Layer[Upgrade], daemons: Daemons, drained: Sequence[Da
     return restart
 
 
+def _drained_steps(session: Session, node: Node) -> list[Step]:
+    """Return the steps that restart the daemons that cannot restart while the host has instances."""
+    if session.cluster.topology.is_single_host:
+        return single_host.reboot_steps(session, node)
+    return reboot.steps(session.roles, node, host_step(node, "restart", restart_drained_action(session.roles)))
+
+
 def restart_drained_action(roles: Sequence[Role]) -> OnHost:
     """Return the action that restarts daemons such as FRR and Open vSwitch on a drained host, in dependency order."""
 
@@ -268,12 +272,15 @@ def _matching_units(replaced: frozenset[str], kinds: Sequence[Daemons]) -> list[
 
 
 def _daemons(roles: Sequence[Role]) -> list[Daemons]:
-    return [
-        daemons
-        for layer in layers(roles, Upgrade)
-        for daemons in layer.offers.daemons
-        if daemons.there(layer.role.topology)
-    ]
+    return [daemons for layer in layers(roles, Upgrade) for daemons in _daemons_of(layer)]
+
+
+def _daemons_of(layer: Layer[Upgrade]) -> Iterator[Daemons]:
+    """Yield the daemons that the topology has. On a single host, those that need a standby restart with a reboot."""
+    topology = layer.role.topology
+    for daemons in (one for one in layer.offers.daemons if one.there(topology)):
+        needs_reboot = topology.is_single_host and not (daemons.together or daemons.guests_of)
+        yield replace(daemons, restart=None, does="the host is rebooted") if needs_reboot else daemons
 
 
 def _needs_restart(daemons: Daemons, offer: apt.Offer) -> bool:

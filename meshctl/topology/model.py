@@ -331,6 +331,11 @@ class Topology(Settings):
         return tuple(node for node in self.nodes if node.runs_instances)
 
     @property
+    def is_single_host(self) -> bool:
+        """Whether the cluster has only one host, so that nothing can move elsewhere."""
+        return len(self.nodes) == 1
+
+    @property
     def families(self) -> frozenset[int]:
         """The versions of IP that the mesh routes."""
         return frozenset(prefix.version for prefix in (self.loopbacks, self.loopbacks6) if prefix)

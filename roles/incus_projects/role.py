@@ -115,7 +115,7 @@ async def _converge(host: Host, project: Declared, cluster: Cluster, there: Tena
     present, section = there.projects.get(project.name), topology.incus.projects[project.name]
     profile = there.profiles.get((project.name, wanted.DEFAULT)) or {"config": {}, "devices": {}}
     after = wanted.default_profile(section, deleted.without_earlier(cluster, project.name, profile))
-    if present is None and topology.incus.virtual_machines:
+    if present is None and topology.incus.virtual_machines and not topology.is_single_host:
         after["config"] = {STATEFUL: "true", **after["config"]}
     if present is None or section.uplinks:
         await resources.converge(host, [project], seen)

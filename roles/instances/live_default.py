@@ -4,6 +4,9 @@
 meshctl adds `migration.stateful=true` to the default profiles only once, and does not add it again if an administrator
 removes it. The setting changes the guest's CPU and restricts its devices. To keep existing virtual machines from
 inheriting it, meshctl first sets `migration.stateful=false` on each of them.
+
+A single host does not get the setting. Before version 6.0.5, Incus gives such a guest only the CPU features of the
+*other* members, which leaves it a bare kvm64 CPU without SSE 4 or AES.
 """
 
 from collections.abc import Sequence

@@ -21,6 +21,8 @@ async def forecast(cluster: Cluster, drained: Sequence[Node], restored: Sequence
 
     The migration back to a restored host is listed only for instances that were evacuated before this run.
     """
+    if drained and cluster.topology.is_single_host:
+        return await shutdown.forecast(cluster, must_start=True)
     _, inventory = await survey.inventory_from_any_host([*cluster.hosts.values()])
     planner = await survey.planner(cluster, [node.name for node in (*drained, *restored)], inventory)
     away = {one.id for one in inventory.instances if one.origin not in {"", one.member}}
@@ -93,4 +95,5 @@ MAINTENANCE = Maintenance(
     bring_back=bring_back,
     forecast_shutdown=shutdown.forecast,
     shut_down=shutdown.shut_down,
+    wait_until_started=shutdown.wait_until_started,
 )

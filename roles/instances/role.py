@@ -85,7 +85,8 @@ class InstancesRole(Role):
             )
         if self.topology.instance_hosts != self.topology.nodes and _has_own_scriptlet(self.topology, config):
             cluster.note(f"with a custom {SCRIPTLET}, `--target` can put an instance on a host that should run none")
-        if self.topology.incus.virtual_machines and live_default.DONE not in config:
+        migrates = self.topology.incus.virtual_machines and not self.topology.is_single_host
+        if migrates and live_default.DONE not in config:
             await live_default.enable_live_migration(host, cluster)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:

@@ -1,25 +1,35 @@
-"""Stop all instances for `meshctl shutdown`, and mark them so that Incus starts them at the next boot."""
+"""Stop all instances for `meshctl shutdown` or a single host's reboot, and mark them to start at the next boot."""
+
+import asyncio
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.maintenance import Action, Move
+from meshctl.contract.maintenance import RESTORE_TIMEOUT, Action, Move
 from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Host
-from meshctl.services.incus.database import execute
-from meshctl.services.instances import conflicts, marks, stop_order
+from meshctl.services.incus.database import execute, read_inventory
+from meshctl.services.instances import conflicts, expected, marks, moving, stop_order
 from meshctl.services.instances.inventory import Instance, Inventory
 
-from . import survey
+from . import presence, survey
 from .movers import Movers, wait_for_earlier_runs
 
 
-async def forecast(cluster: Cluster) -> list[Move]:
-    """List the running instances in the order in which they stop."""
+async def forecast(cluster: Cluster, *, must_start: bool = False) -> list[Move]:
+    """List the running instances in the order in which they stop.
+
+    An instance that would not start again blocks the run only if `must_start` is set, because a shutdown may be urgent.
+    """
     _, inventory = await _survey(cluster)
-    ordered = (one for batch in stop_order.batches(_guests(cluster, inventory)) for one in batch)
-    blocked = {one.id: f"it will not start again, because {why}" for one, why in conflicts.of_running(inventory)}
-    return [
-        Move(one.member, str(one), Action.STOP, blocked.get(one.id) or stop_order.afterwards(one)) for one in ordered
-    ]
+    blocked = conflicts.address_conflicts(inventory)
+
+    def move(one: Instance) -> Move:
+        if one.id not in blocked:
+            return Move(one.member, str(one), Action.STOP, stop_order.afterwards(one))
+        if must_start:
+            return Move(one.member, str(one), Action.BLOCKED, str(blocked[one.id]))
+        return Move(one.member, str(one), Action.STOP, f"it will not start again, because {blocked[one.id]}")
+
+    return [move(one) for batch in stop_order.batches(_guests(cluster, inventory)) for one in batch]
 
 
 async def shut_down(cluster: Cluster) -> None:
@@ -29,6 +39,27 @@ async def shut_down(cluster: Cluster) -> None:
     await Movers(cluster).shut_down(_guests(cluster, inventory))
     statements = (statement for name in cluster.hosts for statement in marks.hand_over(name))
     await execute(host, *statements, reason="mark the stopped instances to start when their hosts boot")
+
+
+async def wait_until_started(cluster: Cluster) -> None:
+    """Wait until Incus has tried to start each instance of the only host. Each failure becomes a note."""
+    host = cluster.leader
+    inventory = await read_inventory(host)
+
+    async def stopped() -> tuple[list[Instance], dict[int, presence.Failure]]:
+        running, failed = await asyncio.gather(presence.running_on(host), presence.boot_failures(host))
+        return expected.missing(inventory, [host.name], running, failed), failed
+
+    async def starting() -> str:
+        missing, failed = await stopped()
+        return ", ".join(f"{one} has not started yet" for one in missing if one.id not in failed)
+
+    delays = sum(one.number("boot.autostart.delay") for one in inventory.instances)
+    await host.until("the instances to start", starting, timeout=RESTORE_TIMEOUT + delays, every=1)
+    missing, failed = await stopped()
+    for one in (one for one in missing if one.id in failed):
+        remedy = f"Fix the cause, then run `{one.command('start')}`"
+        cluster.note(f"{one} does not start on {host.name}: {moving.brief(failed[one.id].message)}. {remedy}")
 
 
 def _guests(cluster: Cluster, inventory: Inventory) -> list[Instance]:

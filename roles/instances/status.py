@@ -85,7 +85,8 @@ def build_condition(
     details = [presence.count_summary(inventory, running, hosts), _memory_detail(inventory, short)]
     if topology.incus.virtual_machines:
         used = {name: facts for name, facts in hosts.items() if topology.node(name).runs_instances}
-        findings += [*_host_findings(topology, used), *_restart_findings(inventory)]
+        findings += _host_findings(topology, used)
+        findings += () if topology.is_single_host else _restart_findings(inventory)
         details.append(
             f"{sum(one.runs_vms for one in used.values())} of {len(topology.instance_hosts)} hosts can run VMs"
         )

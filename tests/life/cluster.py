@@ -97,6 +97,9 @@ class Cluster:
     def containers(self):
         return {name for name, guest in self.guests.items() if not guest.virtual}
 
+    def restarted_by_maintenance(self):
+        return self.containers() if len(self.hosts) > 1 else set(self.guests)
+
     def others(self, host):
         return [other for other in self.hosts if other != host]
 

@@ -30,8 +30,11 @@ _WITH_A_WITNESS = (
     overlaps.loss_during_migration,
     overlaps.loss_during_reboot,
 )
-_POSSIBLE = {"single": _ON_ONE_HOST, "witness": _WITH_A_WITNESS, "triangle": (*_WITH_A_WITNESS, failures.isolation)}
-"""`reboot` and `upgrade` refuse a single host. With a witness, the LAN takes over from cut cables."""
+_POSSIBLE = {
+    "single": (*_ON_ONE_HOST, maintenance.reboot, maintenance.upgrade),
+    "witness": _WITH_A_WITNESS,  # With a witness, the LAN takes over from cut cables.
+    "triangle": (*_WITH_A_WITNESS, failures.isolation),
+}
 
 EVENTS = {event.__name__: event for event in _POSSIBLE["triangle"]}
 EVENTS |= {f"killed_{name}": partial(overlaps.killed, EVENTS[name]) for name in overlaps.KILL_POINTS}

@@ -24,12 +24,12 @@ def edit(cluster, random):
 
 
 def reboot(cluster, random):
-    hosts = random.sample(cluster.hosts, random.choice((1, 1, 2, 3)))
+    hosts = random.sample(cluster.hosts, min(random.choice((1, 1, 2, 3)), len(cluster.hosts)))
 
     def boots():
         return {cluster.lab.ssh(host, "cat /proc/sys/kernel/random/boot_id") for host in hosts}
 
-    before, cluster.may_restart = boots(), cluster.containers()
+    before, cluster.may_restart = boots(), cluster.restarted_by_maintenance()
     cluster.owner.operate("reboot", f"--nodes={','.join(hosts)}")
     assert before.isdisjoint(boots()), f"not all of {hosts} were rebooted"
 
@@ -59,8 +59,9 @@ def upgrade(cluster, random, sources=()):
     update = Newer.made(cluster.directory / f"update{number}", f"+life{number:03}", sources)
     cluster.memory.updates.append(update)
     update.offer(cluster.lab, *cluster.hosts)
-    if {"frr", "openvswitch"} & set(sources):  # Only these need each host to be drained.
-        cluster.may_restart = cluster.containers()
+    needing_drain = {"frr", "openvswitch"} if len(cluster.hosts) > 1 else set(SOURCES) - {"incus"}
+    if needing_drain & set(sources):
+        cluster.may_restart = cluster.restarted_by_maintenance()
     cluster.owner.operate("upgrade")
     for host in cluster.hosts:
         installed = dict(

@@ -19,11 +19,13 @@ KILL_POINTS = {
     "shutdown": (r"\.shutdown",),
 }
 """For each event that runs an operation, the steps in which meshctl may be killed."""
+_ON_ONE_HOST = {"reboot": (r"instances\.shutdown", r"^reboot@"), "upgrade": (r"^packages@",)}
 
 
 def killed(event, cluster, random):
     """Kill meshctl in the middle of the event's operation. The owner then runs the same command again."""
-    cluster.owner.interruption = Interruption(random.choice(KILL_POINTS[event.__name__]), random.uniform(0, 1.5))
+    points = KILL_POINTS | (_ON_ONE_HOST if len(cluster.hosts) == 1 else {})
+    cluster.owner.interruption = Interruption(random.choice(points[event.__name__]), random.uniform(0, 1.5))
     event(cluster, random)
     assert not cluster.owner.interruption, f"the run had no step for {cluster.owner.interruption}"
 

@@ -74,10 +74,27 @@ async def _later(theirs: HostLock, lease: locked) -> None:
 
 
 async def test_without_another_host_nobody_goes(operators: Operators, limits: Limits) -> None:
-    async with Locked({"node1": operators[0]["node1"]}, ANNA, limits) as lease:
+    mine = operators[0]
+    async with Locked(mine, ANNA, limits) as lease:
+        for name in ("node2", "node3"):
+            await mine[name].close()
+        await until("the locks to end", lambda: _held_elsewhere(lease), timeout=5, every=0.01)
         with pytest.raises(RefusedError, match="no other host can hold"):
             async with lease.maintenance("node1"):
                 pytest.fail("it went")
+
+
+async def _held_elsewhere(lease):
+    return ", ".join(lock.host.name for lock in lease._locks[1:] if lock.held)
+
+
+async def test_the_only_host_of_a_cluster_is_locked_again_after_its_reboot(operators, limits):
+    host = operators[0]["node1"]
+    async with Locked({"node1": host}, ANNA, limits) as lease:
+        async with lease.maintenance("node1"):
+            go_down(limits, "node1")
+            await host.reconnect(seconds=5)
+        assert (await look(operators[1]["node1"], of_host(limits, "node1"))).holder == ANNA
 
 
 async def test_when_all_others_were_lost_meanwhile_the_run_is_over(operators: Operators, limits: Limits) -> None:

@@ -44,22 +44,22 @@ def reboot(
 
     The command first shows what will happen to each instance. An interrupted run resumes with the unfinished host. The
     command refuses (exit code 6) to reboot a host if the cluster cannot run without it, or if its instances do not fit
-    on the other hosts.
+    on the other hosts. If the cluster has only one host, its instances are stopped and started again.
     """
     from meshctl.cli import converge
     from meshctl.cli.prompt.moves import AND_BACK, announcement
     from meshctl.operations.forecast import Announced
     from meshctl.operations.reboot import RebootHosts
+    from meshctl.operations.single_host import OUTAGE
     from meshctl.operations.window import Window
     from meshctl.topology import load
 
     loaded = load(topology)
     wanted = select_nodes(loaded, [name for names in nodes for name in names.split(",")])
     operation = RebootHosts(wanted, Window.parse(window) if window else None, if_needed=if_needed)
-    question = f"Reboot {', '.join(node.name for node in wanted)}{' where needed' if if_needed else ''}, one by one, in"
-    announced = Announced(
-        operation, operation.foresee, announcement(options, loaded, question, yes=yes, remark=AND_BACK)
-    )
+    how, remark = ("", OUTAGE) if loaded.is_single_host else (", one by one,", AND_BACK)
+    question = f"Reboot {', '.join(node.name for node in wanted)}{' where needed' if if_needed else ''}{how} in"
+    announced = Announced(operation, operation.foresee, announcement(options, loaded, question, yes=yes, remark=remark))
     words = [*(f" --nodes {name}" for name in nodes), *([" --if-needed"] if if_needed else [])]
     words += [f" --window {window}"] if window else []
     return converge.run(converge.Job("reboot", loaded, options, announced, "".join(words)))

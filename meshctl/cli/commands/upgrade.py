@@ -89,8 +89,11 @@ def _with_announcement(
     """
     from meshctl.cli.prompt.moves import AND_BACK, announcement
     from meshctl.operations.forecast import Announced, forecast
+    from meshctl.operations.single_host import OUTAGE
 
     remark = f"This applies to the hosts that the upgrade must drain.\n{AND_BACK}"
+    if topology.is_single_host:
+        remark = f"This applies if Ceph, OVN or FRR is upgraded, which needs a reboot.\n{OUTAGE}"
     announce = announcement(options, topology, question, yes=yes, remark=remark, certain=False)
     return Announced(operation, lambda cluster: forecast(cluster, topology.nodes, topology.nodes), announce)
 
