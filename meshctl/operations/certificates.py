@@ -7,6 +7,8 @@ from meshctl.engine.abilities import layers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Step
 from meshctl.engine.steps import apply, for_cluster, host_step, in_turn, prepare, verify, with_id_suffix
+from meshctl.roles.handover import role as handover
+from meshctl.roles.timers import role as timers
 from meshctl.topology import Node, Topology
 
 
@@ -37,7 +39,8 @@ def replace_ca_steps(topology: Topology) -> list[Step]:
 
     The health of OVN is checked before each host gets its new certificate. Incus can trust only one CA at a time,
     because it reads only the first entry of its CA bundle. Incus therefore switches to the new CA right after the first
-    host gets its new certificate, so that it can always connect to at least one OVN server.
+    host gets its new certificate, so that it can always connect to at least one OVN server. The copies of the
+    CA that other operators and the scheduled jobs use are replaced last.
     """
     roles = {role.name: role for role in roles_of(topology)}
     pki = issuer(topology)
@@ -63,6 +66,8 @@ def replace_ca_steps(topology: Topology) -> list[Step]:
         apply(copies, first),
         verify(copies),
         verify(clear),
+        host_step(first, "handover", for_cluster(handover.store_ca), shown="store the CA"),
+        [host_step(node, "timers", timers.store_ca, shown="copy the CA") for node in topology.nodes],
     )
 
 

@@ -59,6 +59,18 @@ class HandoverRole(Role):
         return [Problem(cluster.leader.name, what, "a topology", "nothing", command, advice)]
 
 
+async def store_ca(cluster: Cluster) -> None:
+    """Update only the CA in the cluster's copy, because the operator's topology may have edits that are not applied."""
+    host = cluster.leader
+    stored, trusted = await asyncio.gather(read_bundle(host), host.read(CA))
+    if stored is None:
+        return
+    authorities = merge_bundles(stored, local_bundle(cluster.topology, cluster.state), trusted or "").authorities
+    if authorities != stored.authorities:
+        content = replace(stored, authorities=authorities).encode()
+        await keep(host, HANDOVER_KEY, content, reason="the cluster's copy of the CA is outdated")
+
+
 async def read_bundle(host: Host) -> Bundle | None:
     """Read the cluster's copy of the topology, SSH host keys and CA, or return None if no copy is stored.
 

@@ -126,6 +126,13 @@ class TimersRole(Role):
         return [Problem(node.name, what, expected, "; ".join(faults), " ".join(login), advice)] if faults else []
 
 
+async def store_ca(node: Node, host: Host, cluster: Cluster) -> None:
+    """Update the copy of the CA that the scheduled jobs of a host use, if they are installed."""
+    if cluster.topology.timers and await present(host, STATE):
+        key, *_ = await _public_keys(node, host)
+        await authority.write_ca_file(host, await authority.wanted_ca_file(host, cluster, key))
+
+
 async def read_records(host: Host) -> dict[str, Record]:
     """Read the record of each timer from Ceph."""
     return (await ceph.ask(host, DUMP))[0].read(records)

@@ -27,4 +27,4 @@ def test_every_host_trusts_both_cas_before_any_has_a_certificate_of_the_new_one(
     order = [step.id for step in plan.order()]
     crossing = order.index("incus_network@node1 crosses over")
     assert order.index("pki_cross@node1") < crossing < order.index("pki_cross@node2")
-    assert order[-1] == "pki.verify"
+    assert order[-5:] == ["pki.verify", "handover@node1", "timers@node1", "timers@node2", "timers@node3"]
