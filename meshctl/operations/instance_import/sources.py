@@ -17,6 +17,7 @@ from .guest import Guest, Progress, SourceError
 from .proxmox_container import read_container_backup
 from .proxmox_vm import read_vm_backup
 
+_ZIP_MAGIC = b"PK\x03\x04"
 _BACKUP_SERVER = (
     "a part of a Proxmox Backup Server snapshot",
     "Restore it in Proxmox VE, run `vzdump VMID --dumpdir /var/tmp --compress zstd` there, and import the result.",
@@ -55,17 +56,23 @@ def reading_errors() -> Iterator[None]:
         raise SourceError(f"the source cannot be read: {error}") from error
 
 
+def _unsupported_error(path: Path, suffix: str) -> SourceError:
+    what, advice = _UNSUPPORTED[suffix]
+    return SourceError(f"{path.name} is {what}, which meshctl cannot read", advice=advice)
+
+
 def _read(path: Path, stack: ExitStack, progress: Progress) -> Guest:
     suffix = path.suffix.lower()
     if suffix in _UNSUPPORTED:
-        what, advice = _UNSUPPORTED[suffix]
-        raise SourceError(f"{path.name} is {what}, which meshctl cannot read", advice=advice)
+        raise _unsupported_error(path, suffix)
     if not (path.is_file() or path.is_block_device()):
         raise SourceError(f"{path} is not a file or a block device", advice="Save the source to a file first.")
     if suffix == ".ovf":
         return read_ovf(path, stack, progress)
     with decompressed(path) as stream:
         head = stream.read(tarfile.BLOCKSIZE)
+    if head.startswith(_ZIP_MAGIC):
+        raise _unsupported_error(path, ".zip")
     if head.startswith(vma.MAGIC):
         return read_vm_backup(path, progress)
     is_ova = ".ova" in map(str.lower, path.suffixes[-2:]) or head.partition(b"\0")[0].endswith(b".ovf")

@@ -5,6 +5,7 @@ import hashlib
 import struct
 import subprocess
 import tarfile
+import zipfile
 
 import pytest
 
@@ -227,6 +228,12 @@ def test_a_truncated_container_is_refused(tmp_path, length):
     path = build.write_tar(tmp_path / "a.tar", {**CONTAINER, "data": NOISE})
     path.write_bytes(path.read_bytes()[:length])
     refused(path, "truncated|unexpected end")
+
+
+def test_a_zip_archive_is_recognised_by_its_content(tmp_path):
+    with zipfile.ZipFile(tmp_path / "a.ova", "w") as archive:
+        archive.writestr("a.ovf", build.ovf(["a.img"]))
+    assert refused(tmp_path / "a.ova", "is a ZIP archive").advice.startswith("Unpack it")
 
 
 @pytest.mark.parametrize(("name", "message"), [("a.pxar", "Backup Server"), ("a.qcow2", "is not a qcow2")])
