@@ -132,10 +132,15 @@ class _Import:
                 await _start(host, job)
             return job
 
+    def _notes(self, job: "Job") -> tuple[str, ...]:
+        from meshctl.operations.instance_import.planning import import_notes
+
+        return import_notes(self.guest, job)
+
     def _describe(self, job: "Job") -> None:
         echo(f"{job.name}: {job.instance['type'].replace('-', ' ')} in the project {job.project}")
-        echo(columns(list(_hardware(job, self.choices.firmware or self.guest.firmware))))
-        for note in self.guest.notes:
+        echo(columns(list(_hardware(job, self.choices.firmware or self.guest.firmware, self.guest))))
+        for note in self._notes(job):
             echo(f"note: {one_line(note)}")
 
     def show_result(self, job: "Job") -> None:
@@ -143,7 +148,7 @@ class _Import:
         if self.options.json:
             instance = {key: job.instance[key] for key in ("type", "config", "devices")}
             result = {"ok": True, "imported": not self.dry_run, "started": self.start, "name": job.name}
-            details = {"project": job.project, **instance, "volumes": job.volumes, "notes": self.guest.notes}
+            details = {"project": job.project, **instance, "volumes": job.volumes, "notes": self._notes(job)}
             emit_json("instance-import", {**result, **details})
         elif self.dry_run:
             echo("Nothing was changed. To import it, omit --dry-run.")
@@ -153,16 +158,22 @@ class _Import:
             echo(f"{job.name} was imported. Start it with `{shlex.join(_start_command(job))}`.")
 
 
-def _hardware(job: "Job", firmware: str) -> Iterator[tuple[str, str]]:
+def _hardware(job: "Job", firmware: str, guest: "Guest") -> Iterator[tuple[str, str]]:
     yield "CPUs", job.instance["config"].get("limits.cpu", "default (change with --cpus)")
     yield "memory", job.instance["config"].get("limits.memory", "default (change with --memory)")
     if firmware:
         yield "firmware", firmware
+    if guest.windows:
+        yield "system", "Windows, with the clock in local time"
+    origins = {nic.name: f" (was on {nic.origin})" for nic in guest.nics if nic.origin}
     for name, device in job.instance["devices"].items():
         if device["type"] == "disk":
             yield name, f"{device.get('size') or job.volumes[device['source']]} in the pool {job.pool}"
         elif device["type"] == "nic":
-            yield name, f"{device.get('hwaddr', 'new MAC address')} on {device.get('network') or device.get('parent')}"
+            network = f"{device.get('network') or device.get('parent')}{origins.get(device['name'], '')}"
+            yield name, f"{device.get('hwaddr', 'new MAC address')} on {network}"
+        elif device["type"] == "tpm":
+            yield name, "new and empty"
 
 
 def _start_command(job: "Job") -> list[str]:

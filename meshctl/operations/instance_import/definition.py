@@ -51,10 +51,11 @@ def check_choices(guest: Guest, choices: Choices) -> None:
         raise UsageError(f"{choices.name!r} is not a valid instance name", advice=advice)
     if guest.container and choices.firmware:
         raise UsageError("the source is a container, which has no firmware", advice="Omit --firmware.")
-    if len(choices.networks) != len(guest.nics) and (choices.networks or len(guest.nics) > 1):
-        listed = ", ".join(f"{nic.name} {nic.mac}".strip() for nic in guest.nics) or "none"
+    needs_networks = len(guest.nics) > 1 or any(nic.vlans for nic in guest.nics)
+    if len(choices.networks) != len(guest.nics) and (choices.networks or needs_networks):
+        nics = (" ".join(filter(None, (nic.name, nic.mac, nic.origin and f"on {nic.origin}"))) for nic in guest.nics)
         raise UsageError(
-            f"each NIC of the source needs one --network option (NICs: {listed})",
+            f"each NIC of the source needs one --network option (NICs: {', '.join(nics) or 'none'})",
             advice=f"Name the networks in that order. `--network {NO_NETWORK}` omits a NIC.",
         )
 
@@ -66,12 +67,14 @@ def volume_sizes(guest: Guest, choices: Choices) -> dict[str, str]:
 
 def instance_request(guest: Guest, choices: Choices, profile: Devices) -> dict[str, Any]:
     """Return the request that creates the empty instance. `profile` holds the devices of the default profile."""
+    inherits_tpm = any(device["type"] == "tpm" for device in profile.values())
+    tpm = {"tpm": {"type": "tpm"}} if guest.tpm and not inherits_tpm else {}
     return {
         "name": choices.temporary_name,
         "type": "container" if guest.container else "virtual-machine",
         "source": {"type": "none"},
         "config": _config(guest, choices),
-        "devices": _disks(guest, choices, profile) | _nics(guest, choices, profile),
+        "devices": _disks(guest, choices, profile) | _nics(guest, choices, profile) | tpm,
     }
 
 
@@ -89,6 +92,8 @@ def _config(guest: Guest, choices: Choices) -> dict[str, str]:
     if firmware := choices.firmware or guest.firmware:
         config["security.csm"] = str(firmware == BIOS).lower()
         config["security.secureboot"] = str(firmware == SECURE_BOOT).lower()
+    if guest.windows:
+        config["image.os"] = "Windows"  # Incus then runs the clock in local time.
     return config
 
 

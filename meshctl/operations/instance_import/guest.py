@@ -19,8 +19,7 @@ class SourceError(UsageError):
     """The source is damaged, unsafe or in an unsupported format."""
 
     def __init__(self, message: str, *, advice: str = "Export or copy the source again.") -> None:
-        # The message may quote the source, whose control characters must not reach the terminal.
-        super().__init__("".join(c if c.isprintable() else " " for c in message), advice=advice)
+        super().__init__(printable(message), advice=advice)
 
 
 class Block(NamedTuple):
@@ -32,10 +31,19 @@ class Block(NamedTuple):
 
 
 class Nic(NamedTuple):
-    """A network interface. `mac` is "" if the source has no address for it."""
+    """A network interface. Values that the source does not have are ""."""
 
     name: str
     mac: str = ""
+    network: str = ""
+    """The name of the bridge or network in the source."""
+    vlans: str = ""
+    """The IDs of the VLANs to which the source connects the interface."""
+
+    @property
+    def origin(self) -> str:
+        """The place of the interface in the source, such as `vmbr0 with VLAN 60`."""
+        return printable(" with ".join(filter(None, (self.network, self.vlans and f"VLAN {self.vlans}"))))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,10 +61,17 @@ class Guest:
     cpus: int = 0
     memory: int = 0
     firmware: str = ""
+    windows: bool = False
+    tpm: bool = False
     nics: tuple[Nic, ...] = (Nic("eth0"),)
     excluded: tuple[str, ...] = ()
     """The members of a container's archive that are not extracted."""
     notes: tuple[str, ...] = ()
+
+
+def printable(text: str) -> str:
+    """Replace the control characters in a text from the source, because they must not reach the terminal."""
+    return "".join(c if c.isprintable() else " " for c in text)
 
 
 def mac_address(text: str) -> str:

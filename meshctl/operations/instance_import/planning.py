@@ -1,6 +1,7 @@
 """Check that the cluster can take an import, and describe the job for the receiver. Nothing is changed."""
 
 import asyncio
+import re
 import shlex
 from collections.abc import Collection, Mapping
 from typing import Any
@@ -42,6 +43,8 @@ async def plan_import(host: Host, guest: Guest, choices: Choices) -> Job:
     request, sizes = instance_request(guest, choices, profile), volume_sizes(guest, choices)
     _refuse_names(host, choices, instances, [name for name in sizes if name in volumes])
     _refuse_addresses(host, request, dict(addresses))
+    if guest.tpm and await incusapi.read(host, "/1.0", _rejects_migratable_tpm):
+        request["config"]["migration.stateful"] = "false"
     return Job(
         name=choices.name,
         project=choices.project,
@@ -53,6 +56,20 @@ async def plan_import(host: Host, guest: Guest, choices: Choices) -> Job:
         images=_rbd_images(guest, choices, projects[choices.project]),
         excluded=list(guest.excluded),
     )
+
+
+def import_notes(guest: Guest, job: Job) -> tuple[str, ...]:
+    """Return the notes about the source, and about the changes that this cluster requires."""
+    if job.instance["config"].get("migration.stateful") != "false":
+        return guest.notes
+    note = "live migration is off, because this version of Incus rejects it with a TPM; Incus 7.0.1 allows both"
+    return (*guest.notes, note)
+
+
+def _rejects_migratable_tpm(server: Any) -> bool:
+    """Return whether this version of Incus refuses to start a machine with a TPM and `migration.stateful`."""
+    version = tuple(map(int, re.findall("[0-9]+", server["environment"]["server_version"])))
+    return (6, 0, 6) <= version < (6, 1) or (6, 20) <= version < (7, 0, 1)
 
 
 def _configs(data: Any) -> dict[str, dict[str, str]]:

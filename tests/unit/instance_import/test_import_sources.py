@@ -9,7 +9,7 @@ import zipfile
 
 import pytest
 
-from meshctl.operations.instance_import.guest import MIB, SourceError
+from meshctl.operations.instance_import.guest import MIB, Nic, SourceError
 from meshctl.operations.instance_import.ovf import parse_descriptor
 from meshctl.operations.instance_import.receiver import extract
 from meshctl.operations.instance_import.sources import open_source
@@ -133,7 +133,7 @@ def test_an_appliance_with_two_disks_is_read_packed_and_unpacked(raw):
         guest, sums = read(path)
         assert sums == [digest(DATA), digest(NOISE)]
         assert (guest.cpus, guest.memory, guest.firmware) == (1, 320 * MIB, "uefi")
-        assert guest.nics == (("eth0", "00:50:56:aa:bb:01"),)
+        assert guest.nics == (Nic("eth0", "00:50:56:aa:bb:01"),)
 
 
 def test_a_qcow2_is_read_inside_an_ova(raw):
@@ -171,7 +171,7 @@ def test_virtualbox_keeps_firmware_and_addresses_in_its_own_section():
     </Network></Hardware></vbox:Machine>"""
     hardware = build.item(4, VirtualQuantity=2048, AllocationUnits="MegaBytes") + build.item(10)
     found = parse_descriptor(build.ovf(["a"], hardware, machine))
-    assert (found.firmware, found.memory, found.nics) == ("uefi", 2048 * MIB, (("eth0", "08:00:27:ab:12:cd"),))
+    assert (found.firmware, found.memory, found.nics) == ("uefi", 2048 * MIB, (Nic("eth0", "08:00:27:ab:12:cd"),))
 
 
 @pytest.mark.parametrize("program", ["zstd", "lzop", "gzip"])
@@ -203,7 +203,7 @@ def test_a_container_is_extracted_without_devices(tmp_path):
         extract(root, list(guest.excluded), guest.blocks())
     assert sorted(one.name for one in root.iterdir()) == ["data", "run"]
     assert (root / "data").read_bytes() == NOISE
-    assert (guest.disks, guest.memory, guest.nics) == ((3 << 30,), 128 * MIB, (("lan0", "bc:24:11:00:00:01"),))
+    assert (guest.disks, guest.memory, guest.nics) == ((3 << 30,), 128 * MIB, (Nic("lan0", "bc:24:11:00:00:01"),))
     assert "the mount point /media is not in the backup" in guest.notes
 
 
