@@ -72,7 +72,7 @@ def compress(path, program):
     return path
 
 
-def vma_parts(config, drives):
+def vma_parts(config, drives, firewall=""):
     """Return the header and the extents of a VMA archive, in which the clusters of the drives alternate."""
     header = bytearray(12289)
 
@@ -81,6 +81,9 @@ def vma_parts(config, drives):
         return len(header) - 12288 - 2 - len(content)
 
     struct.pack_into(">I1020xI", header, 2044, blob(b"qemu-server.conf\0"), blob(config.encode()))
+    if firewall:
+        struct.pack_into(">I", header, 2048, blob(b"qemu-server.fw\0"))
+        struct.pack_into(">I", header, 3072, blob(firewall.encode()))
     clusters = []
     for device, (name, data) in enumerate(drives.items(), 1):
         struct.pack_into(">I4xQ", header, 4096 + 32 * device, blob(f"drive-{name}\0".encode()), len(data))

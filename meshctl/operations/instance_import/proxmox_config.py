@@ -1,15 +1,19 @@
 """Parse the guest configuration in a Proxmox VE backup (qm.conf(5) and pct.conf(5))."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
-from .guest import SourceError
+from .guest import Nic, SourceError
+from .notes import Setting
+
+DRIVE = "(?:ide|sata|scsi|virtio)"
+"""The pattern for the key of a virtual machine's drive, without its number."""
 
 
 def parse_config(content: bytes) -> dict[str, str]:
     """Return the current settings. Sections in brackets describe snapshots and pending changes."""
     current = re.split(r"^\[", content.decode(errors="replace"), maxsplit=1, flags=re.MULTILINE)[0]
-    return {key: value.strip() for key, value in re.findall(r"^([a-z][\w.]*):(.*)", current, re.MULTILINE)}
+    return {key: value.strip() for key, value in re.findall(r"^([a-z][\w.-]*) *[:=](.*)", current, re.MULTILINE)}
 
 
 def properties(value: str) -> dict[str, str]:
@@ -18,13 +22,51 @@ def properties(value: str) -> dict[str, str]:
     >>> properties("local:vm-100-disk-0,size=8G")
     {'': 'local:vm-100-disk-0', 'size': '8G'}
     """
-    return {key: item for key, _, item in (part.rpartition("=") for part in value.split(","))}
+    parts = (part.partition("=") for part in value.split(",") if part)
+    return {key if sign else "": item if sign else key for key, sign, item in parts}
 
 
 def numbered(config: Mapping[str, str], prefix: str) -> dict[str, dict[str, str]]:
     """Return the properties of settings such as `net0` and `net1` in numerical order."""
     keys = [key for key in config if re.fullmatch(f"{prefix}[0-9]+", key)]
     return {key: properties(config[key]) for key in sorted(keys, key=lambda key: (len(key), key))}
+
+
+def flat_settings(config: Mapping[str, str], compound: str) -> Iterator[Setting]:
+    """Yield the settings. Those whose keys match `compound` are split into properties such as `net0.rate`."""
+    for key, value in config.items():
+        if re.fullmatch(compound, key):
+            yield from ((f"{key}.{name}" if name else key, item) for name, item in properties(value).items())
+        else:
+            yield key, value
+
+
+def boot_order(config: Mapping[str, str]) -> list[str]:
+    """Return the keys of the devices from which a virtual machine tries to boot."""
+    return properties(config.get("boot", "")).get("order", config.get("bootdisk", "")).split(";")
+
+
+def is_saved(mount: Mapping[str, str]) -> bool:
+    """Return whether vzdump includes a container's mount point. It never includes bind mounts."""
+    return mount.get("backup") == "1" and not mount.get("", "").startswith("/")
+
+
+def bridged_nic(name: str, mac: str, settings: Mapping[str, str]) -> Nic:
+    """Return a NIC with the bridge and the VLANs in its properties."""
+    vlans = ";".join(settings[key] for key in ("tag", "trunks") if settings.get(key))
+    return Nic(name, mac, settings.get("bridge", ""), vlans)
+
+
+def network_notes(nics: Iterable[Nic], firewall: bytes) -> Iterator[str]:
+    """Yield the notes about VLANs, and about the guest's firewall file if that enables the firewall."""
+    for nic in nics:
+        if nic.vlans:
+            yield f"{nic.name} was on {nic.origin}; only a `lan` network with that `vlan` reaches the same machines"
+    if re.search(rb"^\s*enable:\s*1", firewall, re.MULTILINE | re.IGNORECASE):
+        yield (
+            "the guest's firewall rules are not imported, so its traffic is unfiltered; before it starts, "
+            "add `acls` to its OVN network, or set up a firewall in the guest"
+        )
 
 
 def disk_size(text: str) -> int:

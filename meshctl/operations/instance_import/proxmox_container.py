@@ -9,9 +9,10 @@ from typing import IO, Any, cast
 
 from .files import decompressed, outside_error, relative_name
 from .guest import MIB, Block, Guest, Nic, Progress, SourceError, mac_address, number
-from .proxmox_config import disk_size, numbered, parse_config, properties
+from .proxmox_config import bridged_nic, disk_size, is_saved, network_notes, numbered, parse_config, properties
+from .proxmox_container_notes import container_notes
 
-_CONFIG = "etc/vzdump/pct.conf"
+_CONFIG, _FIREWALL = "etc/vzdump/pct.conf", "etc/vzdump/pct.fw"
 _BYTES_PER_INODE = 16384
 """The default ratio of mkfs.ext4. Each file counts with at least this size, so that the volume has enough inodes."""
 
@@ -19,6 +20,7 @@ _BYTES_PER_INODE = 16384
 @dataclass
 class _Contents:
     config: dict[str, str] = field(default_factory=dict)
+    firewall: bytes = b""
     size: int = 0
     symlinks: set[str] = field(default_factory=set)
     devices: list[str] = field(default_factory=list)
@@ -38,8 +40,9 @@ def read_container_backup(path: Path, progress: Progress) -> Guest:
             while data := stream.read(MIB):
                 yield Block(0, 0, data)
 
-    volumes = [properties(config.get("rootfs", "")), *filter(_is_saved, numbered(config, "mp").values())]
+    volumes = [properties(config.get("rootfs", "")), *filter(is_saved, numbered(config, "mp").values())]
     configured = sum(disk_size(volume.get("size", "0")) for volume in volumes)
+    nics = tuple(map(_nic, numbered(config, "net").values()))
     return Guest(
         # A compressed ZFS volume can hold more than its configured size, and the size 0 means unlimited.
         disks=(max(configured, contents.size * 5 // 4 + 256 * MIB),),
@@ -48,9 +51,9 @@ def read_container_backup(path: Path, progress: Progress) -> Guest:
         name=config.get("hostname", ""),
         cpus=number(config.get("cores", "0"), "CPU count"),
         memory=number(config.get("memory", "512"), "memory size") * MIB,
-        nics=tuple(map(_nic, numbered(config, "net").values())),
+        nics=nics,
         excluded=("./etc/vzdump", *contents.devices),
-        notes=tuple(_notes(config, contents.devices)),
+        notes=(*container_notes(config), *network_notes(nics, contents.firewall), *_device_notes(contents.devices)),
     )
 
 
@@ -69,6 +72,8 @@ def _scan(path: Path, progress: Progress) -> _Contents:
                 contents.devices.append(member.name)
             elif name == _CONFIG and member.isfile() and not contents.config:
                 contents.config = parse_config(cast("IO[bytes]", archive.extractfile(member)).read(MIB))
+            elif name == _FIREWALL and member.isfile() and not contents.firewall:
+                contents.firewall = cast("IO[bytes]", archive.extractfile(member)).read(MIB)
     return contents
 
 
@@ -96,27 +101,12 @@ def _checked_name(member: tarfile.TarInfo, symlinks: set[str]) -> str:
     return names[0]
 
 
-def _is_saved(mount: Mapping[str, str]) -> bool:
-    """Return whether vzdump includes a mount point. It never includes bind mounts."""
-    return mount.get("backup") == "1" and not mount.get("", "").startswith("/")
-
-
 def _nic(settings: Mapping[str, str]) -> Nic:
     if not re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,14}", name := settings.get("name", "")):
         raise SourceError(f"the backup has an invalid interface name: {name!r}")
-    return Nic(name, mac_address(settings.get("hwaddr", "")))
+    return bridged_nic(name, mac_address(settings.get("hwaddr", "")), settings)
 
 
-def _notes(config: Mapping[str, str], devices: list[str]) -> Iterator[str]:
-    for key, mount in numbered(config, "mp").items():
-        fate = "becomes part of the root disk" if _is_saved(mount) else "is not in the backup"
-        yield f"the mount point {mount.get('mp', key)} {fate}"
-    for nic in numbered(config, "net").values():
-        if "/" in nic.get("ip", ""):
-            yield f"{nic['name']} has the static address {nic['ip']} in the container, which must suit its new network"
-    if config.get("unprivileged") != "1":
-        yield "the container was privileged, and is imported as an unprivileged container"
-    if skipped := [key for key in config if re.fullmatch(r"features|dev[0-9]+|lxc\..*", key)]:
-        yield f"these settings grant access to the host and are not imported: {', '.join(skipped)}"
+def _device_notes(devices: list[str]) -> Iterator[str]:
     if others := [name for name in devices if not relative_name(name).startswith("dev/")]:
         yield f"device files are not imported: {others[0]}" + (f" and {len(others) - 1} more" if others[1:] else "")

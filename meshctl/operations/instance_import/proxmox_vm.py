@@ -1,13 +1,14 @@
 """Read a vzdump backup of a virtual machine."""
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from . import vma
 from .files import decompressed
-from .guest import BIOS, MIB, SECURE_BOOT, TPM_NOTE, UEFI, Block, Guest, Nic, Progress, SourceError, number
-from .proxmox_config import numbered, parse_config, properties
+from .guest import BIOS, MIB, SECURE_BOOT, UEFI, Block, Guest, Nic, Progress, SourceError, number
+from .proxmox_config import DRIVE, boot_order, bridged_nic, network_notes, numbered, parse_config, properties
+from .proxmox_vm_notes import vm_notes
 
 
 def read_vm_backup(path: Path, progress: Progress) -> Guest:
@@ -26,6 +27,8 @@ def read_vm_backup(path: Path, progress: Progress) -> Guest:
 
     memory = properties(config.get("memory", "512"))
     cores = number(config.get("cores", "1"), "CPU count") * number(config.get("sockets", "1"), "CPU count")
+    nics, windows = _nics(config), config.get("ostype", "").startswith("w")  # from wxp to win11
+    firewall = header.files.get("qemu-server.fw", b"")
     return Guest(
         disks=tuple(header.sizes[device] for device in saved.values()),
         blocks=blocks,
@@ -33,16 +36,17 @@ def read_vm_backup(path: Path, progress: Progress) -> Guest:
         cpus=number(config.get("vcpus", "0"), "CPU count") or cores,
         memory=number(memory.get("current") or memory.get("", ""), "memory size") * MIB,
         firmware=_firmware(config),
-        nics=tuple(Nic(f"eth{index}", _mac(config[key])) for index, key in enumerate(numbered(config, "net"))),
-        notes=tuple(_notes(config, [drive for drive in drives if drive not in saved])),
+        windows=windows,
+        tpm="tpmstate0" in config,
+        nics=nics,
+        notes=(*vm_notes(config, drives, list(saved), windows=windows), *network_notes(nics, firewall)),
     )
 
 
 def _drives(config: Mapping[str, str]) -> list[str]:
     """Return the hard disks, starting with those in the boot order."""
-    drives = [key for key, one in numbered(config, "(ide|sata|scsi|virtio)").items() if one.get("media") != "cdrom"]
-    order = properties(config.get("boot", "")).get("order", config.get("bootdisk", "")).split(";")
-    return [drive for drive in dict.fromkeys([*order, *drives]) if drive in drives]
+    drives = [key for key, one in numbered(config, DRIVE).items() if one.get("media") != "cdrom"]
+    return [drive for drive in dict.fromkeys([*boot_order(config), *drives]) if drive in drives]
 
 
 def _firmware(config: Mapping[str, str]) -> str:
@@ -51,16 +55,12 @@ def _firmware(config: Mapping[str, str]) -> str:
     return SECURE_BOOT if properties(config.get("efidisk0", "")).get("pre-enrolled-keys") == "1" else UEFI
 
 
+def _nics(config: Mapping[str, str]) -> tuple[Nic, ...]:
+    nics = enumerate(numbered(config, "net").items())
+    return tuple(bridged_nic(f"eth{index}", _mac(config[key]), settings) for index, (key, settings) in nics)
+
+
 def _mac(setting: str) -> str:
     """Return the address in a setting such as `virtio=BC:24:11:00:00:01,bridge=vmbr0`."""
     match = re.search("([0-9a-f]{2}:){5}[0-9a-f]{2}", setting.lower())
     return match[0] if match else ""
-
-
-def _notes(config: Mapping[str, str], missing: Collection[str]) -> Iterator[str]:
-    if missing:
-        yield f"these disks are not in the backup: {', '.join(missing)}"
-    if devices := numbered(config, "(hostpci|usb|virtiofs)"):
-        yield f"these host devices are not imported: {', '.join(devices)}"
-    if "tpmstate0" in config:
-        yield TPM_NOTE

@@ -185,7 +185,7 @@ def test_a_vm_backup_yields_the_boot_disk_first(tmp_path, program):
     guest, disks = read(build.compress(path, program))
     assert disks == [digest(DATA), digest(NOISE)]
     assert (guest.cpus, guest.memory, guest.firmware) == (4, 1024 * MIB, "uefi-secure")
-    assert (guest.nics[0].mac, guest.notes) == ("bc:24:11:00:00:02", ("these disks are not in the backup: scsi1",))
+    assert (guest.nics[0].mac, guest.notes[0]) == ("bc:24:11:00:00:02", "these disks are not in the backup: scsi1")
     path.write_bytes(path.read_bytes()[:-3])
     refused(path, "damaged")
 
