@@ -15,7 +15,7 @@ from urllib.parse import unquote
 
 from .disks import detect_firmware, disk_blocks, open_disk
 from .files import Region, compressor, file_inside, open_file, relative_name
-from .guest import MIB, TPM_NOTE, Guest, Progress, SourceError
+from .guest import MIB, Guest, Progress, SourceError
 from .ovf import DiskReference, parse_descriptor
 
 Lookup = Callable[[str], Region]
@@ -69,7 +69,8 @@ def _guest(ovf: Region, manifests: list[Region], lookup: Lookup, stack: ExitStac
     machine = parse_descriptor(ovf.read(16 * MIB))
     disks = [open_disk(_disk_file(one, lookup, stack, progress), stack) if one.file else None for one in machine.disks]
     if not disks or disks[0] is None:
-        raise SourceError(f"{ovf.name} describes no boot disk")
+        advice = "If the appliance boots from an ISO image or the network, create an empty virtual machine with Incus."
+        raise SourceError(f"{ovf.name} describes no boot disk, because no disk has a file", advice=advice)
     return Guest(
         disks=tuple(disk.size if disk else one.capacity for disk, one in zip(disks, machine.disks, strict=True)),
         blocks=partial(disk_blocks, disks, progress),
@@ -79,7 +80,9 @@ def _guest(ovf: Region, manifests: list[Region], lookup: Lookup, stack: ExitStac
         memory=machine.memory,
         firmware=machine.firmware or detect_firmware(disks[0]),
         nics=machine.nics,
-        notes=(TPM_NOTE,) if machine.has_tpm else (),
+        windows=machine.windows,
+        tpm=machine.tpm,
+        notes=machine.notes,
     )
 
 

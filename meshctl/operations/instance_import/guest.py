@@ -9,7 +9,6 @@ from meshctl.errors import UsageError
 
 MIB = 1 << 20
 BIOS, UEFI, SECURE_BOOT = "bios", "uefi", "uefi-secure"
-TPM_NOTE = "the TPM is not imported, so a disk that is encrypted with its keys needs the recovery key"
 
 Progress = Callable[[str, int, int], None]
 """A callback that receives the name of an activity, the bytes processed so far, and the total number of bytes."""

@@ -1,14 +1,21 @@
-"""Parse an OVF descriptor (DMTF DSP0243), with the extensions of VMware and VirtualBox."""
+"""Read the hardware from an OVF descriptor (DMTF DSP0243), with the extensions of VMware, VirtualBox and oVirt."""
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from xml.etree import ElementTree as ET
 
+from . import notes
 from .guest import BIOS, SECURE_BOOT, UEFI, Nic, SourceError, mac_address, number
+from .ovf_notes import descriptor_notes
+from .ovf_xml import CPU, DISK, MEMORY, NIC, Envelope, field, host_resource, is_disk, is_tpm, load_envelope
 
-_CPU, _MEMORY, _NIC, _DISK = "3", "4", "10", "17"
-"""The values of `ResourceType` in CIM_ResourceAllocationSettingData."""
 _POWERS = {"byte": 0, "bytes": 0, "kilobytes": 10, "kb": 10, "megabytes": 20, "mb": 20, "gigabytes": 30, "gb": 30}
+_WINDOWS_IDS = {str(one) for one in (58, 67, *range(69, 78), 103, 105, 112, 113, 114)}
+"""The values of `OSType` in CIM_OperatingSystem for Windows 2000 and later. Producers also name newer versions."""
+_WINDOWS = re.compile(r"\bwin(dows|[0-9]|xp|nt|net|vista|longhorn)", re.IGNORECASE)
+_SMALL_INITRAMFS = re.compile("rhel|red ?hat|centos|fedora|rocky|alma|oracle|sles|suse|photon", re.IGNORECASE)
+"""The distributions that use dracut, whose initramfs has only the drivers for the hardware on which it was built."""
 
 
 @dataclass(frozen=True)
@@ -31,66 +38,31 @@ class Descriptor:
     firmware: str
     nics: tuple[Nic, ...]
     disks: tuple[DiskReference, ...]
-    has_tpm: bool
-
-
-class _Builder(ET.TreeBuilder):
-    """A tree builder that refuses a DTD, and with it all entity definitions."""
-
-    def doctype(self, *_declaration: str) -> None:
-        raise SourceError("the OVF descriptor has a document type declaration, which is not allowed")
+    """The disks, starting with the boot disk."""
+    windows: bool
+    tpm: bool
+    notes: tuple[str, ...]
 
 
 def parse_descriptor(content: bytes) -> Descriptor:
     """Parse a descriptor with exactly one virtual machine."""
-    root = _parse_xml(content)
-    systems = list(root.iter("VirtualSystem"))
-    if len(systems) != 1:
-        advice = "Export each virtual machine separately."
-        raise SourceError(f"the OVF descriptor has {len(systems)} virtual machines instead of one", advice=advice)
-    system, items = systems[0], _hardware_items(root)
-    cpus = [number(item.findtext("VirtualQuantity", ""), "CPU count") for item in items.get(_CPU, ())]
+    envelope = load_envelope(content)
+    cpus = [number(item.findtext("VirtualQuantity", ""), "CPU count") for item in envelope.items(CPU)]
     memory = [
         _bytes(item.findtext("VirtualQuantity", ""), item.findtext("AllocationUnits", "MB"))
-        for item in items.get(_MEMORY, ())
+        for item in envelope.items(MEMORY)
     ]
     return Descriptor(
-        name=system.findtext("Name") or system.get("id") or "",
+        name=envelope.system.findtext("Name") or envelope.system.get("id") or "",
         cpus=cpus[-1] if cpus else 0,
         memory=memory[-1] if memory else 0,
-        firmware=_firmware(system),
-        nics=_nics(system, items.get(_NIC, [])),
-        disks=tuple(_disk(root, item) for item in items.get(_DISK, ())),
-        has_tpm=bool(
-            system.findall(".//*[ResourceSubType='vmware.vtpm']")
-            or system.findall(".//TrustedPlatformModule[@type!='None']")
-        ),
+        firmware=_firmware(envelope),
+        nics=_nics(envelope),
+        disks=_disks(envelope),
+        windows=_is_windows(envelope.system),
+        tpm=_has_tpm(envelope),
+        notes=(*_platform_notes(envelope), *descriptor_notes(envelope)),
     )
-
-
-def _parse_xml(content: bytes) -> ET.Element:
-    """Parse XML and drop the namespaces, which differ between versions of OVF."""
-    try:
-        root = ET.fromstring(content, ET.XMLParser(target=_Builder()))  # noqa: S314  (the builder refuses DTDs)
-    except (ET.ParseError, ValueError, LookupError) as error:
-        raise SourceError(f"the OVF descriptor is not valid XML: {error}") from error
-    for element in root.iter():
-        element.tag = element.tag.rpartition("}")[2]
-        element.attrib = {key.rpartition("}")[2]: value for key, value in element.attrib.items()}
-    return root
-
-
-def _hardware_items(root: ET.Element) -> dict[str, list[ET.Element]]:
-    """Return the devices of the default deployment option by resource type."""
-    path = "DeploymentOptionSection/Configuration"
-    options = root.findall(f"{path}[@default='true']") or root.findall(path)
-    chosen = options[0].get("id") if options else None
-    items: dict[str, list[ET.Element]] = {}
-    for item in next(root.iter("VirtualHardwareSection"), ()):
-        only_in = item.get("configuration", "").split()
-        if item.get("bound", "normal") == "normal" and (not only_in or chosen in only_in):
-            items.setdefault(item.findtext("ResourceType", "").strip(), []).append(item)
-    return items
 
 
 def _bytes(quantity: str, units: str) -> int:
@@ -101,11 +73,9 @@ def _bytes(quantity: str, units: str) -> int:
     return number(quantity, "size") << (int(match[1]) if match else _POWERS[units])
 
 
-def _firmware(system: ET.Element) -> str:
+def _firmware(envelope: Envelope) -> str:
     """Return the firmware type. VMware and VirtualBox omit it for BIOS, and other producers may not record it."""
-    settings = {
-        one.get("key"): one.get("value", "").lower() for one in system.findall("VirtualHardwareSection/*[@key]")
-    }
+    settings, system = envelope.settings(), envelope.system
     if settings.get("firmware") == "efi":
         secure = {settings.get("bootOptions.efiSecureBootEnabled"), settings.get("uefi.secureBoot.enabled")}
         return SECURE_BOOT if "true" in secure else UEFI
@@ -114,30 +84,96 @@ def _firmware(system: ET.Element) -> str:
     return BIOS if settings or system.findall("Machine") else ""
 
 
-def _nics(system: ET.Element, items: list[ET.Element]) -> tuple[Nic, ...]:
-    adapters = system.findall("Machine/Hardware/Network/Adapter[@enabled='true']")  # VirtualBox
-    addresses = [one.get("MACAddress", "") for one in adapters] or [item.findtext("Address", "") for item in items]
-    return tuple(Nic(f"eth{index}", mac_address(address)) for index, address in enumerate(addresses))
+def _os_name(system: ET.Element) -> str:
+    """Return the name of the operating system, from the first place in which VMware, VirtualBox or oVirt put it."""
+    names = [one.get("osType") or field(one, "OSType", "Description") for one in system.iter("OperatingSystemSection")]
+    return next(filter(None, [*names, *(one.get("OSType") for one in system.findall("Machine"))]), "")
 
 
-def _disk(root: ET.Element, item: ET.Element) -> DiskReference:
-    kind, _, identifier = item.findtext("HostResource", "").strip().rpartition("/")
-    if not kind.endswith("file"):
-        disk = _element(root, "Disk", "diskId", identifier)
+def _is_windows(system: ET.Element) -> bool:
+    sections = (one for one in system.iter("OperatingSystemSection") if not one.get("osType"))
+    return bool(_WINDOWS.search(_os_name(system))) or any(one.get("id") in _WINDOWS_IDS for one in sections)
+
+
+def _has_tpm(envelope: Envelope) -> bool:
+    virtualbox = envelope.system.findall(".//TrustedPlatformModule[@type!='None']")
+    return bool(virtualbox) or any(map(is_tpm, envelope.hardware()))
+
+
+def _platform_notes(envelope: Envelope) -> Iterator[str]:
+    """Yield the notes about the drivers, the TPM and the firmware."""
+    system, settings, windows = envelope.system, envelope.settings(), _is_windows(envelope.system)
+    if windows or _SMALL_INITRAMFS.search(_os_name(system)):
+        yield notes.driver_note("the controllers and NICs of the source", windows=windows)
+    if _has_tpm(envelope):
+        yield notes.TPM
+    has_variables = "nvram" in settings or system.findall("Machine")
+    if has_variables and _firmware(envelope) != BIOS and not windows:
+        yield notes.UEFI_VARIABLES
+    if windows:
+        # VMware and VirtualBox may present the first fields of their UUID in another byte order than QEMU.
+        yield notes.uuid_note("UUID") + ", with the value of Win32_ComputerSystemProduct.UUID in the original guest"
+
+
+def _position(item: ET.Element) -> int:
+    """Return the number of a device on its controller or bus, or 0 if it has none."""
+    text = field(item, "AddressOnParent")
+    return int(text) if re.fullmatch("[0-9]{1,9}", text) else 0
+
+
+def _nics(envelope: Envelope) -> tuple[Nic, ...]:
+    """Return the NICs in the order in which the guest sees them."""
+    items = envelope.items(NIC)
+    if all(field(item, "AddressOnParent") for item in items):
+        items.sort(key=_position)
+    adapters = envelope.system.findall("Machine/Hardware/Network/Adapter[@enabled='true']")  # VirtualBox
+    addresses = [one.get("MACAddress", "") for one in adapters] or [field(i, "Address", "MACAddress") for i in items]
+    networks = {index: field(item, "Connection") for index, item in enumerate(items)}
+    return tuple(Nic(f"eth{index}", mac_address(mac), networks.get(index, "")) for index, mac in enumerate(addresses))
+
+
+def _disks(envelope: Envelope) -> tuple[DiskReference, ...]:
+    """Return the disks by controller and position. The first disk with data in the boot order comes before all."""
+    items = list(filter(is_disk, envelope.hardware()))
+    controllers = [field(item, "Parent") for item in items]
+    items.sort(key=lambda i: (field(i, "ResourceType") != DISK, controllers.index(field(i, "Parent")), _position(i)))
+    disks = {item: _disk(envelope, item) for item in items}
+    root = [item for item in (*_boot_order(envelope, items), *items) if disks[item].file][:1]
+    return tuple(disks[item] for item in dict.fromkeys([*root, *items]))
+
+
+def _boot_order(envelope: Envelope, items: list[ET.Element]) -> Iterator[ET.Element]:
+    """Yield the disks that VMware's boot order names, or that oVirt marks as bootable."""
+    for section in envelope.system.findall("BootOrderSection"):
+        yield from (item for item in items if field(item, "InstanceID") == section.get("instanceId"))
+    for disk in envelope.root.findall(".//Disk[@boot='true']"):
+        yield from (item for item in items if host_resource(item)[1] == disk.get("diskId"))
+
+
+def _disk(envelope: Envelope, item: ET.Element) -> DiskReference:
+    kind, identifier = host_resource(item)
+    if kind != "file":
+        disk = envelope.element("Disk", "diskId", identifier)
         if disk.get("parentRef"):
             advice = "Delete the guest's snapshots, and export it again."
             raise SourceError(f"the disk {identifier} names a backing file", advice=advice)
         if not (identifier := disk.get("fileRef", "")):
-            return DiskReference(capacity=_bytes(disk.get("capacity", ""), disk.get("capacityAllocationUnits", "byte")))
-    file = _element(root, "File", "id", identifier)
+            return DiskReference(capacity=_capacity(envelope, disk))
+    file = envelope.element("File", "id", identifier)
     if not (name := file.get("href", "")).isprintable() or not name:
         raise SourceError(f"the OVF descriptor has an invalid file name: {name!r}")
     chunk = number(file.get("chunkSize", "0"), "chunk size")
     return DiskReference(name, chunks=-(-number(file.get("size", ""), "file size") // chunk) if chunk else 0)
 
 
-def _element(root: ET.Element, tag: str, key: str, value: str) -> ET.Element:
-    for element in root.iter(tag):
-        if element.get(key) == value:
-            return element
-    raise SourceError(f"the OVF descriptor uses the {tag.lower()} {value!r}, but does not define it")
+def _capacity(envelope: Envelope, disk: ET.Element) -> int:
+    """Return the size of a blank disk in bytes. A capacity such as `${size}` refers to a property."""
+    capacity = disk.get("capacity", "")
+    if match := re.fullmatch(r"\$\{(.+)\}", capacity):
+        capacity = envelope.properties().get(match[1], "")
+        if not capacity.strip().isdecimal():
+            raise SourceError(
+                f"the size of the disk {disk.get('diskId')} is the property {match[1]}, whose value is not a number",
+                advice="Give that property an ovf:value in the descriptor, and delete the manifest (.mf).",
+            )
+    return _bytes(capacity, disk.get("capacityAllocationUnits", "byte"))
