@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 PASSWORD = "correct horse"  # noqa: S105  (a test value)
 SYSTEM = "/redfish/v1/Systems/1"
+ACTION_INFO = f"{SYSTEM}/ResetActionInfo"
 
 
 def write_certificate(file):
@@ -54,11 +55,13 @@ def write_topology(directory, ssh_port, **bmc):
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         bmc = self.server
-        reset = {"target": f"{SYSTEM}/Reset", "ResetType@Redfish.AllowableValues": list(bmc.effects)}
+        reset, types = {"target": f"{SYSTEM}/Reset"}, list(bmc.effects)
+        reset |= {"@Redfish.ActionInfo": bmc.info} if bmc.info else {"ResetType@Redfish.AllowableValues": types}
         pages = {
             "/redfish/v1/": {"Systems": {"@odata.id": "/redfish/v1/Systems"}},
             "/redfish/v1/Systems": {"Members": [{"@odata.id": path} for path in bmc.systems]},
             SYSTEM: {"PowerState": bmc.state, "Actions": {"#ComputerSystem.Reset": reset}},
+            ACTION_INFO: {"Parameters": [{"Name": "Other"}, {"Name": "ResetType", "AllowableValues": types}]},
         }
         self.answer(pages.get(self.path))
 
@@ -70,10 +73,19 @@ class Handler(BaseHTTPRequestHandler):
 
     def answer(self, page):
         self.server.requests += 1
+        if fault := self.server.fault(self.command):
+            return self.fail(*fault)
         allowed = base64.b64decode(self.headers["Authorization"].split()[1]).decode() == f"admin:{PASSWORD}"
         self.send_response(401 if not allowed else 404 if page is None else 200)
         self.end_headers()
-        self.wfile.write(json.dumps(page).encode())
+        return self.wfile.write(json.dumps(page).encode())
+
+    def fail(self, status, page):
+        """Send an error response, or close the connection without an answer if there is no status."""
+        if status:
+            self.send_response(status)
+            self.end_headers()
+            self.wfile.write(page.encode())
 
     def log_message(self, *_):
         pass
@@ -81,6 +93,10 @@ class Handler(BaseHTTPRequestHandler):
 
 class Bmc(HTTPServer):
     state = "On"
+    info = None
+
+    def fault(self, _method):
+        """Return the status and body that replace the next answer, or None."""
 
 
 @contextmanager

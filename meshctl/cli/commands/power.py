@@ -3,6 +3,7 @@
 
 import sys
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -40,7 +41,7 @@ def power(options: Options, topology: Path, node: str, action: str, *, force: bo
     `off` lets the operating system shut down, and `cycle` is `off` followed by `on`. Neither moves instances away or
     checks that the cluster survives, so use `reboot` or `shutdown` for hosts that still respond.
     """
-    from meshctl.services.redfish import Redfish, on_each
+    from meshctl.services.redfish import OFF, ON, Redfish, on_each
     from meshctl.topology import load
 
     stops = action in {"off", "cycle"}
@@ -51,21 +52,23 @@ def power(options: Options, topology: Path, node: str, action: str, *, force: bo
     loaded = load(topology)
     everyone = node == "all" and all(one.name != node for one in loaded.nodes)
     nodes = loaded.nodes if everyone else (node_named(loaded, node),)
+    read_state = partial(Redfish.state, seconds=min(wait, _REQUEST_TIMEOUT))
     if stops:
-        _raise_errors(on_each(loaded, nodes, Redfish.state, _REQUEST_TIMEOUT))
+        _raise_errors(on_each(loaded, nodes, read_state, _REQUEST_TIMEOUT))
         if not yes:
             _confirm(nodes, action, force=force)
 
     def switch(bmc: Redfish) -> str:
         if stops:
             bmc.switch_off(wait, force=force)
-        if action in {"on", "cycle"}:
-            bmc.switch_on(wait)
-        return bmc.state()
+        if action == "off":
+            return OFF
+        bmc.switch_on(wait)
+        return ON
 
     if action != "status" and not options.json:
         echo(f"Waiting up to {wait:g} s for the power state", err=True)
-    _report(options, on_each(loaded, nodes, switch, _REQUEST_TIMEOUT))
+    _report(options, on_each(loaded, nodes, read_state if action == "status" else switch, _REQUEST_TIMEOUT))
     if action in {"on", "cycle"} and not options.json:
         echo(f"To wait until the cluster works, run:\n  {options.line('verify', loaded, ' --wait 600')}")
     return 0

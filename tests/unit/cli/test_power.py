@@ -1,12 +1,13 @@
 """`meshctl power`, and the power states that `doctor` reports."""
 
+import json
 import re
 
 import asyncssh
 import pytest
 
 from meshctl.cli.main import run
-from tests.fakes.bmc import PASSWORD, SYSTEM, closed_port, serving, write_topology
+from tests.fakes.bmc import ACTION_INFO, PASSWORD, SYSTEM, closed_port, serving, write_topology
 from tests.unit.cli.schemas import check
 
 
@@ -55,6 +56,68 @@ def test_a_host_that_ignores_the_power_button_keeps_its_power(meshctl, bmc):
 def test_errors_change_nothing(meshctl, bmc, arguments, settings, message):
     assert message in meshctl(f"power {arguments}", 1, **settings)
     assert not bmc.resets
+
+
+def test_reset_types_are_read_from_the_action_info(meshctl, bmc):
+    bmc.info, bmc.effects = ACTION_INFO, {"PushPowerButton": "Off", "ForceOn": "On"}
+    meshctl("power node1 cycle --yes")
+    assert bmc.resets == ["PushPowerButton", "ForceOn"]
+    assert "does not support ForceOff, only PushPowerButton, ForceOn" in meshctl("power node1 off --force --yes", 1)
+
+
+def test_a_broken_link_to_the_action_info_does_not_prevent_a_reset(meshctl, bmc):
+    bmc.info = f"{SYSTEM}/Missing"
+    assert "node1  off" in meshctl("power node1 off --yes")
+
+
+def error_body(*details, message="See ExtendedInfo."):
+    return json.dumps({"error": {"message": message, "@Message.ExtendedInfo": details}})
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "shown"),
+    [
+        (403, error_body({"Message": "The licence DCMS is needed"}), "403: The licence DCMS is needed"),
+        (400, error_body({"MessageId": "iLO.2.InvalidOperation"}), "400: iLO.2.InvalidOperation"),
+        (409, error_body(message=f"locked\x1b\nfor {PASSWORD}"), "409: locked for …"),
+        (503, error_body({"Message": "not ready"}), "503: not ready"),
+        (403, "<html>", "HTTP status 403"),
+        (400, error_body(7, {"Message": []}, message={}), "HTTP status 400"),
+    ],
+)
+def test_an_error_has_the_message_of_the_bmc(meshctl, bmc, status, body, shown):
+    bmc.fault = lambda _method: (status, body)
+    output = " ".join(meshctl("power node1 on --wait 0.1", 1).split())
+    assert shown in output
+    assert "password" not in output
+
+
+@pytest.mark.parametrize("status", [503, None], ids=["busy", "connection lost"])
+@pytest.mark.parametrize(("method", "resets"), [("GET", 0), ("POST", 1), ("GET", 1), ("POST", 2), ("GET", 2)])
+def test_a_cycle_survives_a_failed_request_and_repeats_no_reset(meshctl, bmc, status, method, resets):
+    faults = [(status, "")]
+    bmc.fault = lambda seen: faults.pop() if faults and (seen, len(bmc.resets)) == (method, resets) else None
+    assert "node1  on" in meshctl("power node1 cycle --yes --wait 1")
+    assert (bmc.resets, faults) == (["GracefulShutdown", "On"], [])
+
+
+def test_a_reset_that_a_busy_bmc_rejected_is_repeated(meshctl, bmc):
+    bmc.state = bmc.effects["On"] = "Off"
+
+    def reject_first_reset(method):
+        if method == "POST" and len(bmc.resets) == 1:
+            bmc.effects["On"] = "On"
+            return 503, ""
+        return None
+
+    bmc.fault = reject_first_reset
+    assert "node1  on" in meshctl("power node1 on")
+    assert bmc.resets == ["On", "On"]
+
+
+def test_a_bmc_that_was_never_reached_is_not_waited_for(meshctl):
+    with closed_port() as port:
+        assert "Check `bmc.url`" in meshctl("power node1 on", 1, url=f"https://127.0.0.1:{port}")
 
 
 @pytest.mark.parametrize("fingerprint", [None, "ab" * 32])
