@@ -1,6 +1,7 @@
 """Read the SMART health status of disks on hosts where smartmontools is installed."""
 
 import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -16,6 +17,12 @@ exit 0"""
 
 _UNREADABLE = {197: "sectors can't be read", 198: "sectors could not be repaired"}
 """The ATA attributes for which any nonzero raw value predicts a failure (Backblaze's drive statistics)."""
+
+_UNREADABLE_NAME = re.compile(r"Pending_Sector|Unc|UNC|UErr|Read_Failure")
+"""The pattern for smartmontools' names of those attributes, if they count unreadable sectors.
+
+Some SSDs use the same numbers for harmless counters, such as Current_Pending_ECC_Cnt or Host_Reads_GiB.
+"""
 
 _CRITICAL = {
     0: "the disk is running out of spare blocks",
@@ -48,7 +55,7 @@ def _faults(report: Mapping[str, Any]) -> Iterator[str]:
     if report.get("smart_status", {}).get("passed") is False:
         yield "the disk fails its SMART health check"
     for attribute in report.get("ata_smart_attributes", {}).get("table", ()):
-        if attribute["id"] in _UNREADABLE and attribute["raw"]["value"]:
+        if attribute["id"] in _UNREADABLE and _UNREADABLE_NAME.search(attribute["name"]) and attribute["raw"]["value"]:
             yield f"{attribute['raw']['value']} {_UNREADABLE[attribute['id']]} ({attribute['name']})"
         elif attribute.get("when_failed") == "now":
             yield f"{attribute['name']} has crossed its failure threshold"

@@ -33,6 +33,10 @@ def nvme(warning: int) -> dict[str, Any]:
         ),
         (ata(attribute(10, "Spin_Retry_Count", 9, "now")), ("Spin_Retry_Count has crossed its failure threshold",)),
         (ata(attribute(10, "Spin_Retry_Count", 9, "past")), ()),
+        (ata(attribute(197, "Current_Pending_ECC_Cnt", 1)), ()),  # Crucial MX500
+        (ata(attribute(197, "Not_In_Use", 7), attribute(198, "Host_Reads_GiB", 900)), ()),
+        (ata(attribute(197, "Pending_Sector_Count", 2)), ("2 sectors can't be read (Pending_Sector_Count)",)),
+        (ata(attribute(198, "Offline_Uncorrectable", 2)), ("2 sectors could not be repaired (Offline_Uncorrectable)",)),
         (nvme(0), ()),
         (nvme(0b10), ()),  # too warm
         (nvme(0b1100), ("the disk has become unreliable", "the disk is read-only")),
