@@ -19,8 +19,13 @@ PREFIX = "rclone:"
 
 _NOT_FOUND = (3, 4)
 """The exit codes of rclone for a missing directory (3) and a missing file (4)."""
-# An S3 upload has at most 10,000 parts. rclone's default of 5 MiB allows 48 GiB, and 128 MiB allows 1.2 TiB.
-_DEFAULTS = {"RCLONE_S3_CHUNK_SIZE": "128M", "RCLONE_S3_UPLOAD_CONCURRENCY": "2"}
+_DEFAULTS = {
+    # An S3 upload has at most 10,000 parts. rclone's default of 5 MiB allows 48 GiB, and 128 MiB allows 1.2 TiB.
+    "RCLONE_S3_CHUNK_SIZE": "128M",
+    "RCLONE_S3_UPLOAD_CONCURRENCY": "2",
+    # If a remote cannot stream, rclone first writes the whole file here. On Debian 13, /tmp is in memory.
+    "TMPDIR": "/var/tmp",  # noqa: S108  (rclone creates the file safely)
+}
 
 
 class RemoteError(MeshctlError):
