@@ -14,7 +14,8 @@ HOST = (
     *("less", "libpam-systemd", "login", "logrotate", "nano", "netbase", "openssh-server", "pciutils", "procps"),
     *("sudo", "systemd-resolved", "systemd-sysv", "systemd-timesyncd", "tzdata", "udev"),
     *("busybox-static", "efibootmgr", "grub-efi-amd64-signed", "initramfs-tools", "zstd"),
-    *("amd64-microcode", "intel-microcode", "firmware-bnx2", "firmware-bnx2x", "firmware-realtek"),
+    *("amd64-microcode", "intel-microcode"),
+    *("firmware-bnx2", "firmware-bnx2x", "firmware-intel-misc", "firmware-qlogic", "firmware-realtek"),
 )
 """The packages that are installed in addition to Debian's minimal system."""
 

@@ -192,6 +192,15 @@ def test_apt_reads_the_repository_and_a_damaged_download_is_replaced(cdrom, tmp_
     assert file.read_bytes() == b"package"
 
 
+def test_the_image_has_the_firmware_for_qlogic_and_intel_e810_nics():
+    class Flat(Archive):
+        def with_dependencies(self, names):
+            return set(names)
+
+    names = repository.package_names(Flat(Path("apt")), load(EXAMPLES / "triangle.yaml"), offline=False)
+    assert {"firmware-qlogic", "firmware-intel-misc"} <= set(names)
+
+
 def test_an_unsigned_mirror_is_refused(cdrom, tmp_path):
     with pytest.raises(MeshctlError, match="is not signed"):
         Archive(tmp_path / "apt").update(source(f"copy:{cdrom}", "trixie", "main"), None)
