@@ -76,16 +76,21 @@ def _nic(topology: Topology, entry: Entry, name: str) -> Json:
     device: Json = {"type": "nic", "network": nic.network, "hwaddr": nic.mac}
     if not resources.is_lan(topology, entry, nic.network):
         device |= {"ipv4.address": nic.address, "ipv6.address": nic.address6}
-    if resources.has_fixed_lan_address(topology, entry):  # cloud-init finds each interface by its MAC address.
+    if resources.has_fixed_lan_address(topology, entry):  # cloud-init needs each name or MAC address.
         digest = hashlib.sha256(f"{topology.cluster}/{entry}/{name}".encode()).digest()
         device |= {"name": name, "hwaddr": nic.mac or f"02:{digest[:5].hex(':')}"}
     return device
 
 
 def _ethernet(topology: Topology, entry: Entry, name: str, mac: str) -> Json:
-    """Return cloud-init's configuration for one interface."""
+    """Return cloud-init's configuration for one interface.
+
+    A container's interface already has its name. It must not be matched by its MAC address, because netplan 0.106 and
+    later compares the permanent address, which a veth device lacks.
+    """
     nic = entry.section.networks[name]
-    ethernet = {"match": {"macaddress": mac}, "set-name": name, "dhcp4": True}
+    naming = {"match": {"macaddress": mac}, "set-name": name} if entry.section.is_vm else {}
+    ethernet = {**naming, "dhcp4": True}
     if not (nic.addresses and resources.is_lan(topology, entry, nic.network)):
         return ethernet
     routers = {one: resources.routers(topology, entry, nic.network)[one.version] for one in nic.addresses}

@@ -181,7 +181,7 @@ def test_the_zabbix_entry_has_its_address_and_the_template_of_the_manual():
     example = load(TOPOLOGIES / "small-pcs.yaml")
     settings = wanted_settings(example, configured_entry(example, "zabbix"))
     ethernet = json.loads(settings["cloud-init.network-config"])["ethernets"]["eth0"]
-    assert (ethernet["addresses"], ethernet["match"]) == (["172.31.11.20/24"], {"macaddress": settings["eth0:hwaddr"]})
+    assert ethernet["addresses"] == ["172.31.11.20/24"]
     template = yaml.safe_load(settings["cloud-init.user-data"])["write_files"][-1]["content"]
     assert template == (TOPOLOGIES.parent / "docs/how-to/zabbix/template.yaml").read_text()
 
@@ -196,3 +196,13 @@ async def test_a_restart_stops_nothing_if_a_copy_has_the_fixed_address():
     with pytest.raises(RefusedError, match="app cannot start, because app-test also has its fixed address") as raised:
         await restart_step(cluster.topology, configured_entry(cluster.topology, "app")).do(cluster)
     assert (host.ran, raised.value.advice.split("`")[1]) == ([], "incus config device set app-test eth0 ipv4.address=")
+
+
+@pytest.mark.parametrize("kind", ["container", VM])
+def test_only_a_virtual_machine_matches_its_interface_by_mac_address(kind):
+    text = (TOPOLOGIES / "small-pcs.yaml").read_text().replace("cpu: 2", f"type: {kind}")
+    example = loads(text, TOPOLOGIES / "small-pcs.yaml")
+    settings = wanted_settings(example, configured_entry(example, "zabbix"))
+    ethernet = json.loads(settings["cloud-init.network-config"])["ethernets"][settings["eth0:name"]]
+    expected = ({"macaddress": settings["eth0:hwaddr"]}, "eth0") if kind == VM else (None, None)
+    assert (ethernet.get("match"), ethernet.get("set-name")) == expected
