@@ -23,6 +23,7 @@ _TIMEOUT = 1800.0
 """The timeout in seconds for a change, which may include downloading and unpacking an image."""
 _SHUTDOWN = 300
 """The number of seconds that a guest gets to shut down. It is never killed."""
+_NEEDS_AGENT_DISK, _AGENT_SOURCE = "image.requirements.cdrom_agent", "agent:config"
 
 
 async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:
@@ -36,6 +37,22 @@ async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     argv, stdin = [*entry.command("create", "-q", section.image or ""), *options], json.dumps(body, ensure_ascii=False)
     advice = "Check the entry, and that the hosts can get its image. To continue without it, use --skip-instances."
     await _run(host, argv, f"there is no instance {entry}", advice, stdin.encode())
+    await _add_agent_disk(host, entry)
+
+
+async def _add_agent_disk(host: Host, entry: Entry) -> None:
+    """Give a stopped virtual machine the disk with the Incus agent, if its image cannot start without one."""
+    if not entry.section.is_vm:
+        return
+    # The query fails in a dry run, which has not created the instance.
+    required = await host.query([*entry.command("config", "get"), _NEEDS_AGENT_DISK], ok=(0, 1))
+    if required.stdout.strip().lower() not in {"true", "1", "yes", "on"}:
+        return
+    devices = await incusapi.read(host, entry.path(), lambda instance: list(instance["expanded_devices"].values()))
+    if not any(device.get("source") == _AGENT_SOURCE for device in devices):
+        argv = [*entry.command("config", "device", "add"), "agent", "disk", f"source={_AGENT_SOURCE}"]
+        advice = f'Add a disk with `source: "{_AGENT_SOURCE}"` to incus.instances.{entry.key}.devices.'
+        await _run(host, argv, f"the image of {entry} needs the agent on a disk", advice)
 
 
 def _creation_mark() -> Settings:
@@ -63,6 +80,8 @@ async def update(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     deleted = {one.key for one in later if not one.volume} - wanted
     if (own := [one for one in now if not one.volume]) or deleted - recorded:
         await _put(host, entry, survey, own, wanted | deleted)
+    if instance["status"] == "Stopped":
+        await _add_agent_disk(host, entry)
     return later
 
 

@@ -206,3 +206,18 @@ def test_only_a_virtual_machine_matches_its_interface_by_mac_address(kind):
     ethernet = json.loads(settings["cloud-init.network-config"])["ethernets"][settings["eth0:name"]]
     expected = ({"macaddress": settings["eth0:hwaddr"]}, "eth0") if kind == VM else (None, None)
     assert (ethernet.get("match"), ethernet.get("set-name")) == expected
+
+
+AGENT_DISK = "incus config device add web agent disk source=agent:config"
+
+
+@pytest.mark.parametrize("exists", [False, True])
+@pytest.mark.parametrize(
+    ("required", "devices", "added"),
+    [("true\n", {}, True), ("\n", {}, False), ("true\n", {"cd": {"type": "disk", "source": "agent:config"}}, False)],
+)
+async def test_the_agent_disk_is_added_before_the_start_if_the_image_requires_it(exists, required, devices, added):
+    machine = instance({}, devices, type=VM, status="Stopped")
+    host = Incus(*[machine] * exists).on("incus config get web image.requirements.cdrom_agent", required)
+    await host.on("* /1.0/instances/web?project*", json.dumps(machine)).apply(f"web: {{type: {VM}, image: rocky}}")
+    assert [line for line in host.ran if " create " not in line] == [*[AGENT_DISK] * added, "incus start -q web"]
