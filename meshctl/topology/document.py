@@ -210,7 +210,8 @@ class MeshSection(Section):
     )
     links: MeshNetwork | None = Field(
         None,
-        description="The IPv4 prefix for cables. Each cable gets one /30. Without this key, the cables are unnumbered.",
+        description="The IPv4 prefix for cables. Each cable gets one /30. Without this key, the cables are unnumbered, "
+        "unless every cable has its own `prefix` or `addresses`.",
     )
     loopbacks6: Network6 | None = Field(
         None,

@@ -302,7 +302,7 @@ class Topology(Settings):
     loopbacks: IPv4Network | IPv6Network
     """The prefix of the addresses that OVN, Ceph and Incus use. It equals `loopbacks6` in an IPv6-only mesh."""
     links: IPv4Network | None
-    """The IPv4 prefix for cables, or None if the cables are unnumbered."""
+    """The IPv4 prefix for cables, or None if the cables are unnumbered or all have their own addresses."""
     loopbacks6: IPv6Network | None
     uplink: Uplink | None
 

@@ -224,7 +224,7 @@ class _Resolver:
         self, section: CableSection, plugs: tuple[End, End], slot: tuple[int, int, int], where: YamlPath
     ) -> Mapping[End, IPv4Interface | None] | None:
         """Return the addresses of a cable's ends, ordered by node id. The ends of unnumbered cables map to None."""
-        if self.doc.mesh.links is None:
+        if not self._numbered:
             return self._unnumbered(section, plugs, where)
         if section.addresses and section.prefix:
             self.faults.append((where, "set `prefix` or `addresses`, not both"))
@@ -233,18 +233,26 @@ class _Resolver:
         if section.addresses:
             configured = dict(zip(plugs, section.addresses, strict=True))
             return {end: configured[end] for end in in_order}
-        prefix = section.prefix or link_prefix(self.doc.mesh.links, *slot)
+        links = self.doc.mesh.links
+        prefix = section.prefix or (link_prefix(links, *slot) if links else None)
         if prefix is None or prefix.prefixlen not in {30, 31}:
             self.faults.append((where, self._no_prefix(section, slot)))
             return None
         hosts = [IPv4Interface(f"{address}/{prefix.prefixlen}") for address in ends(prefix)]
         return dict(zip(in_order, hosts, strict=True))
 
+    @cached_property
+    def _numbered(self) -> bool:
+        """Whether the cables have IPv4 addresses, either from `mesh.links` or because each cable has its own."""
+        mesh = self.doc.mesh
+        return bool(mesh.links or (mesh.loopbacks and all(one.prefix or one.addresses for one in self.doc.cables)))
+
     def _unnumbered(self, section: CableSection, plugs: tuple[End, End], where: YamlPath) -> Mapping[End, None]:
         if section.addresses or section.prefix:
-            key = "prefix" if section.prefix else "addresses"
-            kind = "has no mesh.links" if self.doc.mesh.loopbacks else "is IPv6 only"
-            self.faults.append(((*where, key), f"this mesh {kind}, so its cables cannot have IPv4 addresses"))
+            text = "this mesh is IPv6 only, so its cables cannot have IPv4 addresses"
+            if self.doc.mesh.loopbacks:
+                text = "other cables have no addresses; set `prefix` for every cable, or set mesh.links"
+            self.faults.append(((*where, "prefix" if section.prefix else "addresses"), text))
         return dict.fromkeys(plugs)
 
     def _no_prefix(self, section: CableSection, slot: tuple[int, int, int]) -> str:

@@ -33,6 +33,14 @@ def test_a_public_description_loads_and_renders(path):
         assert any(str(node.loopback).encode() in file.content for file in files)
 
 
+def test_cables_that_all_have_a_prefix_need_no_mesh_links():
+    file = PUBLIC / "two-and-backup-server.yaml"
+    assert [str(port.address) for port in load(file).nodes[0].ports] == ["192.168.103.1/30", "192.168.103.5/30"]
+    with pytest.raises(TopologyError) as caught:
+        loads(file.read_text().replace(", prefix: 192.168.103.8/30", ""), file)
+    assert "set `prefix` for every cable, or set mesh.links" in caught.value.findings[0].message
+
+
 @pytest.mark.parametrize(("name", "bond"), [("netplan-mesh", "bond-sw"), ("one-bond", "bond0")])
 def test_netplan_refers_to_the_owners_bond_without_defining_it(name, bond):
     cluster = load(PUBLIC / f"{name}.yaml")
