@@ -1,5 +1,6 @@
 """Lint rules for `incus.instances`."""
 
+import difflib
 from collections.abc import Collection, Iterator
 
 import yaml
@@ -59,6 +60,24 @@ def _references(topology: Topology, entry: Entry) -> Iterator[tuple[YamlPath, st
         yield ("profiles",), "profile", profile, {"default", *(project or incus).profiles}
     yield from ((("disks", name), "pool", disk.pool, pools) for name, disk in section.disks.items())
     yield from ((("networks", name), "network", nic.network, networks) for name, nic in section.networks.items())
+
+
+@rule(Severity.WARNING)
+def instance_image(topology: Topology) -> Iterator[Hit]:
+    """Check that the image of an instance is not a misspelt alias of `incus.images`, or an alias of another project.
+
+    The bootstrap would fail at its very end. This is only a warning, because you may have created the alias in Incus.
+    """
+    images = topology.incus.images
+    aliases = {alias.lower(): alias for alias in images}
+    for where, entry in _entries(topology):
+        name, project = entry.section.image or "", topology.incus.projects.get(entry.project)
+        store = entry.project if project and project.images != "shared" else "default"
+        if name in images:
+            if store not in images[name].projects:
+                yield (*where, "image"), f"the project {store} lacks this image; add it to incus.images.{name}.projects"
+        elif ":" not in name and (close := difflib.get_close_matches(name.lower(), aliases, n=1)):
+            yield (*where, "image"), f"incus.images has no image {name}; did you mean {aliases[close[0]]}?"
 
 
 @rule(Severity.ERROR)

@@ -66,6 +66,20 @@ def tenant(project: str, certificate: str = "") -> str:
     return f"{TRIANGLE}incus:\n  projects: {{{project}}}\n  certificates: {{{certificate}}}\n"
 
 
+def in_lan(address: str, networks: str = "", sections: str = "") -> str:
+    """Return the example whose `uplink.range` starts at .200, with an instance that has this address in the LAN."""
+    head = (TOPOLOGIES / "small-pcs.yaml").read_text().partition("\nincus:")[0]
+    home = "home: {type: lan, nic: lan, gateway: 172.31.11.1/24}"
+    web = f"web: {{networks: {{eth0: {{network: home, address: 172.31.11.{address}}}}}}}"
+    return f"{head}\n{sections}\nincus: {{networks: {{{home}, {networks}}}, instances: {{{web}}}}}\n"
+
+
+def with_image(image: str, instance: str = "web", shop: str = "") -> str:
+    project = f"projects: {{shop: {{pools: {{remote: 1TiB}}, {shop}}}}}"
+    instances = f"instances: {{{instance}: {{image: '{image}'}}}}"
+    return f"{TRIANGLE}incus: {{{project}, images: {{debian: debian/13}}, {instances}}}"
+
+
 AGE = "age1jysr4nsa8x6u38yzfs97dul0kmrc98ud9keu8gtv0s0x4j82rp7q9l4dr6"
 CASES = {
     "pool-place": TRIANGLE + "incus: {storage: {fast: {driver: dir, source: /dev/sdc}}}\n",
@@ -206,6 +220,9 @@ CASES = {
     "instance-uses": TRIANGLE + "incus: {instances: {web: {networks: {eth0: overlya}}}}\n",
     "instance-devices": TRIANGLE + "incus: {instances: {web: {disks: {data: 1GiB}}}}\n",
     "instance-addresses": TRIANGLE + "incus: {instances: {a: {networks: {e: {network: overlay, address: 1.0.0.1}}}}}\n",
+    "instance-address-taken": in_lan("200"),
+    "instance-address-in-range": in_lan("239"),
+    "instance-image": with_image("debain"),
     "instance-config": TRIANGLE + "incus: {instances: {web: {cloud_init: 'packages: [nginx]'}}}\n",
     "voter-count": TRIANGLE + "voters: [node1]\n",
     "witness-only-votes": TRIANGLE.replace("disks: [/dev/sdb]", "disks: [/dev/sdb], witness: true", 1),
@@ -446,3 +463,37 @@ def test_the_line_of_a_public_ssh_key_is_a_recipient_with_its_comment():
     key = Ed25519PrivateKey.generate().public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
     topology = loads(f"{TRIANGLE}secrets: {{age_recipients: ['{key} me@laptop']}}\n", Path("t.yaml"))
     assert topology.secrets.age_recipients == [key]
+
+
+@pytest.mark.parametrize(
+    ("text", "rule"),
+    [
+        (in_lan("199"), None),
+        (in_lan("201"), "instance-address-in-range"),
+        (in_lan("201", "svc: {address: 10.20.1.1/24}"), "instance-address-taken"),
+        (in_lan("201", "svc: {address: 10.20.1.1/24, uplink: none}"), "instance-address-in-range"),
+        (in_lan("50", "svc: {address: 10.20.1.1/24, forwards: {172.31.11.50: 10.20.1.9}}"), "instance-address-taken"),
+        (in_lan("50", sections="floating: 172.31.11.50"), "instance-address-taken"),
+    ],
+    ids=["outside", "spare", "second router", "isolated network", "forward", "floating"],
+)
+def test_a_fixed_address_is_refused_only_if_it_is_in_use(text, rule, tmp_path):
+    assert [finding.rule for finding in findings(text, tmp_path)] == ([rule] if rule else [])
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        (["debain"], "did you mean debian?"),
+        (["DEBIAN"], "did you mean debian?"),
+        (["debian", "shop/web"], "add it to incus.images.debian.projects"),
+        (["debian", "shop/web", "images: shared"], None),
+        (["debian"], None),
+        (["images:debian"], None),
+        (["windows"], None),
+    ],
+)
+def test_a_doubtful_image_alias_is_a_warning(arguments, message, tmp_path):
+    (tmp_path / "t.yaml").write_text(with_image(*arguments))
+    found = warnings(tmp_path / "t.yaml")
+    assert [message in finding.message for finding in found] == ([True] if message else [])
