@@ -16,7 +16,7 @@ from meshctl.services.incus import virtualization
 from meshctl.services.network.management import REACHED
 from meshctl.topology import Node, Topology
 
-from . import checks, clocks, disks, lan, nics, overlaps, packet_rules, virtual
+from . import checks, clocks, disks, lan, nics, overlaps, packet_rules, releases, virtual
 from .parse import HostFacts, host_facts
 
 SCRIPT = REACHED + Path(__file__).with_name("facts.sh").read_bytes()
@@ -52,6 +52,7 @@ class Preflight(Role):
             *self._virtual(vm_facts, facts, cluster),
             *packet_rules.problems(self.topology, rules, facts),
             *checks.cross_host_problems(facts),
+            *releases.problems(facts),
             *clocks.check(offsets),
             *(await lan.problems(cluster, facts)),
         ]

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import UsageError
@@ -34,7 +34,7 @@ def from_file(topology: Topology, releases: Sequence[str]) -> Original:
     """Describe the cluster without contacting it. `releases` has the format of `lab up --release`."""
     chosen = choose_releases([node.name for node in topology.nodes], releases)
     note = f"the hosts were not contacted, so the twin was built from {topology.source}"
-    return Original(standalone(topology.source), topology, chosen, differences=[note])
+    return _on_one_release(Original(standalone(topology.source), topology, chosen, differences=[note]))
 
 
 async def from_hosts(cluster: Cluster) -> Original:
@@ -57,7 +57,22 @@ async def from_hosts(cluster: Cluster) -> Original:
     ]
     if earlier:
         notes.append("the cluster's last bootstrap was incomplete, so the hosts may differ from the stored topology")
-    return Original(text, topology, releases, versions, notes)
+    return _on_one_release(Original(text, topology, releases, versions, notes))
+
+
+def _on_one_release(original: Original) -> Original:
+    """Give all hosts of the twin the oldest release, because a first bootstrap refuses mixed releases."""
+    oldest = max(original.releases.values(), key=lambda key: CODENAMES.index(RELEASES[key].codename))
+    newer = [name for name, key in original.releases.items() if RELEASES[key].codename != RELEASES[oldest].codename]
+    notes = [
+        f"the twin of {name} runs {RELEASES[oldest].title}, because a new cluster needs one release" for name in newer
+    ]
+    return replace(
+        original,
+        releases={**original.releases, **dict.fromkeys(newer, oldest)},
+        versions={name: found for name, found in original.versions.items() if name not in newer},
+        differences=[*original.differences, *notes],
+    )
 
 
 async def software_versions(host: Host) -> dict[str, str]:

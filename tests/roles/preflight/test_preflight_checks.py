@@ -14,7 +14,7 @@ from meshctl.contract.role import Problem
 from meshctl.errors import HostsError
 from meshctl.host.fake import FakeHost
 from meshctl.host.views import ReadOnlyHost
-from meshctl.roles.preflight import checks, clocks, disks, lan, nics, overlaps, packet_rules
+from meshctl.roles.preflight import checks, clocks, disks, lan, nics, overlaps, packet_rules, releases
 from meshctl.roles.preflight.parse import HostFacts, Nic, Space, host_facts
 from meshctl.roles.preflight.parse import nics as parsed_nics
 from meshctl.roles.preflight.role import SCRIPT, Preflight
@@ -508,4 +508,33 @@ async def test_users_are_looked_for_only_on_disks_that_are_to_be_wiped(mesh: Top
     assert [host.queried.count(DISK) for host in (first, *fakes)] == [2, 1, 1]
     assert [p.what for p in problems if p.refused] == [
         "/dev/sdb (unknown model, no serial number, 8.6 GB) is in use by ceph-osd (process 77), so it will not be wiped"
+    ]
+
+
+@pytest.mark.parametrize(
+    ("versions", "members", "refused"),
+    [
+        ("12 12 13", 0, ["node1", "node2"]),
+        ("13 13 12", 0, ["node3"]),
+        ("12 12 12", 0, []),
+        ("13 13 11", 0, []),  # An unsupported release has its own message.
+        ("13 13 12", 2, ["node3"]),
+        ("12 12 13", 2, []),
+        ("13 12 12", 2, []),
+        ("13 13 12", 3, []),
+    ],
+)
+def test_releases_that_crash_a_new_monitor_are_refused(facts, versions, members, refused):
+    hosts = {
+        f"node{number}": replace(facts, os_version=version, fsid=FSID if number <= members else None)
+        for number, version in enumerate(versions.split(), 1)
+    }
+    assert [one.host for one in releases.problems(hosts) if one.refused] == refused
+
+
+async def test_the_gate_refuses_a_first_bootstrap_on_mixed_releases(mesh):
+    older = data("empty").replace('VERSION_ID="13"', 'VERSION_ID="12"')
+    problems, _, _ = await look(mesh, [data("empty"), data("empty"), older])
+    assert [(one.host, one.expected, one.seen) for one in problems if "releases" in one.what] == [
+        ("node3", "Debian 13", "Debian 12")
     ]
