@@ -105,7 +105,7 @@ class Role(ABC):
         return {}
 
     async def foresee(self, cluster: Cluster) -> None:  # noqa: B027  (optional ability)
-        """Raise any error that is certain to make this role fail later, before the run changes anything.
+        """Raise any error that is certain to make this role fail later, before the operator is asked to confirm.
 
         This check is read-only and must work on freshly installed hosts. It can skip the cases in which `prepare` or
         `apply` raises RefusedError, because an initial dry run already detects those (see

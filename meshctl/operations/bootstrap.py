@@ -41,8 +41,9 @@ class Bootstrap(Operation):
     async def look(self, cluster: Cluster, emit: Callable[[Event], None]) -> Report | None:
         """Preview the run, and return a final report if there is nothing to do or the run is refused.
 
-        A run is refused if it would destroy something that meshctl did not create. Otherwise the operator is asked to
-        confirm, unless `--yes` was given. The preview needs no lock and sends each query to a host only once.
+        A run is refused if it would destroy something that meshctl did not create. Each role then raises the errors
+        that it can foresee. Only after that is the operator asked to confirm, unless `--yes` was given. The preview
+        needs no lock and sends each query to a host only once.
         """
         self._edits = await EditHistory.read(cluster)
         cluster = self._with_choices(cluster)
@@ -55,10 +56,10 @@ class Bootstrap(Operation):
             plan, preview = await self._preview(seen)
             if report := refusal_report(plan, preview, cluster.topology.cluster, emit):
                 return report
-            if self.agree:
-                await self.agree(replace(preview, notes=(*preview.notes, *self._edits.notes)))
         chosen = {step.role for step in plan.order()}
         await asyncio.gather(*(role.foresee(cluster) for role in roles_of(cluster.topology) if role.name in chosen))
+        if self.agree:
+            await self.agree(replace(preview, notes=(*preview.notes, *self._edits.notes)))
         return None
 
     async def run(self, session: Session) -> Report:

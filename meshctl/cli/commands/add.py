@@ -9,7 +9,7 @@ import click
 from meshctl.cli.commands.replace import host_key_check, host_key_option
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, node_argument, node_named, topology_argument
-from meshctl.cli.prompt.consent import ask, yes_option
+from meshctl.cli.prompt.consent import ask, must_ask, yes_option
 from meshctl.cli.prompt.wiping import named_disks, wipe_option
 
 if TYPE_CHECKING:
@@ -39,9 +39,11 @@ def add(options: Options, topology: Path, node: str, *, yes: bool, host_key: str
     loaded = load(topology)
     chosen = node_named(loaded, node)
     disks = named_disks(loaded, wipe, Limits(nodes=frozenset({node})))
-    if not yes:
-        ask(options, loaded, f"Add {node} to")
+    asking = must_ask(options, yes=yes)
     asyncio.run(_accept_host_key(options, loaded, chosen, host_key))
+    if asking:
+        asyncio.run(_check(options, loaded, chosen, disks))
+        ask(options, loaded, f"Add {node} to")
     verdicts = (f"{node} is a host of {loaded.cluster}", f"{node} has not been added yet")
     return converge.run(converge.Job("add", loaded, options, AddHost(chosen), f" {node}", verdicts, wipe=disks))
 
@@ -55,3 +57,13 @@ async def _accept_host_key(options: Options, topology: "Topology", node: "Node",
     renewed, confirm = frozenset({node.name}), host_key_check(host_key)
     async with connect_all_hosts(topology, options, state, accept_new=False, renewed=renewed, confirm=confirm):
         pass
+
+
+async def _check(options: Options, topology: "Topology", node: "Node", wipe: frozenset[tuple[str, str]]) -> None:
+    """Raise the errors for which the run would reject the new host."""
+    from meshctl.cli.converge import inspect_cluster
+    from meshctl.engine.discovery import roles_of
+    from meshctl.operations.membership import check_new_host
+
+    async with inspect_cluster(options, topology, wipe=wipe) as cluster:
+        await check_new_host(roles_of(topology), node, cluster)

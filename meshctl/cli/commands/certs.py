@@ -13,7 +13,7 @@ import click
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Group, Options, select_nodes, topology_argument
-from meshctl.cli.prompt.consent import ask, yes_option
+from meshctl.cli.prompt.consent import ask, must_ask, yes_option
 from meshctl.cli.view.output import coloured, columns, emit_json
 from meshctl.cli.view.wrapping import echo
 
@@ -103,6 +103,8 @@ def renew(options: Options, topology: Path, nodes: tuple[str, ...], *, ca: bool,
     new certificate, with which it connects to OVN. With --ca, the hosts trust both the old and the new CA during the
     renewal, and only the new CA afterwards.
     """
+    import asyncio
+
     from meshctl.cli import converge
     from meshctl.errors import UsageError
     from meshctl.topology import load
@@ -112,9 +114,20 @@ def renew(options: Options, topology: Path, nodes: tuple[str, ...], *, ca: bool,
     if ca and nodes:
         raise UsageError("--ca applies to the whole cluster", advice="Omit --node or --ca.")
     what = "Renew the CA and all certificates" if ca else f"Renew the certificates of {', '.join(names)}"
-    if not yes:
+    if must_ask(options, yes=yes):
+        asyncio.run(_check_key(options, loaded, ca=ca))
         ask(options, loaded, f"{what} in")
     return converge.run(job(options, loaded, nodes, ca=ca))
+
+
+async def _check_key(options: Options, topology: "Topology", *, ca: bool) -> None:
+    """Raise SecretsError if the renewal would fail because the CA's key is missing or cannot be decrypted."""
+    from meshctl.cli.converge import inspect_cluster
+    from meshctl.operations.certificates import issuer
+
+    certificates = issuer(topology)
+    async with inspect_cluster(options, topology) as cluster:
+        await (certificates.trust if ca else certificates.renewal)(topology).foresee(cluster)
 
 
 def job(options: Options, topology: "Topology", nodes: Sequence[str], *, ca: bool) -> "Job":

@@ -81,13 +81,16 @@ async def _consent(options: Options, topology: "Topology", node: "Node", consent
     from meshctl.cli.converge import read_only_cluster
     from meshctl.cli.reach import connect_all_hosts
     from meshctl.engine.discovery import roles_of
-    from meshctl.operations.membership import stale_members
+    from meshctl.operations.membership import check_new_host, stale_members
 
     state = options.state(topology)
     state.ensure()
     renewed, confirm = frozenset({node.name}), host_key_check(consent.host_key)
     async with connect_all_hosts(topology, options, state, accept_new=False, renewed=renewed, confirm=confirm) as hosts:
-        stale = await stale_members(roles_of(topology), node, read_only_cluster(topology, hosts, state, consent.wipe))
+        cluster = read_only_cluster(topology, hosts, state, consent.wipe)
+        if consent.yes is None and sys.stdin.isatty():  # The run repeats this check once it holds the lock.
+            await check_new_host(roles_of(topology), node, cluster)
+        stale = await stale_members(roles_of(topology), node, cluster)
         echo_lines(show(topology, node, stale), err=True)
         await confirm_by_name(node.name, consent.yes, "continue", "host")
         return stale

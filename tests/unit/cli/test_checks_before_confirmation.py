@@ -1,0 +1,64 @@
+"""A command reports the errors that it can foresee before it asks for confirmation."""
+
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+import pytest
+
+from meshctl.cli import reach
+from meshctl.cli.main import run
+from meshctl.engine.plan import bootstrap_plan
+from meshctl.errors import SecretsError
+from meshctl.host.fake import FakeHost
+from meshctl.operations.bootstrap import Bootstrap
+from meshctl.roles.pki.role import Pki
+from meshctl.secrets import Seal
+from meshctl.state import StateFolder
+from tests.clusters import cluster_of
+from tests.roles import golden
+
+TRIANGLE = golden.topology("triangle")
+RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+
+
+def new_hosts():
+    return {
+        node.name: FakeHost(node.name).on("*").on("*/ceph-ask *", status=127).on("incus *", status=127)
+        for node in TRIANGLE.nodes
+    }
+
+
+class RootPki(Pki):
+    needs = frozenset()
+
+
+class PkiBootstrap(Bootstrap):
+    def _plan(self, cluster):
+        return bootstrap_plan(cluster.topology, [RootPki(cluster.topology)])
+
+
+async def test_bootstrap_reports_a_missing_identity_before_it_asks(tmp_path):
+    questions = []
+
+    async def agree(preview):
+        questions.append(preview)
+
+    cluster = replace(cluster_of(TRIANGLE, new_hosts()), state=StateFolder(tmp_path / "state", Seal((RECIPIENT,))))
+    with pytest.raises(SecretsError, match="no identity file was given"):
+        await PkiBootstrap(agree=agree).look(cluster, lambda _event: None)
+    assert questions == []
+
+
+@pytest.mark.parametrize("line", ["add {} node3", "replace {} node3", "certs renew {}", "certs renew {} --ca"])
+def test_other_commands_report_a_missing_identity_before_they_ask(line, tmp_path, monkeypatch, capsys):
+    @asynccontextmanager
+    async def connect(*_arguments, **_options):
+        yield new_hosts()
+
+    monkeypatch.setattr(reach, "connect_all_hosts", connect)
+    monkeypatch.setattr(reach, "connect_for_job", connect)
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)
+    file = tmp_path / "my.yaml"
+    file.write_text(f"{TRIANGLE.source.read_text()}secrets: {{age_recipients: [{RECIPIENT}]}}\n")
+    assert run([f"--state-dir={tmp_path}/state", *(word.format(file) for word in line.split())]) == 1
+    assert "no identity file was given" in " ".join(capsys.readouterr().err.split())
