@@ -63,6 +63,8 @@ class Lost:
     """Recreate all missing objects without overwriting existing ones."""
     differences: Sequence[str] = ()
     """The differences that remain between the restored cluster and the original, each with its reason."""
+    without_data: Sequence[str] = ()
+    """The missing objects whose data is not in the archives. They are skipped or created empty."""
 
 
 Data = Callable[[Cluster, str, str], AsyncIterator[Piece | str]]

@@ -66,6 +66,8 @@ class BackupCluster(Operation):
             self.contents = _manifest(cluster, archive, report)
             if self.volumes:
                 self.contents = replace(self.contents, stamp=self.volumes.stamp, base=self.volumes.base)
+            if self.contents.missing:  # The mark comes first, so that the archive never exists without it.
+                series.mark_incomplete(self.path)
             self.size = await archive.finish(self.contents)
         if self.volumes:
             series.record_size(self.path.parent, self.volumes)

@@ -18,7 +18,7 @@ from meshctl.contract.backup import Saved
 from meshctl.errors import UsageError
 from meshctl.operations import disk_files
 from meshctl.operations.archive import compressed_members
-from meshctl.operations.envelope import Envelope
+from meshctl.operations.envelope import DamagedError, Envelope
 from meshctl.roles.ceph_gateway.objects import HEADER
 from meshctl.roles.incus.saved import catalog, layers
 from meshctl.roles.incus.saved.catalog import Item
@@ -35,6 +35,8 @@ class Extraction:
     chain: Sequence[Saved]
     envelope: Envelope
     scratch: Path
+    incomplete: DamagedError | None = None
+    """The error that explains missing data, if the newest archive is incomplete."""
 
     def names(self) -> dict[str, str | Item]:
         """Return the items that can be extracted from the newest archive, by name.
@@ -53,10 +55,16 @@ class Extraction:
     def extract(self, name: str, path: str, out: IO[bytes]) -> None:
         """Write a file to `out`, or the whole disk if `path` is empty.
 
-        Raises UsageError if the backup does not contain the file or disk.
+        Raises UsageError if the backup does not contain the file or disk, and DamagedError if the reason may be that
+        the backup is incomplete.
         """
         names = self.names()
         if (source := names.get(name.removeprefix("default/"))) is None:
+            if self.incomplete:
+                message = (
+                    f"{self.incomplete.message}; it has no data for {name}, only for: {', '.join(names) or 'nothing'}"
+                )
+                raise DamagedError(message, advice=self.incomplete.advice)
             known = ", ".join(names) or "none, because the backup was written without --volumes"
             raise UsageError(f"the archive has no data for {name}", advice=f"Names in the archive: {known}.")
         inside = posixpath.normpath(f"/{path.lstrip('/')}")

@@ -1,17 +1,18 @@
 """The `restore-backup` command, which recreates archived objects that the cluster lacks. Nothing is overwritten."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
 from meshctl.contract.backup import Backup, Lost, Saved
 from meshctl.contract.cluster import Cluster
+from meshctl.contract.role import Problem
 from meshctl.engine.abilities import layers
 from meshctl.engine.discovery import roles_of
-from meshctl.engine.events import Report
-from meshctl.engine.steps import for_cluster, in_turn, layer_step
+from meshctl.engine.events import Patience, Report, Step
+from meshctl.engine.steps import for_cluster, gate, in_turn, layer_step
 from meshctl.operations.archive import Contents, compressed_members, inspect
 from meshctl.operations.envelope import DamagedError, Envelope
 from meshctl.operations.operation import Operation, Session, Steps
@@ -25,6 +26,8 @@ class RestoreBackup(Operation):
 
     chain: Sequence[Saved]
     only: Sequence[str] = ()
+    incomplete: DamagedError | None = None
+    """The result of `incomplete_error`, if the newest archive is incomplete."""
     lacking: list[str] = field(default_factory=list)
     differences: list[str] = field(default_factory=list)
     """The differences between this cluster and the cluster that was backed up."""
@@ -33,12 +36,27 @@ class RestoreBackup(Operation):
         """Check again what is missing, now that the hosts are locked, and restore the missing objects."""
         notes: list[str] = []
         lost, first = await self.survey(session.cluster, notes.append), session.cluster.topology.nodes[0]
-        steps = in_turn(*(layer_step(name, "restore", first, for_cluster(one.restore)) for name, one in lost.items()))
-        report = await Steps(steps).run(session)
+        steps = [layer_step(name, "restore", first, for_cluster(one.restore)) for name, one in lost.items()]
+        report = await Steps(in_turn(*steps, self._completeness_steps(lost))).run(session)
+        restored = {result.step.id for result in report.results if result.state.good} >= {step.id for step in steps}
         self.differences = [
-            line for one in lost.values() if one.what and report.ok and not self.only for line in one.differences
+            line for one in lost.values() if one.what and restored and not self.only for line in one.differences
         ]
         return replace(report, notes=(*notes, *report.notes))
+
+    def _completeness_steps(self, lost: Mapping[str, Lost]) -> list[Step]:
+        """Return a failing last step if the archive is incomplete, unless it has all the data that `only` selects."""
+        without_data = [what for one in lost.values() for what in one.without_data]
+        if not self.incomplete or (self.only and not without_data):
+            return []
+        seen = f"no data for: {', '.join(without_data)}" if without_data else "missing data, as listed above"
+        advice = self.incomplete.advice + (" First delete whatever was created empty." if without_data else "")
+        problem = Problem("", self.incomplete.message, "a complete archive", seen, advice=advice, final=True)
+
+        async def report_problem(_cluster: Cluster) -> list[Problem]:
+            return [problem]
+
+        return [gate("archive", report_problem, Patience(lambda: 1.0))]
 
     async def survey(self, cluster: Cluster, note: Callable[[str], None]) -> dict[str, Lost]:
         """Return the archived objects that the cluster lacks, by role. Nothing is changed."""
@@ -56,6 +74,19 @@ def open_archive(path: Location, envelope: Envelope) -> tuple[Contents, Saved]:
     """Read and verify an archive, and return its manifest and files. Raises the same errors as `inspect`."""
     files: dict[str, bytes] = {}
     return inspect(path, envelope, files), Saved(files, partial(_parts, path, envelope))
+
+
+def incomplete_error(path: Location, contents: Contents) -> DamagedError:
+    """Return the error for an archive whose manifest lists missing data. Its advice names an earlier archive."""
+    archives = series.entries(path.parent, contents.cluster)
+    own = next((one.stamp for one in archives.values() if one.name == path.name), contents.stamp)
+    earlier = {stamp: one for stamp, one in archives.items() if stamp < own}
+    usable = (one for one in series.complete_entries(path.parent, earlier) if one.volumes or not contents.stamp)
+    other = f"the earlier archive {path.with_name(entry.name)}" if (entry := next(usable, None)) else "another archive"
+    return DamagedError(
+        f"{path} is incomplete, because its backup could not read all data",
+        advice=f"For the missing data, use {other}.",
+    )
 
 
 def bases(path: Location, contents: Contents, envelope: Envelope) -> list[Saved]:

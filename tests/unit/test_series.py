@@ -81,6 +81,26 @@ def test_what_another_builds_on_stays(tmp_path, keep, deleted):
     assert series.surplus(tmp_path, "c", keep) == [tmp_path / one.name for one in made[:deleted]]
 
 
+@pytest.mark.parametrize("fault", ["incomplete", "truncated", "without its base"])
+def test_only_complete_archives_count_for_keep(tmp_path, fault):
+    stamps = [f"2027010{day}T020000Z" for day in range(1, 6)]
+    archives = [series.Entry("c", stamp, volumes=True) for stamp in stamps]
+    if fault == "without its base":
+        archives[2] = replace(archives[2], base="20261231T020000Z")
+    for entry in archives:
+        (tmp_path / entry.name).write_text("age-encryption.org/v1\ndata")
+        series.record_size(tmp_path, entry)
+    if fault == "incomplete":
+        series.mark_incomplete(tmp_path / archives[2].name)
+    elif fault == "truncated":
+        (tmp_path / archives[2].name).write_text("age-encryption.org/v1\n")
+    assert series.prune(tmp_path, "c", 5) == []
+    series.prune(tmp_path, "c", 3)
+    assert list(series.entries(tmp_path, "c")) == stamps[1:]
+    series.prune(tmp_path, "c", 1)
+    assert {file.name for file in tmp_path.iterdir()} == {archives[4].name, archives[4].size_record}
+
+
 async def test_a_chain_is_read_oldest_first_and_no_other_archive_stands_in(archives, envelope):
     contents, last = open_archive(archives[2], envelope)
     chain = [*bases(archives[2], contents, envelope), last]

@@ -21,7 +21,7 @@ from meshctl.cli.view.wrapping import echo, echo_lines
 if TYPE_CHECKING:
     from meshctl.operations.archive import Contents
     from meshctl.operations.backup import BackupCluster
-    from meshctl.operations.envelope import Envelope
+    from meshctl.operations.envelope import DamagedError, Envelope
     from meshctl.services.backups.offsite import Location
     from meshctl.services.backups.series import Entry
     from meshctl.topology import Topology
@@ -56,7 +56,7 @@ recipient_option = click.option(
     "--keep",
     type=click.IntRange(1),
     metavar="N",
-    help="After a complete backup, keep only this cluster's newest N archives in --out and the archives they need.",
+    help="After a complete backup, keep this cluster's newest N complete archives in --out and those they need.",
 )
 @recipient_option
 @passphrase_option
@@ -195,7 +195,7 @@ def _write(options: Options, topology: "Topology", operation: "BackupCluster", k
 def _verify(options: Options, topology: "Topology", path: "Location", envelope: "Envelope") -> int:
     from meshctl.errors import UsageError
     from meshctl.operations.archive import inspect
-    from meshctl.operations.restore import bases
+    from meshctl.operations.restore import bases, incomplete_error
 
     contents = inspect(path, envelope)
     if contents.cluster != topology.cluster:
@@ -205,7 +205,23 @@ def _verify(options: Options, topology: "Topology", path: "Location", envelope: 
         emit_json("backup-verify", as_json(path, contents))
     else:
         echo_lines(lines(path, contents))
-    return 0
+    if not contents.missing:
+        return 0
+    echo(incomplete_error(path, contents).advice, err=True)
+    return UNHEALTHY
+
+
+def warn_if_incomplete(path: "Location", contents: "Contents") -> "DamagedError | None":
+    """Print what an incomplete archive lacks, and return its error. Return None for a complete archive."""
+    from meshctl.operations.restore import incomplete_error
+
+    if not contents.missing:
+        return None
+    for line in contents.missing:
+        echo(f"missing in the archive: {one_line(line)}", err=True)
+    error = incomplete_error(path, contents)
+    echo(f"warning: {error.message}. {error.advice}", err=True)
+    return error
 
 
 def envelope_of(
@@ -274,7 +290,8 @@ def new_archive_path(out: Path | None, cluster: str) -> Path:
 
 def lines(path: "Location", contents: "Contents") -> Iterator[str]:
     """Yield the text listing of a verified archive."""
-    yield f"{path} is intact: {contents.cluster}, {contents.at}, by {contents.by}"
+    verdict = "INCOMPLETE" if contents.missing else "intact"
+    yield f"{path} is {verdict}: {contents.cluster}, {contents.at}, by {contents.by}"
     rows = [
         [member.name, str(member.size), member.sha256[:12]]
         for member in contents.members
@@ -291,7 +308,7 @@ def lines(path: "Location", contents: "Contents") -> Iterator[str]:
 def as_json(path: "Location", contents: "Contents") -> dict[str, Any]:
     """Return the JSON output of `backup --verify`, without the `schema` key."""
     return {
-        "ok": True,
+        "ok": not contents.missing,
         "file": str(path),
         "cluster": contents.cluster,
         "at": contents.at,

@@ -8,7 +8,7 @@ from typing import IO
 
 import click
 
-from meshctl.cli.commands.backup import archive_location, envelope_of
+from meshctl.cli.commands.backup import archive_location, envelope_of, warn_if_incomplete
 from meshctl.cli.files import check_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, topology_argument
@@ -46,7 +46,8 @@ def extract(options: Options, topology: Path, *, archive: Path, name: str, path:
     envelope, file = envelope_of(options, loaded, (), None, again=False), archive_location(archive, loaded)
     contents, saved = open_archive(file, envelope)
     files, chain = zip(*base_files(file, contents, envelope), (file, saved), strict=True)
-    _write(out, lambda stream: Extraction(files, chain, envelope, out.parent).extract(name, path, stream))
+    extraction = Extraction(files, chain, envelope, out.parent, warn_if_incomplete(file, contents))
+    _write(out, lambda stream: extraction.extract(name, path, stream))
     if options.json:
         emit_json("extract", {"ok": True, "file": str(out), "size": out.stat().st_size, "at": contents.at})
     else:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.commands.backup import LEFT_OUT, archive_location, envelope_of
+from meshctl.cli.commands.backup import LEFT_OUT, archive_location, envelope_of, warn_if_incomplete
 from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, topology_argument
@@ -60,8 +60,7 @@ def restore_backup(
     asking = loaded and must_ask(options, yes=yes)
     envelope = envelope_of(options, loaded, (), passphrase_file, again=False)
     contents, saved = open_archive(file := archive_location(archive, loaded), envelope)
-    for line in contents.missing:
-        echo(f"missing in the archive: {one_line(line)}", err=True)
+    incomplete = warn_if_incomplete(file, contents)
     for line in contents.left_out:
         echo(f"{LEFT_OUT}{one_line(line)}", err=True)
     more = [f"--only={name}" for name in only] + ([f"--passphrase-file={passphrase_file}"] if passphrase_file else [])
@@ -70,7 +69,7 @@ def restore_backup(
         return _unpack(options, topology, saved, words)
     if contents.cluster != loaded.cluster:
         raise UsageError(f"{archive} is a backup of {contents.cluster}, not of {loaded.cluster}")
-    operation = RestoreBackup([*bases(file, contents, envelope), saved], only)
+    operation = RestoreBackup([*bases(file, contents, envelope), saved], only, incomplete)
     if asking and asyncio.run(_show(options, loaded, operation)):
         ask(options, loaded, f"Restore these items from the backup of {contents.at} in")
     code = converge.run(converge.Job("restore-backup", loaded, options, operation, words, VERDICTS))

@@ -7,11 +7,15 @@ NAME-STAMP.tar.age               a backup without volumes
 NAME-STAMP.full.tar.age          a full backup of all volumes
 NAME-STAMP.after-STAMP.tar.age   the changes to the volumes since the archive with the second timestamp
 .NAME-STAMP.size                 the original size of an archive with volumes
+ARCHIVE.incomplete               a mark that the archive of this name lacks data
 """
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import cache, partial
+from itertools import islice
 
 from meshctl.errors import MeshctlError
 from meshctl.services.backups.offsite import Location, reading, size_of
@@ -20,6 +24,7 @@ LONGEST = 7
 """The maximum length of a chain of incremental archives. A damaged archive makes all later ones unusable."""
 
 _AGE = b"age-encryption.org/v1\n"
+_INCOMPLETE = ".incomplete"
 _STAMP = r"\d{8}T\d{6}Z"
 _NAME = re.compile(rf"([^.]+)-({_STAMP})(\.full|\.after-({_STAMP}))?\.tar\.age")
 
@@ -43,6 +48,11 @@ class Entry:
     def size_record(self) -> str:
         """The name of the file that records the size of the archive."""
         return f".{self.cluster}-{self.stamp}.size"
+
+    @property
+    def incomplete_mark(self) -> str:
+        """The name of the file that exists if the archive is incomplete."""
+        return f"{self.name}{_INCOMPLETE}"
 
 
 def now() -> str:
@@ -79,6 +89,29 @@ def record_size(folder: Location, entry: Entry) -> None:
         raise MeshctlError(f"{folder / entry.size_record} cannot be written: {error.strerror}") from error
 
 
+def mark_incomplete(archive: Location) -> None:
+    """Mark an archive of a series as incomplete. Raises MeshctlError when that fails."""
+    if _NAME.fullmatch(archive.name):
+        mark = archive.with_name(f"{archive.name}{_INCOMPLETE}")
+        try:
+            mark.write_text("This archive is incomplete. `meshctl backup --verify` lists what it lacks.\n")
+        except OSError as error:
+            raise MeshctlError(f"{mark} cannot be written: {error.strerror}") from error
+
+
+def complete_entries(folder: Location, archives: dict[str, Entry]) -> Iterator[Entry]:
+    """Yield the archives that are not marked as incomplete and whose whole chain looks intact, newest first.
+
+    A base archive may be incomplete, because the next backup saves in full whatever its base lacks.
+    """
+    marks = {file.name for file in folder.glob(f"*{_INCOMPLETE}")}
+    looks_intact = cache(partial(_looks_intact, folder))
+    for stamp, entry in reversed(archives.items()):
+        chain = _chain(archives, stamp)
+        if entry.incomplete_mark not in marks and not chain[-1].base and all(map(looks_intact, chain)):
+            yield entry
+
+
 def _looks_intact(directory: Location, entry: Entry) -> bool:
     """Return whether an archive has a valid header and its recorded size, without decrypting the archive.
 
@@ -96,12 +129,18 @@ def _looks_intact(directory: Location, entry: Entry) -> bool:
 def surplus(folder: Location, cluster: str, keep: int) -> list[Location]:
     """Return the files of the archives that may be deleted.
 
-    `keep` is the number of recent archives to retain. The archives that they are based on are retained too.
+    `keep` is the number of complete archives to retain. All archives that are newer than the oldest of them are
+    retained too, and so are the archives that any retained archive is based on.
     """
     archives = entries(folder, cluster)
-    needed = {entry for stamp in list(archives)[-keep:] for entry in _chain(archives, stamp)}
+    complete = list(islice(complete_entries(folder, archives), keep))
+    oldest = complete[-1].stamp if len(complete) == keep else ""
+    needed = {entry for stamp in archives if stamp >= oldest for entry in _chain(archives, stamp)}
     files = (
-        folder / name for entry in archives.values() if entry not in needed for name in (entry.name, entry.size_record)
+        folder / name
+        for entry in archives.values()
+        if entry not in needed
+        for name in (entry.incomplete_mark, entry.name, entry.size_record)
     )
     return [file for file in files if file.exists()]
 

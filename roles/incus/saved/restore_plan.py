@@ -70,7 +70,14 @@ async def plan_restore(cluster: Cluster, chain: Sequence[Saved], only: Sequence[
             cluster.note(f"{item} is not restored: the archive lacks its data")
     await _refuse_unknown(cluster.leader, [disk for item, own in disks.items() if item not in existing for disk in own])
     descriptions = [f"settings of the {one}" if one in merged else str(one) for one in (*disks, *imports)]
-    return Lost(descriptions, partial(restore, chain, Work(disks, imports, frozenset(existing))), DIFFERENCES)
+    work = Work(disks, imports, frozenset(existing))
+    without_data = [str(one) for one in lacking if one not in with_data and _needs_own_data(one, drivers)]
+    return Lost(descriptions, partial(restore, chain, work), DIFFERENCES, without_data)
+
+
+def _needs_own_data(item: Item, drivers: Mapping[str, str]) -> bool:
+    """Return whether an object has data of its own in a complete archive. A volume on CephFS has none."""
+    return item.kind != "image alias" and drivers.get(item.pool) != "cephfs"
 
 
 def _refuse_recreated(cluster: Cluster, wanted: Sequence[Item], existing: Mapping[Item, Item]) -> None:

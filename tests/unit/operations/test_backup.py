@@ -233,6 +233,13 @@ async def test_what_a_half_dead_cluster_cannot_give_is_listed(
     assert not backup.as_json()["complete"]
 
 
+@pytest.mark.parametrize(("reached", "marks"), [(3, 0), (2, 1)])
+async def test_only_an_incomplete_archive_is_marked(tmp_path, envelope, reached, marks):
+    backup = BackupCluster(tmp_path / "triangle-20270101T020000Z.tar.age", envelope)
+    await run(backup, tmp_path, *(answering(node.name) for node in TRIANGLE.nodes[:reached]))
+    assert len(list(tmp_path.glob(f"{backup.path.name}.incomplete"))) == marks
+
+
 async def test_secrets_are_in_no_event(tmp_path: Path, envelope: Envelope, roles: list[Role]) -> None:
     secret = base64.b64encode(NEEDLE).decode()
     hosts = [answering(node.name).on("bash *", secret) for node in TRIANGLE.nodes]

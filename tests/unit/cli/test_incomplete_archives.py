@@ -1,0 +1,117 @@
+"""No command takes an archive whose backup was cut off for a complete one."""
+
+import gzip
+import io
+import json
+import tarfile
+
+import pyrage
+import pytest
+
+from meshctl.cli.converge import exit_code
+from meshctl.cli.main import run
+from meshctl.contract.backup import Lost, piece
+from meshctl.host.fake import FakeHost
+from meshctl.operations.archive import Archive, Contents
+from meshctl.operations.envelope import DamagedError, Envelope
+from meshctl.operations.restore import RestoreBackup, open_archive
+from meshctl.roles.incus.saved import catalog
+from meshctl.roles.incus.saved.restore_plan import plan_restore
+from meshctl.secrets import Seal
+from meshctl.services.backups import series
+from tests.clusters import cluster_of
+from tests.roles import golden
+from tests.unit.cli.schemas import check
+from tests.unit.operations.sessions import session
+
+TRIANGLE = golden.topology("triangle")
+BODY = {"type": "container", "config": {}, "expanded_devices": {}, "profiles": [], "devices": {}}
+WEB, DB = (catalog.Item("instance", "default", "instances", name, BODY) for name in ("web", "db"))
+
+
+def export():
+    stream = io.BytesIO()
+    with tarfile.open(fileobj=stream, mode="w") as tar:
+        tar.addfile(tarfile.TarInfo("backup/container/rootfs/f"))
+    return gzip.compress(stream.getvalue())
+
+
+@pytest.fixture
+def envelope(tmp_path):
+    identity, file = pyrage.x25519.Identity.generate(), tmp_path / "key"
+    file.touch(0o600)
+    file.write_text(str(identity))
+    return Envelope(Seal((str(identity.to_public()),), file))
+
+
+@pytest.fixture
+async def archives(tmp_path, envelope):
+    """Write a complete archive, then two that lack web. The last has no mark, like those of earlier releases."""
+    paths = []
+    for day, items in enumerate(([WEB, DB], [DB], [DB]), 1):
+        entry = series.Entry("triangle", f"2027010{day}T020000Z", volumes=True)
+        paths.append(tmp_path / entry.name)
+        async with Archive(paths[-1], envelope) as archive:
+            await archive.add(piece(catalog.FILE, catalog.encode([WEB, DB])))
+            for item in items:
+                await archive.add(piece(f"{item.export}/000000.part.gz", export()))
+                await archive.add(piece(f"{item.export}/stream.json", b'{"base": ""}'))
+            missing = () if WEB in items else ("node1: the connection was lost",)
+            await archive.finish(Contents("triangle", "", "", tuple(archive.members), missing, entry.stamp))
+    series.mark_incomplete(paths[1])
+    return paths
+
+
+@pytest.fixture
+def meshctl(tmp_path, capsys):
+    def invoke(command, *arguments):
+        code = run([command, str(TRIANGLE.source), *map(str, arguments), f"--age-identity={tmp_path}/key"])
+        return code, *capsys.readouterr()
+
+    return invoke
+
+
+def test_verify_fails_and_names_the_last_complete_archive(meshctl, archives):
+    code, out, err = meshctl("backup", "--verify", archives[2])
+    assert (code, "is INCOMPLETE" in out, archives[0].name in err) == (4, True, True)
+    code, out, _ = meshctl("backup", "--verify", archives[2], "-ojson")
+    assert (code, check(out, "meshctl/backup-verify/1")["ok"]) == (4, False)
+    assert meshctl("backup", "--verify", archives[0])[0] == 0
+
+
+def test_extract_gives_the_real_reason_and_its_advice_works(meshctl, archives, tmp_path):
+    code, _, err = meshctl("extract", archives[2], "web", "/f", "--out", tmp_path / "f")
+    assert (code, "without --volumes" in err, archives[0].name in err) == (4, False, True)
+    assert meshctl("extract", archives[0], "web", "/f", "--out", tmp_path / "f")[0] == 0
+
+
+def test_extract_copies_what_the_archive_has_and_warns(meshctl, archives, tmp_path):
+    code, _, err = meshctl("extract", archives[2], "db", "/f", "--out", tmp_path / "f")
+    assert (code, "is incomplete" in err, (tmp_path / "f").exists()) == (0, True, True)
+
+
+@pytest.mark.parametrize(("only", "without_data"), [([], ["instance web"]), (["web"], ["instance web"]), (["db"], [])])
+async def test_the_plan_of_a_restore_lists_the_objects_without_data(archives, envelope, only, without_data):
+    cluster = cluster_of(TRIANGLE, [FakeHost("node1").on("*", json.dumps([]))])
+    lost = await plan_restore(cluster, [open_archive(archives[2], envelope)[1]], only)
+    assert lost.without_data == without_data
+
+
+@pytest.mark.parametrize(
+    ("incomplete", "only", "without_data", "code"),
+    [(True, [], [], 4), (True, ["web"], ["instance web"], 4), (True, ["db"], [], 0), (False, [], ["instance web"], 0)],
+)
+async def test_a_restore_saves_what_it_can_and_fails_if_data_is_missing(incomplete, only, without_data, code):
+    restored = []
+
+    async def restore(_cluster):
+        restored.append("db")
+
+    class Planned(RestoreBackup):
+        async def survey(self, _cluster, _note):
+            return {"incus": Lost(["instance db"], restore, ["a difference"], without_data)}
+
+    operation = Planned([], only, DamagedError("it is incomplete") if incomplete else None)
+    report = await operation.run(session(cluster_of(TRIANGLE, [FakeHost("node1")])))
+    assert (exit_code(report), restored) == (code, ["db"])
+    assert operation.differences == ([] if only else ["a difference"])
