@@ -1,13 +1,14 @@
 """Compare an instance with its entry, and decide which differences need a restart."""
 
 import json
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from meshctl.contract.cluster import Cluster
 from meshctl.services.incus.secret_keys import private
-from meshctl.topology.instances import ROOT, USER_DATA, Entry, entries
+from meshctl.topology.instances import NETWORK_CONFIG, ROOT, USER_DATA, Entry, entries
 
 from .definition import PROFILES, Settings, Volume, flatten, volumes, wanted_settings
 from .survey import KEYS, Survey, current_settings
@@ -16,6 +17,7 @@ Json = Any
 _ALWAYS_LIVE = ("user.", "boot.", "snapshots.", "cluster.", "security.protection.delete")
 _LIVE_IN_CONTAINERS = ("limits.cpu", "limits.memory", "limits.processes", "limits.disk", f"{ROOT}:size")
 _DEFAULT_PROFILES = json.dumps(["default"])
+_MATCHING = re.compile(r'"match": \{"macaddress": "[^"]+"\}, "set-name": "[^"]+", ')
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,9 +52,17 @@ def differences(cluster: Cluster, entry: Entry, survey: Survey) -> list[Differen
     found = [
         Difference(key, current.get(key, ""), value, running and not _applies_live(key, entry, current))
         for key, value in wanted.items()
-        if current.get(key, "") != value
+        if current.get(key, "") != value and not _is_earlier_form(key, current, value)
     ]
     return [*found, *_volume_sizes(cluster, entry, survey, needs_restart=running and entry.section.is_vm)]
+
+
+def _is_earlier_form(key: str, current: Settings, wanted: str) -> bool:
+    """Return whether the network configuration differs only in that it matches a container's interfaces by MAC address.
+
+    meshctl 0.2.0 wrote it so. After a change, cloud-init would run the user data again and replace the SSH host keys.
+    """
+    return key == NETWORK_CONFIG and _MATCHING.sub("", current.get(key, "")) == wanted != ""
 
 
 def _volume_sizes(cluster: Cluster, entry: Entry, survey: Survey, *, needs_restart: bool) -> Iterator[Difference]:

@@ -14,8 +14,10 @@ from meshctl.host.fake import FakeHost
 from meshctl.operations.gates import Gates
 from meshctl.operations.instance import configured_entry, delete_step, restart_step
 from meshctl.roles.incus_instances.definition import wanted_settings
+from meshctl.roles.incus_instances.differences import differences
 from meshctl.roles.incus_instances.importing import importable_instances
 from meshctl.roles.incus_instances.role import IncusInstancesRole
+from meshctl.roles.incus_instances.survey import Survey
 from meshctl.services.instances.inventory import STATEMENTS
 from meshctl.topology import load, loads
 from tests.clusters import cluster_of
@@ -221,3 +223,16 @@ async def test_the_agent_disk_is_added_before_the_start_if_the_image_requires_it
     host = Incus(*[machine] * exists).on("incus config get web image.requirements.cdrom_agent", required)
     await host.on("* /1.0/instances/web?project*", json.dumps(machine)).apply(f"web: {{type: {VM}, image: rocky}}")
     assert [line for line in host.ran if " create " not in line] == [*[AGENT_DISK] * added, "incus start -q web"]
+
+
+def test_a_container_keeps_the_network_configuration_of_an_earlier_release():
+    def example(kind):
+        text = (TOPOLOGIES / "small-pcs.yaml").read_text().replace("cpu: 2", f"type: {kind}")
+        return loads(text, TOPOLOGIES / "small-pcs.yaml")
+
+    key, entry = "cloud-init.network-config", configured_entry(example("container"), "zabbix")
+    earlier = wanted_settings(example(VM), configured_entry(example(VM), "zabbix"))[key]
+    for stored, differs in ((earlier, False), (earlier.replace("/24", "/25"), True)):
+        survey = Survey({"zabbix": instance({key: stored}, name="zabbix")}, {}, {})
+        found = differences(cluster_of(example("container"), [], earlier=()), entry, survey)
+        assert (key in {one.key for one in found}) == differs
