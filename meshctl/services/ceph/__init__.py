@@ -50,6 +50,7 @@ HANDOVER_KEY = "meshctl/handover"
 """The config-key under which the `handover` role stores the data that another operator needs to manage the cluster."""
 
 _NO_QUORUM = "Too few monitors respond. Check each monitor on its own host: ceph daemon mon.HOST mon_status"
+_NO_MANAGER = "The active Ceph manager does not respond, perhaps because its host is down. Check it with: ceph -s"
 
 Command = Mapping[str, Any]
 
@@ -221,8 +222,9 @@ def parse(host: str, argv: Sequence[str], output: str) -> list[Answer]:
 def _check(host: Host, commands: Sequence[Command], answers: Sequence[Answer], ok: Collection[int] | None) -> None:
     for command, answer in zip(commands, answers, strict=False):
         if ok is not None and answer.status not in ok:
-            message = answer.error or answer.output or "no reason given"
-            advice = _NO_QUORUM if answer.status == -errno.ETIMEDOUT else ""
+            late = answer.status == -errno.ETIMEDOUT
+            message = answer.error or answer.output or ("Ceph did not answer in time" if late else "no reason given")
+            advice = (_NO_MANAGER if command.get("to") == "mgr" else _NO_QUORUM) if late else ""
             raise CommandError(host.name, shown(command), -answer.status, message, advice=advice)
     if len(answers) != len(commands) and ok is not None:
         raise ParseError(host.name, [ASK], f"{len(commands)} answers", str(answers))
