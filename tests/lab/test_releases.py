@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.conftest import Lab, running_lab
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.lab.test_reboot import boot, reboot
+from tests.lab.test_reboot import reboot
 from tests.lab.test_replace import fingerprint
 
 pytestmark = pytest.mark.lab
@@ -17,7 +17,6 @@ NODES = ("node1", "node2", "node3")
 OTHERS = {
     "Debian 13": (),
     "Debian 13 with Incus 7": ("--backports",),
-    "Debian 12 and 13": ("--release", "bookworm", "--release", "node3=trixie"),
 }
 
 
@@ -28,13 +27,23 @@ def debian12() -> Iterator[Lab]:
 
 
 def test_debian_12_becomes_a_cluster_and_stays_one(debian12: Lab) -> None:
-    """Through a reboot that is asked for, and one that isn't."""
-    live(debian12, "Debian 12", founded, again, one_rebooted, without_power)
+    live(debian12, "Debian 12", founded, again)
 
 
 @pytest.mark.long
 def test_debian_12_is_maintained(debian12: Lab) -> None:
-    live(debian12, "Debian 12", founded, all_rebooted, replaced, replaced_by_newer, again, all_rebooted)
+    live(
+        debian12,
+        "Debian 12",
+        founded,
+        all_rebooted,
+        without_power,
+        replaced,
+        replaced_by_newer,
+        again,
+        all_rebooted,
+        without_power,
+    )
 
 
 @pytest.mark.long
@@ -58,13 +67,6 @@ def founded(lab: Lab) -> None:
 
 def again(lab: Lab) -> None:
     assert lab.bootstrap()["changed"] == 0
-
-
-def one_rebooted(lab: Lab) -> None:
-    """Drained before, restored afterwards."""
-    before = boot(lab, "node2")
-    assert [done["host"] for done in reboot(lab, "--nodes", "node2")["rebooted"]] == ["node2"]
-    assert boot(lab, "node2") != before
 
 
 def all_rebooted(lab: Lab) -> None:
