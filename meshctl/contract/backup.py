@@ -110,6 +110,8 @@ class Backup(Ability):
 
     The arguments are a chain of archives, oldest first, and any names that the operator selected.
     """
+    set_aside: Callable[[Cluster, Sequence[Saved], Sequence[str]], Awaitable[Lost]] | None = None
+    """Plan to rename the selected objects that exist, so that `lost` finds them missing. It has the same arguments."""
 
 
 def piece(name: str, content: bytes) -> Piece:

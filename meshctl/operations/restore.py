@@ -28,12 +28,16 @@ class RestoreBackup(Operation):
     only: Sequence[str] = ()
     incomplete: DamagedError | None = None
     """The result of `incomplete_error`, if the newest archive is incomplete."""
+    roll_back: bool = False
+    """Whether the selected instances are first set aside under other names."""
     lacking: list[str] = field(default_factory=list)
     differences: list[str] = field(default_factory=list)
     """The differences between this cluster and the cluster that was backed up."""
 
     async def run(self, session: Session) -> Report:
         """Check again what is missing, now that the hosts are locked, and restore the missing objects."""
+        if self.roll_back:
+            return await self._roll_back(session)
         notes: list[str] = []
         lost, first = await self.survey(session.cluster, notes.append), session.cluster.topology.nodes[0]
         steps = [layer_step(name, "restore", first, for_cluster(one.restore)) for name, one in lost.items()]
@@ -43,6 +47,22 @@ class RestoreBackup(Operation):
             line for one in lost.values() if one.what and restored and not self.only for line in one.differences
         ]
         return replace(report, notes=(*notes, *report.notes))
+
+    async def _roll_back(self, session: Session) -> Report:
+        """Set the selected instances aside, and then restore what is missing."""
+
+        async def restore(cluster: Cluster) -> None:
+            for one in (await self.survey(cluster, cluster.note)).values():
+                await one.restore(cluster)
+
+        first, aside = session.cluster.topology.nodes[0], await self.survey_rollback(session.cluster)
+        steps = [layer_step(name, "set aside", first, for_cluster(one.restore)) for name, one in aside.items()]
+        return await Steps(in_turn(*steps, layer_step("incus", "restore", first, for_cluster(restore)))).run(session)
+
+    async def survey_rollback(self, cluster: Cluster) -> dict[str, Lost]:
+        """Return the objects that a rollback sets aside, by role. Nothing is changed."""
+        able = {one.name: one.offers.set_aside for one in layers(roles_of(cluster.topology), Backup)}
+        return {name: await ask(cluster, self.chain, self.only) for name, ask in able.items() if ask}
 
     def _completeness_steps(self, lost: Mapping[str, Lost]) -> list[Step]:
         """Return a failing last step if the archive is incomplete, unless it has all the data that `only` selects."""

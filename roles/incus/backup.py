@@ -17,6 +17,7 @@ from .saved import catalog
 from .saved.exports import IMAGES, LOCAL, exports, images
 from .saved.left_out import left_out
 from .saved.restore_plan import plan_restore
+from .saved.rollback import plan_rollback
 from .saved.volumes import volumes
 
 _SQL = ("incus", "admin", "sql")
@@ -47,4 +48,5 @@ BACKUP = Backup(
     data={LOCAL: exports, IMAGES: images},
     left_out=left_out,
     lost=plan_restore,
+    set_aside=plan_rollback,
 )

@@ -9,6 +9,7 @@ from typing import Any
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import select
+from meshctl.services.instances import marks
 from meshctl.topology.instances import Entry
 
 from .definition import PROFILES, Settings, Volume, flatten
@@ -17,7 +18,7 @@ Json = Any
 LISTING = "/1.0/instances?recursion=1&all-projects=true"
 PROFILE_LISTING = "/1.0/profiles?recursion=1&all-projects=true"
 
-ENTRY = "user.meshctl.entry"
+ENTRY = marks.ENTRY
 """The key with the name of the instance's entry. It differs from the name of a copy or of a renamed instance."""
 KEYS = "user.meshctl.keys"
 """The key that lists the settings which came from the topology, so that deleted settings can be unset."""

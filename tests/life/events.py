@@ -11,6 +11,8 @@ _ON_ONE_HOST = (
     maintenance.backup,
     maintenance.scheduled_backup,
     maintenance.restore_instance,
+    maintenance.roll_back,
+    maintenance.copy_instance,
     maintenance.shutdown,
     failures.blackout,
     failures.replace_disk,

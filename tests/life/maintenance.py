@@ -8,6 +8,7 @@ from tests.lab.repacked import SOURCES
 from tests.life import topologies
 from tests.life.checker import wait_until_none
 from tests.life.cluster import Backup
+from tests.life.owner import REFUSED
 
 _SERVICES_WITH_OLD_PROGRAMS = """for pid in $(systemctl show --value -p MainPID '*.service'); do
     readlink /proc/$pid/exe | grep '(deleted)'
@@ -123,11 +124,40 @@ def restore_instance(cluster, random, name=""):
         cluster.workload.incus(f"storage volume delete --project {guest.project} remote {guest.name}_{disk}")
     cluster.workload.history.roll_back(guest.mac, saved.acknowledged)
     cluster.owner.operate("restore-backup", saved.file, f"--only={guest.project}/{guest.name}")
+    _start_restored(cluster, guest)
+
+
+def _start_restored(cluster, guest):
     if guest.name in cluster.memory.topology["incus"]["instances"]:
         cluster.apply_topology()  # This starts the instance, and repeats the edits that followed the backup.
     else:
         cluster.workload.incus(f"start --project {guest.project} {guest.name}")
     cluster.may_restart = {guest.name}
+
+
+def roll_back(cluster, random):
+    """Roll a running instance back to the newest backup, and delete its earlier state as the summary says."""
+    if not cluster.memory.backup:
+        backup(cluster, random)
+    guest, saved = cluster.guests[random.choice(sorted(cluster.guests))], cluster.memory.backup
+    report = cluster.owner.operate("restore-backup", saved.file, f"--only={guest.project}/{guest.name}", "--roll-back")
+    cluster.workload.history.roll_back(guest.mac, saved.acknowledged)
+    _start_restored(cluster, guest)
+    (kept,) = (note for note in report["notes"] if "before the rollback" in note)
+    cluster.owner.follow(kept, cluster.hosts[0])
+
+
+def copy_instance(cluster, random):
+    """The owner copies the instance with the fixed address. meshctl must not stop the original until that is fixed."""
+    cluster.say("  incus copy web web-test")
+    cluster.workload.incus("copy web web-test </dev/null")
+    for command in (("instance restart", "web"), ("reboot", f"--nodes={cluster.locations()['web']}")):
+        run = cluster.owner.attempt(*command)
+        assert (run.code, "web-test" in str(run.problems)) == (REFUSED, True), run
+    assert cluster.owner.follow_doctor("duplicate-address")
+    cluster.may_restart = {"web"}
+    cluster.owner.operate("instance restart", "web")
+    cluster.workload.incus("delete web-test")
 
 
 def shutdown(cluster, random):

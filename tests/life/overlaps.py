@@ -14,6 +14,7 @@ KILL_POINTS = {
     "renew_certificates": (r"^pki.*@node1", r"^ovn\.verify .* node1"),
     "backup": (r"^incus\.volumes",),
     "restore_instance": (r"^incus\.restore",),
+    "roll_back": (r"^incus\.set-aside", r"^incus\.restore"),
     "replace_disk": (r"retire from", r"^ceph_osd@"),
     "replace_host": (r"ceph_mon\.remove-from", r"ovn\.remove-from", r"incus\.remove-from", r"^ceph_osd@", r"^incus@"),
     "shutdown": (r"\.shutdown",),
@@ -64,7 +65,7 @@ def loss_during_migration(cluster, random):
     cluster.say(f"  incus move vm from {source} to {target}")
     with ThreadPoolExecutor() as pool:
         asked = cluster.others(host)[0]
-        move = pool.submit(cluster.lab.there, asked, f"timeout 240 incus move -q vm --target {target}")
+        move = pool.submit(cluster.lab.there, asked, f"timeout 90 incus move -q vm --target {target}")
         cluster.lab.ssh(target, "timeout 120 sh -c 'until pgrep -f \"qemu-system.*-incomin[g]\"; do sleep 0.2; done'")
         time.sleep(random.uniform(0, 2))
         cluster.hardware("power-off", host)

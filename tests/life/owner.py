@@ -13,7 +13,7 @@ from meshctl.lab.names import paths
 from tests.lab.conftest import ROOT
 from tests.lab.guests import wait_for
 
-LOCKED = 5
+LOCKED, REFUSED = 5, 6
 _LONGEST_RUN = 1800
 _WITHOUT_CONFIRMATION = {"status", "doctor", "verify", "plan", "why", "backup", "lab"}
 

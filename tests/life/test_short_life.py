@@ -14,7 +14,7 @@ pytestmark = pytest.mark.lab
 EVENTS = [
     ("backup", maintenance.backup),
     ("power_loss", partial(failures.power_loss, host="node2")),
-    ("restore_instance", partial(maintenance.restore_instance, name="web")),
+    ("restore_instance", partial(maintenance.restore_instance, name="files")),
     ("evacuate", partial(maintenance.evacuate, host="node1")),
     ("replace_host", partial(failures.replace_host, host="node1")),
     ("upgrade", partial(maintenance.upgrade, sources=("incus",))),

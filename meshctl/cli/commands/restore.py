@@ -38,11 +38,23 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
     metavar="[PROJECT/]NAME",
     help="Restore only this instance, volume, cephfs:NAME or s3:BUCKET; may be repeated.",
 )
+@click.option(
+    "--roll-back",
+    is_flag=True,
+    help="Replace the instances in --only and their volumes. Their present state is kept, stopped, as NAME-old.",
+)
 @click.option("--passphrase-file", type=_FILE, help="Decrypt the archive with the passphrase in this file.")
 @yes_option
 @click.pass_obj
 def restore_backup(
-    options: Options, topology: Path, archive: Path, *, only: tuple[str, ...], passphrase_file: Path | None, yes: bool
+    options: Options,
+    topology: Path,
+    archive: Path,
+    *,
+    only: tuple[str, ...],
+    roll_back: bool,
+    passphrase_file: Path | None,
+    yes: bool,
 ) -> int:
     """Restore instances, volumes, networks, projects, CephFS and S3 into a working cluster. Nothing is overwritten.
 
@@ -56,6 +68,8 @@ def restore_backup(
     from meshctl.operations.restore import RestoreBackup, bases, open_archive
     from meshctl.topology import load
 
+    if roll_back and not only:
+        raise UsageError("--roll-back needs --only", advice="Name each instance that must be rolled back with --only.")
     loaded = load(topology) if topology.exists() else None
     asking = loaded and must_ask(options, yes=yes)
     envelope = envelope_of(options, loaded, (), passphrase_file, again=False)
@@ -64,12 +78,13 @@ def restore_backup(
     for line in contents.left_out:
         echo(f"{LEFT_OUT}{one_line(line)}", err=True)
     more = [f"--only={name}" for name in only] + ([f"--passphrase-file={passphrase_file}"] if passphrase_file else [])
+    more += ["--roll-back"] * roll_back
     words = f" {shlex.join([str(archive), *more])}"
     if loaded is None:
         return _unpack(options, topology, saved, words)
     if contents.cluster != loaded.cluster:
         raise UsageError(f"{archive} is a backup of {contents.cluster}, not of {loaded.cluster}")
-    operation = RestoreBackup([*bases(file, contents, envelope), saved], only, incomplete)
+    operation = RestoreBackup([*bases(file, contents, envelope), saved], only, incomplete, roll_back)
     if asking and asyncio.run(_show(options, loaded, operation)):
         ask(options, loaded, f"Restore these items from the backup of {contents.at} in")
     code = converge.run(converge.Job("restore-backup", loaded, options, operation, words, VERDICTS))
@@ -83,10 +98,13 @@ async def _show(options: Options, topology: "Topology", operation: "RestoreBacku
     from meshctl.cli.converge import inspect_cluster
 
     async with inspect_cluster(options, topology) as cluster:
-        await operation.survey(cluster, lambda text: echo(f"note: {one_line(text)}", err=True))
-    for what in operation.lacking:
+        aside = await operation.survey_rollback(cluster) if operation.roll_back else {}
+        if not (listed := [what for one in aside.values() for what in one.what]):
+            await operation.survey(cluster, lambda text: echo(f"note: {one_line(text)}", err=True))
+            listed = operation.lacking
+    for what in listed:
         echo(f"  {one_line(what)}", err=True)
-    return bool(operation.lacking)
+    return bool(listed)
 
 
 def _unpack(options: Options, file: Path, saved: "Saved", words: str) -> int:
@@ -120,7 +138,13 @@ def _lacking_files(topology: "Topology") -> list[str]:
     from meshctl.topology.named_files import named_files
 
     return [
-        f"not in the archive: {file.path}. Provide this file, or delete {file.key} from {topology.source}."
+        f"not in the archive: {file.path}. Provide this file, or delete {_removable(file.key)} from {topology.source}."
         for file in named_files(topology)
         if not file.path.exists()
     ]
+
+
+def _removable(key: str) -> str:
+    """Return the part of the topology to delete. An image entry is invalid without its file."""
+    is_image = key.startswith("incus.images.")
+    return f"{key.removesuffix('.file')} (the restore brings back an archived image)" if is_image else key

@@ -12,6 +12,8 @@ instance on an offline member, and it rewrites a file on the instance's volume f
 
 MANAGED = "user.meshctl"
 """The key that marks every Incus object that meshctl has created."""
+ENTRY = "user.meshctl.entry"
+"""The key that names the entry of an instance in the topology."""
 CREATION = "user.meshctl.creation"
 """The key with a random ID that tells a new instance or volume from an earlier one of the same topology entry."""
 POWER = "volatile.last_state.power"

@@ -23,6 +23,11 @@ def with_dependencies(selected: Iterable[Item], archived: Sequence[Item], missin
     return [item for item in archived if item in wanted]
 
 
+def attached_volumes(instance: Item, archived: Sequence[Item]) -> list[Item]:
+    """Return the archived custom volumes that an archived instance uses."""
+    return [one for one in dict.fromkeys(_dependencies(instance, archived)) if one.kind == "volume"]
+
+
 def _dependencies(item: Item, archived: Sequence[Item]) -> Iterator[Item]:
     """Yield the objects that an object names. A project without a feature uses the objects of the project `default`."""
     members = {"", item.body.get("location", "")}

@@ -1,7 +1,7 @@
 """Find the objects in an archive that the cluster lacks, and plan their restore without changing anything."""
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -15,7 +15,7 @@ from meshctl.services.instances.marks import CREATION
 
 from . import catalog, layers, merging
 from .catalog import Item
-from .dependencies import with_dependencies
+from .dependencies import attached_volumes, with_dependencies
 from .layers import Image
 from .restoring import ADDRESSES, UNFINISHED, Disk, Work, restore
 from .volumes import OSD_POOL
@@ -41,14 +41,15 @@ async def plan_restore(cluster: Cluster, chain: Sequence[Saved], only: Sequence[
 
     Raises UsageError if the archive lacks a requested name, and RefusedError if Ceph has images unknown to Incus.
     """
-    archived, images = _archived_items(chain[-1]), [layers.images(one) for one in chain]
-    selected = _selected_items(archived, only)
-    existing, pools, drivers = await _read_cluster(cluster)
-    missing = {one for one in archived if one not in existing or _unfinished(existing[one])}
+    archived, images = archived_items(chain[-1]), [layers.images(one) for one in chain]
+    selected = selected_items(archived, only)
+    existing, pools, drivers = await read_cluster(cluster)
+    missing = {one for one in archived if one not in existing or is_unfinished(existing[one])}
     wanted = with_dependencies(selected, archived, missing)
     _refuse_recreated(cluster, wanted, existing)
     lacking = [one for one in wanted if one in missing]
     merged = _merged_items(cluster, [one for one in wanted if one not in lacking], existing, named=bool(only))
+    _note_kept_volumes(cluster, lacking, archived, missing)
     exported, newest = streams.directories(chain[-1]), {(one.pool, one.name): one for one in images[-1].values()}
     imports = [_without_duplicate_identity(one, existing) for one in lacking if one.export in exported]
     with_data = {one for one in lacking if one in imports or _has_data(one, newest, [*existing, *imports])}
@@ -75,6 +76,16 @@ async def plan_restore(cluster: Cluster, chain: Sequence[Saved], only: Sequence[
     return Lost(descriptions, partial(restore, chain, work), DIFFERENCES, without_data)
 
 
+def _note_kept_volumes(
+    cluster: Cluster, lacking: Sequence[Item], archived: Sequence[Item], missing: Collection[Item]
+) -> None:
+    for instance in (one for one in lacking if one.kind == "instance"):
+        for volume in (one for one in attached_volumes(instance, archived) if one not in missing):
+            cluster.note(
+                f"the {volume} of {instance.full_name} exists, so it is not restored and keeps its present data"
+            )
+
+
 def _needs_own_data(item: Item, drivers: Mapping[str, str]) -> bool:
     """Return whether an object has data of its own in a complete archive. A volume on CephFS has none."""
     return item.kind != "image alias" and drivers.get(item.pool) != "cephfs"
@@ -94,8 +105,19 @@ def _refuse_recreated(cluster: Cluster, wanted: Sequence[Item], existing: Mappin
             cluster.leader.name,
             f"a bootstrap has created these again, without the archived data: {', '.join(map(str, new))}",
             advice=f"If they hold nothing that you need, run `{' && '.join(deletions)}` on a host, and restore again. "
-            "Otherwise rename them, or select other objects with --only.",
+            "Otherwise add --roll-back, which keeps them under other names, or select other objects with --only.",
         )
+
+
+def can_restore(chain: Sequence[Saved], item: Item, pools: Pools) -> bool:
+    """Return whether the archives have the data of an instance or volume. Raises UsageError if a base lacks a part."""
+    images = [layers.images(one) for one in chain]
+    newest = {(one.pool, one.name): one for one in images[-1].values()}
+    if item.export in streams.directories(chain[-1]):
+        return True
+    return _has_data(item, newest, ()) and all(
+        _disk(item, newest[item.pool, name], images, pools) for name in item.images
+    )
 
 
 def _has_data(item: Item, newest: Mapping[tuple[str, str], Image], present: Sequence[Item]) -> bool:
@@ -120,7 +142,10 @@ def _merged_items(
         if keys or (named and one not in merged)
     ]
     if kept:
-        cluster.note(f"already present and not overwritten: {', '.join(kept)}")
+        hint = ". To roll an instance back, add --roll-back" * (
+            named and any(one.kind == "instance" for one in existing)
+        )
+        cluster.note(f"already present and not overwritten: {', '.join(kept)}{hint}")
     return merged
 
 
@@ -134,7 +159,8 @@ def _is_attached(volume: Item, restored: Iterable[Item]) -> bool:
     return used and volume.kind == "volume" and volume.body["content_type"] != "iso"
 
 
-async def _read_cluster(cluster: Cluster) -> tuple[dict[Item, Item], Pools, dict[str, str]]:
+async def read_cluster(cluster: Cluster) -> tuple[dict[Item, Item], Pools, dict[str, str]]:
+    """Return the cluster's objects, the settings of its pools on Ceph, and the drivers of all its pools."""
     try:
         items, pools = await asyncio.gather(catalog.list_objects(cluster.leader), catalog.rbd_pools(cluster.leader))
     except CommandError as error:
@@ -144,7 +170,8 @@ async def _read_cluster(cluster: Cluster) -> tuple[dict[Item, Item], Pools, dict
     return {one: one for one in items}, pools, await catalog.drivers(cluster.leader)
 
 
-def _archived_items(saved: Saved) -> list[Item]:
+def archived_items(saved: Saved) -> list[Item]:
+    """Return the objects in an archive. Raises UsageError if it has no list of them."""
     if catalog.FILE not in saved.files:
         advice = (
             "The archive was written by meshctl 0.1.0 or without an Incus quorum. "
@@ -154,7 +181,8 @@ def _archived_items(saved: Saved) -> list[Item]:
     return catalog.decode(saved.files[catalog.FILE])
 
 
-def _selected_items(items: Sequence[Item], only: Sequence[str]) -> list[Item]:
+def selected_items(items: Sequence[Item], only: Sequence[str]) -> list[Item]:
+    """Return the objects that `only` names, or all objects. Raises UsageError for an unknown name."""
     names = {name.removeprefix("default/") for name in only if not name.startswith(PREFIXES)}
     if unknown := sorted(names - {one.full_name for one in items}):
         known = ", ".join(one.full_name for one in items if one.images) or "none"
@@ -164,7 +192,7 @@ def _selected_items(items: Sequence[Item], only: Sequence[str]) -> list[Item]:
     return [one for one in items if not only or one.full_name in names]
 
 
-def _unfinished(there: Item) -> bool:
+def is_unfinished(there: Item) -> bool:
     """Return whether an interrupted restore created the object, and the object has not been used since."""
     used = there.body.get("used_by") or merging.was_started(there)
     return UNFINISHED in (there.body.get("config") or {}) and not used

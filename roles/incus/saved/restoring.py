@@ -184,7 +184,7 @@ async def _complete(host: Host, item: Item, disks: Sequence[Disk]) -> None:
         argv = ["sh", "-c", _REPLACE, "sh", disk.final, disk.draft]
         await host.run(argv, reason="the restored data replaces the empty image", timeout=_REMOVING)
     last = _instance_statements(item) if item.kind == "instance" else _volume_statements(item)
-    await _execute(host, item, [*snapshots.statements(item, _id(item), saved), *last])
+    await _execute(host, item, [*snapshots.statements(item, object_id(item), saved), *last])
 
 
 async def _execute(host: Host, item: Item, statements: Sequence[str]) -> None:
@@ -214,7 +214,7 @@ def _request(item: Item, members: Collection[str], *, with_data: bool) -> tuple[
     return "POST", url, body | ({"source": {"type": "none"}} if item.kind == "instance" else {})
 
 
-def _id(item: Item) -> str:
+def object_id(item: Item) -> str:
     """Return the SQL that selects the id of an instance, or of a volume on Ceph."""
     named = (
         f"name = {literal(item.name)} AND project_id = (SELECT id FROM projects WHERE name = {literal(item.project)})"
@@ -232,7 +232,7 @@ def _instance_statements(item: Item) -> list[str]:
     overwrite files such as /etc/hosts. They also delete any address that is not in `item`, because an import may have
     restored an address that another instance now uses.
     """
-    instance, config, template = _id(item), item.body["config"], "volatile.apply_template"
+    instance, config, template = object_id(item), item.body["config"], "volatile.apply_template"
     kept = [key for key in config if key in {*_IDENTITY, template} or key.endswith((ADDRESSES, ".hwaddr"))]
     rows = ", ".join(f"({instance}, {literal(key)}, {literal(config[key])})" for key in kept)
     surplus = (
@@ -255,6 +255,6 @@ def _image_statement(item: Item) -> str:
 
 def _volume_statements(item: Item) -> list[str]:
     return [
-        f"UPDATE storage_volumes SET creation_date = {literal(item.body['created_at'])} WHERE id = {_id(item)}",
-        f"DELETE FROM storage_volumes_config WHERE storage_volume_id = {_id(item)} AND key = '{UNFINISHED}'",
+        f"UPDATE storage_volumes SET creation_date = {literal(item.body['created_at'])} WHERE id = {object_id(item)}",
+        f"DELETE FROM storage_volumes_config WHERE storage_volume_id = {object_id(item)} AND key = '{UNFINISHED}'",
     ]
