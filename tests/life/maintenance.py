@@ -1,7 +1,7 @@
 """The events that an owner plans. Each takes the cluster and the random numbers of this event."""
 
 from meshctl.lab.hosts.machines import supervisor
-from meshctl.services.instances.marks import ORIGIN
+from meshctl.services.instances.marks import INCUS_ORIGIN, ORIGIN
 from tests.lab.guests import wait_for
 from tests.lab.newer import Newer
 from tests.lab.repacked import SOURCES
@@ -61,8 +61,7 @@ def upgrade(cluster, random, sources=()):
     cluster.memory.updates.append(update)
     update.offer(cluster.lab, *cluster.hosts)
     needing_drain = {"frr", "openvswitch"} if len(cluster.hosts) > 1 else set(SOURCES) - {"incus"}
-    if needing_drain & set(sources):
-        cluster.may_restart = cluster.restarted_by_maintenance()
+    cluster.may_restart = cluster.restarted_by_maintenance() if needing_drain & set(sources) else _displaced(cluster)
     cluster.owner.operate("upgrade")
     for host in cluster.hosts:
         installed = dict(
@@ -70,6 +69,12 @@ def upgrade(cluster, random, sources=()):
         )
         assert {name: installed[name] for name in update.versions} == update.versions
         assert not cluster.lab.ssh(host, _SERVICES_WITH_OLD_PROGRAMS)
+
+
+def _displaced(cluster):
+    """Return the containers that healing has moved. Every maintenance moves them back."""
+    instances = cluster.checker.daemons.instances(cluster.hosts[0])
+    return {one["name"] for one in instances if {ORIGIN, INCUS_ORIGIN} & one["config"].keys()} & cluster.containers()
 
 
 def renew_certificates(cluster, random):
