@@ -155,8 +155,9 @@ def roll_back(cluster, random):
 def copy_instance(cluster, random):
     """The owner copies the instance with the fixed address. meshctl must not stop the original until that is fixed."""
     cluster.say("  incus copy web web-test")
-    cluster.workload.incus("copy web web-test </dev/null")
-    for command in (("instance restart", "web"), ("reboot", f"--nodes={cluster.locations()['web']}")):
+    host = cluster.locations()["web"]
+    cluster.workload.incus(f"copy web web-test --target {host} </dev/null")
+    for command in (("instance restart", "web"), ("reboot", f"--nodes={host}")):
         run = cluster.owner.attempt(*command)
         assert (run.code, "web-test" in str(run.problems)) == (REFUSED, True), run
     assert cluster.owner.follow_doctor("duplicate-address")
