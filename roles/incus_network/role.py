@@ -17,7 +17,7 @@ from meshctl.services.parsing import parser
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
 
-from . import acl_ports, bgp, checks, declaring, default_nic, deleted, gateways, nb, uplinks, wanted
+from . import acl_ports, bgp, certificate, checks, declaring, default_nic, deleted, gateways, nb, uplinks, wanted
 from .checks import Answers
 from .creation import ensure_network
 
@@ -56,14 +56,19 @@ class IncusNetworkRole(Role):
         Raises RefusedError if an existing network has the same name but a different type, or is Errored and in use.
         """
         del node
-        ca, certificate, key, seen, _ = await asyncio.gather(
+        ca, client, key, seen, outdated, _ = await asyncio.gather(
             _pem(host, CA),
             _pem(host, CERTIFICATE),
             _pem(host, KEY),
             _read_state(host),
+            certificate.outdated_members(cluster),
             oversized_mtu.note_restarts(cluster),
         )
-        await self._connect(host, seen, wanted.settings(self.topology, ca, certificate, key))
+        settings = wanted.settings(self.topology, ca, client, key)
+        outdated = await certificate.record_change(cluster, seen.config, settings) or outdated
+        await self._connect(host, seen, settings)
+        for name in outdated:
+            await certificate.restart(cluster.hosts[name])
         gone = await deleted.delete_entries(host, cluster)
         await bgp.converge(host, cluster, seen.config)
         if served := wanted.name_servers(self.topology):

@@ -503,7 +503,7 @@ def world(topology: Topology) -> World:
 
 def hosts(topology: Topology, incus: World) -> dict[str, IncusHost]:
     """Return a host for every node, with running units and no leftovers on disk."""
-    answers = {"test *": Answer(status=1), "systemctl show *": Answer(UNITS)}
+    answers = {"test *": Answer(status=1), "systemctl show *": Answer(UNITS), "sh -c *ovn-certificate": Answer()}
     answers |= {"sh -c *cpuinfo*": Answer("vendor=GenuineIntel\n"), "sh -c *ovmf.list*": Answer()}
     answers |= {"ovs-vsctl * find Interface mtu>*": Answer('{"data": []}'), "sh -c *raft_start*": Answer()}
     role = IncusRole(topology)

@@ -18,7 +18,7 @@ from tests.lab.conftest import ROOT, Lab
 pytestmark = pytest.mark.lab
 
 NODES = ("node1", "node2", "node3")
-DAEMONS = "pgrep -x 'ovsdb-server|ovn-northd|ovn-controller|ovs-vswitchd|incusd' | sort -n"
+DAEMONS = "pgrep -x 'ovsdb-server|ovn-northd|ovn-controller|ovs-vswitchd' | sort -n"
 # A client with the old certificate, ten times a second, until the file /tmp/enough is there. Prints what failed.
 CLIENT = """
 rm -rf /tmp/enough /root/pki; cp -a /etc/ovn/pki /root/pki; n=0
@@ -56,6 +56,7 @@ def test_every_certificate_is_listed(cluster: Lab) -> None:
 
 def test_renewal_is_no_outage(cluster: Lab) -> None:
     before, daemons = serials(cluster), {node: cluster.ssh(node, DAEMONS) for node in NODES}
+    incus = {node: cluster.ssh(node, "systemctl show -P InvocationID incus") for node in NODES}
     client = subprocess.Popen(ssh_argv(cluster.name, "node2", [CLIENT]), stdout=subprocess.PIPE, text=True)
     try:
         report = cluster.report("certs", "renew", cluster.topology, "--yes")
@@ -68,6 +69,7 @@ def test_renewal_is_no_outage(cluster: Lab) -> None:
     after = serials(cluster)
     assert all(before[node] != after[node] for node in NODES)
     assert in_incus(cluster) == after["node1"]
+    assert all(cluster.ssh(node, "systemctl show -P InvocationID incus") != incus[node] for node in NODES)
     assert {node: cluster.ssh(node, DAEMONS) for node in NODES} == daemons
     assert cluster.bootstrap()["changed"] == 0
 

@@ -86,6 +86,11 @@ def renew_certificates(cluster, random):
     before = serials()
     cluster.owner.operate("certs renew", *random.choice(((), ("--ca",))))
     assert before.isdisjoint(serials()), "a host has kept its certificate"
+    for host in cluster.hosts:
+        cluster.lab.ssh(host, "ovs-appctl -t /run/ovn/ovnnb_db.ctl ovsdb-server/reconnect")
+    connected = "sleep 2; ss -Htnp dport 6641 | grep '^ESTAB.*incusd'"
+    for host in cluster.servers:
+        wait_for(f"Incus on {host} to reach OVN", lambda host=host: cluster.lab.there(host, connected).stdout, 60)
 
 
 def backup_options(cluster):

@@ -240,9 +240,21 @@ async def test_a_renewed_certificate_reaches_incus(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
     await apply(triangle, hosts)
+    assert not [line for line in incusworld.changes(hosts) if "restart incus" in line]
     hosts["node1"].files[tls.CERTIFICATE] = text("NEW\n")
+    for host in hosts.values():
+        host.on("touch *")
     await apply(triangle, hosts)
     assert incus.config["network.ovn.client_cert"] == "NEW\n"
+    assert [host.ran[-1] for host in hosts.values()] == ["systemctl restart incus.service"] * 3
+
+
+async def test_an_interrupted_renewal_restarts_the_remaining_members(triangle, hosts):
+    await apply(triangle, hosts)
+    before = incusworld.changes(hosts)
+    hosts["node3"].on("sh -c *ovn-certificate", "/run/meshctl-incus-ovn-certificate\n")
+    await apply(triangle, hosts)
+    assert [one for one in incusworld.changes(hosts) if one not in before] == ["node3: systemctl restart incus.service"]
 
 
 async def test_a_changed_mtu_is_patched(triangle: Topology, hosts: dict[str, IncusHost], incus: World) -> None:
