@@ -1,5 +1,6 @@
 """Link each event to its cause. Closeness in time is not enough: the cause must affect what the event depends on."""
 
+import math
 from collections import defaultdict, deque
 from collections.abc import Sequence
 
@@ -50,10 +51,16 @@ def _earliest_effect(event: Event) -> float:
 
 
 def _best_causes(event: Event, candidates: Sequence[tuple[str, Event]]) -> list[Event]:
-    """Return the most plausible causes. A fault is more plausible than a run, and a current one than a past one."""
+    """Return the most plausible causes.
+
+    A fault is more plausible than a run, unless it ended before the run began. A current fault is more plausible than a
+    past one.
+    """
+    possible = [cause for topic, cause in candidates if _can_explain(cause, event, topic)]
+    run_began = max((one.at for one in possible if one.kind == "run" and one.at <= event.at), default=-math.inf)
     by_strength: dict[tuple[bool, bool], list[Event]] = defaultdict(list)
-    for topic, cause in candidates:
-        if _can_explain(cause, event, topic):
+    for cause in possible:
+        if cause.end >= run_began:
             by_strength[cause.kind != "run", event.at <= cause.end].append(cause)
     return by_strength[max(by_strength)] if by_strength else []
 

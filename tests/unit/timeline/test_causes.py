@@ -213,3 +213,12 @@ def test_text_from_hosts_stays_text():
     html = page(HEALTHY, START, timeline)
     assert (html.count("<i>"), html.count("&lt;i&gt;")) == (0, 4)
     assert "\x1b" not in "".join(timeline_lines(timeline, style=lambda text, _: text, columns=80, evidence=True))
+
+
+@pytest.mark.parametrize(("run_began", "cause"), [(120, "run"), (0, "host-crash")])
+def test_a_fault_that_ended_before_a_run_does_not_explain_its_steps(run_began, cause):
+    lines = [f"1 node1 {ENDED}", f"60 node1 {BOOTED}", f"{run_began} {lock('locked', 'reboot').replace('node1', 'node2')}"]
+    lines += ["150 node1 systemd Stopping incus.service", f"160 {DEGRADED}"]
+    incidents = explain(logs_of("\n".join(lines))).incidents
+    for effect in ("Incus on node1 was stopped", "pgs degraded"):
+        assert [one.kind for one in incidents if any(effect in e.text for e in one.consequences)] == [cause]
