@@ -1,4 +1,4 @@
-"""Events for the runs of meshctl, and for the starts and stops of instances."""
+"""Events for the runs of meshctl, and for the lifecycle of instances."""
 
 import json
 import re
@@ -28,7 +28,9 @@ _RUN_TOPICS = {
 }
 """The commands that can affect each topic."""
 
-_VERBS = {"shutdown": "stopped", "migrated": "moved"}
+_VERBS = {"shutdown": "stopped", "migrated": "moved", "restored": "restored from a snapshot"}
+_EXISTENCE = {"created": "instance-created", "deleted": "instance-deleted", "renamed": "instance-deleted"}
+"""The kinds of the actions with which an instance's name begins or ceases to exist."""
 
 
 def run_events(messages: Sequence[Message], history: Sequence[Run]) -> Iterator[Event]:
@@ -94,7 +96,10 @@ def _lifecycle_event(message: Message, fields: Mapping[str, str]) -> Event:
     event = Event(message.at, "instance-changed", text, (host,), instances=(name,), evidence=[message.evidence])
     if verb in {"started", "stopped"}:
         event.kind, event.state = f"instance-{verb}", f"instance:{name}"
-    if not user:
+    if action in _EXISTENCE:  # The outage of a host never creates or deletes an instance.
+        event.kind, event.state = _EXISTENCE[action], "" if action == "created" else f"instance:{name}"
+        event.depends = ("instance-run",) if user in {"", "root"} or fields["protocol"] == "cluster" else ()
+    elif not user:
         event.depends = (f"host:{host}", f"memory:{host}", f"incus:{host}", "instance-run")
         if verb == "stopped":
             event.kind, event.text = "instance-exited", f"Instance {name} stopped on {host} without a request to Incus"

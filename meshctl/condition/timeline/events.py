@@ -53,6 +53,8 @@ KINDS = {
     "instance-failed": Kind("fault"),
     "instance-exited": Kind("action", doubt="The logs do not show whether it was shut down from inside or crashed."),
     "instance-stopped": Kind("action"),
+    "instance-created": Kind("action"),
+    "instance-deleted": Kind("action"),
     "instance-changed": Kind("action"),
     "instance-started": Kind("action"),
     "instance-healed": Kind("action"),
@@ -129,7 +131,7 @@ def pair_recoveries(events: Iterable[Event]) -> list[Event]:
                 continue
         if event.kind in RECOVERIES:
             event.cause = event.cause or earlier
-        elif event.state:
+        elif event.state and event.kind != "instance-deleted":  # A later instance of that name is a different one.
             begun[event.state], event.until = event, math.inf
         kept.append(event)
     return kept

@@ -78,6 +78,8 @@ def _incident(causes: Sequence[Event], consequences: Sequence[Event], residents:
 def _text(event: Event) -> str:
     if event.kind == "instance-healed" and event.cause:
         return f"{event.text} after {event.at - event.first_cause.at:.0f} s"
+    if event.kind == "instance-created" and event.first_cause.text.endswith("`meshctl restore-backup`"):
+        return f"Instance {event.instances[0]} was restored from a backup"
     return event.text.rstrip(".")
 
 

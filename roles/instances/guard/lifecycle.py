@@ -1,4 +1,4 @@
-"""Write the starts and stops of instances to the journal, for `meshctl why`.
+"""Write the lifecycle events of instances to the journal, for `meshctl why`.
 
 Incus announces these events to its listeners, but does not log them. Each member receives the events of the whole
 cluster, so the record can be read while a host is down.
@@ -10,7 +10,10 @@ import subprocess
 import time
 from urllib.parse import parse_qs, unquote, urlsplit
 
-ACTIONS = frozenset(f"instance-{action}" for action in ("started", "stopped", "shutdown", "restarted", "migrated"))
+ACTIONS = frozenset(
+    f"instance-{action}"
+    for action in ("created", "started", "stopped", "shutdown", "restarted", "migrated", "restored", "renamed", "deleted")
+)
 RECONNECT = 2
 
 _MONITOR = ("incus", "monitor", "--force-local", "--all-projects", "--type=lifecycle", "--format=json")
@@ -22,7 +25,8 @@ _log = logging.getLogger(__name__)
 def journal_line(text: str) -> str:
     """Convert an event of `incus monitor` to a line for the journal, or return "" if it is not in `ACTIONS`.
 
-    Only the fields named here are logged, because the context of an event can contain secrets.
+    Only the fields named here are logged, because the context of an event can contain secrets. A renamed
+    instance is logged under its old name.
     """
     event = json.loads(text)
     details = event["metadata"]
@@ -32,7 +36,7 @@ def journal_line(text: str) -> str:
     fields = {
         "action": details["action"],
         "project": parse_qs(source.query).get("project", ["default"])[0],
-        "name": unquote(source.path.rpartition("/")[2]),
+        "name": (details.get("context") or {}).get("old_name") or unquote(source.path.rpartition("/")[2]),
         "location": event.get("location", ""),
         "user": requestor.get("username", ""),
         "protocol": requestor.get("protocol", ""),

@@ -222,3 +222,36 @@ def test_a_fault_that_ended_before_a_run_does_not_explain_its_steps(run_began, c
     incidents = explain(logs_of("\n".join(lines))).incidents
     for effect in ("Incus on node1 was stopped", "pgs degraded"):
         assert [one.kind for one in incidents if any(effect in e.text for e in one.consequences)] == [cause]
+
+
+def lifecycle(action, name="db", **details):
+    details |= {"action": f"instance-{action}", "source": f"/1.0/instances/{name}", "requestor": {"username": "root"}}
+    event = {"timestamp": "", "location": "node1", "metadata": details}
+    return f"node1 meshctl-instances {journal_line(json.dumps(event))}"
+
+
+def sentences(timeline):
+    return [[entry.text for entry in (one.cause, *one.consequences)] for one in timeline.incidents]
+
+
+def test_a_deletion_and_a_restore_appear_in_the_timeline_of_the_instance():
+    lines = [f"1 {lifecycle('stopped')}", f"2 {lifecycle('deleted')}", f"50 {lock('locked', 'restore-backup')}"]
+    lines += [f"60 {lifecycle('created')}", f"70 {lock('unlocked', 'restore-backup')}", f"90 {lifecycle('started')}"]
+    assert sentences(explain(logs_of("\n".join(lines))).of_instance("db")) == [
+        ["Instance db was stopped on node1 by root"],
+        ["Instance db was deleted on node1 by root"],
+        ["anna on laptop ran `meshctl restore-backup`", "Instance db was restored from a backup"],
+        ["Instance db was started on node1 by root"],
+    ]
+
+
+@pytest.mark.parametrize(
+    ("line", "verb"),
+    [
+        (lifecycle("created"), "created"),
+        (lifecycle("restored"), "restored from a snapshot"),
+        (lifecycle("renamed", "db-old", context={"old_name": "db"}), "renamed"),
+    ],
+)
+def test_other_changes_of_an_instance_appear_in_its_timeline(line, verb):
+    assert sentences(explain(logs_of(f"1 {line}")).of_instance("db")) == [[f"Instance db was {verb} on node1 by root"]]
