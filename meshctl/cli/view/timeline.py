@@ -2,13 +2,16 @@
 
 from collections.abc import Iterator
 
-from meshctl.cli.view.output import Style, one_line
+from meshctl.cli.view.output import Style, counted, one_line
 from meshctl.cli.view.wrapping import hanging
 from meshctl.condition.timeline.model import Incident, Timeline
 
 
 def timeline_lines(timeline: Timeline, *, style: Style, columns: int | None, evidence: bool) -> Iterator[str]:
-    """Yield the lines of the timeline in local time. With `evidence`, the log messages follow each sentence."""
+    """Yield the lines of the timeline in local time.
+
+    With `evidence`, the normal steps of successful runs are listed too, and the log messages follow each sentence.
+    """
     period = f"{timeline.since.astimezone():%Y-%m-%d %H:%M} to {timeline.until.astimezone():%Y-%m-%d %H:%M %Z}"
     yield from hanging("", f"{timeline.cluster}, from {period}", columns)
     for incident in timeline.incidents:
@@ -22,7 +25,8 @@ def timeline_lines(timeline: Timeline, *, style: Style, columns: int | None, evi
 
 def _incident_lines(incident: Incident, style: Style, columns: int | None, *, evidence: bool) -> Iterator[str]:
     day = None
-    for entry in (incident.cause, *incident.consequences):
+    shown = [one for one in incident.consequences if evidence or not one.expected]
+    for entry in (incident.cause, *shown):
         at = entry.at.astimezone()
         label = f"{at:%b %d %H:%M:%S}" if at.date() != day else f"       {at:%H:%M:%S}"
         day = at.date()
@@ -34,3 +38,5 @@ def _incident_lines(incident: Incident, style: Style, columns: int | None, *, ev
         else:
             yield from hanging(f"{label}  - ", entry.sentence, columns)
         yield from (f"{'':19}> {one_line(message)}" for message in entry.evidence if evidence)
+    if hidden := len(incident.consequences) - len(shown):
+        yield from hanging(" " * 17, f"Pass -v to list {counted(hidden, 'normal step')} of this run.", columns)

@@ -69,7 +69,7 @@ def _run(command: str, by: str, period: tuple[float, float], result: Run | None,
     if result:
         failure = f"failed: {'; '.join(result.problems)}" if result.problems else "was interrupted"
         success = f"succeeded with {result.changed} change{'' if result.changed == 1 else 's'}"
-        kind, outcome = ("detail", success) if result.ok else ("run-failed", failure)
+        kind, outcome = ("run-succeeded", success) if result.ok else ("run-failed", failure)
         yield Event(period[1], kind, f"The run {outcome}", cause=run)
 
 

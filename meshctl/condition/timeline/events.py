@@ -58,6 +58,7 @@ KINDS = {
     "instance-changed": Kind("action"),
     "instance-started": Kind("action"),
     "instance-healed": Kind("action"),
+    "run-succeeded": Kind("detail"),
     "run-failed": Kind("fault"),
     "booted": Kind("action"),
     "recovery": Kind("detail"),

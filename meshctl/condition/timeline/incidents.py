@@ -13,6 +13,10 @@ _MOST_EVIDENCE = 6
 _ROUTINE = frozenset(
     {"daemon-stopped", "routing-stopped", "cable-cut", "cable-silent", "nic-down", "recovery", "detail"}
 )
+_RUN_STEPS = _ROUTINE | {"osd-down", "monitor-down", "bgp-down", "ceph-flag", "ceph-warning", "booted"}
+_INSTANCE_MOVES = frozenset({"instance-stopped", "instance-changed", "instance-started"})
+_AFTER_RUN = 60
+"""The number of seconds after the end of a run within which Ceph clears the warnings that the run caused."""
 _HOST_OUTAGES = frozenset({"host-shutdown", "host-crash", "host-lost", "host-isolated", "mesh-down"})
 
 
@@ -36,6 +40,14 @@ def _is_routine(event: Event) -> bool:
     if event.cause.kind == "host-shutdown":
         return event.kind != "detail" and event.end <= event.cause.end + KINDS[event.cause.kind].lag
     return _is_routine(event.cause)
+
+
+def _is_expected(event: Event, run: Event) -> bool:
+    """Return whether an event is a normal step of a successful run, and was over when the run ended."""
+    kinds = _RUN_STEPS | _INSTANCE_MOVES if "power-run" in run.affects else _RUN_STEPS
+    if event.kind not in kinds or event.doubt or event.end > run.end + _AFTER_RUN or not event.cause:
+        return False
+    return event.cause.kind in {"run", "host-shutdown"} or _is_expected(event.cause, run)
 
 
 def _repetitions(causes: Sequence[Event]) -> list[list[Event]]:
@@ -63,11 +75,13 @@ def _incident(causes: Sequence[Event], consequences: Sequence[Event], residents:
     by_text: dict[str, list[Event]] = defaultdict(list)
     for event in consequences:
         by_text[_text(event)].append(event)
+    succeeded = any(one.kind == "run-succeeded" for one in consequences)
+    expected = {one for one in consequences if succeeded and _is_expected(one, causes[0])}
     return Incident(
         kind=causes[0].kind,
         category="fault" if kind.category == "fault" or any(one.kind == "run-failed" for one in events) else "action",
         cause=_entry(causes),
-        consequences=tuple(map(_entry, by_text.values())),
+        consequences=tuple(_entry(same, expected=expected.issuperset(same)) for same in by_text.values()),
         doubts=tuple(dict.fromkeys(filter(None, (kind.doubt, *(one.doubt for one in events))))),
         hosts=causes[0].hosts,
         instances=tuple(sorted(residents.union(*(one.instances for one in events)))),
@@ -83,7 +97,7 @@ def _text(event: Event) -> str:
     return event.text.rstrip(".")
 
 
-def _entry(events: Sequence[Event]) -> Entry:
+def _entry(events: Sequence[Event], *, expected: bool = False) -> Entry:
     first, last = (datetime.fromtimestamp(one.at, UTC) for one in (events[0], events[-1]))
     evidence = tuple(events[0].evidence[:_MOST_EVIDENCE])
-    return Entry(at=first, text=_text(events[0]), count=len(events), last_at=last, evidence=evidence)
+    return Entry(at=first, text=_text(events[0]), count=len(events), last_at=last, evidence=evidence, instances=events[0].instances, expected=expected)

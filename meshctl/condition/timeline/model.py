@@ -16,6 +16,10 @@ class Entry(BaseModel, frozen=True):
     last_at: AwareDatetime
     evidence: tuple[str, ...]
     """The log messages of the first occurrence."""
+    instances: tuple[str, ...] = ()
+    """The instances that the sentence names."""
+    expected: bool = False
+    """Whether this is a normal step of a successful run, which `why` prints only with -v."""
 
     @property
     def sentence(self) -> str:
@@ -37,6 +41,15 @@ class Incident(BaseModel, frozen=True):
     instances: tuple[str, ...]
     blocks_storage: bool
     """Whether Ceph blocked I/O, which can affect any instance."""
+
+    def of_instances(self, names: set[str]) -> Self:
+        """Return the incident with all consequences for these instances visible, and none for other instances."""
+        kept = (
+            one.model_copy(update={"expected": False}) if one.instances else one
+            for one in self.consequences
+            if not one.instances or names.intersection(one.instances)
+        )
+        return self.model_copy(update={"consequences": tuple(kept)})
 
 
 class Timeline(BaseModel, frozen=True):
@@ -72,7 +85,8 @@ class Timeline(BaseModel, frozen=True):
         if not selected and self.instances is not None:
             advice = "Run `incus list --all-projects` for the names. For a deleted instance, pass an earlier --since."
             raise UsageError(f"there is no instance {name} in the cluster or its timeline", advice=advice)
-        kept = (one for one in self.incidents if one.blocks_storage or selected.intersection(one.instances))
+        affecting = (one for one in self.incidents if one.blocks_storage or selected.intersection(one.instances))
+        kept = (one.of_instances(selected) for one in affecting)
         unlisted = ("Incus did not list its instances, so failures of this instance's host may be missing.",)
         notes = self.notes + (unlisted if self.instances is None else ())
         return self.model_copy(update={"incidents": tuple(kept), "notes": notes})

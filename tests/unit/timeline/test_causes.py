@@ -255,3 +255,32 @@ def test_a_deletion_and_a_restore_appear_in_the_timeline_of_the_instance():
 )
 def test_other_changes_of_an_instance_appear_in_its_timeline(line, verb):
     assert sentences(explain(logs_of(f"1 {line}")).of_instance("db")) == [[f"Instance db was {verb} on node1 by root"]]
+
+
+def printed(timeline, *, verbose=False):
+    lines = timeline_lines(timeline, style=lambda text, _: text, columns=None, evidence=verbose)
+    return [line.partition("  - ")[2] for line in lines if "  - " in line]
+
+
+def captured_reboot(release, *, ok):
+    logs = captured("planned_reboot", release)
+    name = next(re.search(r'"run": "(.*?)"', one.message)[1] for one in logs["node1"].records if '"run"' in one.message)
+    return explain(logs, runs=[Run("2026-01-01 00:00:01 UTC", "anna on laptop", "reboot", ok, 2, 8.0, (), name)])
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_successful_reboot_has_one_line_for_its_host(release):
+    timeline = captured_reboot(release, ok=True)
+    assert printed(timeline) == ["node3 was shut down.", "The run succeeded with 2 changes."]
+    assert len(printed(timeline, verbose=True)) == len(printed(captured_reboot(release, ok=False))) > 10
+    assert sum(line.startswith("Instance db") for line in printed(timeline.of_instance("db"))) >= 4
+
+
+def test_a_successful_run_shows_what_outlasts_it_and_only_the_selected_instance():
+    lines = [f"1 {lock('locked', 'reboot')}", f"2 {lifecycle('stopped')}", f"3 {lifecycle('stopped', 'web')}"]
+    lines += [f"4 {DEGRADED}", f"9 {lock('unlocked', 'reboot')}"]
+    run = Run("2026-01-01 00:00:01 UTC", "anna on laptop", "reboot", ok=True, changed=2, wall_s=8.0, problems=(), log="2026Z-reboot")
+    timeline = explain(logs_of("\n".join(lines)), runs=[run])
+    everything = printed(timeline)
+    assert len(everything) == 4
+    assert printed(timeline.of_instance("db")) == [line for line in everything if "web" not in line]
