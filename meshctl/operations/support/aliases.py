@@ -8,7 +8,15 @@ from typing import Any
 
 _GENERIC = frozenset(
     {"", "default", "root", "unknown", "local", "remote", "localhost", "ceph", "incus", "ovn", "meshctl", "cluster"}
+    | {"bridge", "chrony", "frr", "kernel", "mds", "mgr", "mon", "openvswitch", "osd", "ovs", "rbd", "systemd"}
 )
+_DAEMON_WORDS = (
+    r"\bdb\.(?:sock|bin)\b|\b(?:conf|store|block|local)\.db\b|\bovn[ns]b_db(?:\.\w+)?|\bdb/[\w/]+\.(?:cc|h)\b"
+    r"|(?<![\w./-])/(?:home|srv|var/(?:backups|cache|lib|log|mail|run))/|`meshctl [a-z-]+"
+)
+"""The file names and commands that stay as they are, even if an instance or network has one of their words as its name."""
+_HOME = r"(?:(?<![\w./-])|(?<=\\n))(?!/(?:sys|proc|run|1\.0|var/\w+/incus)/)(?:/[\w.-]*)*?/home/"
+"""The parent of home directories. In the paths of the kernel and of Incus, `home` is a network or an instance."""
 _NAMED_SECTIONS = frozenset(
     {"projects", "networks", "own_networks", "profiles", "users", "certificates", "zones", "records", "acls", "groups"}
     | {"pools", "storage", "filesystems", "images", "providers", "names", "user", "client", "room", "description"}
@@ -20,7 +28,8 @@ _NAMES_IN_TEXT = (
     ("instance", r'lifecycle \{.*?"name": "([^"]+)'),
     ("name", r'\bproject(?:="?|": ")([\w-]+)'),
     ("user", r'(?:locked \{"who"|"user"): "([^"]+)'),
-    ("user", r'(?:\busername="?|/home/)([\w.@-]+)'),
+    ("user", rf'(?:\busername="?|{_HOME})([\w.@-]+)'),
+    ("recipient", r"\b(age1[a-z0-9]{50,})"),
     ("user", r"^(\S+) on \S+ ran `meshctl"),
     ("machine", r"^\S+ on (\S+) ran `meshctl"),
     ("machine", r'"where": "([^"]+)'),
@@ -32,16 +41,22 @@ _IPV4 = r"(?<!\d)(?<!\d\.)(?:\d{1,3}\.){3}\d{1,3}(?!\d)"
 _IPV6 = r"(?<![a-z0-9])[0-9a-f]{4}(?::{1,2}[0-9a-f]{1,4}(?![a-z0-9]|\.\d)){0,7}(?:::)?"
 
 
-def names_in_topology(data: Any, key: str = "") -> Iterator[tuple[str, str]]:
+def names_in_topology(data: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[str, str]]:
     """Yield the kind and the name of each project, network, user, server and similar object in a topology's data."""
-    if isinstance(data, dict):
+    key = path[-1] if path else ""
+    if isinstance(data, dict) and path[:2] == ("incus", "instances") and path[3:] == ("networks",):
+        # The keys are the names of the instance's NICs, which are kept.
+        yield from (("name", nic["network"] if isinstance(nic, dict) else str(nic)) for nic in data.values())
+    elif isinstance(data, dict):
         for name, value in data.items():
             if key in _NAMED_SECTIONS:
                 yield from (("instance" if key == "instances" else "name", part) for part in str(name).split("/"))
-            yield from names_in_topology(value, str(name))
+            yield from names_in_topology(value, (*path, str(name)))
     elif isinstance(data, list):
         for value in data:
-            yield from names_in_topology(value, key)
+            yield from names_in_topology(value, path)
+    elif key == "age_recipients":
+        yield "recipient", str(data)
     elif isinstance(data, str) and key in _NAMED_SECTIONS:
         yield "name", data
     elif isinstance(data, str) and key in _DOMAIN_KEYS and re.fullmatch(r"[\w.-]*[a-zA-Z][\w.-]*", data):
@@ -67,12 +82,16 @@ class Aliases:
         self._numbers: dict[object, int] = {}
         words = "|".join(map(re.escape, sorted(self.names, key=len, reverse=True))) or "(?!)"
         name = rf"(?:(?<![a-z0-9])|(?<=\\n)|(?<=\\x2d))(?:{words})(?![a-z0-9])"
-        self._names = re.compile(name, re.IGNORECASE | re.ASCII)
+        # A name that is a whole path, such as that of the topology file, may begin with a directory that is kept.
+        self._names = re.compile(rf"(?=/){name}|(?P<kept>{_DAEMON_WORDS})|{name}", re.IGNORECASE | re.ASCII)
         self._addresses = re.compile(rf"(?P<mac>{_MAC})|{_IPV4}|{_IPV6}", re.IGNORECASE)
 
     def __call__(self, text: str) -> str:
         """Return the text with aliases in place of names and addresses."""
-        return self._names.sub(lambda match: self.names[match[0].lower()], self._addresses.sub(self._address, text))
+        return self._names.sub(self._name, self._addresses.sub(self._address, text))
+
+    def _name(self, match: re.Match[str]) -> str:
+        return match["kept"] or self.names[match[0].lower()]
 
     def _number(self, key: object) -> int:
         return self._numbers.setdefault(key, len(self._numbers) + 1)

@@ -108,7 +108,8 @@ def assemble(
     if not anonymize:
         return Contents(members, notes, {})
     mentioned = (name for one in members for text in strings(one.content) for name in names_in_text(text))
-    aliases = Aliases([*_known_names(topology, timeline), *names_in_topology(document), *mentioned])
+    configured = names_in_topology(members[1].content)  # The topology follows the list of contents.
+    aliases = Aliases([*_known_names(topology, timeline), *configured, *mentioned])
     paths = {f"logs/{node.name}.log": f"logs/{aliases(node.name)}.log" for node in topology.nodes}
     members = [replace(one.filtered(aliases), name=paths.get(one.name, one.name)) for one in members]
     return Contents(members, notes, aliases.names)

@@ -11,7 +11,7 @@ import yaml
 
 from meshctl.cli.main import run
 from meshctl.cli.since import parse_time
-from meshctl.operations.support.aliases import Aliases, names_in_text
+from meshctl.operations.support.aliases import Aliases, names_in_text, names_in_topology
 from meshctl.operations.support.archive import Member, read_timeline, write_archive
 from meshctl.operations.support.contents import assemble
 from meshctl.operations.support.redaction import Redactor
@@ -23,6 +23,10 @@ from tests.unit.timeline.captures import TRIANGLE, captured, explain
 
 SETTINGS = """
 # The root password is planted-comment.
+secrets:
+  age_recipients:
+    - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
+    - ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHsKLqeplhpW+uObz5dvMgjz1OxfM/XXUB+VHtZ6isGN owners-key
 monitoring:
   ntfy: {url: "https://ntfy.example.net/planted-topic"}
   mail: {to: anna@example.net, server: smtp.example.net, secret: mail}
@@ -114,7 +118,7 @@ def test_names_and_addresses_are_replaced_in_all_files(archive):
     path = archive(anonymize=True)
     content = gzip.decompress(path.read_bytes()).decode()
     private = ("node1", "node2", "triangle", "10.50.", "172.31.", "example.net", "anna", "accounting", " web ")
-    assert [one for one in (*private, "payroll", "ledger") if one in content] == []
+    assert [one for one in (*private, "payroll", "ledger", "age1", "owners-key") if one in content] == []
     assert "host-1:eth1 <-> host-2:eth2" in files_of(path)["topology.yaml"]
     assert read_timeline(path).incidents[0].cause.text.startswith("host-2 lost power")
 
@@ -190,3 +194,21 @@ def test_both_commands_work_when_all_hosts_are_down(tmp_path, capsys):
     assert run(["support", *cluster, f"--out={out}"]) == 1
     assert run(["why", *cluster]) == 4
     assert "No host's logs could be read." in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("net/home/bridge/vlan_filtering eth0", "net/name-1/bridge/vlan_filtering eth0"),
+        ("/proc/sys/net/ipv6/conf/home/autoconf", "/proc/sys/net/ipv6/conf/name-1/autoconf"),
+        ("/var/lib/incus/networks/home/leases", "/var/lib/incus/networks/name-1/leases"),
+        ("/home/anna/key file:///mnt/home/bo/key", "/home/user-1/key file:///mnt/name-1/user-2/key"),
+        ("/home/anna/private/t.yaml", "file-1"),
+        ("openvswitch/db.sock ovnnb_db.db /var/cache/apt", "openvswitch/db.sock ovnnb_db.db /var/cache/apt"),
+        ("db db_data /1.0/instances/cache on office", "instance-1 instance-1_data /1.0/instances/instance-2 on name-2"),
+    ],
+)
+def test_nics_and_the_words_of_daemons_are_kept(text, expected):
+    instances = {"db": {"networks": {"eth0": "home", "eth1": {"network": "office"}}}, "cache": {}}
+    names = names_in_topology({"incus": {"networks": {"home": {}}, "instances": instances}})
+    assert Aliases([("file", "/home/anna/private/t.yaml"), *names, *names_in_text(text)])(text) == expected
