@@ -2,6 +2,7 @@
 """Run an operation: connect to the hosts, lock them, show the progress, and return an exit code."""
 
 import sys
+import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
@@ -202,7 +203,7 @@ def _show(job: Job, report: "Report", log: "RunLog") -> None:
 
     style = coloured(sys.stdout)
     text = summarize(
-        report,
+        replace(report, wall_s=time.monotonic() - job.options.began),
         again=job.again,
         log=str(log.files[-1]),
         style=style,

@@ -4,8 +4,9 @@
 import inspect
 import math
 import shlex
+import time
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -35,6 +36,8 @@ class Options:
     """The age identity file that decrypts the CA key."""
     ssh_config: Path | None = None
     """The SSH configuration file that overrides the topology's SSH settings and ~/.ssh/config."""
+    began: float = field(default_factory=time.monotonic, compare=False)
+    """The time on the monotonic clock at which the command line was read."""
 
     @property
     def json(self) -> bool:
