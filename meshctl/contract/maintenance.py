@@ -55,10 +55,14 @@ class Move:
     """The number of bytes to copy."""
     neighbours: tuple[str, ...] = ()
     """The instances on the target host that the topology wants to keep apart from this instance (anti-affinity)."""
+    origin: str = ""
+    """The instance's original host, if healing or an earlier run moved it away. Only a forecast sets this."""
 
     @property
     def what(self) -> str:
         """The action as a phrase that follows the instance's name, such as "moves live to node2"."""
+        if self.target and self.target == self.origin:
+            return f"returns to {self.target} ({self.action})"
         return {
             Action.LIVE: f"moves live to {self.target}",
             Action.RESTART: f"restarts on {self.target}",

@@ -1,6 +1,7 @@
 """During maintenance, instances are moved off a host before Incus stops and moved back after it has started."""
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import STOP_TIMEOUT, Action, Maintenance, Move, any_other_host
@@ -14,6 +15,7 @@ from meshctl.topology import Node
 from . import shutdown, survey
 from .evacuation import Evacuation
 from .movers import Movers, wait_for_earlier_runs
+from .planning import Decision
 
 
 async def forecast(cluster: Cluster, drained: Sequence[Node], restored: Sequence[Node]) -> list[Move]:
@@ -25,16 +27,16 @@ async def forecast(cluster: Cluster, drained: Sequence[Node], restored: Sequence
         return await shutdown.forecast(cluster, must_start=True)
     _, inventory = await survey.inventory_from_any_host([*cluster.hosts.values()])
     planner = await survey.planner(cluster, [node.name for node in (*drained, *restored)], inventory)
-    away = {one.id for one in inventory.instances if one.origin not in {"", one.member}}
+    away = {one.id: one.origin for one in inventory.instances if one.origin not in {"", one.member}}
     for node in restored:
         if node.name in inventory.members:
             inventory.members[node.name].in_service = inventory.members[node.name].online = True
-    moves: list[Move] = []
+    decisions: list[Decision] = []
     for node in dict.fromkeys((*drained, *restored)):
-        moves += [one.move for one in planner.plan_evacuation(node.name)] if node in drained else []
+        decisions += planner.plan_evacuation(node.name) if node in drained else []
         returning = list(planner.plan_return(node.name)) if node in restored else []
-        moves += [one.move for one in returning if one.instance.id in away]
-    return moves
+        decisions += [one for one in returning if one.instance.id in away]
+    return [replace(one.move, origin=away.get(one.instance.id, "")) for one in decisions]
 
 
 async def drain(node: Node, host: Host, cluster: Cluster) -> None:

@@ -10,7 +10,7 @@ from meshctl.cli.view.wrapping import echo_lines, terminal_width
 from meshctl.contract.maintenance import Move, refuse_what_does_not_fit
 from meshctl.topology import Topology
 
-AND_BACK = "Each instance moves back by the same method when its host is restored."
+AND_BACK = "An instance that leaves its original host moves back when that host is restored."
 
 
 def announcement(

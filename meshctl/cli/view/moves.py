@@ -36,4 +36,5 @@ def _why(move: Move) -> str:
         if move.neighbours
         else ""
     )
-    return move.reason + shared
+    away = f"; its original host is {move.origin}" if move.origin not in {"", move.host, move.target} else ""
+    return move.reason + away + shared

@@ -395,3 +395,12 @@ async def test_a_shutdown_is_refused_while_a_host_that_cannot_be_reached_runs_in
     with pytest.raises(RefusedError, match="unreachable over SSH but still runs web"):
         await shutdown.shut_down(reachable_cluster(replace(world.cluster, hosts=hosts)))
     assert world.done == []
+
+
+@pytest.mark.parametrize("drained", ["node1", "node3"])
+async def test_the_table_says_that_a_healed_instance_returns(world, drained):
+    world.add("healed", "node3", config={marks.ORIGIN: "node1"})
+    node = TRIANGLE.node(drained)
+    moves = await maintenance.forecast(world.cluster, [node], [node])
+    assert [one.what for one in moves if one.instance == "healed"] == ["returns to node1 (restart)"]
+    assert not any(one.what.startswith("returns") for one in moves if one.instance != "healed")
