@@ -2,20 +2,50 @@
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.services.incus import ports
+from meshctl.services.instances import marks
 from meshctl.topology.instances import Entry, entries
 
 from .differences import Difference, describe, differences
-from .survey import Survey
+from .survey import Json, Survey
+
+_PORT_OPEN = "an accepted connection"
+_TRUE = frozenset({"true", "1", "yes", "on"})
 
 
 async def problems(cluster: Cluster, survey: Survey) -> list[Problem]:
-    """Return the first problem of each instance. A change that waits for a restart is not a problem."""
-    found = await asyncio.gather(*(_problem(cluster, one, survey) for one in entries(cluster.topology.incus.instances)))
-    return [one for one in found if one]
+    """Return the first problem of each instance. A change that waits for a restart is not a problem.
+
+    The problems are final if waiting can resolve none of them. They are not final in a run that has changed instances,
+    because a guest may reboot itself after its first start.
+    """
+    configured = entries(cluster.topology.incus.instances)
+    results = await asyncio.gather(*(_problem(cluster, one, survey) for one in configured))
+    found = {str(entry): one for entry, one in zip(configured, results, strict=True) if one}
+    changed = any(step.startswith("incus_instances") for step in cluster.changed())
+    waiting = changed or any(_may_resolve(one, survey.instances.get(name)) for name, one in found.items())
+    return [replace(one, final=not waiting) for one in found.values()]
+
+
+def _may_resolve(problem: Problem, instance: Json) -> bool:
+    """Return whether an instance's problem can disappear without an action of the operator."""
+    if instance is None:
+        return False
+    if instance["status"] == "Stopped":
+        return problem.expected == "Running" and _will_be_started(instance["expanded_config"])
+    return problem.expected == _PORT_OPEN or instance["status"] not in {"Running", "Frozen"}
+
+
+def _will_be_started(config: Json) -> bool:
+    """Return whether Incus at boot, the healing agent or a maintenance run is going to start a stopped instance."""
+    if config.get(marks.START) == marks.PENDING:
+        return True
+    autostart = config.get("boot.autostart", "")
+    return autostart.lower() in _TRUE if autostart else config.get(marks.POWER) == "RUNNING"
 
 
 async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | None:
@@ -34,7 +64,7 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
         return problem("differs from its entry", "no difference", describe(found), "Run bootstrap, or edit the entry.")
     if section.port and section.running and (why := await ports.why_closed(cluster, entry)):
         advice = "Check the service in the instance, and `cloud-init status --long` if it uses cloud-init."
-        return problem(f"does not answer on port {section.port}", "an accepted connection", why, advice)
+        return problem(f"does not answer on port {section.port}", _PORT_OPEN, why, advice)
     return None
 
 
