@@ -52,6 +52,7 @@ from meshctl.cli.commands import (
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import COMMON, Group, spell_out_lab
 from meshctl.cli.view import output
+from meshctl.reminders import Reminders, reminding
 
 TASKS: dict[str, tuple[click.Command, ...]] = {
     "Write a topology": (
@@ -150,7 +151,8 @@ for _commands in TASKS.values():
 def run(argv: Sequence[str]) -> int:
     """Run a command line and return its exit code. Raises nothing except SystemExit."""
     try:
-        code = root.main(args=list(argv), prog_name="meshctl", standalone_mode=False)
+        with reminding(Reminders(lambda line: click.echo(output.one_line(line), err=True))):
+            code = root.main(args=list(argv), prog_name="meshctl", standalone_mode=False)
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001  (every exception is reported here)
         from meshctl.cli import failures
 

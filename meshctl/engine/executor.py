@@ -38,6 +38,7 @@ from meshctl.errors import ConnectError, ConnectionLost, MeshctlError, RefusedEr
 from meshctl.host.base import Host, HostChange, Record
 from meshctl.host.views import ReadOnlyHost, RecordingHost
 from meshctl.host.wait import until
+from meshctl.reminders import waiting_for
 from meshctl.services.apt.versions import with_versions
 from meshctl.topology import Topology
 
@@ -114,7 +115,8 @@ class Executor:
         started = self._now()
         self._emit(StepStarted(step, started))
         try:
-            problems = await self._do(step)
+            with waiting_for(step.id):
+                problems = await self._do(step)
         except asyncio.CancelledError:
             self._finish(step, State.INTERRUPTED, started)
             raise
@@ -154,7 +156,7 @@ class Executor:
             return "" if hopeless else "; ".join(p.what for p in found)
 
         with suppress(WaitError):
-            await until(f"{step.role}'s gate", check, timeout=timeout, every=step.patience.poll)
+            await until("its health check", check, timeout=timeout, every=step.patience.poll)
         if seen and _all_on_hosts(given_up, seen):
             raise _Blocked
         return tuple(problem for problem in seen if problem.host not in given_up)

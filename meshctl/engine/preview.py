@@ -20,6 +20,7 @@ from meshctl.engine.plan import Plan
 from meshctl.errors import MeshctlError, RefusedError, single
 from meshctl.host.base import Host, HostChange, Record
 from meshctl.host.dryrun import BatchReader, DryRunHost, Unknowable
+from meshctl.reminders import waiting_for
 from meshctl.services.apt.versions import with_versions
 from meshctl.state import VolatileState
 
@@ -101,9 +102,10 @@ class Previewer:
         """Dry-run every step and return the combined preview."""
         steps = self.plan.order()
         roles = dict.fromkeys(step.role for step in steps)
-        await self._ask_all([[step for step in steps if step.role == role] for role in roles])
-        await self._ask_again([step for step in steps if step.id in self._to_recheck - self._silent])
-        await self._look_again([step for step in steps if step.kind is Kind.VERIFY])
+        with waiting_for("the preview of the changes"):
+            await self._ask_all([[step for step in steps if step.role == role] for role in roles])
+            await self._ask_again([step for step in steps if step.id in self._to_recheck - self._silent])
+            await self._look_again([step for step in steps if step.kind is Kind.VERIFY])
         unknown = [self._unknown(step) for step in steps if self._lies_behind_changes(step)]
         return Preview(
             changes=tuple(change for step in steps for change in self._changes.get(step.id, ())),

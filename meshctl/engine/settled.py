@@ -18,6 +18,7 @@ from meshctl.engine.executor import report_of
 from meshctl.engine.plan import Plan
 from meshctl.host.base import Host, HostChange
 from meshctl.host.dryrun import DirectReader, DryRunHost
+from meshctl.reminders import waiting_for
 from meshctl.state import VolatileState
 
 
@@ -33,7 +34,8 @@ async def settled(plan: Plan, cluster: Cluster, emit: Callable[[Event], None]) -
     because several roles issue the same queries.
     """
     check = _NoChangeCheck(plan, cluster)
-    with suppress(Exception):  # The ordered run reports the error.
+    # The ordered run reports the error.
+    with suppress(Exception), waiting_for("the inspection of the hosts"):
         async with asyncio.TaskGroup() as tasks:
             for name in dict.fromkeys(step.role for step in plan.order()):
                 tasks.create_task(check.at(name))

@@ -14,6 +14,7 @@ from meshctl.host.identity import TOPOLOGY, Stated
 from meshctl.host.known_hosts import KnownHosts, share_advice
 from meshctl.host.ssh import SshHost
 from meshctl.host.sshconfig import Login
+from meshctl.reminders import waiting_for
 from meshctl.topology.model import Node, Topology
 from meshctl.topology.settings import Ssh, Timeouts
 
@@ -95,7 +96,8 @@ async def _close(results: list[SshHost | BaseException]) -> None:
 
 
 async def _connect(node: Node, dialer: Dialer, timeouts: Timeouts) -> SshHost:
-    connection = await dialer.dial(node)
+    with waiting_for(f"an SSH connection to {node.name}"):
+        connection = await dialer.dial(node)
     sudo = dialer.ssh.user != "root"
     if sudo:
         try:

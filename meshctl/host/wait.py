@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from tenacity import AsyncRetrying, RetryError, retry_if_result, stop_after_delay, wait_exponential
 
 from meshctl.errors import WaitError
+from meshctl.reminders import waiting_for
 
 REST = 2.0
 """The minimum pause after a check, as a multiple of the time that the check took."""
@@ -28,7 +29,7 @@ async def until(
     the pause is longer, so that polling does not slow down a busy host. That pause is the check's duration multiplied
     by the factor `rest`, but at most one minute.
     """
-    took = 0.0
+    took, seen = 0.0, ""
     slower = wait_exponential(multiplier=every, min=every, max=5 * every, exp_base=1.3)
     retrying = AsyncRetrying(
         stop=stop_after_delay(timeout),
@@ -37,13 +38,14 @@ async def until(
     )
 
     async def timed_probe() -> str:
-        nonlocal took
+        nonlocal took, seen
         began = time.monotonic()
         seen = await probe()
         took = time.monotonic() - began
         return seen
 
     try:
-        await retrying(timed_probe)
+        with waiting_for(what, lambda: seen):
+            await retrying(timed_probe)
     except RetryError as error:
         raise WaitError(what, timeout, str(error.last_attempt.result())) from None

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TextIO
 
 from meshctl.cli.options import Options
 from meshctl.cli.view.wrapping import echo
+from meshctl.reminders import reminding
 
 if TYPE_CHECKING:
     from meshctl.engine.events import Event
@@ -25,7 +26,8 @@ async def progress(options: Options) -> "AsyncIterator[Reader]":
         from meshctl.cli.view.live import LiveView
 
         async with LiveView(Console(stderr=True), verbose=options.verbose > 0) as view:
-            yield view.take
+            with reminding(None):  # The table shows the waits.
+                yield view.take
     else:
         from meshctl.cli.view.plain import PlainLines
 

@@ -10,6 +10,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import TOO_SLOW, answer_or_error, why
 from meshctl.errors import HostError
 from meshctl.host.base import Host
+from meshctl.reminders import waiting_for
 from meshctl.services.parsing import parse_output, parser
 
 _CLOCK = ("date", "+%s.%N")
@@ -56,7 +57,8 @@ async def _fetch_log(host: Host, since: float, patterns: Mapping[str, Sequence[s
     error, offset = min([await _measure_clock(host) for _ in range(2)])
     request = json.dumps({"since": max(0, since + offset), "patterns": patterns, "limit": limit, "root": "/"})
     argv = ["python3", "-IS", "-", request]
-    result = await host.query(argv, stdin=(files(__package__) / "reader.py").read_bytes(), timeout=600)
+    with waiting_for(f"the logs of {host.name}"):
+        result = await host.query(argv, stdin=(files(__package__) / "reader.py").read_bytes(), timeout=600)
     return replace(parse_output(host.name, argv, host_log, result.stdout), offset=offset, offset_error=error)
 
 

@@ -1,0 +1,114 @@
+"""Tell the operator what a command is waiting for, once the wait has become long.
+
+Code that may wait runs inside `waiting_for`. A wait inside another wait is reported as a detail of the outer one. The
+command line provides the function that prints; without it, nothing is reported.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from time import monotonic
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from asyncio import TimerHandle
+
+INTERVAL = 15.0
+"""The number of seconds after which a wait is long, which is also the shortest time between two lines."""
+_LONGEST_PAUSE = 20
+"""The longest time between two reminders of one wait, in intervals."""
+_MOST_NAMED, _LONGEST_DETAIL = 3, 200
+
+
+@dataclass(eq=False)
+class _Wait:
+    what: str
+    state: Callable[[], str]
+    began: float = field(default_factory=monotonic)
+    reported_age: float = 0
+    inner: list["_Wait"] = field(default_factory=list)
+
+    def details(self) -> str:
+        """Return the current state, and what the inner waits are waiting for."""
+        inner = [": ".join(filter(None, (one.what, one.details()))) for one in self.inner]
+        return _first_of([text for text in (self.state(), *inner) if text])
+
+
+class Reminders:
+    """The outermost waits, and a timer that reports the long ones in one line, at growing intervals."""
+
+    def __init__(self, write: Callable[[str], None], interval: float = INTERVAL) -> None:
+        self._write, self._interval = write, interval
+        self._waits: list[_Wait] = []
+        self._timer: TimerHandle | None = None
+
+    def add(self, wait: _Wait) -> None:
+        """Watch a wait. An event loop must be running."""
+        self._waits.append(wait)
+        if not self._timer:
+            self._start_timer()
+
+    def remove(self, wait: _Wait) -> None:
+        """Forget a wait that has ended."""
+        self._waits.remove(wait)
+        if self._timer and not self._waits:
+            self._timer.cancel()
+            self._timer = None
+
+    def remind(self, now: float) -> None:
+        """Report the waits whose age has doubled since they were last reported."""
+        texts = []
+        for wait in self._waits:
+            age, pause = now - wait.began, min(wait.reported_age, _LONGEST_PAUSE * self._interval)
+            if age >= wait.reported_age + max(pause, self._interval):
+                wait.reported_age, details = age, wait.details()
+                cut = "..." if details[_LONGEST_DETAIL:] else ""
+                texts.append(f"{wait.what} ({age:.0f} s){': ' if details else ''}{details[:_LONGEST_DETAIL]}{cut}")
+        if texts:
+            with suppress(BrokenPipeError):  # A closed pipe must not disturb the run.
+                self._write(f"waiting for {_first_of(texts)}")
+
+    def _start_timer(self) -> None:
+        import asyncio  # noqa: PLC0415  (commands that never wait start faster without it)
+
+        self._timer = asyncio.get_running_loop().call_later(self._interval, self._tick)
+
+    def _tick(self) -> None:
+        self._start_timer()
+        self.remind(monotonic())
+
+
+_CONTEXT: ContextVar[Reminders | _Wait | None] = ContextVar("reminders", default=None)
+
+
+@contextmanager
+def reminding(reminders: Reminders | None) -> Iterator[None]:
+    """Report the waits in this context through `reminders`, or not at all if it is None."""
+    token = _CONTEXT.set(reminders)
+    try:
+        yield
+    finally:
+        _CONTEXT.reset(token)
+
+
+@contextmanager
+def waiting_for(what: str, state: Callable[[], str] = str) -> Iterator[None]:
+    """Mark a block as a wait. `what` follows the words "waiting for", and `state` returns what was last seen."""
+    outer, wait = _CONTEXT.get(), _Wait(what, state)
+    if outer is None:
+        yield
+        return
+    add, remove = (outer.inner.append, outer.inner.remove) if isinstance(outer, _Wait) else (outer.add, outer.remove)
+    add(wait)
+    token = _CONTEXT.set(wait)
+    try:
+        yield
+    finally:
+        remove(wait)
+        _CONTEXT.reset(token)
+
+
+def _first_of(texts: Sequence[str]) -> str:
+    more = [f"and {len(texts) - _MOST_NAMED} more"] if texts[_MOST_NAMED:] else []
+    return "; ".join([*texts[:_MOST_NAMED], *more])
