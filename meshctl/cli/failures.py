@@ -15,8 +15,16 @@ from meshctl.cli.view.output import coloured
 from meshctl.cli.view.wrapping import terminal_width, wrap_lines
 from meshctl.errors import MeshctlError
 
-_AGAIN = "To resume, run the same command again."
+_AGAIN = "To try again, run the same command."
 _DEFECT = "internal error, please report this bug"
+
+
+class Interrupted(click.Abort):
+    """An interruption whose text tells the operator what the command has left behind."""
+
+
+def _after_interruption(error: BaseException) -> str:
+    return str(error) if isinstance(error, Interrupted) else _AGAIN
 
 
 def report(error: BaseException, stream: TextIO, defects: Sequence[Path] | None = None) -> int:
@@ -26,7 +34,7 @@ def report(error: BaseException, stream: TextIO, defects: Sequence[Path] | None 
     lists the directories to try for that file, in order.
     """
     if isinstance(error, click.Abort | KeyboardInterrupt):
-        _print_error(stream, "interrupted", _AGAIN)
+        _print_error(stream, "interrupted", _after_interruption(error))
         return INTERRUPTED
     if isinstance(error, click.ClickException):
         return _wrong_usage(error, stream)
@@ -54,7 +62,7 @@ def document(error: BaseException) -> dict[str, Any]:
 
 def _error_json(leaf: BaseException) -> dict[str, str]:
     if isinstance(leaf, click.Abort):
-        return {"host": "", "what": "interrupted", "advice": _AGAIN}
+        return {"host": "", "what": "interrupted", "advice": _after_interruption(leaf)}
     if isinstance(leaf, click.ClickException):
         return {"host": "", "what": leaf.format_message(), "advice": ""}
     if isinstance(leaf, MeshctlError):

@@ -66,6 +66,7 @@ def rehearse(options: Options, /, topology: Path, report: Path | None, **chosen:
 
     from meshctl.cli.view.rehearsal import lines
     from meshctl.lab import requirements
+    from meshctl.lab.names import paths
     from meshctl.operations.rehearsal.original import from_file
     from meshctl.topology import load
 
@@ -79,8 +80,8 @@ def rehearse(options: Options, /, topology: Path, report: Path | None, **chosen:
         original = from_file(loaded, chosen["host_release"]) if offline else asyncio.run(_read_cluster(options, loaded))
         try:
             result = asyncio.run(_rehearse(options, lab, original, request))
-        except asyncio.CancelledError:
-            raise click.Abort from None
+        except (asyncio.CancelledError, KeyboardInterrupt):
+            raise interruption(lab, loaded, twin_exists=paths(lab).base.exists()) from None
     if options.json:
         emit_json("rehearse", result.as_json())
     else:
@@ -88,6 +89,16 @@ def rehearse(options: Options, /, topology: Path, report: Path | None, **chosen:
     if report:
         write_report(report, result)
     return _EXIT_CODES[result.verdict]
+
+
+def interruption(lab: str, topology: "Topology", *, twin_exists: bool) -> click.Abort:
+    """Return the error for an interrupted rehearsal, which cannot be resumed."""
+    from meshctl.cli.failures import Interrupted
+
+    if twin_exists:
+        command = Options(lab=lab).line("lab down", topology)
+        return Interrupted(f"The twin still exists. Remove it before the next rehearsal: {command}")
+    return Interrupted("The twin was removed. A new rehearsal starts from the beginning.")
 
 
 def _request(options: Options, topology: "Topology", chosen: Mapping[str, Any]) -> "Request":

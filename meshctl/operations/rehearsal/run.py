@@ -66,6 +66,7 @@ async def rehearse(original: Original, request: Request, twin: Twin, progress: C
         if request.keep:
             result.kept = twin.name
         else:
+            progress("remove the twin")
             await running.down(twin.name)
     return result
 
@@ -99,6 +100,7 @@ async def _build(stage: Stage, blueprint: Blueprint) -> None:
         phase.details += await capabilities.missing_features()
         stage.result.left_out.append("hosts are containers with one kernel; `meshctl lab status` lists their limits")
         stage.twin.use_topology(blueprint.current.text)
+        stage.progress("bootstrap the twin")
         await stage.twin.run(phase, "bootstrap", "--yes")
         if not phase.problems:
             async with stage.twin.hosts() as hosts:

@@ -8,6 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import MeshctlError
 from meshctl.host.wait import until
 from meshctl.lab.names import paths
+from meshctl.reminders import waiting_for
 from meshctl.state import StateFolder
 from meshctl.topology.instances import Entry, entries
 
@@ -45,7 +46,8 @@ class Stage:
         self.result.phases.append(phase)
         self.progress(name)
         try:
-            yield phase
+            with waiting_for(f'the phase "{name}"'):
+                yield phase
         except failure as error:
             phase.add_error(error)
         finally:

@@ -14,6 +14,7 @@ from meshctl.host.base import Host
 from meshctl.lab import proc
 from meshctl.lab.errors import LabError
 from meshctl.lab.names import paths
+from meshctl.reminders import waiting_for
 from meshctl.topology import Topology, load
 
 from .result import Phase
@@ -33,6 +34,15 @@ def twin_name(cluster: str) -> str:
 def topology_file(lab: str) -> Path:
     """Return the path of the twin's topology."""
     return paths(lab).base / "twin.yaml"
+
+
+def step_progress(log: str) -> str:
+    """Return how many steps have finished and which are running, from the log of an unfinished run."""
+    events = [json.loads(line) for line in log.split("\n")[:-1]]
+    finished = {one["step"] for one in events if one["event"] == "step_finished"}
+    running = [one["step"] for one in events if one["event"] == "step_started" and one["step"] not in finished]
+    total = sum(len(one["steps"]) for one in events if one["event"] == "run_started")
+    return f"{len(finished)} of {total} steps have finished, running: {', '.join(running)}" if running else ""
 
 
 @dataclass
@@ -73,7 +83,8 @@ class Twin:
         """Run a command like `output`, and add its steps, notes and problems to the phase."""
         log = paths(self.name).base / f"{time.time_ns()}.jsonl"
         log.touch(0o600)
-        output = await self.output(command, f"--log-file={log}", *arguments)
+        with waiting_for(f"`meshctl {command}`", lambda: step_progress(log.read_text("utf-8", "replace"))):
+            output = await self.output(command, f"--log-file={log}", *arguments)
         text = log.read_text(encoding="utf-8")
         log.unlink()
         self.log(text)
