@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
 from functools import partial
 
 import asyncssh
@@ -96,7 +97,8 @@ async def _close(results: list[SshHost | BaseException]) -> None:
 
 
 async def _connect(node: Node, dialer: Dialer, timeouts: Timeouts) -> SshHost:
-    with waiting_for(f"an SSH connection to {node.name}"):
+    # A reminder would interrupt the question about a host key.
+    with nullcontext() if dialer.known_hosts.confirm else waiting_for(f"an SSH connection to {node.name}"):
         connection = await dialer.dial(node)
     sudo = dialer.ssh.user != "root"
     if sudo:

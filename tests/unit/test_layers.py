@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-ORDER: tuple[str, ...] = ("errors", "textfile", "secrets", "topology", "state", "pki", "host")
+ORDER: tuple[str, ...] = ("errors", "reminders textfile", "secrets", "topology", "state", "pki", "host")
 ORDER += (
     "contract",
     "services roles",

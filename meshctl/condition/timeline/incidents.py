@@ -100,4 +100,12 @@ def _text(event: Event) -> str:
 def _entry(events: Sequence[Event], *, expected: bool = False) -> Entry:
     first, last = (datetime.fromtimestamp(one.at, UTC) for one in (events[0], events[-1]))
     evidence = tuple(events[0].evidence[:_MOST_EVIDENCE])
-    return Entry(at=first, text=_text(events[0]), count=len(events), last_at=last, evidence=evidence, instances=events[0].instances, expected=expected)
+    return Entry(
+        at=first,
+        text=_text(events[0]),
+        count=len(events),
+        last_at=last,
+        evidence=evidence,
+        instances=events[0].instances,
+        expected=expected,
+    )

@@ -14,7 +14,7 @@ _DAEMON_WORDS = (
     r"\bdb\.(?:sock|bin)\b|\b(?:conf|store|block|local)\.db\b|\bovn[ns]b_db(?:\.\w+)?|\bdb/[\w/]+\.(?:cc|h)\b"
     r"|(?<![\w./-])/(?:home|srv|var/(?:backups|cache|lib|log|mail|run))/|`meshctl [a-z-]+"
 )
-"""The file names and commands that stay as they are, even if an instance or network has one of their words as its name."""
+"""The file names and commands that are kept, even if one of their words is the name of an instance or network."""
 _HOME = r"(?:(?<![\w./-])|(?<=\\n))(?!/(?:sys|proc|run|1\.0|var/\w+/incus)/)(?:/[\w.-]*)*?/home/"
 """The parent of home directories. In the paths of the kernel and of Incus, `home` is a network or an instance."""
 _NAMED_SECTIONS = frozenset(

@@ -12,7 +12,17 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 ACTIONS = frozenset(
     f"instance-{action}"
-    for action in ("created", "started", "stopped", "shutdown", "restarted", "migrated", "restored", "renamed", "deleted")
+    for action in (
+        "created",
+        "started",
+        "stopped",
+        "shutdown",
+        "restarted",
+        "migrated",
+        "restored",
+        "renamed",
+        "deleted",
+    )
 )
 RECONNECT = 2
 

@@ -217,7 +217,11 @@ def test_text_from_hosts_stays_text():
 
 @pytest.mark.parametrize(("run_began", "cause"), [(120, "run"), (0, "host-crash")])
 def test_a_fault_that_ended_before_a_run_does_not_explain_its_steps(run_began, cause):
-    lines = [f"1 node1 {ENDED}", f"60 node1 {BOOTED}", f"{run_began} {lock('locked', 'reboot').replace('node1', 'node2')}"]
+    lines = [
+        f"1 node1 {ENDED}",
+        f"60 node1 {BOOTED}",
+        f"{run_began} {lock('locked', 'reboot').replace('node1', 'node2')}",
+    ]
     lines += ["150 node1 systemd Stopping incus.service", f"160 {DEGRADED}"]
     incidents = explain(logs_of("\n".join(lines))).incidents
     for effect in ("Incus on node1 was stopped", "pgs degraded"):
@@ -279,7 +283,16 @@ def test_a_successful_reboot_has_one_line_for_its_host(release):
 def test_a_successful_run_shows_what_outlasts_it_and_only_the_selected_instance():
     lines = [f"1 {lock('locked', 'reboot')}", f"2 {lifecycle('stopped')}", f"3 {lifecycle('stopped', 'web')}"]
     lines += [f"4 {DEGRADED}", f"9 {lock('unlocked', 'reboot')}"]
-    run = Run("2026-01-01 00:00:01 UTC", "anna on laptop", "reboot", ok=True, changed=2, wall_s=8.0, problems=(), log="2026Z-reboot")
+    run = Run(
+        "2026-01-01 00:00:01 UTC",
+        "anna on laptop",
+        "reboot",
+        ok=True,
+        changed=2,
+        wall_s=8.0,
+        problems=(),
+        log="2026Z-reboot",
+    )
     timeline = explain(logs_of("\n".join(lines)), runs=[run])
     everything = printed(timeline)
     assert len(everything) == 4
