@@ -46,6 +46,8 @@ def _is_expected(event: Event, run: Event) -> bool:
     """Return whether an event is a normal step of a successful run, and was over when the run ended."""
     if event.kind == "unit-failed" and event.cause and event.cause.kind == "host-shutdown":
         return event.at < event.cause.end  # Units such as rbdmap.service fail to stop in every shutdown.
+    if event.kind == "ceph-flag" and "power-run" in run.affects:
+        return True  # The cluster log does not always record that the flags were cleared.
     kinds = _RUN_STEPS | _INSTANCE_MOVES if "power-run" in run.affects else _RUN_STEPS
     if event.kind not in kinds or event.doubt or event.end > run.end + _AFTER_RUN or not event.cause:
         return False
