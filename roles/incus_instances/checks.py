@@ -56,7 +56,7 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
         return Problem(host, f"the instance {entry} {what}", wanted, seen, " ".join(entry.command("info")), advice)
 
     if instance is None:
-        return problem("does not exist", expected, "missing", "Restore it, or run bootstrap to create a new one.")
+        return problem("does not exist", expected, "missing", _missing_advice(cluster, entry))
     if (status := instance["status"]) != expected:
         what = "is unavailable" if status == "Error" else f"is {status.lower()}"
         return problem(what, expected, status, "Run bootstrap, or change `running` in its entry.")
@@ -66,6 +66,11 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
         advice = "Check the service in the instance, and `cloud-init status --long` if it uses cloud-init."
         return problem(f"does not answer on port {section.port}", _PORT_OPEN, why, advice)
     return None
+
+
+def _missing_advice(cluster: Cluster, entry: Entry) -> str:
+    restore = f"meshctl restore-backup {cluster.topology.source} ARCHIVE --only {entry}"
+    return f"To get it back from a backup, run `{restore}`. A bootstrap would create it with an empty root disk."
 
 
 def _expected_status(entry: Entry) -> str:

@@ -25,7 +25,7 @@ async def condition(cluster: Cluster) -> Condition | None:
 
 async def _findings(cluster: Cluster) -> tuple[Finding, ...]:
     survey = await read_survey(cluster.leader)
-    found = [DIFFERS.on(one.host, one.what, one.advice) for one in await checks.problems(cluster, survey)]
+    found = [DIFFERS.on(one.host, one.what, one.advice, one.command) for one in await checks.problems(cluster, survey)]
     for entry in entries(cluster.topology.incus.instances):
         instance = survey.instances.get(str(entry))
         changes = differences(cluster, entry, survey) if instance and instance["status"] == "Running" else []

@@ -108,7 +108,8 @@ def lines(
         title = style(f"note: {finding.issue}", "yellow") if finding.advisory else style(finding.issue, "red")
         yield f"{title} on {finding.host}"
         yield from hanging("  seen:     ", finding.evidence, columns)
-        yield f"  shown by: {one_line(finding.command)}".rstrip()
+        if finding.command:
+            yield f"  shown by: {one_line(finding.command)}"
         yield from hanging("  fix:      ", finding.fix, columns)
     yield from _problem_lines(found, style, columns)
 

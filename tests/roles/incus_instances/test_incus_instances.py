@@ -17,6 +17,7 @@ from meshctl.roles.incus_instances.definition import wanted_settings
 from meshctl.roles.incus_instances.differences import differences
 from meshctl.roles.incus_instances.importing import importable_instances
 from meshctl.roles.incus_instances.role import IncusInstancesRole
+from meshctl.roles.incus_instances.status import condition
 from meshctl.roles.incus_instances.survey import Survey
 from meshctl.services.instances.inventory import STATEMENTS
 from meshctl.topology import load, loads
@@ -236,3 +237,9 @@ def test_a_container_keeps_the_network_configuration_of_an_earlier_release():
         survey = Survey({"zabbix": instance({key: stored}, name="zabbix")}, {}, {})
         found = differences(cluster_of(example("container"), [], earlier=()), entry, survey)
         assert (key in {one.key for one in found}) == differs
+
+
+async def test_a_missing_instance_is_restored_before_it_is_created_again():
+    (finding,) = (await condition(Incus().cluster("db: {image: a}"))).findings
+    assert finding.fix.split("`")[1] == "meshctl restore-backup my.yaml ARCHIVE --only db"
+    assert finding.command == "incus info db"

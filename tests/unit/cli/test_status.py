@@ -218,3 +218,9 @@ def test_an_answer_that_shows_a_fault_outweighs_late_ones():
 def test_the_headings_of_doctor_wrap_between_words():
     long = Condition(State.DEGRADED, "", problems=(Problem("node1", "many words " * 12, "", ""),))
     assert max(map(len, report(Examination(TRIANGLE, {"ovn": OVN, "frr": long}), 60))) <= 60
+
+
+def test_doctor_omits_the_command_of_a_finding_that_has_none() -> None:
+    layer = Condition(State.HEALTHY, "", findings=(Finding("instance-restart", "node1", "waits", "Restart it."),))
+    lines = report(replace(AWAY, conditions={"incus_instances": layer}))
+    assert lines[-2:] == ["  seen:     waits", "  fix:      Restart it."]
