@@ -10,6 +10,7 @@ from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import read_inventory
+from meshctl.services.incus.secret_keys import private
 from meshctl.services.instances import marks, moving
 from meshctl.services.instances.conflicts import conflict_of
 from meshctl.topology.instances import Entry
@@ -36,8 +37,14 @@ async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     options += [*(["--vm"] if section.is_vm else []), *([f"--target={section.host}"] if section.host else [])]
     argv, stdin = [*entry.command("create", "-q", section.image or ""), *options], json.dumps(body, ensure_ascii=False)
     advice = "Check the entry, and that the hosts can get its image. To continue without it, use --skip-instances."
-    await _run(host, argv, f"there is no instance {entry}", advice, stdin.encode())
+    await _run(host, argv, _creation_reason(entry, wanted), advice, stdin.encode())
     await _add_agent_disk(host, entry)
+
+
+def _creation_reason(entry: Entry, wanted: Settings) -> str:
+    """List the settings of a new instance, which the command does not show because they go by standard input."""
+    shown = (f"{key} (not shown)" if private(key, value) else f"{key}={value}" for key, value in wanted.items())
+    return f"there is no instance {entry}" + (f"; it gets {', '.join(shown)}" if wanted else "")
 
 
 async def _add_agent_disk(host: Host, entry: Entry) -> None:

@@ -48,7 +48,7 @@ class Incus(FakeHost):
 
     def __init__(self, *instances):
         super().__init__("node1")
-        self.bodies, self.notes = [], []
+        self.bodies, self.notes, self.explanations = [], [], []
         self.on("incus *").on("*/internal/sql", json.dumps({"Results": [{"rows": []}] * len(STATEMENTS)}))
         self.on("* /1.0/profiles?*", json.dumps([{"project": "default", "name": "default", "devices": PROFILE}]))
         self.on("* /1.0/instances?recursion*", json.dumps(instances))
@@ -57,6 +57,7 @@ class Incus(FakeHost):
 
     async def run(self, argv, *, stdin=None, **options):
         self.bodies += [json.loads(stdin)] if stdin else []
+        self.explanations.append(options["reason"])
         return await super().run(argv, stdin=stdin, **options)
 
     def cluster(self, entries, *earlier):
@@ -243,3 +244,11 @@ async def test_a_missing_instance_is_restored_before_it_is_created_again():
     (finding,) = (await condition(Incus().cluster("db: {image: a}"))).findings
     assert finding.fix.split("`")[1] == "meshctl restore-backup my.yaml ARCHIVE --only db"
     assert finding.command == "incus info db"
+
+
+async def test_the_plan_lists_the_settings_of_a_new_instance_without_its_secrets():
+    nic = "networks: {eth0: {network: overlay, address: 10.158.0.9}}"
+    host = await Incus().apply(f"db: {{image: a, memory: 1GiB, disks: {{root: 2GiB}}, {nic}, cloud_init: '#!hunter2'}}")
+    for setting in ("limits.memory=1GiB", "root:size=2GiB", "eth0:ipv4.address=10.158.0.9", "user-data (not shown)"):
+        assert setting in host.explanations[0]
+    assert "hunter2" not in str(host.explanations)
