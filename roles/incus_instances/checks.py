@@ -11,6 +11,7 @@ from meshctl.services.instances import marks
 from meshctl.topology.instances import Entry, entries
 
 from .differences import Difference, describe, differences
+from .renaming import former_entry, rename_advice
 from .survey import Json, Survey
 
 _PORT_OPEN = "an accepted connection"
@@ -56,7 +57,7 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
         return Problem(host, f"the instance {entry} {what}", wanted, seen, " ".join(entry.command("info")), advice)
 
     if instance is None:
-        return problem("does not exist", expected, "missing", _missing_advice(cluster, entry))
+        return problem("does not exist", expected, "missing", _missing_advice(cluster, entry, survey))
     if (status := instance["status"]) != expected:
         what = "is unavailable" if status == "Error" else f"is {status.lower()}"
         return problem(what, expected, status, "Run bootstrap, or change `running` in its entry.")
@@ -68,7 +69,9 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
     return None
 
 
-def _missing_advice(cluster: Cluster, entry: Entry) -> str:
+def _missing_advice(cluster: Cluster, entry: Entry, survey: Survey) -> str:
+    if former := former_entry(cluster.topology, entry, survey):
+        return rename_advice(cluster.topology, former, entry, survey)
     restore = f"meshctl restore-backup {cluster.topology.source} ARCHIVE --only {entry}"
     return f"To get it back from a backup, run `{restore}`. A bootstrap would create it with an empty root disk."
 

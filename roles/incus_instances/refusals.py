@@ -12,6 +12,7 @@ from meshctl.topology.lint.instances import user_data_fault
 from meshctl.topology.named_files import read_user_data
 
 from .differences import Difference, differences
+from .renaming import former_entry, rename_advice
 from .survey import Survey, current_settings
 
 Json = Any
@@ -30,6 +31,10 @@ def refuse(cluster: Cluster, configured: list[Entry], survey: Survey) -> None:
 def _reasons(cluster: Cluster, entry: Entry, survey: Survey) -> Reasons:
     instance = survey.instances.get(str(entry))
     yield from _user_data(cluster, entry, exists=instance is not None)
+    if instance is None and (former := former_entry(cluster.topology, entry, survey)):
+        what = f"the new entry {entry} has the address of {former}, whose entry was removed"
+        yield what, rename_advice(cluster.topology, former, entry, survey)
+        return
     yield from _taken_addresses(entry, survey)
     if instance is None:
         if not entry.section.image:

@@ -1,6 +1,5 @@
 """Manage the instances in `incus.instances`. The role never restarts, rebuilds or deletes an instance."""
 
-import asyncio
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
@@ -42,8 +41,9 @@ class IncusInstancesRole(Role):
         if not self._entries:
             await _report_removed(host, cluster)
             return
-        survey, _ = await asyncio.gather(read_survey(host), _report_removed(host, cluster))
+        survey = await read_survey(host)
         refuse(cluster, self._entries, survey)
+        await _report_removed(host, cluster)  # After the refusals, so that it never offers to delete a renamed entry.
         errors = []
         for entry in self._entries:
             cluster.progress(str(entry))

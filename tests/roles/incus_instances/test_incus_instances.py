@@ -60,6 +60,10 @@ class Incus(FakeHost):
         self.explanations.append(options["reason"])
         return await super().run(argv, stdin=stdin, **options)
 
+    def with_volume(self, name):
+        rows = [["default", "remote", name, ""]]
+        return self.on("*storage_volumes_config*/internal/sql", json.dumps({"Results": [{"rows": rows}]}))
+
     def cluster(self, entries, *earlier):
         return cluster_of(topology(entries), [self], note=self.notes.append, earlier=tuple(map(topology, earlier)))
 
@@ -252,3 +256,20 @@ async def test_the_plan_lists_the_settings_of_a_new_instance_without_its_secrets
     for setting in ("limits.memory=1GiB", "root:size=2GiB", "eth0:ipv4.address=10.158.0.9", "user-data (not shown)"):
         assert setting in host.explanations[0]
     assert "hunter2" not in str(host.explanations)
+
+
+@pytest.mark.parametrize(("status", "stop"), [("Running", "incus stop web && "), ("Stopped", "")])
+async def test_a_renamed_entry_gets_the_commands_that_keep_its_data(status, stop):
+    nic = {"eth0": {"type": "nic", "network": "overlay", "ipv4.address": "10.158.0.9"}}
+    host = Incus(instance({"user.meshctl.entry": "web"}, nic, status=status)).with_volume("web_data")
+    entry = "{image: a, networks: {eth0: {network: overlay, address: 10.158.0.9}}, disks: {data: {path: /srv}}}"
+    with pytest.raises(RefusedError, match="www has the address of web") as raised:
+        await host.apply(f"www: {entry}", f"web: {entry}")
+    assert raised.value.advice.split("`")[1] == (
+        f"{stop}incus storage volume rename remote web_data www_data && incus rename web www"
+        " && incus config set www user.meshctl.entry=www"
+    )
+    assert (host.ran, host.notes) == ([], [])
+    assert [one.fix for one in (await condition(host.cluster(f"www: {entry}"))).findings] == [raised.value.advice]
+    await host.apply(f"www: {entry.replace('0.9', '0.8')}")
+    assert "incus start -q www" in host.ran
