@@ -141,6 +141,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _restart("cloud_init cloud_init_file", "cloud-init then runs again, as at the first boot."),
     "InstanceDisk": _kept("size", "A disk can only grow. A virtual machine needs a restart.", noted=False)
     | _refused("pool", "Move the instance or volume with Incus first.")
+    | _applied("config", "A deleted option is unset. Existing snapshots are kept.")
     | _restart("path", _INSTANCE),
     "InstanceNic": _restart("network address address6 mac", _INSTANCE),
     "InstanceSection": _applied(

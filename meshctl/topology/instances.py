@@ -32,6 +32,10 @@ FIRST_PRIORITY = 1000
 """The boot priority of the virtual machines that run OSDs. All other instances start after them."""
 
 
+VOLUME_OPTIONS = ("snapshots.schedule", "snapshots.expiry", "snapshots.pattern")
+"""The options that the `config` of an additional disk may set on its volume."""
+
+
 class InstanceDisk(Section):
     """A disk of an instance. A size can be written instead of this section."""
 
@@ -42,6 +46,12 @@ class InstanceDisk(Section):
         "pool, or else `incus.remote_pool`.",
     )
     path: LocalPath | None = Field(None, description="The mount point in a container, such as `/srv`.")
+    config: dict[SettingName, SettingValue] = Field(
+        default_factory=dict,
+        max_length=MOST_ENTRIES,
+        description="The volume's options `snapshots.schedule`, `snapshots.expiry` and `snapshots.pattern`. "
+        "Those of `root` belong in the instance's `config`.",
+    )
 
 
 class InstanceNic(Section):

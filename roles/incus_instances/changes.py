@@ -67,8 +67,8 @@ def _creation_mark() -> Settings:
 
 
 async def _create_volumes(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:
-    for volume in (one for one in volumes(cluster.topology, entry) if survey.size_of(one) is None):
-        config = _creation_mark() | ({"size": volume.size} if volume.size else {})
+    for volume in (one for one in volumes(cluster.topology, entry) if survey.config_of(one) is None):
+        config = _creation_mark() | volume.config
         body = {"name": volume.name, "content_type": "block" if entry.section.is_vm else "filesystem", "config": config}
         path = f"/1.0/storage-pools/{volume.pool}/volumes/custom?project={volume.project}"
         await incusapi.change(host, "POST", path, body, reason=f"{entry} has no volume {volume.name}", timeout=_TIMEOUT)
@@ -81,7 +81,8 @@ async def update(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     await _create_volumes(host, cluster, entry, survey)
     for one in now:
         if volume := one.volume:
-            argv = ["incus", "storage", "volume", "set", volume.pool, volume.name, f"size={one.wanted}"]
+            setting = f"{one.key.partition(':')[2]}={one.wanted}"
+            argv = ["incus", "storage", "volume", "set", volume.pool, volume.name, setting]
             await host.run([*argv, "--project", volume.project], reason=f"{entry}: {one}", timeout=_TIMEOUT)
     wanted, recorded = set(wanted_settings(cluster.topology, entry)), set(instance["config"].get(KEYS, "").split())
     deleted = {one.key for one in later if not one.volume} - wanted

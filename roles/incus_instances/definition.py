@@ -26,7 +26,8 @@ class Volume:
     project: str
     pool: str
     name: str
-    size: str
+    config: Settings
+    """The configured size and snapshot options."""
 
     @property
     def path(self) -> str:
@@ -39,7 +40,8 @@ def volumes(topology: Topology, entry: Entry) -> Iterator[Volume]:
     for name, disk in entry.section.disks.items():
         if name != ROOT:
             pool = resources.volume_pool(topology, entry, disk)
-            yield Volume(name, entry.project, pool, f"{entry.name}_{name}", disk.size or "")
+            config = flatten({"size": disk.size, **disk.config}, {})
+            yield Volume(name, entry.project, pool, f"{entry.name}_{name}", config)
 
 
 def flatten(config: Json, devices: Json) -> Settings:

@@ -8,6 +8,7 @@ from typing import Any
 
 from meshctl.contract.cluster import Cluster
 from meshctl.services.incus.secret_keys import private
+from meshctl.topology import Topology
 from meshctl.topology.instances import NETWORK_CONFIG, ROOT, USER_DATA, Entry, entries
 
 from .definition import PROFILES, Settings, Volume, flatten, volumes, wanted_settings
@@ -29,7 +30,7 @@ class Difference:
     wanted: str
     needs_restart: bool = False
     volume: Volume | None = None
-    """The volume whose size differs. It is None for a setting of the instance itself."""
+    """The volume whose setting differs. It is None for a setting of the instance itself."""
 
     def __str__(self) -> str:
         if private(self.key, self.current) or private(self.key, self.wanted):
@@ -54,7 +55,7 @@ def differences(cluster: Cluster, entry: Entry, survey: Survey) -> list[Differen
         for key, value in wanted.items()
         if current.get(key, "") != value and not _is_earlier_form(key, current, value)
     ]
-    return [*found, *_volume_sizes(cluster, entry, survey, needs_restart=running and entry.section.is_vm)]
+    return [*found, *_volume_differences(cluster, entry, survey, running=running)]
 
 
 def _is_earlier_form(key: str, current: Settings, wanted: str) -> bool:
@@ -65,10 +66,21 @@ def _is_earlier_form(key: str, current: Settings, wanted: str) -> bool:
     return key == NETWORK_CONFIG and _MATCHING.sub("", current.get(key, "")) == wanted != ""
 
 
-def _volume_sizes(cluster: Cluster, entry: Entry, survey: Survey, *, needs_restart: bool) -> Iterator[Difference]:
+def _volume_differences(cluster: Cluster, entry: Entry, survey: Survey, *, running: bool) -> Iterator[Difference]:
+    """Yield the differences of the existing volumes. A deleted snapshot option is unset, but a size is kept."""
     for volume in volumes(cluster.topology, entry):
-        if volume.size and (size := survey.size_of(volume)) is not None and size != volume.size:
-            yield Difference(f"{volume.disk}:size", size, volume.size, needs_restart, volume)
+        if (current := survey.config_of(volume)) is None:
+            continue
+        disks = (one.section.disks.get(volume.disk) for _, one in _earlier_entries(cluster, entry))
+        deleted = {key: "" for disk in disks if disk for key in disk.config}
+        for key, value in (deleted | volume.config).items():
+            if current.get(key, "") != value:
+                needs_restart = key == "size" and running and entry.section.is_vm
+                yield Difference(f"{volume.disk}:{key}", current.get(key, ""), value, needs_restart, volume)
+
+
+def _earlier_entries(cluster: Cluster, entry: Entry) -> Iterator[tuple[Topology, Entry]]:
+    return ((old, one) for old in cluster.earlier for one in entries(old.incus.instances) if str(one) == str(entry))
 
 
 def _deleted_settings(cluster: Cluster, entry: Entry, instance: Json) -> Settings:
@@ -78,9 +90,7 @@ def _deleted_settings(cluster: Cluster, entry: Entry, instance: Json) -> Setting
     """
     own = flatten(instance["config"] or {}, instance["devices"] or {})
     keys = set(own.get(KEYS, "").split())
-    for old in cluster.earlier:
-        same = (one for one in entries(old.incus.instances) if str(one) == str(entry))
-        keys |= {key for one in same for key in wanted_settings(old, one)}
+    keys |= {key for old, one in _earlier_entries(cluster, entry) for key in wanted_settings(old, one)}
     keys -= {USER_DATA} if entry.section.cloud_init_file else set()
     unset = {key: "" for key in sorted(keys) if key in own and not key.startswith(f"{ROOT}:")}
     return unset | ({PROFILES: _DEFAULT_PROFILES} if PROFILES in keys else {})

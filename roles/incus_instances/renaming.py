@@ -41,7 +41,7 @@ def rename_advice(topology: Topology, former: Entry, entry: Entry, survey: Surve
     commands += [
         ["incus", "storage", "volume", "rename", old.pool, old.name, new.name, *project]
         for old, new in zip(volumes(topology, former), volumes(topology, entry), strict=True)
-        if survey.size_of(old) is not None
+        if survey.config_of(old) is not None
     ]
     commands += [entry.command("rename", former.name), [*entry.command("config", "set"), f"{ENTRY}={entry}"]]
     return (

@@ -26,9 +26,10 @@ IMAGE = "user.meshctl.image"
 """The key with the configured name of the image from which the instance was created."""
 
 # Type 2 is a custom volume (internal/server/db/storage_volumes.go).
-_VOLUMES = """SELECT p.name, s.name, v.name, COALESCE(c.value, '') FROM storage_volumes v
+_VOLUMES = """SELECT p.name, s.name, v.name, COALESCE(c.key, ''), COALESCE(c.value, '') FROM storage_volumes v
 JOIN projects p ON p.id = v.project_id JOIN storage_pools s ON s.id = v.storage_pool_id
-LEFT JOIN storage_volumes_config c ON c.storage_volume_id = v.id AND c.key = 'size' WHERE v.type = 2"""
+LEFT JOIN storage_volumes_config c ON c.storage_volume_id = v.id
+AND (c.key = 'size' OR c.key LIKE 'snapshots.%') WHERE v.type = 2"""
 _MARKED = f"""SELECT c.value FROM instances_config c JOIN instances i ON i.id = c.instance_id
 JOIN projects p ON p.id = i.project_id WHERE c.key = '{ENTRY}'
 AND p.name || '/' || i.name IN (c.value, 'default/' || c.value)"""  # noqa: S608  (a constant)
@@ -41,11 +42,11 @@ class Survey:
     instances: Mapping[str, Json]
     """The instances by NAME, or by PROJECT/NAME outside the default project."""
     profiles: Mapping[tuple[str, str], Json]
-    sizes: Mapping[tuple[str, str, str], str]
+    volumes: Mapping[tuple[str, str, str], Settings]
 
-    def size_of(self, volume: Volume) -> str | None:
-        """Return the size of a volume, "" if it has the default size, or None if it does not exist."""
-        return self.sizes.get((volume.project, volume.pool, volume.name))
+    def config_of(self, volume: Volume) -> Settings | None:
+        """Return the size and the snapshot options that a volume has, or None if it does not exist."""
+        return self.volumes.get((volume.project, volume.pool, volume.name))
 
     def with_stopped(self, entry: Entry) -> "Survey":
         """Return the survey as it is after an instance has stopped."""
@@ -60,12 +61,15 @@ class Survey:
 
 async def read_survey(host: Host) -> Survey:
     """Read all objects that the entries may refer to."""
-    instances, profiles, volumes = await asyncio.gather(
+    instances, profiles, rows = await asyncio.gather(
         read_instances(host),
         incusapi.read(host, PROFILE_LISTING, lambda data: {(one["project"], one["name"]): one for one in data}),
         select(host, _VOLUMES),
     )
-    return Survey(instances, profiles, {(project, pool, name): size for project, pool, name, size in volumes})
+    volumes: dict[tuple[str, str, str], Settings] = {}
+    for project, pool, name, key, value in rows:
+        volumes.setdefault((project, pool, name), {}).update({key: value} if key else {})
+    return Survey(instances, profiles, volumes)
 
 
 async def read_instances(host: Host) -> dict[str, Json]:

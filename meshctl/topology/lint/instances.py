@@ -6,7 +6,16 @@ from collections.abc import Collection, Iterator
 import yaml
 
 from meshctl.topology import instance_resources as resources
-from meshctl.topology.instances import NETWORK_CONFIG, ROOT, USER_DATA, Entry, InstanceNic, entries
+from meshctl.topology.instances import (
+    NETWORK_CONFIG,
+    ROOT,
+    USER_DATA,
+    VOLUME_OPTIONS,
+    Entry,
+    InstanceDisk,
+    InstanceNic,
+    entries,
+)
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
 from meshctl.topology.positions import Path as YamlPath
@@ -101,6 +110,15 @@ def instance_devices(topology: Topology) -> Iterator[Hit]:
                 yield (*where, "disks", name), "only the additional disks of a container have a `path`; delete it"
             if name != ROOT and resources.is_local_pool(topology, resources.volume_pool(topology, entry, disk)):
                 yield (*where, "disks", name), "choose a `pool` on Ceph, or attach a local volume under `devices`"
+            yield from _volume_options((*where, "disks", name, "config"), disk, is_root=name == ROOT)
+
+
+def _volume_options(where: tuple[str | int, ...], disk: InstanceDisk, *, is_root: bool) -> Iterator[Hit]:
+    for key in disk.config:
+        if is_root:
+            yield (*where, key), "the root disk has no options of its own; move this one to the instance's `config`"
+        elif key not in VOLUME_OPTIONS:
+            yield (*where, key), f"a disk has no option {key}; use one of {', '.join(VOLUME_OPTIONS)}"
 
 
 @rule(Severity.ERROR)

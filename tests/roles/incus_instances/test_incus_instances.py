@@ -21,6 +21,7 @@ from meshctl.roles.incus_instances.status import condition
 from meshctl.roles.incus_instances.survey import Survey
 from meshctl.services.instances.inventory import STATEMENTS
 from meshctl.topology import load, loads
+from meshctl.topology.errors import TopologyError
 from tests.clusters import cluster_of
 from tests.fakes.incus_daemons import IncusDaemons
 from tests.roles.golden import TOPOLOGIES
@@ -60,8 +61,8 @@ class Incus(FakeHost):
         self.explanations.append(options["reason"])
         return await super().run(argv, stdin=stdin, **options)
 
-    def with_volume(self, name):
-        rows = [["default", "remote", name, ""]]
+    def with_volume(self, name, config=()):
+        rows = [["default", "remote", name, *option] for option in dict(config).items() or [("", "")]]
         return self.on("*storage_volumes_config*/internal/sql", json.dumps({"Results": [{"rows": rows}]}))
 
     def cluster(self, entries, *earlier):
@@ -273,3 +274,39 @@ async def test_a_renamed_entry_gets_the_commands_that_keep_its_data(status, stop
     assert [one.fix for one in (await condition(host.cluster(f"www: {entry}"))).findings] == [raised.value.advice]
     await host.apply(f"www: {entry.replace('0.9', '0.8')}")
     assert "incus start -q www" in host.ran
+
+
+SCHEDULED = "web: {image: a, disks: {data: {path: /srv, config: {snapshots.schedule: '@daily'}}}}"
+UNSCHEDULED = "web: {image: a, disks: {data: {path: /srv}}}"
+
+
+async def test_a_new_volume_gets_its_snapshot_schedule():
+    assert '"snapshots.schedule": "@daily"' in (await Incus().apply(SCHEDULED)).ran[0].replace('":"', '": "')
+
+
+@pytest.mark.parametrize(
+    ("current", "topologies", "values"),
+    [
+        ("", [SCHEDULED], ["@daily"]),
+        ("@daily", [SCHEDULED], []),
+        ("@daily", [UNSCHEDULED, SCHEDULED], [""]),
+        ("@daily", [UNSCHEDULED], []),
+    ],
+)
+async def test_only_a_schedule_from_the_topology_is_set_or_unset(current, topologies, values):
+    disk = {"data": {"type": "disk", "pool": "remote", "source": "web_data", "path": "/srv"}}
+    host = await Incus(instance({}, disk)).with_volume("web_data", {"snapshots.schedule": current}).apply(*topologies)
+    command = "incus storage volume set remote web_data snapshots.schedule={} --project default"
+    assert host.ran == [command.format(value) for value in values]
+
+
+@pytest.mark.parametrize(
+    ("disk", "message"),
+    [
+        ("root: {config: {snapshots.expiry: 1d}}", "the instance's `config`"),
+        ("data: {path: /srv, config: {size: 1GiB}}", "no option size"),
+    ],
+)
+def test_a_misplaced_disk_option_is_refused(disk, message):
+    with pytest.raises(TopologyError, match=message):
+        topology(f"web: {{disks: {{{disk}}}}}")
