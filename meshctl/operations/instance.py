@@ -5,7 +5,8 @@ from typing import Any
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.events import Step
 from meshctl.engine.steps import for_cluster, host_step
-from meshctl.errors import RefusedError, UsageError
+from meshctl.errors import CommandError, HostError, RefusedError, UsageError
+from meshctl.operations.disk_watchers import watchers
 from meshctl.roles.incus_instances import changes
 from meshctl.roles.incus_instances.refusals import refuse
 from meshctl.roles.incus_instances.survey import read_instances, read_survey
@@ -64,12 +65,26 @@ def delete_step(topology: Topology, entry: Entry) -> Step:
             raise RefusedError(host.name, f"{entry} is protected against deletion", advice=advice)
         if instance["status"] == "Running" and _attached_volumes(instance) and not instance["ephemeral"]:
             await changes.stop(host, entry, instance, "its volumes must be left in a clean state")
-        await host.run(entry.command("delete", "--force"), reason=f"delete {entry}", timeout=_DELETE_TIMEOUT)
+        await _delete_instance(cluster, entry, instance)
         for pool, name in _attached_volumes(instance):
             command = f"incus storage volume delete {pool} {name} --project {entry.project}"
             cluster.note(f"the volume {name} is kept; `{command}` deletes it")
 
     return host_step(topology.nodes[0], "delete", for_cluster(delete), shown=f"delete {entry}")
+
+
+async def _delete_instance(cluster: Cluster, entry: Entry, instance: Json) -> None:
+    host = cluster.leader
+    try:
+        await host.run(entry.command("delete", "--force"), reason=f"delete {entry}", timeout=_DELETE_TIMEOUT)
+    except CommandError as error:
+        if "still has watchers" in error.stderr and (clients := [one async for one in watchers(cluster, instance)]):
+            advice = (
+                "On that host, end the program that uses the image (`pgrep -af 'rbd|qemu'`), or unmap it if "
+                "`rbd device list` shows it. Then run the same command again."
+            )
+            raise HostError(host.name, f"{entry} is in use: {', and '.join(clients)}", advice=advice) from error
+        raise
 
 
 def _attached_volumes(instance: Json) -> list[tuple[str, str]]:

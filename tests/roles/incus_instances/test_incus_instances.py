@@ -310,3 +310,16 @@ async def test_only_a_schedule_from_the_topology_is_set_or_unset(current, topolo
 def test_a_misplaced_disk_option_is_refused(disk, message):
     with pytest.raises(TopologyError, match=message):
         topology(f"web: {{disks: {{{disk}}}}}")
+
+
+@pytest.mark.parametrize(("address", "client"), [("10.50.1.3", "node3 (10.50.1.3)"), ("[fd00::9]", "fd00::9")])
+async def test_a_failed_deletion_names_the_host_that_has_the_disk_open(address, client):
+    config = {"ceph.cluster_name": "ceph", "ceph.osd.pool_name": "incus"}
+    pool = {"name": "remote", "driver": "ceph", "status": "Created", "locations": [], "config": config, "used_by": []}
+    host = Incus(instance()).on("incus delete *", status=1, stderr="rbd: error: image still has watchers")
+    host.on("*/1.0/storage-pools?*", json.dumps([pool]))
+    host.on("rbd status incus/container_web", f"Watchers:\n\twatcher={address}:0/2718 client.4151 cookie=1\n")
+    cluster = host.cluster("web: {}")
+    with pytest.raises(HostError) as raised:
+        await delete_step(cluster.topology, configured_entry(cluster.topology, "web")).do(cluster)
+    assert raised.value.message == f"web is in use: {client} has incus/container_web open"
