@@ -22,6 +22,7 @@ from meshctl.operations.envelope import DamagedError, Envelope
 from meshctl.roles.ceph_gateway.objects import HEADER
 from meshctl.roles.incus.saved import catalog, layers
 from meshctl.roles.incus.saved.catalog import Item
+from meshctl.roles.incus.saved.dependencies import attached_volumes
 from meshctl.services.backups import streams as archived
 from meshctl.services.backups.offsite import Location
 from meshctl.services.ceph.restore_marks import CEPHFS, PREFIXES
@@ -70,8 +71,12 @@ class Extraction:
         inside = posixpath.normpath(f"/{path.lstrip('/')}")
         if not path and (isinstance(source, str) or not _is_disk(source, self.chain[-1])):
             raise UsageError(f"{name} is not a disk", advice="Add the path of the file or object to extract.")
-        if isinstance(source, Item):
-            self._from_item(source, inside if path else "", out)
+        if isinstance(source, Item) and path:
+            self._from_item(
+                *_follow_mount(source, inside, [one for one in names.values() if isinstance(one, Item)]), out
+            )
+        elif isinstance(source, Item):
+            self._from_item(source, "", out)
         elif not self._from_streams(source, f".{inside}" if source.startswith(CEPHFS) else path, out):
             raise UsageError(f"{name} has no {path} in this archive", advice="An older archive may have it.")
 
@@ -131,6 +136,26 @@ class Extraction:
         return (
             content for name, content in compressed_members(file, self.envelope) if name.rpartition("/")[0] == directory
         )
+
+
+def _follow_mount(item: Item, path: str, saved: Sequence[Item]) -> tuple[Item, str]:
+    """Return the instance or attached volume that holds a path, and the path within it.
+
+    Raises UsageError if the path is on a disk whose data is not in the archive.
+    """
+    disks = (one for one in (item.body.get("expanded_devices") or {}).values() if one.get("type") == "disk")
+    mounts = {posixpath.normpath(f"/{one.get('path', '').lstrip('/')}"): one for one in disks}
+    mount = max((one for one in mounts if f"{path}/".startswith(f"{one}/")), key=len, default=None)
+    if mount is None:
+        return item, path
+    name, _, directory = mounts[mount].get("source", "").partition("/")
+    for volume in attached_volumes(item, saved):
+        if (volume.pool, volume.name) == (mounts[mount].get("pool"), name):
+            return volume, posixpath.normpath(posixpath.join("/", directory, posixpath.relpath(path, mount)))
+    raise UsageError(
+        f"{path} of the {item} is on {mounts[mount].get('source')}, which is not a volume with data in this archive",
+        advice="For a volume on CephFS, extract from cephfs:NAME. Directories of a host are not backed up.",
+    )
 
 
 def _label(item: Item, uses: int) -> str:

@@ -11,9 +11,11 @@ import pytest
 from meshctl.cli.converge import exit_code
 from meshctl.cli.main import run
 from meshctl.contract.backup import Lost, piece
+from meshctl.errors import UsageError
 from meshctl.host.fake import FakeHost
 from meshctl.operations.archive import Archive, Contents
 from meshctl.operations.envelope import DamagedError, Envelope
+from meshctl.operations.extract import Extraction
 from meshctl.operations.restore import RestoreBackup, open_archive
 from meshctl.roles.incus.saved import catalog
 from meshctl.roles.incus.saved.restore_plan import plan_restore
@@ -29,10 +31,13 @@ BODY = {"type": "container", "config": {}, "expanded_devices": {}, "profiles": [
 WEB, DB = (catalog.Item("instance", "default", "instances", name, BODY) for name in ("web", "db"))
 
 
-def export():
+def export(*names):
     stream = io.BytesIO()
     with tarfile.open(fileobj=stream, mode="w") as tar:
         tar.addfile(tarfile.TarInfo("backup/container/rootfs/f"))
+        for name in names:
+            (info := tarfile.TarInfo(f"backup/{name}")).size = len(name)
+            tar.addfile(info, io.BytesIO(name.encode()))
     return gzip.compress(stream.getvalue())
 
 
@@ -115,3 +120,23 @@ async def test_a_restore_saves_what_it_can_and_fails_if_data_is_missing(incomple
     report = await operation.run(session(cluster_of(TRIANGLE, [FakeHost("node1")])))
     assert (exit_code(report), restored) == (code, ["db"])
     assert operation.differences == ([] if only else ["a difference"])
+
+
+async def test_extract_follows_the_mounts_of_an_instance(tmp_path, envelope):
+    sources = {"/srv": "db_data", "/srv/deep/": "db_data/sub", "/mnt": "lost"}
+    devices = {one: {"type": "disk", "pool": "remote", "source": one, "path": path} for path, one in sources.items()}
+    db = catalog.Item("instance", "default", "instances", "db", BODY | {"expanded_devices": devices})
+    body = {"type": "custom", "content_type": "filesystem"}
+    volume = catalog.Item("volume", "default", "storage-pools/remote/volumes/custom", "db_data", body)
+    async with Archive(file := tmp_path / "archive", envelope) as archive:
+        await archive.add(piece(catalog.FILE, catalog.encode([db, volume])))
+        for item, names in ((db, ["container/rootfs/srv2"]), (volume, ["volume/f", "volume/sub/f"])):
+            await archive.add(piece(f"{item.export}/000000.part.gz", export(*names)))
+            await archive.add(piece(f"{item.export}/stream.json", b'{"base": ""}'))
+        await archive.finish(Contents("triangle", "", "", tuple(archive.members), (), "20270101T020000Z"))
+    extraction = Extraction([file], [open_archive(file, envelope)[1]], envelope, tmp_path)
+    for path, name in (("/srv/f", "volume/f"), ("/srv/deep/f", "volume/sub/f"), ("/srv2", "container/rootfs/srv2")):
+        extraction.extract("db", path, out := io.BytesIO())
+        assert out.getvalue() == name.encode()
+    with pytest.raises(UsageError, match="is on lost, which is not a volume with data"):
+        extraction.extract("db", "/mnt/f", io.BytesIO())
