@@ -5,6 +5,7 @@ The archived data is first written to temporary RBD images. Incus then creates e
 image. Finally, meshctl replaces each empty image with the matching temporary image.
 """
 
+import shlex
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -18,6 +19,7 @@ from meshctl.services.backups import streams
 from meshctl.services.incus.database import while_busy
 from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.services.instances.marks import literal
+from meshctl.topology.instances import entries
 
 from . import snapshots
 from .catalog import Item
@@ -94,8 +96,8 @@ async def restore(chain: Sequence[Saved], work: Work, cluster: Cluster) -> None:
     left = await _create_objects(cluster, work, [one for one in disks if one not in later])
     refused = await _import_all(cluster, chain, work.imports)
     left = await _create_objects(cluster, work, [*left, *later]) | refused
-    if restored := [one.full_name for one in (*disks, *work.imports) if one.kind == "instance" and one not in left]:
-        cluster.note(f"restored, and stopped until you run `incus start`: {', '.join(restored)}")
+    if restored := [one for one in (*disks, *work.imports) if one.kind == "instance" and one not in left]:
+        _note_stopped(cluster, restored)
     for disk in (disk for one in left for disk in disks.get(one, ())):
         await host.run(
             ["sh", "-c", _REMOVE, "sh", disk.draft],
@@ -105,6 +107,18 @@ async def restore(chain: Sequence[Saved], work: Work, cluster: Cluster) -> None:
     if left:
         advice = "Fix the cause, then run the same command again to restore the rest."
         raise HostsError([HostError(host.name, f"{one}: {why}", advice=advice) for one, why in left.items()])
+
+
+def _note_stopped(cluster: Cluster, restored: Sequence[Item]) -> None:
+    """Name the restored instances, and give the commands for those that ran and that no bootstrap will start."""
+    cluster.note(f"restored, and stopped until you run `incus start`: {', '.join(one.full_name for one in restored)}")
+    configured = set(map(str, entries(cluster.topology.incus.instances)))
+    ran = (one for one in restored if one.body.get("status") == "Running" and one.full_name not in configured)
+    if commands := [shlex.join(["incus", "start", one.name, "--project", one.project]) for one in ran]:
+        cluster.note(
+            "a bootstrap starts only the instances in the topology; to start the others that ran at the time of the "
+            f"backup, run `{'; '.join(commands)}` on a host"
+        )
 
 
 async def _create_objects(cluster: Cluster, work: Work, items: Sequence[Item]) -> dict[Item, str]:

@@ -9,6 +9,7 @@ from meshctl.roles.incus.saved import merging
 from meshctl.roles.incus.saved.catalog import Item
 from meshctl.roles.incus.saved.dependencies import with_dependencies
 from meshctl.roles.incus.saved.exports import importer
+from meshctl.roles.incus.saved.restoring import Work, restore
 from meshctl.roles.incus.saved.snapshot_groups import group_items
 from meshctl.services.backups.streams import Stream
 from meshctl.topology.settings import Incus
@@ -111,3 +112,13 @@ async def test_a_busy_member_does_not_fail_the_restore_of_an_image(error, report
     load = importer(cluster_of(TOPOLOGY, [host]), Item("image", "default", "images", "ab12", {}), refusals)
     await load(Stream("images", b"", chunks()))
     assert list(refusals.values()) == reported
+
+
+async def test_a_restore_gives_the_start_commands_that_no_bootstrap_runs():
+    body = {"config": {}, "created_at": "", "location": "node1"}
+    states = {"listed": "Running", "manual": "Running", "off": "Stopped"}
+    items = [Item("instance", "default", "instances", name, body | {"status": one}) for name, one in states.items()]
+    topology, notes = replace(TOPOLOGY, incus=Incus(instances={"listed": {}})), []
+    cluster = cluster_of(topology, [FakeHost("node1").on("*")], note=notes.append)
+    await restore([], Work({one: [] for one in items}, [], ()), cluster)
+    assert notes[-1].split("`")[1] == "incus start manual --project default"
