@@ -11,6 +11,13 @@ def lan_attachments(topology: Topology, node: Node) -> list[Attachment]:
     return [one for one in node.attachments if networks[one.network].type == "lan" and not node.witness]
 
 
+def spare_macvlan_attachments(topology: Topology, node: Node) -> list[Attachment]:
+    """Return the connections of a host's `macvlan` networks through NICs that the host does not use itself."""
+    networks = topology.incus.networks
+    own = {node.management_device, node.management_nic, node.management_trunk, node.uplink_nic, node.uplink_plug}
+    return [one for one in node.attachments if networks[one.network].type == "macvlan" and one.parent not in own]
+
+
 def patch_port(network: str) -> str:
     """Return the name of the interface that connects a network's bridge to the LAN. It leaves room for a suffix.
 

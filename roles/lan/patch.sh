@@ -5,6 +5,8 @@
 #   NETWORK -- PORT == PORTp -- PARENT (a bridge)
 #   NETWORK -- PORT == PORTp -- PORTb (a bridge) -- PARENT (a spare NIC)
 #
+# Without a PORT, the network is a macvlan network, whose PARENT only has to be up. Incus 6.0.4 leaves it down.
+#
 # The devices outlive this script, so restarting it interrupts nothing. Each has its argument as its alias. Devices
 # whose argument is missing are deleted, so a call without arguments removes them all.
 set -u
@@ -34,11 +36,22 @@ join() {
     set_up "$1"
 }
 
+# The host takes no address from the routers behind a NIC that nothing else has brought up.
+bring_up_spare() {
+    local setting=/proc/sys/net/ipv6/conf/$1/accept_ra
+    (($(<"$NET/$1/flags") & 1)) && return
+    [ ! -e "$setting" ] || echo 0 >"$setting"
+    set_up "$1"
+}
+
 connect() {
     local network port parent vlan mtu
     IFS=: read -r network port parent vlan <<<"$entry"
     [ -e "$NET/$parent" ] || return
-    if [ -n "$vlan" ]; then
+    if [ -z "$port" ]; then
+        bring_up_spare "$parent"
+        return
+    elif [ -n "$vlan" ]; then
         create "$port" link "$parent" type vlan id "$vlan" || return
         set_up "$parent"
     else

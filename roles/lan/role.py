@@ -12,7 +12,7 @@ from meshctl.services.systemd import resident
 from meshctl.services.systemd.removal import present, stop
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
-from meshctl.topology.lans import known_neighbours, lan_attachments, patch_port
+from meshctl.topology.lans import known_neighbours, lan_attachments, patch_port, spare_macvlan_attachments
 from meshctl.topology.model import Attachment
 
 UNIT = "meshctl-lan.service"
@@ -30,11 +30,12 @@ class LanRole(Role):
     carries: ClassVar[bool] = False
 
     def render(self, node: Node) -> Files:
-        """Return the script and its unit, or no files if the host has no `lan` network."""
+        """Return the script and its unit, or no files if the host has nothing to connect."""
         attachments = lan_attachments(self.topology, node)
-        if not attachments:
-            return {}
         entries = [f"{one.network}:{patch_port(one.network)}:{one.parent}:{one.vlan or ''}" for one in attachments]
+        entries += [f"{one.network}::{one.parent}:" for one in spare_macvlan_attachments(self.topology, node)]
+        if not entries:
+            return {}
         unit = environment(__package__).get_template("lan.service.j2").render(script=SCRIPT, entries=entries)
         script = Path(__file__).with_name("patch.sh").read_text()
         return {resident.unit_file(UNIT): text(unit), SCRIPT: text(script, mode=0o755)}
@@ -62,9 +63,26 @@ async def disconnect(host: Host, *, reason: str) -> None:
 
 
 async def problems(topology: Topology, node: Node, host: Host) -> list[Problem]:
-    """Return a problem for each of a host's `lan` networks in which no neighbour answers."""
-    found = await asyncio.gather(*(_probe(topology, node, host, one) for one in lan_attachments(topology, node)))
+    """Return a problem for each of a host's `lan` networks in which no neighbour answers, and for dead NICs."""
+    found = await asyncio.gather(
+        *(_probe(topology, node, host, one) for one in lan_attachments(topology, node)),
+        *(_check_carrier(host, one) for one in spare_macvlan_attachments(topology, node)),
+    )
     return [one for one in found if one]
+
+
+async def _check_carrier(host: Host, macvlan: Attachment) -> Problem | None:
+    state = (await host.query(["cat", f"/sys/class/net/{macvlan.parent}/operstate"], ok=(0, 1))).stdout.strip()
+    if state in {"up", "unknown"}:  # A driver that does not report its carrier has the state "unknown".
+        return None
+    return Problem(
+        host.name,
+        f"instances on the network {macvlan.network} have no link through {macvlan.parent}",
+        "up",
+        state or "no such interface",
+        f"ip link show {macvlan.parent}; systemctl status {UNIT}",
+        f"Check the cable and the switch port. If {UNIT} is not running, run bootstrap.",
+    )
 
 
 async def _probe(topology: Topology, node: Node, host: Host, lan: Attachment) -> Problem | None:
