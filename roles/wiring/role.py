@@ -48,7 +48,10 @@ class Wiring(Role):
         if await self._unproven(cluster):
             many = {end for segment in segments(self.topology) if len(segment) > 2 for end in segment}  # noqa: PLR2004
             expected = {node.name: _nics(node, many) for node in self.topology.nodes}
-            self._link_probes = await probe(cluster.hosts, expected, others=True)
+            switched = {
+                ends for cable in self.topology.cables if cable.switch or cable.shared for ends in cable.strands
+            }
+            self._link_probes = await probe(cluster.hosts, expected, others=True, switched=switched)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every cable connects the NICs that the topology specifies.

@@ -1,12 +1,14 @@
 # Who is at the other end of each NIC? Sends frames out of every NIC and listens for those of the other hosts, before
 # any address is there. perl-base, which is essential on Debian and Ubuntu, and `ip` are all it needs.
 #
-#   perl - TOKEN ME HOSTS WINDOW PATIENCE OTHERS NIC=HOST:NIC... NIC=...
+#   perl - TOKEN ME HOSTS SWITCHED WINDOW PATIENCE BLOCKING OTHERS NIC=HOST:NIC... NIC=...
 #
 # HOSTS: the names of all that take part, comma-separated, this one included. A NIC with an expected peer is content when
 # the two hear each other directly; a host is content when all of these are, and stops as soon as all hosts are, which
 # the frames tell. Else it continues until WINDOW seconds after the last carrier came, and waits PATIENCE seconds for the
-# carrier of a NIC that it had to bring up. OTHERS: 1 for all further physical NICs, too.
+# carrier of a NIC that it had to bring up or whose expected peer may have been down. SWITCHED: the peers behind a switch,
+# as NIC=HOST:NIC, comma-separated, or `-`. It waits BLOCKING seconds longer for those, because of spanning tree.
+# OTHERS: 1 for all further physical NICs, too.
 # A NIC that was down is down again afterwards, without IPv6 in between, so that nothing configures itself. Only when
 # everybody is content do NICs with an expected peer stay up: they are about to be configured, and
 # negotiating the speed again would cost seconds.
@@ -15,7 +17,7 @@
 use strict;
 use warnings;
 
-my ($token, $me, $hosts, $window, $patience, $others, @named) = @ARGV;
+my ($token, $me, $hosts, $switched, $window, $patience, $blocking, $others, @named) = @ARGV;
 my $ETHERTYPE = 0x88b5;                                   # IEEE 802 local experimental 1
 my $NEAREST = pack 'H*', '0180c200000e';                  # kept by every bridge (IEEE 802.1D table 7-10)
 my $ANYBODY = "\xff" x 6;
@@ -25,6 +27,7 @@ my $DONTWAIT = 0x40;
 my $TICK = 0.04;
 
 my %expected = map { split /=/, $_, 2 } @named;
+my @switched = map { [split /=/] } grep { $_ ne '-' } split /,/, $switched;
 my %index;
 my @hosts = split /,/, $hosts;
 @index{@hosts} = 0 .. $#hosts;
@@ -134,6 +137,7 @@ my %found_up = %was_up;
 listen_on($_) for @nics;
 
 my $start = now();
+my $blocked_at = $start;
 my (%since, $done_at);
 while (1) {
     for my $nic (@nics) {
@@ -153,8 +157,10 @@ while (1) {
         $done_at //= now();
         if (now() - $done_at >= 3 * $TICK) { $all_content = 1; last }
     }
-    my ($end) = sort { $b <=> $a } $start, values %since;
-    my $waits = grep { !$found_up{$_} && !$since{$_} } @nics;
+    my $blocked = grep { $since{ $_->[0] } && !$heard{ $_->[0] }{ $_->[1] } } @switched;
+    $blocked_at = now() if $blocked && now() < $start + $patience + $blocking;
+    my ($end) = sort { $b <=> $a } $blocked_at, values %since;
+    my $waits = grep { (!$found_up{$_} || $expected{$_}) && !$since{$_} && !%{ $heard{$_} // {} } } @nics;
     last if now() > $end + $window && (!$waits || now() > $start + $patience);
 }
 for my $nic (@nics) {

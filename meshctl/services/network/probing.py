@@ -2,7 +2,7 @@
 
 import asyncio
 import uuid
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -19,10 +19,13 @@ WINDOW = 3
 The wait is needed because the peer may have started its own probe later.
 """
 
-PATIENCE = 6.0
-"""The seconds that a NIC may take to get a carrier after it is brought up. 10GBASE-T negotiates for up to 4 s."""
+PATIENCE = 20
+"""The seconds that a NIC may take to get a carrier. Intel's ixgbe driver allows 9 s (`IXGBE_LINK_UP_TIME`)."""
 
-DEADLINE = 45.0
+BLOCKING = 30
+"""The further seconds for which a switch may block a port: twice the default forward delay of spanning tree."""
+
+DEADLINE = PATIENCE + BLOCKING + 40.0
 _NO_SUCH_COMMAND = 127
 
 Expected = Mapping[str, End | None]
@@ -52,18 +55,25 @@ class LinkProbe:
 
 
 async def probe(
-    hosts: Mapping[str, Host], expected: Mapping[str, Expected], *, others: bool
+    hosts: Mapping[str, Host],
+    expected: Mapping[str, Expected],
+    *,
+    others: bool,
+    switched: Collection[tuple[End, End]] = (),
 ) -> dict[End, LinkProbe] | None:
     """Send and receive probe frames on all hosts at once, and return each NIC's result, or None in a dry run.
 
     The hosts stop as soon as each has detected its expected peers. With `others`, all other physical NICs take part
-    too. Each NIC is restored to its previous state, with one exception that `probe.pl` describes. Raises CommandError
-    or another HostError.
+    too. `switched` lists the pairs of NICs between which a switch may block frames at first. Each NIC is restored to
+    its previous state, with one exception that `probe.pl` describes. Raises CommandError or another HostError.
     """
     token = uuid.uuid4().hex
     names = ",".join(expected)
     heard = await asyncio.gather(
-        *(_listen(hosts[node], [token, node, names], nics, others=others) for node, nics in expected.items())
+        *(
+            _listen(hosts[node], [token, node, names, _switched_peers(node, switched)], nics, others=others)
+            for node, nics in expected.items()
+        )
     )
     probes: dict[End, LinkProbe] = {}
     for node, nics in zip(expected, heard, strict=True):
@@ -73,9 +83,14 @@ async def probe(
     return probes
 
 
+def _switched_peers(node: str, switched: Collection[tuple[End, End]]) -> str:
+    ends = (ends for a, b in switched for ends in ((a, b), (b, a)))
+    return ",".join(f"{own.nic}={peer}" for own, peer in ends if own.node == node) or "-"
+
+
 async def _listen(host: Host, who: list[str], nics: Expected, *, others: bool) -> dict[str, LinkProbe] | None:
     wanted = [f"{nic}={peer or ''}" for nic, peer in nics.items()]
-    argv = ["perl", "-", *who, host.patience(WINDOW), f"{PATIENCE:g}", f"{others:d}", *wanted]
+    argv = ["perl", "-", *who, *map(host.patience, (WINDOW, PATIENCE, BLOCKING)), f"{others:d}", *wanted]
     try:
         result = await host.safeguard(argv, stdin=SCRIPT, timeout=DEADLINE)
     except CommandError as error:

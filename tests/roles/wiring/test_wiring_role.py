@@ -75,7 +75,8 @@ async def test_one_end_that_knows_nobody_makes_all_hosts_send(topology: Topology
     assert await role.verify(all_hosts) == []
     [argv] = hosts["node3"].safeguards
     assert argv.split()[3:] == [
-        *("node3", "node1,node2,node3", "30", "6", "1", "eth0=", "eth3=", "eth2=node2:eth1", "eth1=node1:eth2"),
+        *("node3", "node1,node2,node3", "-", "30", "200", "300", "1"),
+        *("eth0=", "eth3=", "eth2=node2:eth1", "eth1=node1:eth2"),
     ]
     assert len({host.safeguards[0].split()[2] for host in hosts.values()}) == 1  # one token for all
     assert not any(host.ran or host.written for host in hosts.values())
@@ -142,3 +143,4 @@ async def test_hosts_on_one_switch_hear_each_other() -> None:
     role, all_hosts = await applied(topology, hosts)
     assert await role.verify(all_hosts) == []
     assert "eth1=" in hosts["node1"].safeguards[0].split()  # whom it hears last is nobody's to say
+    assert set(hosts["node1"].safeguards[0].split()[5].split(",")) == {"eth1=node2:eth1", "eth1=node3:eth1"}
