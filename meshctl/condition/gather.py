@@ -11,7 +11,6 @@ from meshctl.contract.activity import Activity, Fact
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     TOO_SLOW,
-    UNREACHABLE,
     Condition,
     Finding,
     KnownIssue,
@@ -129,10 +128,7 @@ class Examination:
 
 
 def _timed_out(condition: Condition) -> bool:
-    reasons = {part.detail for part in condition.nodes.values() if part.state is State.BROKEN}
-    if condition.unknown == TOO_SLOW:  # A host that is down says nothing about the hosts that answered too late.
-        reasons.discard(UNREACHABLE)
-    return condition.state is State.BROKEN and (reasons or {condition.unknown}) == {TOO_SLOW}
+    return condition.state is State.BROKEN and condition.unknown == TOO_SLOW
 
 
 async def examine(

@@ -5,6 +5,7 @@ includes a failed query in its report instead of raising the error (see `answer_
 and change nothing.
 """
 
+import errno
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -14,7 +15,7 @@ from meshctl.contract.ability import Ability
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.contract.trust import Entrance
-from meshctl.errors import CommandTimeout, ConnectError, ConnectionLost, HostError
+from meshctl.errors import CommandError, CommandTimeout, ConnectError, ConnectionLost, HostError
 
 T = TypeVar("T")
 
@@ -178,12 +179,23 @@ def why(error: HostError) -> str:
     """Return a short description of why a query failed."""
     if isinstance(error, ConnectError | ConnectionLost):
         return UNREACHABLE
-    return TOO_SLOW if isinstance(error, CommandTimeout) else error.message
+    reported = isinstance(error, CommandError) and error.status == errno.ETIMEDOUT  # Ceph has timeouts of its own.
+    return TOO_SLOW if reported or isinstance(error, CommandTimeout) else error.message
+
+
+def late_hosts(silent: Mapping[str, Part]) -> frozenset[str]:
+    """Return the hosts whose replies did not arrive in time. Their daemons may be working."""
+    return frozenset(name for name, part in silent.items() if part.detail == TOO_SLOW)
+
+
+def is_majority(hosts: Collection[str], voters: Collection[str]) -> bool:
+    """Return whether the hosts include enough voters to have a quorum among themselves."""
+    return sum(name in hosts for name in voters) > len(voters) // 2
 
 
 def no_answer(silent: Mapping[str, Part]) -> Condition:
-    """Return the health report for a layer whose queries failed on every host."""
-    reason = TOO_SLOW if any(part.detail == TOO_SLOW for part in silent.values()) else "no host answers"
+    """Return the health report for a layer whose state is unknown because queries failed on these hosts."""
+    reason = TOO_SLOW if late_hosts(silent) else "no host answers"
     return Condition(State.BROKEN, reason, nodes=silent, unknown=reason)
 
 

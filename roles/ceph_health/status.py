@@ -5,10 +5,22 @@ import json
 from dataclasses import replace
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Condition, Part, PlacementGroup, State, Status, answer_or_error, split, why
+from meshctl.contract.condition import (
+    Condition,
+    Part,
+    PlacementGroup,
+    State,
+    Status,
+    answer_or_error,
+    is_majority,
+    late_hosts,
+    no_answer,
+    split,
+    why,
+)
 from meshctl.errors import HostError
 from meshctl.host.base import Host
-from meshctl.services.ceph import ask, mon_socket
+from meshctl.services.ceph import ask_monitor
 from meshctl.services.parsing import parser
 from meshctl.topology import Node, Topology
 
@@ -32,8 +44,10 @@ async def _data_condition(cluster: Cluster) -> Condition:
 
     The query is sent to a host whose monitor is in quorum. On any other host, the query would hang for a long time.
     """
-    quorums, _ = split(await cluster.each(lambda node, host: answer_or_error(_has_quorum(node, host))))
+    quorums, silent = split(await cluster.each(lambda node, host: answer_or_error(_has_quorum(node, host))))
     in_quorum = [name for name, has in quorums.items() if has]
+    if not in_quorum and is_majority(late_hosts(silent), [node.name for node in cluster.topology.voters]):
+        return no_answer(silent)
     if not in_quorum:
         detail = "no reachable monitor has a quorum"
         return Condition(State.BROKEN, detail, unknown=detail)
@@ -48,7 +62,7 @@ async def _data_condition(cluster: Cluster) -> Condition:
 
 
 async def _has_quorum(node: Node, host: Host) -> bool:
-    (answer,) = await ask(host, {"prefix": "mon_status", "to": mon_socket(node.name)}, ok=None)
+    answer = await ask_monitor(host, node.name)
     return answer.status == 0 and answer.read(has_quorum)
 
 

@@ -5,11 +5,22 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Condition, Part, Quorum, State, Status, answer_or_error, no_answer, split
+from meshctl.contract.condition import (
+    Condition,
+    Part,
+    Quorum,
+    State,
+    Status,
+    answer_or_error,
+    is_majority,
+    late_hosts,
+    no_answer,
+    split,
+)
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
-from meshctl.services.ceph import Command, ask, mon_socket
+from meshctl.services.ceph import Command, ask, ask_monitor, mon_socket
 from meshctl.topology import Node, Topology
 
 from . import parse, silence, space
@@ -25,10 +36,8 @@ async def condition(cluster: Cluster) -> Condition:
         cluster.each(lambda node, host: answer_or_error(_read_status(node, host)), voters), space_checks
     )
     statuses, silent = split(answers)
-    if not statuses:
-        return no_answer(silent)
     problems = [problem for some in low_space.values() if not isinstance(some, HostError) for problem in some]
-    quiet = [node for node in voters if node.name in statuses and statuses[node.name] is None]
+    quiet = [node for node in voters if node.name in late_hosts(silent) or statuses.get(node.name, True) is None]
     failures = await asyncio.gather(
         *(answer_or_error(silence.read_failure(node, cluster.host(node))) for node in quiet)
     )
@@ -38,16 +47,17 @@ async def condition(cluster: Cluster) -> Condition:
         for node, failure in zip(quiet, failures, strict=True)
         if not isinstance(failure, HostError)
     ]
-    return replace(quorum_condition(cluster.topology, statuses, silent), problems=tuple(problems))
+    found = quorum_condition(cluster.topology, statuses, silent) if statuses else no_answer(silent)
+    return replace(found, problems=tuple(problems))
 
 
 async def _read_status(node: Node, host: Host) -> parse.MonStatus | None:
-    """Return the monitor's status, or None if the daemon does not respond."""
+    """Return the monitor's status, or None if the daemon is not running."""
     try:
-        (answer,) = await ask(host, {"prefix": "mon_status", "to": mon_socket(node.name)})
+        answer = await ask_monitor(host, node.name)
     except CommandError:
         return None
-    return answer.read(parse.mon_status)
+    return answer.read(parse.mon_status) if answer.status == 0 else None
 
 
 async def _check_space(node: Node, host: Host) -> list[Problem]:
@@ -76,6 +86,8 @@ def quorum_condition(
     alive = best.quorum if best else frozenset()
     leader = next((name for name in best.monmap if name in alive), None) if best else None  # the lowest rank leads
     quorum = Quorum(NAME, voters, alive, leader)
+    if not alive and is_majority(late_hosts(silent), voters):
+        return no_answer(silent)
     healthy = quorum.holds and alive == voters and not silent
     detail = f"{len(alive)}/{len(voters)} in quorum" + (f", led by {leader}" if leader else ", no leader")
     return Condition(

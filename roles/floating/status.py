@@ -1,7 +1,16 @@
 """Report which host holds the floating address."""
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Condition, State, Status, answer_or_error, host_parts, no_answer, split
+from meshctl.contract.condition import (
+    Condition,
+    State,
+    Status,
+    answer_or_error,
+    host_parts,
+    late_hosts,
+    no_answer,
+    split,
+)
 
 from . import health
 
@@ -20,6 +29,8 @@ async def condition(cluster: Cluster) -> Condition | None:
     if silent and not holders and any(state.reaches for state in states.values()):
         detail = f"{floating.address} works, but its host does not answer meshctl"
         return Condition(State.DEGRADED, detail, {**host_parts(answers, (), {}), **silent})
+    if not holders and late_hosts(silent):
+        return no_answer(silent)
     problems = health.problems(topology, floating, states)
     works = len(holders) == 1 and states[holders[0]].reaches
     return Condition(

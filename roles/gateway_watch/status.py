@@ -4,7 +4,17 @@ import asyncio
 from collections.abc import Mapping, Sequence
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Condition, KnownIssue, State, Status, answer_or_error, host_parts, split
+from meshctl.contract.condition import (
+    Condition,
+    KnownIssue,
+    State,
+    Status,
+    answer_or_error,
+    host_parts,
+    late_hosts,
+    no_answer,
+    split,
+)
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.topology import Node, Topology
@@ -25,11 +35,13 @@ async def condition(cluster: Cluster) -> Condition | None:
     """
     if not role.is_needed(cluster.topology):
         return None
-    looks, _ = split(
+    looks, silent = split(
         await cluster.each(lambda node, host: answer_or_error(_read_uplink(node, host)), full_hosts(cluster.topology))
     )
     if not looks:
         return None
+    if late_hosts(silent) and not any(carrier for carrier, _ in looks.values()):
+        return no_answer(silent)
     problems = [one for _, own in looks.values() for one in own]
     return derive_condition(cluster.topology, {name: carrier for name, (carrier, _) in looks.items()}, problems)
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
+    TOO_SLOW,
     Condition,
     Finding,
     KnownIssue,
@@ -15,6 +16,8 @@ from meshctl.contract.condition import (
     State,
     Status,
     answer_or_error,
+    is_majority,
+    late_hosts,
     no_answer,
     split,
     why,
@@ -83,6 +86,8 @@ class Shared:
     """The cluster's networks and storage pools."""
     uncounted: str = ""
     """The reason why the instances could not be counted, or ""."""
+    silent: Mapping[str, Part] = field(default_factory=dict)
+    """The hosts whose daemon answers but could not read the member list."""
 
 
 async def condition(cluster: Cluster) -> Condition:
@@ -106,7 +111,7 @@ async def condition(cluster: Cluster) -> Condition:
 
 def _damaged(topology: Topology, reasons: Mapping[str, str], found: Condition) -> Iterator[Finding]:
     fix = f"Run `meshctl bootstrap {topology.source}` to move the damaged database aside and fetch a new copy."
-    if found.state is State.BROKEN:
+    if found.state is State.BROKEN and found.unknown != TOO_SLOW:
         fix = (
             "Keep the damaged database file, because too few hosts have an intact copy to form a quorum. "
             "See docs/how-to/recover.md."
@@ -137,11 +142,11 @@ async def _read_global_database(cluster: Cluster, daemons: Mapping[str, Daemon])
         asyncio.gather(*(answer_or_error(_instances(h, limit)) for h in asked)),
         asyncio.gather(*(answer_or_error(_resources(h, limit)) for h in asked)),
     )
-    views = {host.name: view for host, view in zip(asked, members, strict=True) if not isinstance(view, HostError)}
+    views, silent = split({host.name: view for host, view in zip(asked, members, strict=True)})
     counts = next((one for one in counted if not isinstance(one, HostError)), None)
     uncounted = next((why(one) for one in counted if isinstance(one, HostError)), "") if counts is None else ""
     known = next((one for one in resources if not isinstance(one, HostError)), ())
-    return Shared(views, counts or {}, known, uncounted)
+    return Shared(views, counts or {}, known, uncounted, silent)
 
 
 async def _instances(host: Host, seconds: float) -> dict[str, int]:
@@ -161,6 +166,9 @@ def assess_condition(
 ) -> Condition:
     """Derive the health of Incus from the answers. Without a leader, instances keep running but cannot be changed."""
     quorum = _quorum(topology, daemons, shared)
+    unanswered = {**silent, **shared.silent}
+    if not shared.views and is_majority(late_hosts(unanswered), quorum.voters):
+        return no_answer(unanswered)
     problems = (*gate.members(topology, shared.views), *_missing_resources(topology, shared))
     view = next(iter(shared.views.values()), {})
     online = sum(member.status == "Online" for member in view.values())

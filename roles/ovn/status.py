@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
+    TOO_SLOW,
     Condition,
     Finding,
     KnownIssue,
@@ -16,6 +17,8 @@ from meshctl.contract.condition import (
     Status,
     answer_or_error,
     host_parts,
+    is_majority,
+    late_hosts,
     no_answer,
     split,
 )
@@ -24,7 +27,7 @@ from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output, parser
 from meshctl.topology import Node, Topology
 
-from . import gate, parse
+from . import central, gate, parse
 from .central import client_query, select
 from .checks import DaemonState, ovn_problems
 from .databases import Database, databases
@@ -71,6 +74,8 @@ class HostStatus:
     daemons: DaemonState
     external_ids: Mapping[str, str] = field(default_factory=dict)
     chassis: tuple[Chassis, ...] | None = None
+    late: frozenset[str] = frozenset()
+    """The databases (`nb`, `sb`) whose server did not answer in time. In `daemons`, they look like stopped ones."""
 
 
 async def condition(cluster: Cluster) -> Condition:
@@ -82,15 +87,22 @@ async def condition(cluster: Cluster) -> Condition:
 
 async def _read_status(host: Host, topology: Topology) -> HostStatus:
     argv = ["ovs-vsctl", "-t", host.patience(3), *_IDS]
-    daemons, switch, registered = await asyncio.gather(
+    daemons, late, switch, registered = await asyncio.gather(
         gate.read_daemons(host, topology),
+        _late_databases(host, topology),
         host.query(argv, ok=None),
         answer_or_error(host.query(client_query(host, databases(topology)[1], *_REGISTERED), ok=None)),
     )
     ids = parse_output(host.name, argv, parse.open_vswitch, switch.stdout).external_ids if switch.ok else {}
     if isinstance(registered, HostError) or not registered.ok or not topology.node(host.name).voter:
-        return HostStatus(daemons, ids)
-    return HostStatus(daemons, ids, parse_output(host.name, registered.argv, chassis, registered.stdout))
+        return HostStatus(daemons, ids, late=late)
+    return HostStatus(daemons, ids, parse_output(host.name, registered.argv, chassis, registered.stdout), late)
+
+
+async def _late_databases(host: Host, topology: Topology) -> frozenset[str]:
+    both = databases(topology)
+    answers = await asyncio.gather(*(answer_or_error(central.status(host, database)) for database in both))
+    return late_hosts(split({database.letter: one for database, one in zip(both, answers, strict=True)})[1])
 
 
 @parser
@@ -112,6 +124,10 @@ def chassis(text: str) -> tuple[Chassis, ...]:
 def derive_condition(topology: Topology, looks: Mapping[str, HostStatus], silent: Mapping[str, Part]) -> Condition:
     """Derive the condition of OVN from the status of each host."""
     quorums = tuple(quorum(topology, database, looks) for database in databases(topology))
+    lost = {one.letter: seen for one, seen in zip(databases(topology), quorums, strict=True) if not seen.alive}
+    late = {letter: late_hosts(silent) | {name for name in looks if letter in looks[name].late} for letter in lost}
+    if lost and all(is_majority(late[letter], seen.voters) for letter, seen in lost.items()):
+        return no_answer({**silent, **{name: Part(State.BROKEN, TOO_SLOW) for name in looks if looks[name].late}})
     daemons = {name: look.daemons for name, look in looks.items()}
     rows = next((look.chassis for look in looks.values() if look.chassis is not None), None)
     encapsulation = topology.ovn.encapsulation
@@ -157,7 +173,9 @@ def quorum(topology: Topology, database: Database, looks: Mapping[str, HostStatu
 def _quorum_summary(quorum: Quorum) -> str:
     letters = next(letters for letters, name in _NAMES.items() if name == quorum.name)
     alive = f"{letters} {len(quorum.alive & quorum.voters)}/{len(quorum.voters)} voters"
-    return f"{alive}, led by {quorum.leader}" if quorum.leader else f"{alive}, no leader"
+    if quorum.leader:
+        return f"{alive}, led by {quorum.leader}"
+    return f"{alive}, the leader does not answer" if quorum.alive else f"{alive}, no leader"
 
 
 def _roles(name: str, look: HostStatus, rows: tuple[Chassis, ...] | None) -> list[str]:

@@ -3,7 +3,17 @@
 from collections.abc import Mapping
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Condition, Part, State, Status, answer_or_error, host_parts, no_answer, split
+from meshctl.contract.condition import (
+    Condition,
+    Part,
+    State,
+    Status,
+    answer_or_error,
+    host_parts,
+    late_hosts,
+    no_answer,
+    split,
+)
 from meshctl.services.network.vtysh import ESTABLISHED
 from meshctl.topology import Topology
 from meshctl.topology.bgp import BgpSection
@@ -32,6 +42,8 @@ def derive_condition(
     held = [name for name, look in looks.items() if look.vrrp == MASTER]
     gateway = f"; the gateway address is held by {', '.join(held) or 'no host'}" if bgp.vrrp else ""
     cut_off = not any(look.ways_out for look in looks.values())
+    if cut_off and late_hosts(silent):
+        return no_answer(silent)
     return Condition(
         State.BROKEN if cut_off else State.DEGRADED if problems or silent else State.HEALTHY,
         f"{up} of {len(addresses) * len(topology.nodes)} BGP sessions with the provider{gateway}",

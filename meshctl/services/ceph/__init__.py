@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
-from meshctl.errors import CommandError, ParseError
+from meshctl.errors import CommandError, CommandTimeout, ParseError
 from meshctl.host.base import Host, Result
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import Unit, start_units, units
@@ -143,6 +143,14 @@ async def ask(host: Host, *commands: Command, ok: Collection[int] | None = (0,))
     answers = await _send_queries(host, [_line(command) for command in commands], commands)
     _check(host, commands, answers, ok)
     return answers
+
+
+async def ask_monitor(host: Host, node: str) -> Answer:
+    """Return the answer of a host's monitor to `mon_status`. Raises CommandTimeout if the monitor runs but is late."""
+    (answer,) = await ask(host, {"prefix": "mon_status", "to": mon_socket(node)}, ok=None)
+    if answer.error.startswith(TimeoutError.__name__):
+        raise CommandTimeout(host.name, answer.command, SECONDS * host.slow)
+    return answer
 
 
 async def survey(host: Host, *commands: Command, ok: Collection[int] = (0,)) -> list[Answer]:
