@@ -149,7 +149,7 @@ async def ask_monitor(host: Host, node: str) -> Answer:
     """Return the answer of a host's monitor to `mon_status`. Raises CommandTimeout if the monitor runs but is late."""
     (answer,) = await ask(host, {"prefix": "mon_status", "to": mon_socket(node)}, ok=None)
     if answer.error.startswith(TimeoutError.__name__):
-        raise CommandTimeout(host.name, answer.command, SECONDS * host.slow)
+        raise CommandTimeout(host.name, answer.command, float(host.patience(SECONDS)))
     return answer
 
 

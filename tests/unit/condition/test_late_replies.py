@@ -77,7 +77,7 @@ def test_followers_prove_that_a_late_ovn_leader_exists():
 @MAJORITIES
 async def test_a_late_host_may_have_the_only_uplink(third, expected):
     topology = golden.topology("uplink")
-    host = FakeHost("node1", files={f"/sys/class/net/{topology.nodes[0].uplink_plug}/operstate": b"down"}).on("*")
+    host = FakeHost("node1").on("*").on("cat -- /sys/class/net/*/operstate", "down\n")
     hosts = [host, absent("node2", OFF), absent("node3", third)]
     assert verdict(await gateway_watch.condition(cluster_of(topology, hosts))) == expected
 
