@@ -96,8 +96,7 @@ images: setup ## Build the missing images of the lab's hosts (root)
 test: setup test-packages ## Run the linters, the unit tests, the short lab tests and a short life (root)
 	@$(MAKE) -j -Otarget lint typecheck site images
 	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB) --durations=10
-	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=10 tests/lab
-	$(BIN)/pytest -s -m lab tests/life
+	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=20 tests/lab tests/life
 
 test-long: setup ## Run the lab tests that take hours or need an idle machine (root)
 	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) rclone"
