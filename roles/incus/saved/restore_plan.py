@@ -66,7 +66,7 @@ async def plan_restore(cluster: Cluster, chain: Sequence[Saved], only: Sequence[
             disks[item] = []
         elif _is_attached(item, with_data):
             cluster.note(f"{item} is created empty, because an instance needs it: the archive lacks its data")
-            disks[item] = []
+            disks[_without_id_map(item)] = []
         elif item.kind != "image alias":
             cluster.note(f"{item} is not restored: the archive lacks its data")
     await _refuse_unknown(cluster.leader, [disk for item, own in disks.items() if item not in existing for disk in own])
@@ -84,6 +84,12 @@ def _note_kept_volumes(
             cluster.note(
                 f"the {volume} of {instance.full_name} exists, so it is not restored and keeps its present data"
             )
+
+
+def _without_id_map(volume: Item) -> Item:
+    """Return a volume whose owner Incus has yet to shift. Otherwise a container could not open the empty volume."""
+    config = {key: value for key, value in volume.body["config"].items() if not key.startswith("volatile.idmap.")}
+    return replace(volume, body={**volume.body, "config": config})
 
 
 def _needs_own_data(item: Item, drivers: Mapping[str, str]) -> bool:
