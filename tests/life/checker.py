@@ -71,7 +71,7 @@ class Checker:
 
         def silence():
             answers.append(self._workload.request(guest, path))
-            return [] if answers[-1] else [f"{guest.name} does not answer {path} at {guest.outside}"]
+            return [] if answers[-1] is not None else [f"{guest.name} does not answer {path} at {guest.outside}"]
 
         wait_until_none(silence, self._patience, pause=1)
         return answers[-1]
@@ -89,8 +89,13 @@ class Checker:
             return max((one.last for one in history.writers_of(guest.mac, disk) if one.boot == guest.boot), default=0)
 
         before, stalled = last_record(), [f"{guest.name} acknowledges no new record on its disk {disk}"]
+        if not before:  # A disk that has lost its records may also be unwritable, and the wait would only delay that.
+            self._check_records(guest, disk)
         wait_until_none(lambda: [] if last_record() > before else stalled, self._patience, pause=0.1)
-        writers = history.writers_of(guest.mac, disk)
+        self._check_records(guest, disk)
+
+    def _check_records(self, guest, disk):
+        writers = self._workload.history.writers_of(guest.mac, disk)
         broken = violations(writers, self._answer(guest, f"records?{disk}"))
         assert not broken, f"the disk {disk} of {guest.name}: " + "; ".join(broken)
 
