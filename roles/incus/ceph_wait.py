@@ -1,7 +1,7 @@
 """The systemd service that delays the start of Incus at boot until Ceph is available."""
 
 from meshctl.host.base import Files, text
-from meshctl.services.incus.storagepools.wanted import CLIENT
+from meshctl.services.incus.storagepools.wanted import CLIENT, additional_pools, place
 from meshctl.services.templates import environment
 from meshctl.topology import Topology
 
@@ -14,5 +14,8 @@ def files(topology: Topology) -> Files:
     """Return the unit file, which is the same on every host."""
     unit = environment(__package__).get_template(f"{UNIT}.j2")
     directory = f"{HOME}/storage-pools/{topology.incus.remote_pool}"
-    rendered = unit.render(folder=directory, user=CLIENT, pool=topology.ceph.pool, in_instances=bool(topology.vm_disks))
+    pools = [topology.ceph.pool, *(place(pool) for pool in additional_pools(topology) if pool.kind == "ceph")]
+    rendered = unit.render(
+        folder=directory, user=CLIENT, pool=topology.ceph.pool, pools=pools, in_instances=bool(topology.vm_disks)
+    )
     return {f"/etc/systemd/system/{UNIT}": text(rendered)}
