@@ -33,6 +33,10 @@ _WAIT = 20
 
 _CEPH_POOL = """SELECT p.value, u.value FROM storage_pools_config p JOIN storage_pools_config u USING (storage_pool_id)
 WHERE p.key = 'ceph.osd.pool_name' AND u.key = 'ceph.user.name' ORDER BY storage_pool_id LIMIT 1"""
+_RBD_DEVICES = "/sys/devices/rbd/"
+"""Incus 6.0 fails to read this directory if another volume is unmapped at that moment (fixed by 49cae0a756)."""
+_ASK_AGAIN = 30
+"""The number of seconds after which the request to shut down is repeated."""
 
 
 def read_inventory(daemons: Daemons) -> Inventory:
@@ -75,23 +79,39 @@ def stop(daemons: Daemons, one: Instance, mode: str = "") -> bool:
     if is_stopped(daemons, one):
         return False
     daemons.sql(marks.set_key(one.id, marks.START, marks.PENDING))
-    mode, seconds = mode or mobility.mode(one), shutdown_seconds(one)
-    request = {"action": "stop", "timeout": seconds, "force": mode == "force-stop", "stateful": mode == "stateful-stop"}
-    try:
-        daemons.incus("PUT", one.path("/state"), request, seconds + (LIVE if request["stateful"] else START))
-    except OSError:
-        if is_stopped(daemons, one):
+    mode = mode or mobility.mode(one)
+    request = {"action": "stop", "force": mode == "force-stop", "stateful": mode == "stateful-stop"}
+    for seconds in _attempts(one, repeated=not (request["force"] or request["stateful"])):
+        limit = seconds + (LIVE if request["stateful"] else START)
+        try:
+            daemons.incus("PUT", one.path("/state"), {**request, "timeout": seconds}, limit)
+        except OSError:
+            if is_stopped(daemons, one):
+                return False
+        else:
             return False
-        daemons.incus("PUT", one.path("/state"), {"action": "stop", "force": True}, START)
-        return True
-    return False
+    daemons.incus("PUT", one.path("/state"), {"action": "stop", "force": True}, START)
+    return True
+
+
+def _attempts(one: Instance, *, repeated: bool) -> list[int]:
+    """Divide the shutdown timeout among several requests, because a guest that is still booting misses the first."""
+    total = shutdown_seconds(one)
+    count = max(1, total // _ASK_AGAIN) if repeated else 1
+    return [total // count + total % count, *[total // count] * (count - 1)]
 
 
 def start(daemons: Daemons, one: Instance) -> None:
     """Start an instance if it is stopped, and remove the key that records that meshctl must still start it."""
     seen = daemons.incus("GET", one.path(), seconds=START)
     if seen["status"] == "Stopped":
-        daemons.incus("PUT", one.path("/state"), {"action": "start", "stateful": bool(seen.get("stateful"))}, START)
+        request = {"action": "start", "stateful": bool(seen.get("stateful"))}
+        try:
+            daemons.incus("PUT", one.path("/state"), request, START)
+        except OSError as error:
+            if _RBD_DEVICES not in str(error):
+                raise
+            daemons.incus("PUT", one.path("/state"), request, START)
     daemons.sql(marks.set_key(one.id, marks.POWER, "RUNNING"), marks.unset_keys(one.id, marks.START))
 
 

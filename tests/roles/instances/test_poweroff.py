@@ -75,3 +75,42 @@ def test_the_table_names_instances_that_will_not_run_again(daemons):
         "db": "it stays stopped because it has boot.autostart=false",
         "web": "it starts again with its host",
     }
+
+
+class Booting(IncusDaemons):
+    """Its guests miss the first request to shut down."""
+
+    waited = 0
+
+    def incus(self, method, path, body=None, seconds=0):
+        if method == "PUT" and not self.waited:
+            self.waited = body["timeout"]
+            raise OSError("context deadline exceeded")
+        return super().incus(method, path, body, seconds)
+
+
+def test_a_guest_that_misses_the_request_to_shut_down_is_asked_again():
+    daemons = Booting()
+    (guest,) = (one for one in moving.read_inventory(daemons).instances if one.name == "db")
+    assert not moving.stop(daemons, guest)
+    assert (daemons.waited, daemons.done) == (30, ["stop db"])
+
+
+class Unmapping(IncusDaemons):
+    """Its first start meets the removal of another RBD device."""
+
+    raced = False
+
+    def incus(self, method, path, body=None, seconds=0):
+        if method == "PUT" and body["action"] == "start" and not self.raced:
+            self.raced = True
+            raise OSError("read /sys/devices/rbd/3/pool: no such device")
+        return super().incus(method, path, body, seconds)
+
+
+def test_a_start_is_repeated_if_another_volume_was_being_unmapped():
+    daemons = Unmapping()
+    (guest,) = (one for one in moving.read_inventory(daemons).instances if one.name == "db")
+    moving.stop(daemons, guest)
+    moving.start(daemons, guest)
+    assert daemons.done == ["stop db", "start db"]
