@@ -24,7 +24,7 @@ def lab(request):
 
 @pytest.fixture
 def guest(lab):
-    made = Guest.launch(lab, "vm", f"{SMALL} --target node1", devices=["tpm tpm"])
+    made = Guest.launch(lab, "vm", f"{SMALL} --target node1", devices=["tpm tpm", "eth1 nic nictype=p2p"])
     yield made
     made.delete()
 
@@ -46,7 +46,11 @@ def test_a_move_that_fails_is_cancelled_and_the_guest_answers(lab, guest, action
     print(f"recovered after {time.monotonic() - began:.0f} s:", lab.ssh("node1", "cat /run/meshctl-instances/vm.state"))
     assert guest.host() == "node1"
     guest.assert_kept_running(before)
-    assert lab.ssh("node1", "incus network acl list -f csv; incus config device list vm").split() == ["tpm"]
+    assert lab.ssh("node1", "incus network acl list -f csv; incus config device list vm | sort").split() == [
+        "eth1",
+        "tpm",
+    ]
+    assert lab.ssh("node1", "incus config get vm volatile.eth1.host_name").startswith("tap")
     lab.ssh("node1", "timeout 120 incus move -q vm --target node2")
     guest.assert_kept_running(before)
     guest.assert_clean_volume()

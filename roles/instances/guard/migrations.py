@@ -211,11 +211,12 @@ class Migrations:
 
     def _settle(self, machine: Guarded, qemu: int) -> None:
         """Prepare a VM for its next migration after it has started, migrated here, or failed to migrate away."""
-        machine.instance, outgoing = self._current(machine), machine.outgoing
+        before, machine.instance, outgoing = machine.instance, self._current(machine), machine.outgoing
         if machine.instance.member != self._name:
             return
         if outgoing and outgoing.qemu == qemu:
             self._undo(machine, outgoing)
+            reconnecting.restore_records(self._daemons, before, machine.instance)
         machine.volume.restore_tpm(self._daemons)
         machine.volume.release_variables()
         for port in reconnecting.disconnected_ports(self._daemons, machine.instance):

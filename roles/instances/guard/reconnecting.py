@@ -41,6 +41,14 @@ def disconnected_ports(daemons: Daemons, instance: Instance) -> list[Port]:
     return [port for port in ports if instance.config.get(f"volatile.{port.device}.host_name") != port.tap]
 
 
+def restore_records(daemons: Daemons, before: Instance, now: Instance) -> None:
+    """Record again that the guest runs, and which tap devices it has outside of OVN. `reconnect` handles the others."""
+    on_ovn = {port.tap for port in disconnected_ports(daemons, now)}
+    taps = {key: tap for key, tap in before.config.items() if key.endswith(".host_name") and tap not in on_ovn}
+    lost = (marks.set_key(now.id, key, tap) for key, tap in taps.items() if now.config.get(key) != tap)
+    daemons.sql(*lost, marks.set_key(now.id, marks.POWER, "RUNNING"))
+
+
 def reconnect(daemons: Daemons, one: Instance, port: Port) -> None:
     """Recreate the guest's logical port in OVN, and enable it after Incus has applied its ACLs and routes."""
     instance = daemons.incus("GET", one.path(), seconds=_SECONDS)

@@ -6,7 +6,7 @@ import pytest
 
 from meshctl.roles.instances.guard import publishing, volumes
 from meshctl.roles.instances.guard.migrations import PROGRESS, STALLED, Migrations
-from meshctl.services.instances import capacity, moving
+from meshctl.services.instances import capacity, marks, moving
 from meshctl.services.instances.capacity import GIB, MIB, Reservation
 from tests.fakes.incus_daemons import IncusDaemons
 
@@ -104,6 +104,18 @@ def test_a_migration_whose_target_failed_is_cancelled_and_undone_before_anything
         "empty_journal",
     ]
     assert world.volumes[0].state == "ready node2: no memory"
+
+
+def test_the_records_that_the_target_has_cleared_are_restored_for_a_guest_outside_of_ovn(world):
+    world.configure("vm", {"volatile.eth0.host_name": "tap1"})
+    world.guard = Migrations("node1", world, lambda: world.now, lambda _qemu: world.sent)
+    world.passes(1)
+    world.migrate("vm")
+    world.configure("vm", {"volatile.eth0.host_name": "", marks.POWER: "STOPPED"})
+    world.operations.clear()
+    world.passes(1)
+    (guest,) = (one for one in moving.read_inventory(world).instances if one.name == "vm")
+    assert (guest.running, guest.config["volatile.eth0.host_name"]) == (True, "tap1")
 
 
 def test_the_failure_of_an_earlier_attempt_cancels_nothing(world):
