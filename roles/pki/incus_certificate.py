@@ -17,6 +17,8 @@ from meshctl.services.systemd.units import start_units
 from meshctl.services.together import together
 from meshctl.topology import Node, endpoint
 
+from . import member_certificates
+
 CERTIFICATE, KEY = "/var/lib/incus/cluster.crt", "/var/lib/incus/cluster.key"
 
 _SERVED = 'timeout 5 openssl s_client -connect "$1" </dev/null 2>/dev/null | openssl x509'
@@ -37,7 +39,19 @@ def _expired(certificate: str) -> bool:
 
 
 async def replace_expired(cluster: Cluster) -> None:
-    """Replace an expired cluster certificate on all hosts and restart Incus. Instances keep running."""
+    """Replace an expired cluster certificate and the members' certificates, and restart Incus. Instances keep running.
+
+    Both kinds expire on the same day, and Incus does not come up before both are valid.
+    """
+    behind = await _install_valid_pair(cluster)
+    renewed = await member_certificates.install_renewed(cluster)
+    await together(*(_restart(cluster.hosts[name]) for name in (cluster.hosts if renewed else behind)))
+    if renewed:
+        await member_certificates.finish(cluster)
+
+
+async def _install_valid_pair(cluster: Cluster) -> list[str]:
+    """Store a valid cluster certificate on all hosts if it has expired. Return the hosts that do not serve it yet."""
 
     async def look(node: Node, host: Host) -> CertificateState:
         argv = ["sh", "-c", _SERVED, "sh", endpoint(node.loopback, cluster.topology.incus.port)]
@@ -46,15 +60,14 @@ async def replace_expired(cluster: Cluster) -> None:
 
     seen = await cluster.each(look)
     if not any(_expired(one.stored) or _expired(one.served) for one in seen.values()):
-        return
+        return []
     pair = await _valid_pair(cluster, seen)
     files = {KEY: text(pair.key, mode=0o600, secret=True), CERTIFICATE: text(pair.certificate)}
     await together(*(cluster.hosts[name].put(files) for name, one in seen.items() if one.stored))
-    behind = [name for name, one in seen.items() if one.stored and not same(one.served, pair.certificate)]
-    await together(*(_restart(cluster.hosts[name]) for name in behind))
     cluster.note(
         "the Incus cluster certificate had expired and was replaced; run `meshctl access` again to update the clients"
     )
+    return [name for name, one in seen.items() if one.stored and not same(one.served, pair.certificate)]
 
 
 async def _valid_pair(cluster: Cluster, seen: dict[str, CertificateState]) -> Leaf:
@@ -75,6 +88,6 @@ async def _valid_pair(cluster: Cluster, seen: dict[str, CertificateState]) -> Le
 
 async def _restart(host: Host) -> None:
     """Kill Incus and start it again. A normal stop would take minutes, because Incus cannot reach its database."""
-    reason = "Incus serves an expired certificate"
+    reason = "Incus reads its certificates only at startup"
     await host.run(["systemctl", "kill", "--kill-whom=main", "--signal=KILL", "incus.service"], reason=reason, ok=None)
     await start_units(host, "incus.service", reason=reason, restart=True, timeout=_START)

@@ -19,7 +19,8 @@ from meshctl.pki.certs import inspect
 from meshctl.topology import Topology
 
 from .incus_certificate import CERTIFICATE as CLUSTER_CERTIFICATE
-from .renewal import INCUS, certificates
+from .member_certificates import CERTIFICATE as MEMBER_CERTIFICATE
+from .renewal import certificates
 
 SOON = timedelta(days=14)
 """How long before its expiry a certificate is reported as expiring.
@@ -84,33 +85,9 @@ def _describe_expiry(end: datetime, now: datetime) -> str:
     return f"expired {(now - end).days} days ago" if end <= now else f"expires in {(end - now).days} days"
 
 
-def _member_certificate_advice(host: str, *, expired: bool) -> str:
-    """Return the steps that renew the certificate with which an Incus member authenticates to the other members.
-
-    `incus config trust add-certificate` cannot add a certificate of the type `server`, so the steps use the API. The
-    daemon is killed because it takes minutes to stop if the other members reject its certificate.
-    """
-    server, renewed = "/var/lib/incus/server", f"/root/{host}.crt"
-    encoded = f"$(openssl x509 -in {renewed} -outform DER | base64 -w0)"
-    request = f"""'{{"type": "server", "name": "{host}", "certificate": "'{encoded}'"}}'"""
-    add = f"incus query -X POST -d {request} /1.0/certificates"
-    trust = f"Add it to the trust store: `{add}`."
-    if expired:  # Incus stores the certificate, but does not reload its trust store if it cannot notify a member.
-        trust = (
-            "Copy that file to a host where Incus works, and add it to the trust store there: "
-            f'`{add}; systemctl restart incus`. Ignore the error "failed to notify peer".'
-        )
-    return (
-        f"Renew the certificate on {host}: `openssl x509 -in {server}.crt -key {server}.key -days 3650 -out "
-        f"{renewed}`. {trust} "
-        f"Then install it on {host}: `mv {renewed} {server}.crt; systemctl kill --kill-whom=main -s KILL incus; "
-        "systemctl restart incus`. Instances keep running."
-    )
-
-
 def _finding(topology: Topology, host: str, path: str, end: datetime, now: datetime) -> Finding:
     fix = f"Run `meshctl certs renew {topology.source}` to renew the certificates host by host, without an outage."
-    if path == CLUSTER_CERTIFICATE and end <= now:
+    if path == MEMBER_CERTIFICATE or (path == CLUSTER_CERTIFICATE and end <= now):
         fix = (
             f"Run `meshctl certs renew {topology.source}` to replace the certificate and restart Incus; "
             "instances keep running."
@@ -120,8 +97,6 @@ def _finding(topology: Topology, host: str, path: str, end: datetime, now: datet
             f"Install your own renewed certificate. To use a self-signed one, run this on any host: `{_SELF_SIGNED}`. "
         )
         fix += "Clients must accept the new certificate."
-    elif path in INCUS:
-        fix = _member_certificate_advice(host, expired=end <= now)
     return Finding(
         EXPIRING.name,
         host,

@@ -13,7 +13,7 @@ from pyrage import x25519
 from meshctl.lab.names import lab_namespace, paths
 from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
-from tests.lab.advice import doctor, follow, issue, refusal
+from tests.lab.advice import follow, refusal
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import launch_containers, wait_for
 from tests.lab.test_bootstrap import wait_until_healthy
@@ -180,39 +180,6 @@ def test_a_missing_host_key(lab, node, suffix):
     assert lab.bootstrap()["ok"]  # The gate of the timers logs in with the key.
     Path(lab.topology).write_text(TWO_DISKS)
     assert lab.bootstrap()["ok"]
-
-
-SHORTEN_CERTIFICATE = """set -e; cd /var/lib/incus
-openssl x509 -in server.crt -key server.key -not_after $(date -u -d +$2 +%Y%m%d%H%M%SZ) -out short.crt
-encoded=$(openssl x509 -in short.crt -outform DER | base64 -w0)
-incus query -X POST -d '{"type": "server", "name": "'$1'", "certificate": "'$encoded'"}' /1.0/certificates
-mv short.crt server.crt
-systemctl restart incus
-"""
-
-
-@pytest.mark.parametrize("expired", [False, True])
-def test_a_member_certificate_that_expires(lab, expired):
-    name = "after-expiry" if expired else "before-expiry"
-    launch_containers(lab, **{name: "--target node3 -s local"})
-    process = f"incus info {name} | grep ^PID"
-    before = lab.ssh("node1", process)
-    lab.ssh("node3", "sh -s node3", "40sec" if expired else "5days", given=SHORTEN_CERTIFICATE)
-    if expired:
-        valid = "openssl x509 -in /var/lib/incus/server.crt -checkend 0"
-        wait_for("the expiry", lambda: "will expire" in lab.there("node3", valid).stdout, 60)
-        lab.ssh("node3", "systemctl kill --kill-whom=main -s KILL incus")  # Open connections outlast the expiry.
-    renew, trust, install = issue(lab, "certificate-expiring")["fix"].split("`")[1::2]
-    lab.ssh("node3", renew)
-    if expired:
-        lab.ssh("node1", "cat >/root/node3.crt", given=lab.ssh("node3", "cat /root/node3.crt"))
-    lab.ssh("node1" if expired else "node3", trust)
-    lab.ssh("node3", install)
-    wait_until_healthy(lab, 180)
-    assert doctor(lab)["issues"] == []
-    lab.ssh("node3", "incus info --target node1 && incus info --target node2")
-    assert lab.ssh("node1", process) == before
-    lab.ssh("node1", f"incus delete -f {name}")
 
 
 def test_time_sources_that_are_offline(lab):
