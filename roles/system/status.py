@@ -28,6 +28,10 @@ DNS_STALLS = KnownIssue(
     "dns-stalls", "The name server does not respond, which delays logins, sudo and daemons by several seconds."
 )
 
+NIC_HANGS = KnownIssue(
+    "nic-hangs", "An Intel NIC has hung under load and was reset, which interrupts its traffic.", advisory=True
+)
+
 _TOO_LATE = "124"
 _NAMES = {"frr": "FRR", "ovn-central": "OVN", "openvswitch-switch": "OVS", "ceph-mon": "Ceph", "incus": "Incus"}
 
@@ -50,6 +54,8 @@ class HostReport:
     servers: tuple[str, ...] = field(default=())
     updates: Mapping[str, str] = field(default_factory=dict)
     """The newer versions of the cluster's packages that the host's package lists offer."""
+    hung_nics: tuple[str, ...] = ()
+    """The NICs for which the e1000e driver has reported a hang since the boot."""
 
     @property
     def pending(self) -> str:
@@ -90,6 +96,7 @@ def answers(text: str) -> HostReport:
         sections["dns"][0] == _TOO_LATE,
         tuple(line.split()[1] for line in sections["dns"][1:]),
         dict(_pair(line) for line in sections["updates"]),
+        tuple(sections.get("hangs", ())),
     )
 
 
@@ -112,7 +119,7 @@ def condition_from_reports(reports: Mapping[str, HostReport], silent: Mapping[st
         State.DEGRADED if findings or mixed or silent else State.HEALTHY,
         detail + (f"; DNS is slow on {', '.join(finding.host for finding in findings)}" if findings else ""),
         nodes={**{name: _part(report, mixed) for name, report in reports.items()}, **silent},
-        findings=findings,
+        findings=(*findings, *_hangs(reports)),
     )
 
 
@@ -173,4 +180,14 @@ def _stalls(reports: Mapping[str, HostReport]) -> Iterator[Finding]:
             )
 
 
-STATUS = Status(condition=condition, known_issues=(DNS_STALLS,))
+def _hangs(reports: Mapping[str, HostReport]) -> Iterator[Finding]:
+    for host, report in reports.items():
+        for nic in report.hung_nics:
+            fix = (
+                f"Switching off segmentation offload often helps: `ethtool -K {nic} tso off gso off`. To keep that, "
+                "set TCPSegmentationOffload and GenericSegmentationOffload in the NIC's systemd.link file."
+            )
+            yield NIC_HANGS.on(host, f"the kernel reports a hardware unit hang of {nic}", fix, "dmesg | grep Hang")
+
+
+STATUS = Status(condition=condition, known_issues=(DNS_STALLS, NIC_HANGS))

@@ -22,6 +22,8 @@ section() { printf '\n@@ %s\n' "$1"; }
         grep -qE '/(usr/)?lib/.*\.so[^ ]* \(deleted\)$' "$maps" &&
             [ "${maps%maps}ns/pid" -ef /proc/self/ns/pid ] && cat "${maps%maps}comm"
     done | sort -u
+    section hangs
+    dmesg | sed -n 's/.* \([^ ]*\): Detected Hardware Unit Hang.*/\1/p' | sort -u
     section dns
     # RFC 6761: every resolver answers "no such name" to .invalid at once. 124: it took longer.
     timeout 1 getent ahosts meshctl.invalid >/dev/null; echo $?

@@ -14,9 +14,13 @@ STATEFUL = "migration.stateful"
 FIRMWARE = ("/usr/share/OVMF", "/usr/share/AAVMF", "/opt/incus/share/qemu")
 """The directories in which the distributions and Zabbly install UEFI firmware."""
 
+_FEATURES = ("sse4_2", "aes", "avx", "avx2")
+"""The CPU features that guests commonly require or use for speed."""
+
 _LOOK = rf"""
 awk -F '[ \t]*: *' '/^$/ {{ exit }} $1 == "vendor_id" || $1 == "CPU implementer" {{ print "vendor=" $2 }}
-    $1 == "flags" {{ print $2 }}' /proc/cpuinfo | tr ' ' '\n' | grep -xE 'vendor=.*|vmx|svm|hypervisor'
+    $1 == "flags" {{ print $2 }}' /proc/cpuinfo | tr ' ' '\n' |
+    grep -xE 'vendor=.*|vmx|svm|hypervisor|{"|".join(_FEATURES)}'
 echo "threads=$(ls -d /{THREADS} | wc -l)"
 [ ! -e /dev/kvm ] || echo kvm
 for directory; do [ ! -d "$directory" ] || echo firmware; done
@@ -37,6 +41,8 @@ class Support:
     firmware: bool = False
     threads: int = 0
     """The number of CPU threads, up to the number that makes a difference for a live migration."""
+    features: frozenset[str] = frozenset()
+    """The commonly required features that the CPU has."""
 
     @property
     def without_kvm(self) -> str:
@@ -61,7 +67,8 @@ def support(output: str) -> Support:
     words = set(output.split())
     values = dict(word.partition("=")[::2] for word in words)
     features = bool(words & {"vmx", "svm"}), "hypervisor" in words, "kvm" in words, "firmware" in words
-    return Support(values.get("vendor", ""), *features, min(int(values.get("threads", 0)), MOST_HOTPLUG_CPUS))
+    threads = min(int(values.get("threads", 0)), MOST_HOTPLUG_CPUS)
+    return Support(values.get("vendor", ""), *features, threads, frozenset(words.intersection(_FEATURES)))
 
 
 @parser
@@ -80,6 +87,16 @@ def threads_differ(found: Mapping[str, Support]) -> str:
     """Return a message if different numbers of CPU threads prevent live migration between hosts, and otherwise ""."""
     listed = _unequal_hosts({name: str(one.threads) for name, one in found.items() if one.kvm})
     return listed and f"before Incus 7.0.2, VMs cannot migrate live between hosts with {listed} CPU threads"
+
+
+def withheld_features(found: Mapping[str, Support], name: str) -> list[str]:
+    """Return the CPU features that all other hosts have, and that virtual machines lack because of this host.
+
+    Incus ignores members with a different architecture, which have none of these features.
+    """
+    others = [one.features for other, one in found.items() if other != name and one.features]
+    own = found[name].features
+    return sorted(frozenset.intersection(*others) - own) if others and own else []
 
 
 def _unequal_hosts(values: Mapping[str, str]) -> str:

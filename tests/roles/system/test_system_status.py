@@ -1,12 +1,13 @@
 """Versions, reboots and DNS, from a host's own words."""
 
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from meshctl.contract.condition import State
-from meshctl.roles.system.status import answers, condition_from_reports
+from meshctl.roles.system.status import SCRIPT, answers, condition_from_reports
 
 CAPTURED = answers((Path(__file__).parent / "data" / "status.txt").read_text())
 
@@ -55,3 +56,14 @@ def test_dns_that_stalls() -> None:
     (finding,) = condition_from_reports({"node1": CAPTURED, "node2": slow}, {}).findings
     assert (finding.issue, finding.host) == ("dns-stalls", "node2")
     assert "192.0.2.1" in finding.evidence
+
+
+def test_a_nic_that_has_hung_is_a_note(tmp_path):
+    line = "[ 8123.4] e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang:"
+    (tmp_path / "dmesg").write_text(f"#!/bin/sh\necho '{line}'; echo '{line}'\n")
+    (tmp_path / "dmesg").chmod(0o755)
+    path = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    output = subprocess.run(["sh", "-s"], input=SCRIPT, env=path, capture_output=True, check=True).stdout.decode()
+    found = condition_from_reports({"node1": replace(CAPTURED, hung_nics=answers(output).hung_nics)}, {})
+    (note,) = found.findings
+    assert (found.state, note.issue, "ethtool -K eno1" in note.fix) == (State.HEALTHY, "nic-hangs", True)
