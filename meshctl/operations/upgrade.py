@@ -55,12 +55,12 @@ class UpgradeCluster(Operation):
         """Check the available upgrades again, now that the hosts are locked, and apply them."""
         cluster, roles, nodes = session.cluster, session.roles, session.cluster.topology.nodes
         self.offers = await self.ask(roles, cluster)
-        old, new = cleanup_steps(roles, nodes), package_steps(roles, nodes, self.offers)
+        unequal = _run_unequal_versions(roles, self.offers)
+        old, new = cleanup_steps(roles, nodes), package_steps(roles, nodes, self.offers, gated=not unequal)
         at_once, one_by_one = restart_steps(roles, nodes, at_once=True), restart_steps(roles, nodes, at_once=False)
-        # After an interrupted run, members may wait for each other, and no gate passes before their versions are equal.
-        first = (
-            (new, at_once, old, one_by_one) if _partly_upgraded(roles, self.offers) else (old, new, at_once, one_by_one)
-        )
+        # Members may wait for each other, and no gate passes before their versions are equal.
+        begun = unequal or _partly_upgraded(roles, self.offers)
+        first = (new, at_once, old, one_by_one) if begun else (old, new, at_once, one_by_one)
         drained = {node.name: _drained_steps(session, node) for node in nodes}
         last = in_turn(return_instances_steps(roles, nodes), guest_steps(roles, nodes), finalize_steps(roles, nodes[0]))
 
@@ -131,9 +131,11 @@ def runbook(roles: Sequence[Role], offers: Offers) -> list[str]:
     return found
 
 
-def package_steps(roles: Sequence[Role], nodes: Sequence[Node], offers: Offers) -> list[Step]:
-    """Return the steps that upgrade the packages on one host at a time, with health checks after each host."""
+def package_steps(roles: Sequence[Role], nodes: Sequence[Node], offers: Offers, *, gated: bool = True) -> list[Step]:
+    """Return the steps that upgrade the packages on one host at a time. If `gated`, health checks follow each host."""
     install = install_action(offers, package_names(layers(roles, Upgrade)))
+    if not gated:
+        return in_turn(*(host_step(node, "packages", install) for node in nodes))
     steps = (
         (host_step(node, "packages", install), with_id_suffix(health_gate(roles, node), " with new packages"))
         for node in nodes
@@ -286,6 +288,12 @@ def _daemons_of(layer: Layer[Upgrade]) -> Iterator[Daemons]:
 def _needs_restart(daemons: Daemons, offer: apt.Offer) -> bool:
     """Return whether the daemons run outdated code, or would after the upgrade."""
     return any(name in offer.changes for name in daemons.packages) or bool(_matching_units(offer.replaced, [daemons]))
+
+
+def _run_unequal_versions(roles: Sequence[Role], offers: Offers) -> bool:
+    """Return whether only some hosts run the new version of a daemon that must have the same version everywhere."""
+    together = (daemons for daemons in _daemons(roles) if daemons.together)
+    return any(len({_needs_restart(daemons, offer) for offer in offers.values()}) > 1 for daemons in together)
 
 
 def _partly_upgraded(roles: Sequence[Role], offers: Offers) -> bool:

@@ -13,7 +13,7 @@ from meshctl.services.incus.unavailable import UNAVAILABLE
 from meshctl.services.systemd.units import start_units, units
 from meshctl.topology import Node
 
-from . import evacuation, sql, tunnels
+from . import evacuation, outdated, sql, tunnels
 
 UNITS = ("incus-startup.service", "incus.socket", "incus-user.socket", "incus.service")
 
@@ -55,6 +55,7 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
 
 async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     """Start the daemon, and put the member back into service."""
+    await outdated.refuse_if_behind(host, cluster.topology)
     enabled = await host.query(["systemctl", "is-enabled", *UNITS[:3]], ok=None)
     wanted = [unit for unit, word in zip(UNITS, enabled.stdout.split(), strict=False) if word == "enabled"]
     active = await host.query(["systemctl", "is-active", *wanted, "incus.service"], ok=None)

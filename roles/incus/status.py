@@ -32,7 +32,7 @@ from meshctl.services.parsing import parse_output
 from meshctl.topology import Topology
 
 from . import checks as gate
-from . import damaged, entrance, evacuation, parse, sql
+from . import damaged, entrance, evacuation, outdated, parse, sql
 from .joining import address
 
 HALF_JOINED = KnownIssue(
@@ -93,20 +93,30 @@ class Shared:
 async def condition(cluster: Cluster) -> Condition:
     """Return the health of Incus, querying each daemon first and the global database afterwards."""
     journals = asyncio.create_task(cluster.each(lambda _node, host: answer_or_error(damaged.reason(host))))
+    versions = asyncio.create_task(cluster.each(lambda _node, host: answer_or_error(outdated.is_behind(host))))
     queries = {
         node.name: asyncio.create_task(answer_or_error(_daemon(cluster.host(node)))) for node in cluster.topology.nodes
     }
     reasons = {name: line for name, line in split(await journals)[0].items() if line}
-    for name in reasons:  # this daemon will not answer, and waiting would leave no time for the global database
+    behind = [name for name, is_behind in split(await versions)[0].items() if is_behind and name not in reasons]
+    for name in (
+        *reasons,
+        *behind,
+    ):  # this daemon will not answer, and waiting would leave no time for the global database
         queries.pop(name).cancel()
     daemons, silent = split({name: await task for name, task in queries.items()})
     silent |= dict.fromkeys(reasons, Part(State.BROKEN, "the host's Incus database is damaged"))
+    silent |= dict.fromkeys(behind, Part(State.BROKEN, "the host has missed an upgrade of Incus"))
     found = (
         assess_condition(cluster.topology, daemons, silent, await _read_global_database(cluster, daemons))
         if daemons
         else no_answer(silent)
     )
-    return replace(found, findings=(*found.findings, *_damaged(cluster.topology, reasons, found)))
+    missed = (
+        outdated.OUTDATED.on(name, outdated.EVIDENCE, outdated.fix(cluster.topology), outdated.JOURNAL)
+        for name in behind
+    )
+    return replace(found, findings=(*missed, *found.findings, *_damaged(cluster.topology, reasons, found)))
 
 
 def _damaged(topology: Topology, reasons: Mapping[str, str], found: Condition) -> Iterator[Finding]:
@@ -316,4 +326,4 @@ def _half_joined(topology: Topology, host: str, evidence: str) -> Finding:
     )
 
 
-STATUS = Status(condition=condition, known_issues=(HALF_JOINED, damaged.DAMAGED, EVACUATED))
+STATUS = Status(condition=condition, known_issues=(HALF_JOINED, damaged.DAMAGED, outdated.OUTDATED, EVACUATED))

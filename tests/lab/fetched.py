@@ -8,13 +8,16 @@ from meshctl.lab.image import mirror
 from meshctl.lab.image.recipe import RELEASE
 
 
-def fetch(rootfs: Path, folder: Path, *packages: str, release: str = RELEASE) -> list[Path]:
+def fetch(rootfs: Path, folder: Path, *packages: str, release: str = RELEASE, backports: bool = False) -> list[Path]:
     """Download them for a host that has what this root has."""
     for part in ("lists/partial", "archives/partial"):
         (folder / part).mkdir(parents=True)
     listed, options = folder / "sources.list", folder / "apt.conf"
-    listed.write_text(asyncio.run(mirror.sources(release)))
+    sources = asyncio.run(mirror.sources(release))
+    main = [line for line in sources.splitlines() if backports and line.endswith(f" {release} main")]
+    listed.write_text(sources + "".join(f"{line.removesuffix(' main')}-backports main\n" for line in main))
     own = {
+        "APT::Default-Release": f"{release}-backports" if backports else "",
         "Dir::Etc::sourcelist": listed,
         "Dir::Etc::sourceparts": "/dev/null",
         "Dir::Etc::preferencesparts": "/dev/null",

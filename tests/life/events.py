@@ -31,6 +31,7 @@ _WITH_A_WITNESS = (
     overlaps.loss_during_backup,
     overlaps.loss_during_migration,
     overlaps.loss_during_reboot,
+    overlaps.missed_upgrade,
 )
 _POSSIBLE = {
     "single": (*_ON_ONE_HOST, maintenance.reboot, maintenance.upgrade),

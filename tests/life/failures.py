@@ -5,6 +5,8 @@ import time
 from tests.lab.guests import wait_for
 from tests.life.checker import wait_until_none
 
+UPGRADE_BY_HAND = "apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qqy upgrade"
+
 
 def cut_cable(cluster, random):
     _break_cable(cluster, random.choice(cluster.cables()))
@@ -31,7 +33,7 @@ def flapping_cable(cluster, random):
 
 def power_loss(cluster, random, host=""):
     host = host or random.choice((cluster.host_with_guests(random), random.choice(cluster.hosts)))
-    _lose_host(cluster, host, lambda: cluster.hardware("power-off", host))
+    lose_host(cluster, host, lambda: cluster.hardware("power-off", host))
     cluster.hardware("power-on", host)
     wait_for_return(cluster, random)
 
@@ -39,7 +41,7 @@ def power_loss(cluster, random, host=""):
 def freeze(cluster, random):
     host = cluster.host_with_guests(random)
     try:
-        _lose_host(cluster, host, lambda: cluster.freeze(host, frozen=True))
+        lose_host(cluster, host, lambda: cluster.freeze(host, frozen=True))
     finally:
         cluster.freeze(host, frozen=False)
     wait_for_return(cluster, random)
@@ -48,13 +50,13 @@ def freeze(cluster, random):
 def isolation(cluster, random):
     """Cut all cables of a host, which keeps running."""
     host = cluster.host_with_guests(random)
-    _lose_host(cluster, host, lambda: [cluster.hardware("cut", host, other) for other in cluster.others(host)])
+    lose_host(cluster, host, lambda: [cluster.hardware("cut", host, other) for other in cluster.others(host)])
     for other in cluster.others(host):
         cluster.hardware("heal", host, other)
     wait_for_return(cluster, random)
 
 
-def _lose_host(cluster, host, fail):
+def lose_host(cluster, host, fail):
     """Cause the failure, and check that the host's guests run elsewhere and that the owner is told."""
     cluster.may_restart = lost = cluster.guests_on(host)
     began = time.monotonic()
@@ -115,7 +117,7 @@ def replace_host(cluster, random, host=""):
     """A host is lost for good. The owner replaces it at once, or after healing has restarted its guests."""
     host = host or random.choice((cluster.host_with_guests(random), random.choice(cluster.hosts)))
     if random.random() < 0.5:
-        _lose_host(cluster, host, lambda: cluster.hardware("power-off", host))
+        lose_host(cluster, host, lambda: cluster.hardware("power-off", host))
         cluster.may_restart = cluster.containers()
     else:
         cluster.may_restart = cluster.guests_on(host)
@@ -123,5 +125,5 @@ def replace_host(cluster, random, host=""):
     cluster.hardware("renew", host)
     for update in cluster.memory.updates:  # A new installation has the newest packages.
         update.offer(cluster.lab, host)
-        cluster.lab.ssh(host, "apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qqy upgrade")
+        cluster.lab.ssh(host, UPGRADE_BY_HAND)
     cluster.owner.operate("replace", host, f"--host-key={cluster.fingerprint(host)}")

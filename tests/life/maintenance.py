@@ -52,17 +52,27 @@ def evacuate(cluster, random, host=""):
     assert cluster.guests_on(host) >= own, f"not all of {own} have returned to {host}"
 
 
-def upgrade(cluster, random, sources=()):
-    """Upgrade the packages of one or two of the cluster's programs."""
-    sources = sources or tuple(random.sample(SOURCES, random.choice((1, 2))))
+def publish_packages(cluster, sources):
+    """Offer newer packages of these programs to all hosts, and return their repository."""
     number = len(cluster.memory.updates) + 1
     cluster.say(f"  new packages of {', '.join(sources)}")
     update = Newer.made(cluster.directory / f"update{number}", f"+life{number:03}", sources)
     cluster.memory.updates.append(update)
     update.offer(cluster.lab, *cluster.hosts)
+    return update
+
+
+def upgrade(cluster, random, sources=()):
+    """Upgrade the packages of one or two of the cluster's programs."""
+    sources = sources or tuple(random.sample(SOURCES, random.choice((1, 2))))
+    update = publish_packages(cluster, sources)
     needing_drain = {"frr", "openvswitch"} if len(cluster.hosts) > 1 else set(SOURCES) - {"incus"}
-    cluster.may_restart = cluster.restarted_by_maintenance() if needing_drain & set(sources) else _displaced(cluster)
+    cluster.may_restart = cluster.restarted_by_maintenance() if needing_drain & set(sources) else displaced(cluster)
     cluster.owner.operate("upgrade")
+    check_upgraded(cluster, update)
+
+
+def check_upgraded(cluster, update):
     for host in cluster.hosts:
         installed = dict(
             map(str.split, cluster.lab.ssh(host, "dpkg-query -Wf '${Package} ${Version}\\n'").splitlines())
@@ -71,7 +81,7 @@ def upgrade(cluster, random, sources=()):
         assert not cluster.lab.ssh(host, _SERVICES_WITH_OLD_PROGRAMS)
 
 
-def _displaced(cluster):
+def displaced(cluster):
     """Return the containers that healing has moved. Every maintenance moves them back."""
     instances = cluster.checker.daemons.instances(cluster.hosts[0])
     return {one["name"] for one in instances if {ORIGIN, INCUS_ORIGIN} & one["config"].keys()} & cluster.containers()

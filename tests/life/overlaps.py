@@ -87,3 +87,18 @@ def loss_during_reboot(cluster, random):
     cluster.owner.follow(run.problems[0]["advice"], run.problems[0]["host"])
     cluster.owner.operate(*command)  # Every failed run ends with this advice.
     failures.wait_for_return(cluster, random)
+
+
+def missed_upgrade(cluster, random):
+    """The owner upgrades Incus by hand while a host is off, and runs `upgrade` when it is back."""
+    update, host = maintenance.publish_packages(cluster, ("incus",)), random.choice(cluster.hosts)
+    failures.lose_host(cluster, host, lambda: cluster.hardware("power-off", host))
+    assert cluster.owner.attempt("upgrade").code, f"the upgrade has succeeded although {host} is off"
+    for other in cluster.others(host):
+        cluster.say(f"  apt-get upgrade on {other}")
+        cluster.lab.ssh(other, failures.UPGRADE_BY_HAND)
+    cluster.hardware("power-on", host)
+    cluster.checker.check_reported_unhealthy()
+    cluster.may_restart |= cluster.containers()
+    cluster.owner.operate("upgrade")
+    maintenance.check_upgraded(cluster, update)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import WaitError
+from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Result
 from meshctl.roles.incus import maintenance, tunnels
 from tests.clusters import cluster_of
@@ -43,6 +43,10 @@ class Member(MaintenanceHost):
     """Whether OVN has meshctl's gateway group."""
     sessions: list[str] = field(default_factory=list)
     """What BFD says of one tunnel before it is up at both ends."""
+
+    def __post_init__(self):
+        super().__post_init__()
+        self.on("sh -c *version is behind*", status=1)
 
     def _answer(self, argv: Sequence[str], ok: Collection[int] | None) -> Result:
         words = list(argv)
@@ -143,6 +147,13 @@ async def test_what_stopped_comes_back(hosts: list[Member], mesh: Cluster) -> No
     hosts[2].ran.clear()
     await maintenance.restore(NODE3, hosts[2], mesh)
     assert hosts[2].ran == []
+
+
+async def test_a_member_that_has_missed_an_upgrade_is_refused_at_once(hosts: list[Member], mesh: Cluster) -> None:
+    hosts[2].on("sh -c *version is behind*", "Error: This cluster member's version is behind, please upgrade\n")
+    with pytest.raises(RefusedError, match="older than the Incus of the other members") as refused:
+        await maintenance.restore(NODE3, hosts[2], mesh)
+    assert "meshctl upgrade" in refused.value.advice
 
 
 async def test_a_member_is_a_gateway_again_when_both_ends_trust_its_tunnels(hosts: list[Member], mesh: Cluster) -> None:
