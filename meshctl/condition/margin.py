@@ -34,6 +34,10 @@ class Facts:
     """Functions that describe the memory shortage that a failure of the given hosts would cause."""
     uplinks: frozenset[str] = frozenset()
     """The hosts with a working uplink."""
+    successors: tuple[Callable[[Collection[str]], Collection[str]], ...] = ()
+    """Functions that return the hosts that might have to start the instances of the given hosts."""
+    unready: Mapping[str, str] = field(default_factory=dict)
+    """The hosts on which an instance would not start or work, each with the lowest layer that has such a problem."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +64,13 @@ def collect_facts(topology: Topology, up: Collection[str], conditions: Mapping[s
         {layer: condition.unknown for layer, condition in conditions.items() if condition.unknown},
         tuple(condition.lacks for condition in conditions.values() if condition.lacks),
         frozenset(host for condition in conditions.values() for host in condition.uplinks),
+        tuple(condition.successors for condition in conditions.values() if condition.successors),
+        {
+            problem.host: layer
+            for layer, condition in reversed(list(conditions.items()))
+            for problem in condition.problems
+            if problem.blocks_starts
+        },
     )
 
 
@@ -67,8 +78,9 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
     """Return the reasons why the cluster cannot lose all the given hosts at once, or an empty list if it can.
 
     Every quorum must keep its majority, and every placement group must stay available with a complete replica. The
-    remaining hosts must reach each other and have enough memory to take over the instances. If the state of a service
-    is unknown, the failure is considered unsafe. Losing a quorum leader is acceptable, because a new leader is elected.
+    remaining hosts must reach each other, and must be able to start the instances and have the memory for them. If the
+    state of a service is unknown, the failure is considered unsafe. Losing a quorum leader is acceptable, because a new
+    leader is elected.
     """
     gone = frozenset(nodes)
     return [
@@ -77,6 +89,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
         *_placement(facts.placement, gone),
         *_links(facts, gone, frozenset()),
         *_instance_hosts(facts, gone),
+        *_unready_successors(facts, gone),
         *(Reason("memory", text) for lacks in facts.lacks if (text := lacks(gone))),
         *(
             [Reason("the uplink", "no other host is connected to it")]
@@ -123,6 +136,11 @@ def _instance_hosts(facts: Facts, gone: frozenset[str]) -> Iterator[Reason]:
     left = facts.up - gone
     if len(able) > 1 and able & gone and left and not able & left:
         yield Reason("instances", "no host that runs instances would be left")
+
+
+def _unready_successors(facts: Facts, gone: frozenset[str]) -> Iterator[Reason]:
+    for name in sorted({name for successors in facts.successors for name in successors(gone)} & facts.unready.keys()):
+        yield Reason("instances", f"they might move to {name}, which has a fault in the {facts.unready[name]} layer")
 
 
 def _placement(groups: Collection[PlacementGroup], gone: Collection[str]) -> Iterator[Reason]:

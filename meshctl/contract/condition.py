@@ -141,6 +141,8 @@ class Condition:
     """Describe the memory shortage that a failure of the given hosts would cause, or return "" if there is none."""
     uplinks: frozenset[str] = frozenset()
     """The hosts that can act as the instances' gateway. The set is empty if this role has no data on gateways."""
+    successors: Callable[[Collection[str]], Collection[str]] | None = None
+    """Return the hosts that might have to start the instances of the given hosts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -53,6 +53,8 @@ class Problem:
     """Whether the check was inconclusive: no fault is known, but a read-only check cannot rule one out."""
     adoptable: bool = False
     """Whether the problem is a standalone Incus that can become the first member if the operator agrees."""
+    blocks_starts: bool = False
+    """Whether an instance would not start on the host, or would lack its disk or its network there."""
 
 
 def problem_of(error: MeshctlError, host: str) -> Problem:

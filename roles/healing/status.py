@@ -40,7 +40,7 @@ async def condition(cluster: Cluster) -> Condition | None:
     }
     parts = {name: Part(State.DEGRADED, degraded[name]) if name in degraded else Part(State.HEALTHY) for name in states}
     able = {node.name for node in cluster.topology.instance_hosts}
-    watching = f"{len(able & states.keys() - degraded.keys())} of {len(able)} hosts are ready to take over instances"
+    watching = f"{len(able & states.keys() - degraded.keys())} of {len(able)} hosts watch for failures"
     return Condition(
         State.DEGRADED if degraded or silent else State.HEALTHY,
         watching,

@@ -2,7 +2,7 @@
 
 Incus creates its client for the northbound database only once (`NewNB` in ovn_nb.go), and reconnects with the
 certificate and the CA that it had then. Once those are invalid, the next lost connection makes every start of an
-instance on an OVN network hang. A file on each host records the change, so that an interrupted run can be resumed.
+instance on an OVN network hang.
 """
 
 from collections.abc import Mapping
@@ -12,19 +12,18 @@ from meshctl.contract.maintenance import RESTORE_TIMEOUT
 from meshctl.contract.membership import despite_errors
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.systemd.units import start_units, unread
+from meshctl.services.incus import pending_restart
+from meshctl.services.systemd.units import start_units
 
 from .wanted import PREFIX
 
-_UNIT = "incus.service"
-_CHANGED = "/run/meshctl-incus-ovn-certificate"
 _KEYS = (f"{PREFIX}ca_cert", f"{PREFIX}client_cert")
 
 
 async def outdated_members(cluster: Cluster) -> list[str]:
-    """Return the hosts whose Incus has started before the last change of its certificate."""
-    found = await cluster.each(lambda _node, host: unread(host, _UNIT, _CHANGED))
-    return [name for name, files in found.items() if files]
+    """Return the hosts whose Incus must restart, because of its certificate or a new database of Open vSwitch."""
+    found = await cluster.each(lambda _node, host: pending_restart.is_requested(host))
+    return [name for name, requested in found.items() if requested]
 
 
 async def record_change(cluster: Cluster, current: Mapping[str, str], wanted: Mapping[str, str]) -> list[str]:
@@ -32,7 +31,7 @@ async def record_change(cluster: Cluster, current: Mapping[str, str], wanted: Ma
     if all(current.get(key, "").strip() in {"", wanted[key].strip()} for key in _KEYS):
         return []
     reason = "Incus must restart to use its new certificate for OVN"
-    return list(await cluster.each(lambda _node, host: host.run(["touch", _CHANGED], reason=reason)))
+    return list(await cluster.each(lambda _node, host: pending_restart.request(host, reason)))
 
 
 async def restart(host: Host) -> None:
@@ -42,6 +41,6 @@ async def restart(host: Host) -> None:
         members = await incusapi.read(host, incusapi.MEMBERS, incusapi.members)
         return f"{host.name} is offline" if members[host.name].status == "Offline" else ""
 
-    reason = "Incus reads its certificate for OVN only at startup; instances keep running"
-    await start_units(host, _UNIT, reason=reason, restart=True, timeout=RESTORE_TIMEOUT)
+    reason = "Incus sets up its clients for OVN and Open vSwitch only at startup; instances keep running"
+    await start_units(host, pending_restart.UNIT, reason=reason, restart=True, timeout=RESTORE_TIMEOUT)
     await host.until("Incus", despite_errors(offline), timeout=RESTORE_TIMEOUT)

@@ -4,6 +4,7 @@ import asyncio
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import ClassVar
 
@@ -22,6 +23,7 @@ from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
 from . import live_default, membership, presence, service
+from .host_needs import unmet_needs
 
 SCRIPTLET = "instances.placement.scriptlet"
 
@@ -39,7 +41,11 @@ class HostFacts:
     running: frozenset[str] = frozenset()
     """The directory names of the instances that have processes on the host."""
     oversized: Mapping[str, int] = field(default_factory=dict)
-    """The instance ports whose MTU is too large for the cables. Only `status` collects this field."""
+    """The instance ports whose MTU is too large for the cables. Only `status` collects this field and the next two."""
+    ports: frozenset[str] | None = None
+    """The instance ports in Open vSwitch, or None if it does not answer."""
+    unmet: tuple[Problem, ...] = ()
+    """What the host lacks to start an instance."""
 
     @property
     def has_guard(self) -> bool:
@@ -90,8 +96,12 @@ class InstancesRole(Role):
             await live_default.enable_live_migration(host, cluster)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check that every host has published its memory capacity, and that Incus can run VMs on every capable host."""
-        hosts, inventory = await asyncio.gather(cluster.each(read_host_facts), read_inventory(cluster.leader))
+        """Check that every host has published its memory and can start instances, including VMs if it has KVM."""
+        hosts, inventory, unmet = await asyncio.gather(
+            cluster.each(read_host_facts),
+            read_inventory(cluster.leader),
+            cluster.each(partial(unmet_needs, self.topology)),
+        )
         if not any(one.has_guard for one in hosts.values()):  # Maintenance must also work on older clusters.
             cluster.note(
                 "an earlier version of meshctl built this cluster; run bootstrap to prepare it for virtual machines"
@@ -102,7 +112,7 @@ class InstancesRole(Role):
         return [
             problem
             for node in self.topology.nodes
-            for problem in problems(self.topology, node, hosts[node.name], inventory)
+            for problem in (*unmet[node.name], *problems(self.topology, node, hosts[node.name], inventory))
         ]
 
 
@@ -152,6 +162,7 @@ def problems(topology: Topology, node: Node, facts: HostFacts, inventory: Invent
             "Fix the error in the Incus journal, then run `systemctl restart incus`; instances keep running. "
             "To run only containers, set `incus: {virtual_machines: false}` in the topology.",
             final=True,
+            blocks_starts=True,
         )
 
 

@@ -10,7 +10,7 @@ from meshctl.contract.condition import Condition, Finding, KnownIssue, State, St
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services.apt.distributions import MACHINES
-from meshctl.services.incus import oversized_mtu, virtualization
+from meshctl.services.incus import lost_ports, oversized_mtu, virtualization
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.instances import conflicts, marks, mobility, placement
 from meshctl.services.instances.capacity import shown
@@ -18,6 +18,7 @@ from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.topology import Node, Topology
 
 from . import presence, role
+from .host_needs import unmet_needs
 from .role import HostFacts
 
 SHORT = KnownIssue("memory-shortfall", "If a host fails, the other hosts do not have enough memory for its instances.")
@@ -33,6 +34,9 @@ NO_VMS = KnownIssue(
 VENDORS = KnownIssue("mixed-cpu-vendors", "Virtual machines cannot migrate live between some hosts.", advisory=True)
 THREADS = KnownIssue(
     "mixed-cpu-threads", "Before Incus 7.0.2, virtual machines cannot migrate live between some hosts.", advisory=True
+)
+WEAK_CPU = KnownIssue(
+    "weak-cpu", "One host's CPU limits the CPU features of the virtual machines on all hosts.", advisory=True
 )
 RESTARTS = KnownIssue(
     "vm-restarts", "Maintenance restarts a virtual machine instead of migrating it live.", advisory=True
@@ -58,8 +62,13 @@ async def condition(cluster: Cluster) -> Condition | None:
 
 
 async def _read_host_facts(topology: Topology, node: Node, host: Host) -> HostFacts:
-    facts, ports = await asyncio.gather(role.read_host_facts(node, host), oversized_mtu.ports_on(topology, host))
-    return replace(facts, oversized=ports)
+    facts, oversized, ports, unmet = await asyncio.gather(
+        role.read_host_facts(node, host),
+        oversized_mtu.ports_on(topology, host),
+        lost_ports.ports_on(host),
+        unmet_needs(topology, node, host),
+    )
+    return replace(facts, oversized=oversized, ports=ports, unmet=tuple(unmet))
 
 
 def build_condition(
@@ -68,7 +77,11 @@ def build_condition(
     """Build the status of the instances from the state of each host and the contents of the Incus database."""
     guarded = any(one.has_guard for one in hosts.values())
     nodes = [node for node in topology.nodes if node.name in hosts and guarded]
-    problems = tuple(one for node in nodes for one in role.problems(topology, node, hosts[node.name], inventory))
+    problems = tuple(
+        one
+        for node in nodes
+        for one in (*hosts[node.name].unmet, *role.problems(topology, node, hosts[node.name], inventory))
+    )
     short = _shortfalls(inventory)
     findings = [
         *_memory_findings(topology, short),
@@ -82,10 +95,12 @@ def build_condition(
     findings += (
         one for facts in hosts.values() for one in oversized_mtu.findings(topology, inventory, facts.oversized)
     )
+    findings += (one for facts in hosts.values() for one in lost_ports.findings(inventory, facts.running, facts.ports))
     details = [presence.count_summary(inventory, running, hosts), _memory_detail(inventory, short)]
     if topology.incus.virtual_machines:
         used = {name: facts for name, facts in hosts.items() if topology.node(name).runs_instances}
         findings += _host_findings(topology, used)
+        findings += _weak_cpu_findings(hosts)
         findings += () if topology.is_single_host else _restart_findings(inventory)
         details.append(
             f"{sum(one.runs_vms for one in used.values())} of {len(topology.instance_hosts)} hosts can run VMs"
@@ -97,6 +112,7 @@ def build_condition(
         findings=tuple(findings),
         problems=problems,
         lacks=partial(_shortfall_text, inventory),
+        successors=partial(placement.successors, inventory),
     )
 
 
@@ -190,6 +206,17 @@ def _host_findings(topology: Topology, hosts: Mapping[str, HostFacts]) -> Iterat
         yield VENDORS.on(next(iter(hosts)), evidence, fix, "grep -m1 vendor_id /proc/cpuinfo")
 
 
+def _weak_cpu_findings(hosts: Mapping[str, HostFacts]) -> Iterator[Finding]:
+    support = {name: facts.support for name, facts in hosts.items()}
+    fix = (
+        "To give a virtual machine all features of its host, set `migration.stateful=false`. It then restarts to move."
+    )
+    for name in hosts:
+        if lacking := virtualization.withheld_features(support, name):
+            evidence = f"virtual machines that can migrate live lack {', '.join(lacking)}, because this host does"
+            yield WEAK_CPU.on(name, evidence, fix, "lscpu")
+
+
 def _restart_findings(inventory: Inventory) -> Iterator[Finding]:
     """Report each virtual machine that maintenance would restart instead of migrating live.
 
@@ -278,9 +305,11 @@ STATUS = Status(
         presence.NOT_RUNNING,
         WOULD_NOT_START,
         oversized_mtu.TOO_LARGE,
+        lost_ports.DISCONNECTED,
         NO_VMS,
         VENDORS,
         THREADS,
+        WEAK_CPU,
         RESTARTS,
         TOGETHER,
         AWAY,

@@ -91,6 +91,7 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "routers": sorted({daemon for family, daemon in routers.items() if family in topology.families}),
         "uplink": node.uplink_plug,
         "mtu": overlay.mtu(topology),
+        "pool": topology.ceph.pool if node.runs_instances else "",
         "ups": topology.ups_address,
         "pending": deadman.PENDING,
         "disks": topology.devices(node.name),

@@ -3,6 +3,7 @@
 from meshctl.errors import CommandError
 from meshctl.host.base import Host
 from meshctl.services import slow_hosts
+from meshctl.services.incus import pending_restart
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import start_units
 from meshctl.services.tls import CA, CERTIFICATE, KEY
@@ -14,6 +15,7 @@ from .databases import CONTROLLER, FORWARDER, databases
 
 SWITCH = "openvswitch-switch.service"
 
+_INCUS_CONNECTED = "ss -Htnp dport 6641 | grep incusd"
 _SHOW = (
     *("--format=json", "--columns=external_ids", "list", "Open_vSwitch", "."),
     *("--", "--columns=private_key,certificate,ca_cert", "list", "SSL"),
@@ -42,6 +44,8 @@ async def converge(
     """
     if not (switch and seen.forwarder):
         switch = await _start(host)
+    if "ovn-remote" not in switch.external_ids and await _incus_has_used_ovn(host):
+        await pending_restart.request(host, "Incus still refers to a database that Open vSwitch has lost")
     wanted = external_ids(topology, node)
     differing = [key for key, value in wanted.items() if switch.external_ids.get(key) != value]
     renewed = switch.ssl != (KEY, CERTIFICATE, CA)
@@ -53,6 +57,10 @@ async def converge(
         await host.run(argv, reason=reason)
     if not seen.controller:
         await start_units(host, CONTROLLER, reason="ovn-controller is not running", restart=True)
+
+
+async def _incus_has_used_ovn(host: Host) -> bool:
+    return bool((await host.query(["sh", "-c", _INCUS_CONNECTED], ok=None)).stdout)
 
 
 async def read_switch(host: Host) -> parse.OpenVSwitch | None:

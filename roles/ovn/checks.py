@@ -2,13 +2,14 @@
 
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from meshctl.contract.role import Problem
 from meshctl.topology import Node, Topology, bracketed
 
 from .databases import Database, databases
 from .parse import Chassis, ClusterStatus
+from .tunnel_checks import tunnel_problems
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +24,8 @@ class DaemonState:
     """The connection status that ovn-controller reports, such as "connected" or "not connected"."""
     forwarder: bool
     """Whether ovs-vswitchd answers."""
+    tunnels: Mapping[str, bool] = field(default_factory=dict)
+    """Whether each tunnel with a BFD session forwards packets, keyed by the address of its other end."""
 
 
 def ovn_problems(
@@ -50,6 +53,7 @@ def ovn_problems(
     if not waits:
         yield from _northd(topology, voters)
         yield from _controllers(looks)
+        yield from tunnel_problems(topology, _tunnels_of_working_hosts(looks))
     if chassis is not None:
         yield from _chassis(topology, chassis)
 
@@ -165,7 +169,8 @@ def _northd(topology: Topology, looks: Mapping[str, DaemonState]) -> Iterator[Pr
 def _controllers(looks: Mapping[str, DaemonState]) -> Iterator[Problem]:
     for name, look in looks.items():
         if look.controller != "connected":
-            yield _daemon_problem(name, "ovn-controller", "connected", look.controller, "connection-status")
+            problem = _daemon_problem(name, "ovn-controller", "connected", look.controller, "connection-status")
+            yield replace(problem, blocks_starts=True)
         if not look.forwarder:
             yield Problem(
                 name,
@@ -174,7 +179,12 @@ def _controllers(looks: Mapping[str, DaemonState]) -> Iterator[Problem]:
                 seen="no answer",
                 command="ovs-appctl -t ovs-vswitchd version",
                 advice="Run `systemctl restart ovs-vswitchd`. `journalctl -u ovs-vswitchd` shows its log.",
+                blocks_starts=True,
             )
+
+
+def _tunnels_of_working_hosts(looks: Mapping[str, DaemonState]) -> dict[str, Mapping[str, bool]]:
+    return {name: look.tunnels for name, look in looks.items() if look.forwarder and look.controller == "connected"}
 
 
 def _daemon_problem(host: str, daemon: str, expected: str, seen: str, question: str) -> Problem:

@@ -3,6 +3,7 @@
 import asyncio
 
 from meshctl.host.base import Host
+from meshctl.services.instances import tunnels
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import units
 from meshctl.services.tls import CA, CERTIFICATE, KEY
@@ -31,17 +32,19 @@ async def read_daemons(host: Host, topology: Topology) -> DaemonState:
     """Read the state of a host's OVN daemons in one round trip. The result shows which daemons did not answer."""
     both = databases(topology)
     patience = host.patience(3)
-    statuses, northd, controller, forwarder = await asyncio.gather(
+    statuses, northd, controller, forwarder, sessions = await asyncio.gather(
         asyncio.gather(*(status_or_none(host, database) for database in both)),
         host.query(["ovn-appctl", "-T", patience, "-t", "ovn-northd", "status"], ok=None),
         host.query(["ovn-appctl", "-T", patience, "-t", "ovn-controller", "connection-status"], ok=None),
         host.query(["ovs-appctl", "-T", patience, "-t", "ovs-vswitchd", "version"], ok=None),
+        host.query([tunnels.COMMAND[0], f"--timeout={patience}", *tunnels.COMMAND[1:]], ok=None),
     )
     return DaemonState(
         {database.letter: seen for database, seen in zip(both, statuses, strict=True)},
         northd.stdout.strip().removeprefix("Status: ") if northd.ok else await _masked(host),
         controller.stdout.strip(),
         forwarder.ok,
+        parse_output(host.name, sessions.argv, tunnels.sessions, sessions.stdout) if sessions.ok else {},
     )
 
 

@@ -109,7 +109,7 @@ class Ovn(Role):
         await demotion.stop_central(cluster.host(node), cluster)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check both databases' voters and leaders, the active northd, all chassis, and TLS on every port."""
+        """Check both databases' voters and leaders, the active northd, all chassis and tunnels, and TLS."""
         voters = self.topology.voters
         looks, registered = await asyncio.gather(
             cluster.each(lambda _node, host: gate.read_daemons(host, self.topology)),

@@ -503,9 +503,11 @@ def world(topology: Topology) -> World:
 
 def hosts(topology: Topology, incus: World) -> dict[str, IncusHost]:
     """Return a host for every node, with running units and no leftovers on disk."""
-    answers = {"test *": Answer(status=1), "systemctl show *": Answer(UNITS), "sh -c *ovn-certificate": Answer()}
+    answers = {"test *": Answer(status=1), "systemctl show *": Answer(UNITS), "sh -c *incus-restart": Answer()}
     answers |= {"sh -c *cpuinfo*": Answer("vendor=GenuineIntel\n"), "sh -c *ovmf.list*": Answer()}
     answers |= {"ovs-vsctl * find Interface mtu>*": Answer('{"data": []}'), "sh -c *raft_start*": Answer()}
+    answers |= {"sh -c *version is behind*": Answer(status=1)}
+    answers |= {f"sh -c *{words}*": Answer() for words in ("dport 6641", "rbd --id incus ls", "subuid", "is read-only")}
     role = IncusRole(topology)
     return {
         node.name: IncusHost(node.name, answers=dict(answers), files=dict(role.render(node)), world=incus)

@@ -47,6 +47,7 @@ class OvnHost(FakeHost):
         self.stale = False
         self.ids: dict[str, str] = {"system-id": "0d62d5a6", "hostname": "localhost"}
         self.ssl: list[str] = []
+        self.incus_connected = False
         self.by_file = {db.file: db for db in databases(world.mesh)}
         self.on("cksum *", "4711 42 x\n").on("cp *")
 
@@ -117,6 +118,8 @@ class OvnHost(FakeHost):
 
     def _shell(self, argv: list[str]) -> str | None:
         script, args = argv[1], argv[3:]
+        if "grep incusd" in script:
+            return "incusd\n" if self.incus_connected else ""
         if "head -c 13" in script:
             return self._store(args[0])
         if args and all(path.endswith(".draft") for path in args):
@@ -201,6 +204,8 @@ class OvnHost(FakeHost):
     def _switch(self, argv: list[str]) -> str:
         if "openvswitch-switch" not in self.active:
             return "no answer"
+        if "find" in argv:
+            return '{"data": []}'
         if "set" in argv:
             assert "ovs-vswitchd" in self.active, "ovs-vsctl would wait for it until its deadline"
             if "set-ssl" in argv:

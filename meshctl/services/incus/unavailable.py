@@ -46,7 +46,7 @@ async def _unavailable(host: Host, one: Wanted, member: str) -> bool:
 
 def _problem(one: Wanted, member: str) -> Problem:
     what = f"{one.word} {one.name} is unavailable on this member"
-    return Problem(member, what, "started by Incus", UNAVAILABLE, "incus warning list", _ADVICE)
+    return Problem(member, what, "started by Incus", UNAVAILABLE, "incus warning list", _ADVICE, blocks_starts=True)
 
 
 @parser

@@ -7,7 +7,7 @@ stopped (`checkAddressConflict` in nic_ovn.go).
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from .inventory import NIC, Instance, Inventory
+from .inventory import Instance, Inventory
 
 _IP_KEYS = ("ipv4.address", "ipv6.address")
 
@@ -60,11 +60,10 @@ def conflict_of(name: str, found: Inventory) -> Conflict | None:
 
 def _fixed_nics(one: Instance, found: Inventory) -> Iterator[_Nic]:
     for name, device in one.devices.items():
-        visible = [(project, device.settings.get("network", "")) for project in (one.project, "default")]
-        network = next((each for each in visible if each in found.ovn_networks), None)
+        network = found.ovn_network(one, device)
         fixed = {key: device.settings.get(key, "").lower() for key in (*_IP_KEYS, "hwaddr")}
         fixed = {key: value for key, value in fixed.items() if value not in {"", "none"}}
-        if device.kind == NIC and network and fixed.keys() & _IP_KEYS:
+        if network and fixed.keys() & _IP_KEYS:
             yield _Nic(one, name, network, frozenset(fixed.items()))
 
 

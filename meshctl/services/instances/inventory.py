@@ -201,6 +201,11 @@ class Inventory:
         """Return whether a storage pool is on Ceph, so that all members share its volumes."""
         return self.drivers.get(pool) in {"ceph", "cephfs"}
 
+    def ovn_network(self, one: Instance, device: Device) -> tuple[str, str] | None:
+        """Return the project and the name of the OVN network to which a device connects the instance, if any."""
+        visible = ((project, device.settings.get("network", "")) for project in (one.project, "default"))
+        return next((each for each in visible if device.kind == NIC and each in self.ovn_networks), None)
+
     def neighbours_to_avoid(self, one: Instance, member: str) -> list[Instance]:
         """Return a member's instances that should not share a host with the given instance (`incus.keep_apart`)."""
         names = {name for group in self.apart if f"{one.project}/{one.name}" in group for name in group}

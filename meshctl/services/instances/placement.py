@@ -86,6 +86,12 @@ def shortfall(found: Inventory, lost: Collection[str]) -> Shortfall:
     return Shortfall(sum(overcommit(one, after, candidates(one, after)) for one in left), tuple(map(str, left)))
 
 
+def successors(found: Inventory, lost: Collection[str]) -> set[str]:
+    """Return the members on which the instances of the hosts in `lost` might be restarted."""
+    healed = (one for name in lost for one in found.on(name) if mobility.heals(one, found))
+    return {name for one in healed for name in candidates(one, found)} - set(lost)
+
+
 def _place(one: Instance, found: Inventory) -> bool:
     target = next((name for name in candidates(one, found) if fits(one, found, name)), "")
     one.member = target or one.member

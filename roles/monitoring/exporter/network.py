@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from meshctl.services.instances import tunnels
 from meshctl.services.onhost import ANSWER, Daemons
 
 from .sample import Settings, sample
@@ -88,3 +89,5 @@ def ovn(settings: Settings, daemons: Daemons) -> Iterator[str]:
     daemons.run("ovs-appctl", "-T5", "version")
     output = daemons.run("ovs-vsctl", "-t5", "get", "open", ".", "external_ids:system-id", "external_ids:ovn-encap-ip")
     yield sample("ovn_chassis_right", output.replace('"', "").split() == [settings["host"], settings["address"]])
+    for address, up in tunnels.sessions(daemons.run(*tunnels.COMMAND)).items():
+        yield sample("ovn_tunnel_up", up, remote=address)

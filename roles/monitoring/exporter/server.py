@@ -30,6 +30,7 @@ Subject = Callable[[Settings, Daemons], Iterator[str]]
 EVERY: dict[Subject, int] = {
     **dict.fromkeys((network.links, network.frr, network.ovn, storage.ceph, system.incus), 20),
     system.instances: 20,
+    system.start_needs: 60,
     system.ups: 10,
     system.names: 60,
     system.certificates: 600,

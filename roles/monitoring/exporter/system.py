@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from meshctl.services.instances import conflicts, expected, marks, moving, mtu, placement
+from meshctl.services.instances import conflicts, expected, marks, moving, mtu, placement, ports, readiness
 from meshctl.services.onhost import HEALING, Daemons, operated
 
 from .sample import Settings, sample
@@ -51,6 +51,14 @@ def instances(settings: Settings, daemons: Daemons) -> Iterator[str]:
         yield sample("instance_not_running", 1, name=one)
     for one, size in mtu.instances(found, mtu.ports(daemons.run(*mtu.command(settings["mtu"])))):
         yield sample("instance_oversized_mtu", size, name=one)
+    for name in {str(one) for one, _ in ports.missing(found, running, mtu.ports(daemons.run(*ports.COMMAND)))}:
+        yield sample("instance_disconnected", 1, name=name)
+
+
+def start_needs(settings: Settings, daemons: Daemons) -> Iterator[str]:
+    """Report whether this host has each thing that the start of an instance needs."""
+    for need in readiness.needs(settings["pool"], "") if settings["pool"] else ():
+        yield sample("start_need_met", not daemons.run("sh", "-c", need.command), need=need.name)
 
 
 def ups(settings: Settings, daemons: Daemons) -> Iterator[str]:

@@ -252,7 +252,7 @@ async def test_a_renewed_certificate_reaches_incus(
 async def test_an_interrupted_renewal_restarts_the_remaining_members(triangle, hosts):
     await apply(triangle, hosts)
     before = incusworld.changes(hosts)
-    hosts["node3"].on("sh -c *ovn-certificate", "/run/meshctl-incus-ovn-certificate\n")
+    hosts["node3"].on("sh -c *incus-restart", "/run/meshctl-incus-restart\n")
     await apply(triangle, hosts)
     assert [one for one in incusworld.changes(hosts) if one not in before] == ["node3: systemctl restart incus.service"]
 

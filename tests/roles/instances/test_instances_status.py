@@ -7,12 +7,14 @@ import pytest
 from meshctl.condition import planned_margin
 from meshctl.condition.margin import collect_facts, may_fail
 from meshctl.contract.condition import State
+from meshctl.contract.role import Problem
 from meshctl.roles.instances import live_default, presence, role, status
 from meshctl.roles.instances.role import HostFacts, InstancesRole
-from meshctl.services.incus import virtualization
+from meshctl.services.incus import lost_ports, virtualization
 from meshctl.services.incus.virtualization import Support
 from meshctl.services.instances import marks, moving, mtu
 from meshctl.services.instances.capacity import GIB
+from meshctl.services.instances.inventory import NIC, Device
 from meshctl.services.systemd.units import Unit
 from meshctl.topology.settings import Incus
 from tests.fakes.incus_daemons import IncusDaemons
@@ -202,3 +204,37 @@ def test_an_instance_with_the_mtu_of_earlier_cables_is_named(daemons):
     listed = '{"data": [[65000, ["map", []]], [8942, ["map", [["iface-id", "incus-net2-instance-1234-eth0"]]]]]}'
     (finding,) = judged(daemons, node3=replace(ABLE, oversized=mtu.ports(listed))).findings
     assert finding.evidence == "db has an MTU of 8942, but the cables allow only 1442"
+
+
+def test_a_running_instance_without_its_port_is_named(daemons):
+    daemons.configure("db", {"volatile.uuid": "1234", "volatile.eth0.host_name": "tap1"})
+    inventory = moving.read_inventory(daemons)
+    next(one for one in inventory.instances if one.name == "db").devices["eth0"] = Device(NIC, {"network": "service"})
+    inventory.ovn_networks = [("default", "service")]
+    assert not list(lost_ports.findings(inventory, ["db"], ["incus-net2-instance-1234-eth0"]))
+    assert not list(lost_ports.findings(inventory, ["db"], None))
+    assert not list(lost_ports.findings(inventory, [], []))
+    (finding,) = lost_ports.findings(inventory, ["db"], ["incus-net2-instance-5678-eth0"])
+    assert (finding.issue, finding.evidence) == ("instance-disconnected", "eth0 of db has no port in br-int")
+
+
+def test_a_host_may_not_fail_if_its_instances_might_move_to_one_that_cannot_start_them(daemons):
+    unmet = Problem("node2", "Incus is not connected to OVN", "", "", blocks_starts=True)
+    condition = judged(daemons, node2=replace(ABLE, unmet=(unmet,)))
+    assert condition.state is State.DEGRADED
+    facts = collect_facts(TRIANGLE, ["node1", "node2", "node3"], {"instances": condition})
+    assert [str(reason) for reason in may_fail(facts, "node3")] == [
+        "instances: they might move to node2, which has a fault in the instances layer"
+    ]
+    assert may_fail(facts, "node2") == []
+
+
+def test_a_host_that_withholds_cpu_features_from_all_virtual_machines_is_named(daemons):
+    def with_flags(flags):
+        return replace(ABLE, support=replace(ABLE.support, features=virtualization.support(flags).features))
+
+    strong = with_flags("sse4_2 aes avx avx2")
+    (note,) = judged(daemons, node1=strong, node2=strong, node3=with_flags("sse4_2 aes")).findings
+    assert (note.issue, note.host, note.advisory) == ("weak-cpu", "node3", True)
+    assert "lack avx, avx2" in note.evidence
+    assert not judged(daemons, node1=strong, node2=strong, node3=with_flags("")).findings

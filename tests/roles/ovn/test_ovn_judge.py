@@ -154,3 +154,26 @@ def test_controller() -> None:
 def test_chassis(ends: list[tuple[str, str]], found: tuple[str, str]) -> None:
     rows = tuple(Chassis(name, frozenset({("geneve", address)})) for name, address in ends)
     assert [(p.host, p.seen) for p in ovn_problems(MESH, healthy(), rows)] == [found]
+
+
+def with_dead_tunnels(*pairs):
+    looks = healthy()
+    for near, far in (*pairs, *map(reversed, pairs)):
+        looks[near] = replace(looks[near], tunnels={**looks[near].tunnels, str(MESH.node(far).loopback): False})
+    return looks
+
+
+def test_the_host_at_which_all_dead_tunnels_end_is_named():
+    (problem,) = ovn_problems(MESH, with_dead_tunnels(("node2", "node1"), ("node2", "node3")), all_chassis())
+    assert (problem.host, problem.what) == ("node2", "instances on this host cannot reach those on node1, node3")
+    assert problem.blocks_starts
+
+
+def test_both_ends_of_a_single_dead_tunnel_are_named():
+    assert [host for host, _, _ in seen(with_dead_tunnels(("node1", "node3")))] == ["node1", "node3"]
+
+
+def test_tunnels_to_a_host_that_is_down_are_no_problem_of_the_others():
+    looks = with_dead_tunnels(("node3", "node1"), ("node3", "node2"))
+    del looks["node3"]
+    assert seen(looks) == []

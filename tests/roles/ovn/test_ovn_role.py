@@ -219,6 +219,16 @@ async def test_listener_without_tls_is_taken_away_by_the_leader(lab: Lab) -> Non
     assert change.endswith("set-connection pssl:6641")
 
 
+async def test_incus_is_marked_for_a_restart_only_if_open_vswitch_has_lost_its_database(lab: Lab) -> None:
+    await lab.run()
+    for host in lab.hosts.values():
+        host.incus_connected = True
+    lab.hosts["node3"].ids.clear()
+    lab.hosts["node3"].on("touch *")
+    await lab.run()
+    assert [line for line in lab.changes if "touch" in line] == ["node3: touch /run/meshctl-incus-restart"]
+
+
 async def test_drift_of_the_chassis(lab: Lab) -> None:
     await lab.run()
     host = lab.hosts["node3"]
@@ -279,6 +289,7 @@ def gate_answers(lab: Lab) -> None:
         host.on("ovn-appctl * status", "Status: active\n" if name == "node1" else "Status: standby\n")
         host.on("ovn-appctl * connection-status", "connected\n")
         host.on("ovs-appctl * ovs-vswitchd version", "ovs-vswitchd (Open vSwitch) 3.5.0\n")
+        host.on("ovs-vsctl * find Interface *", (data / "tunnels.json").read_text())
         host.on("sh -c *s_client* 6641 6643 6642 6644")
 
 

@@ -1,0 +1,64 @@
+"""What a host needs to start an instance, beyond the daemons that the layers below check.
+
+The health check of the `instances` role and the exporter run the same commands. Each prints why the need is not met,
+and nothing if it is.
+"""
+
+import shlex
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Need:
+    """One precondition for starting an instance. `fault` says what is wrong if `command` prints anything."""
+
+    name: str
+    fault: str
+    expected: str
+    command: str
+    advice: str
+
+
+_OVN = """connected=$(ss -Htnp state established '( dport 6641 or dport 6642 )' | grep '"incusd"')
+for port in 6641 6642; do case $connected in *":$port "*) ;; *) echo "no connection to port $port" ;; esac; done"""
+# Ceph's own layers report a cluster that does not answer in time.
+_CEPH = 'error=$(timeout 2 rbd --id incus ls {pool} 2>&1 >/dev/null) || [ $? = 124 ] || echo "$error" | tail -n 1'
+_IDS = """! command -v newuidmap >/dev/null || grep -sLE '^(root|0):' /etc/subuid /etc/subgid | sed 's/$/ has none/'"""
+_SPACE = """for path in /var/lib/incus /var/log/incus; do
+[ -w $path ] || echo "$path is read-only"
+[ "$(stat -fc %f $path)" -gt 256 ] || echo "$path is full"; done"""
+
+
+def needs(pool: str, source: str) -> tuple[Need, ...]:
+    """Return the needs of a host whose instances use this Ceph pool. `source` is the topology's path, for advice."""
+    return (
+        Need(
+            "OVN",
+            "Incus is not connected to OVN, so instances on OVN networks would not start",
+            "a connection to each of OVN's databases",
+            _OVN,
+            "If the ovn layer is healthy, run `systemctl restart incus` on this host. Instances keep running.",
+        ),
+        Need(
+            "Ceph",
+            "Incus cannot open its pool in Ceph, so instances on Ceph would not start",
+            f"the list of the images in {pool}",
+            _CEPH.format(pool=shlex.quote(pool)),
+            f"Run `meshctl bootstrap {source}` to restore this host's configuration and key for Ceph.",
+        ),
+        Need(
+            "subordinate IDs",
+            "root has no subordinate IDs, so containers would not start",
+            "a range for root in /etc/subuid and /etc/subgid",
+            _IDS,
+            "Run `usermod --add-subuids 1000000-1000999999 --add-subgids 1000000-1000999999 root` and then "
+            "`systemctl restart incus` on this host. Instances keep running.",
+        ),
+        Need(
+            "system disk",
+            "Incus cannot write its files, so instances would not start",
+            "writable directories with free space",
+            _SPACE,
+            "Free some space. If the file system is read-only, read the kernel's log for disk errors.",
+        ),
+    )

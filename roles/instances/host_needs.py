@@ -1,0 +1,19 @@
+"""Check that a host could start an instance and give it its disk."""
+
+import asyncio
+
+from meshctl.contract.role import Problem
+from meshctl.host.base import Host
+from meshctl.services.instances import readiness
+from meshctl.topology import Node, Topology
+
+
+async def unmet_needs(topology: Topology, node: Node, host: Host) -> list[Problem]:
+    """Return a problem for each thing that a start needs and that the host lacks."""
+    needs = readiness.needs(topology.ceph.pool, str(topology.source)) if node.runs_instances else ()
+    answers = await asyncio.gather(*(host.query(["sh", "-c", need.command], ok=None) for need in needs))
+    return [
+        Problem(node.name, need.fault, need.expected, "; ".join(lines), need.command, need.advice, blocks_starts=True)
+        for need, answer in zip(needs, answers, strict=True)
+        if (lines := answer.stdout.splitlines())
+    ]
