@@ -8,7 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, problem_of
 from meshctl.engine.events import Patience, Step
 from meshctl.engine.steps import gate
-from meshctl.errors import MeshctlError, single
+from meshctl.errors import ConnectionLost, HostError, MeshctlError, single
 from meshctl.host.views import RememberingHost
 from meshctl.host.wait import until
 from meshctl.services.apt.versions import with_versions
@@ -57,11 +57,14 @@ def health_gate(roles: Sequence[Role], node: Node | None = None, *, name: str = 
 
 
 async def wait_for_gate(role: Role, cluster: Cluster) -> None:
-    """Wait until a role's health check passes."""
+    """Wait until a role's health check passes. Raises HostError at once for a problem that waiting cannot resolve."""
     gates = Gates([role])
 
     async def failures() -> str:
-        return "; ".join(map(_sentence, await gates.look(cluster)))
+        problems = await gates.look(cluster)
+        if final := next((problem for problem in problems if problem.final), None):
+            raise HostError(final.host, final.what, advice=final.advice)
+        return "; ".join(map(_sentence, problems))
 
     await until(
         f"the health check of {role.name} to pass",
@@ -75,7 +78,9 @@ async def _problems(role: Role, cluster: Cluster) -> list[Problem]:
     try:
         return await role.verify(cluster)
     except MeshctlError as error:
-        return [problem_of(one, "") for one in single(await with_versions(error, cluster.hosts))]
+        errors = single(await with_versions(error, cluster.hosts))
+        # A run does not connect again to a host that it has lost.
+        return [replace(problem_of(one, ""), final=isinstance(one, ConnectionLost)) for one in errors]
 
 
 def _sentence(problem: Problem) -> str:

@@ -1,5 +1,6 @@
 """Taking a host away for a while: the order follows from the layers, and a refusal from what lasts."""
 
+import asyncio
 from dataclasses import replace
 from itertools import pairwise
 
@@ -10,11 +11,11 @@ from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Kind
 from meshctl.engine.plan import Plan
 from meshctl.engine.steps import host_step
-from meshctl.errors import RefusedError
+from meshctl.errors import ConnectionLost, HostError, RefusedError
 from meshctl.host.fake import FakeHost
 from meshctl.operations import maintenance, reboot
 from meshctl.operations.evacuate import evacuation, restoration
-from meshctl.operations.gates import SETTLE, health_gate
+from meshctl.operations.gates import SETTLE, health_gate, wait_for_gate
 from meshctl.operations.maintenance import cleanup_steps, refuse
 from tests.clusters import cluster_of
 from tests.roles import golden
@@ -138,3 +139,16 @@ async def test_gates_that_passed_wait_for_the_others_and_then_all_pass_in_one_lo
     look = health_gate([Gate("quick", [0, 1, 0, 0]), Gate("late", [1, 0, 0, 0])]).do
     assert [len(await look(small())) for _ in range(3)] == [1, 1, 0]
     assert asked == ["quick", "late", "late", "quick", "late", "quick", "quick", "late"]
+
+
+async def test_a_wait_for_a_gate_ends_at_once_when_another_host_is_lost():
+    topology = golden.topology("triangle")
+
+    def lose():
+        raise ConnectionLost("node3", "the SSH connection was lost", advice="Check the host.")
+
+    hosts = [FakeHost(node.name).on("*", then=lose) for node in topology.nodes]
+    role = next(role for role in roles_of(topology) if role.name == "frr")
+    with pytest.raises(HostError, match="connection was lost") as raised:
+        await asyncio.wait_for(wait_for_gate(role, cluster_of(topology, hosts)), 5)
+    assert raised.value.advice == "Check the host."
