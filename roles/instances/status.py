@@ -51,6 +51,22 @@ AWAY = KnownIssue(
 
 async def condition(cluster: Cluster) -> Condition | None:
     """Return the status of the instances, or None if Incus does not respond. The `incus` role reports that failure."""
+    topology = cluster.topology
+    found, needs = await asyncio.gather(
+        _read_hosts_and_database(cluster),
+        cluster.each(lambda node, host: answer_or_error(unmet_needs(topology, node, host))),
+    )
+    if found is None:
+        return None
+    hosts, inventory, failed = found
+    unmet, _ = split(needs)
+    checked = {name: replace(facts, unmet=tuple(unmet.get(name, ()))) for name, facts in hosts.items()}
+    return build_condition(topology, checked, inventory, failed)
+
+
+async def _read_hosts_and_database(
+    cluster: Cluster,
+) -> tuple[dict[str, HostFacts], Inventory, dict[int, presence.Failure]] | None:
     hosts, _ = split(
         await cluster.each(lambda node, host: answer_or_error(_read_host_facts(cluster.topology, node, host)))
     )
@@ -58,17 +74,14 @@ async def condition(cluster: Cluster) -> Condition | None:
         return None
     host = cluster.hosts[next(iter(hosts))]
     result = await answer_or_error(asyncio.gather(read_inventory(host), presence.boot_failures(host)))
-    return None if isinstance(result, HostError) else build_condition(cluster.topology, hosts, *result)
+    return None if isinstance(result, HostError) else (hosts, *result)
 
 
 async def _read_host_facts(topology: Topology, node: Node, host: Host) -> HostFacts:
-    facts, oversized, ports, unmet = await asyncio.gather(
-        role.read_host_facts(node, host),
-        oversized_mtu.ports_on(topology, host),
-        lost_ports.ports_on(host),
-        unmet_needs(topology, node, host),
+    facts, oversized, ports = await asyncio.gather(
+        role.read_host_facts(node, host), oversized_mtu.ports_on(topology, host), lost_ports.ports_on(host)
     )
-    return replace(facts, oversized=oversized, ports=ports, unmet=tuple(unmet))
+    return replace(facts, oversized=oversized, ports=ports)
 
 
 def build_condition(

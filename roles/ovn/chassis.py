@@ -15,7 +15,7 @@ from .databases import CONTROLLER, FORWARDER, databases
 
 SWITCH = "openvswitch-switch.service"
 
-_INCUS_CONNECTED = "ss -Htnp dport 6641 | grep incusd"
+_INCUS_CONNECTED = "ss -Htnp dport 6642 | grep incusd"
 _SHOW = (
     *("--format=json", "--columns=external_ids", "list", "Open_vSwitch", "."),
     *("--", "--columns=private_key,certificate,ca_cert", "list", "SSL"),

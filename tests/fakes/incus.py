@@ -507,7 +507,9 @@ def hosts(topology: Topology, incus: World) -> dict[str, IncusHost]:
     answers |= {"sh -c *cpuinfo*": Answer("vendor=GenuineIntel\n"), "sh -c *ovmf.list*": Answer()}
     answers |= {"ovs-vsctl * find Interface mtu>*": Answer('{"data": []}'), "sh -c *raft_start*": Answer()}
     answers |= {"sh -c *version is behind*": Answer(status=1)}
-    answers |= {f"sh -c *{words}*": Answer() for words in ("dport 6641", "rbd --id incus ls", "subuid", "is read-only")}
+    answers |= {
+        f"sh -c *{words}*": Answer() for words in ("6641:ovnnb", "--client-mount-timeout", "subuid", "is read-only")
+    }
     role = IncusRole(topology)
     return {
         node.name: IncusHost(node.name, answers=dict(answers), files=dict(role.render(node)), world=incus)

@@ -24,7 +24,7 @@ def lab(request):
 
 @pytest.fixture
 def guest(lab):
-    made = Guest.launch(lab, "vm", f"{SMALL} --target node1", devices=["tpm tpm", "eth1 nic nictype=p2p"])
+    made = Guest.launch(lab, "vm", f"{SMALL} --target node1", devices=["tpm tpm", "eth1 nic nictype=p2p mtu=1400"])
     yield made
     made.delete()
 

@@ -18,24 +18,25 @@ from tests.life.workload import running_workload
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-FILTER = "nft 'add table inet owner; add chain inet owner out {{ type filter hook output priority 0; {}; }}'"
+FILTER = "nft 'add table inet owner; add chain inet owner rules {{ type filter hook {} priority 0; {}; }}'"
+PROFILES = "/var/lib/incus/security"
 UNFILTER = "nft delete table inet owner"
 # Each fault has the command that causes it, a part of the problem, and the repair if the advice has no command for it.
 FAULTS = {
     "key": ("mv /etc/ceph/ceph.client.incus.keyring /root/", "cannot open its pool in Ceph", ""),
     "subordinate IDs": (": >/etc/subuid", "no subordinate IDs", ""),
     "full disk": (
-        "mount -t tmpfs -o size=4k full /var/log/incus && head -c 4096 /dev/zero >/var/log/incus/filler",
+        f"mount -t tmpfs -o size=4k full {PROFILES} && head -c 4096 /dev/zero >{PROFILES}/filler",
         "cannot write its files",
-        "umount --lazy /var/log/incus",
+        f"umount --lazy {PROFILES}",
     ),
     "read-only disk": (
-        "mount --bind -o ro /var/log/incus /var/log/incus",
+        f"mount --bind -o ro {PROFILES} {PROFILES}",
         "cannot write its files",
-        "umount --lazy /var/log/incus",
+        f"umount --lazy {PROFILES}",
     ),
     "connection to OVN": (
-        FILTER.format('tcp dport 6641 socket cgroupv2 level 2 "system.slice/incus.service" reject with tcp reset'),
+        "systemctl restart incus && " + FILTER.format("output", "tcp dport 6641 reject with tcp reset"),
         "not connected to OVN",
         UNFILTER,
     ),
@@ -49,7 +50,6 @@ def workload(tmp_path_factory):
         with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
             for host in ("node1", "node2"):
                 workload.launch(f"on-{host}", f"--target {host}")
-            workload.incus("create -q workload spare --target node2 </dev/null")
             yield workload
 
 
@@ -74,6 +74,7 @@ def wait_until_healthy(lab):
 @pytest.mark.parametrize(("cause", "words", "repair"), FAULTS.values(), ids=FAULTS)
 def test_a_host_that_cannot_start_an_instance_is_not_healthy(workload, cause, words, repair):
     lab = workload.lab
+    workload.incus("create -q workload spare --target node2 </dev/null")
     lab.ssh("node2", cause)
     problem = named_problem(lab, words)
     assert lab.there("node2", "timeout 30 incus start spare").returncode, "the fault does not prevent a start"
@@ -84,11 +85,12 @@ def test_a_host_that_cannot_start_an_instance_is_not_healthy(workload, cause, wo
     wait_until_healthy(lab)
     start = "incus start spare; incus stop --force spare"
     wait_for("a start of the instance", lambda: not lab.there("node2", start).returncode, 120)
+    workload.incus("delete spare")
 
 
 def test_dead_tunnels_are_noticed(workload):
     lab = workload.lab
-    lab.ssh("node2", FILTER.format("meta l4proto udp udp dport 6081 drop").replace("output", "postrouting"))
+    lab.ssh("node2", FILTER.format("prerouting", "iifname lab-underlay drop"))  # The lab's tunnel packets use this NIC.
     named_problem(lab, "cannot reach those on node1, node3")
     assert lab.there("node1", f"incus exec on-node1 -- ping -c1 -W2 {workload.guests['on-node2'].address}").returncode
     assert lab.call("verify", lab.topology).returncode == 4
@@ -105,7 +107,6 @@ def test_bootstrap_repairs_a_host_that_has_lost_the_database_of_open_vswitch(wor
     found = issue(lab, "instance-disconnected")
     assert found["evidence"] == "eth0 of on-node2 has no port in br-int"
     follow(lab, found["host"], found["fix"])
-    workload.incus("delete spare")
     Checker(workload).check(may_restart=["on-node2"])
 
 

@@ -19,14 +19,20 @@ class Need:
     advice: str
 
 
-_OVN = """connected=$(ss -Htnp state established '( dport 6641 or dport 6642 )' | grep '"incusd"')
-for port in 6641 6642; do case $connected in *":$port "*) ;; *) echo "no connection to port $port" ;; esac; done"""
-# Ceph's own layers report a cluster that does not answer in time.
-_CEPH = 'error=$(timeout 2 rbd --id incus ls {pool} 2>&1 >/dev/null) || [ $? = 124 ] || echo "$error" | tail -n 1'
+# Until its first restart, Incus may keep a connection to the local socket, which was its default when it joined.
+_OVN = """own=$(ss -Htxnp state established | grep '"incusd"')
+for server in 6641:ovnnb 6642:ovnsb; do
+ends=$(echo ":${server%:*} "; ss -Hxn src "*/${server#*:}_db.sock" | awk '{ print " " $NF " " }')
+echo "$own" | grep -qF "$ends" || echo "no connection to ${server#*:}_db"; done"""
+# Ceph's own layers report a cluster that does not answer in time (110 is ETIMEDOUT).
+_CEPH = """error=$(rbd --id incus --client-mount-timeout=2 --rados-osd-op-timeout=2 ls {pool} 2>&1 >/dev/null) ||
+[ $? = 110 ] || echo "$error" | tail -n 1"""
 _IDS = """! command -v newuidmap >/dev/null || grep -sLE '^(root|0):' /etc/subuid /etc/subgid | sed 's/$/ has none/'"""
-_SPACE = """for path in /var/lib/incus /var/log/incus; do
+# Every start writes a profile to this directory.
+_SPACE = """path=/var/lib/incus/security
 [ -w $path ] || echo "$path is read-only"
-[ "$(stat -fc %f $path)" -gt 256 ] || echo "$path is full"; done"""
+[ "$(stat -fc %f $path)" -gt 256 ] || echo "$path is on a full file system"
+"""
 
 
 def needs(pool: str, source: str) -> tuple[Need, ...]:
@@ -57,7 +63,7 @@ def needs(pool: str, source: str) -> tuple[Need, ...]:
         Need(
             "system disk",
             "Incus cannot write its files, so instances would not start",
-            "writable directories with free space",
+            "a writable directory with free space",
             _SPACE,
             "Free some space. If the file system is read-only, read the kernel's log for disk errors.",
         ),
