@@ -55,8 +55,8 @@ class UpgradeCluster(Operation):
         """Check the available upgrades again, now that the hosts are locked, and apply them."""
         cluster, roles, nodes = session.cluster, session.roles, session.cluster.topology.nodes
         self.offers = await self.ask(roles, cluster)
-        unequal = _run_unequal_versions(roles, self.offers)
-        old, new = cleanup_steps(roles, nodes), package_steps(roles, nodes, self.offers, gated=not unequal)
+        unequal = has_missed_upgrade(roles, self.offers)
+        old, new = cleanup_steps(roles, nodes), package_steps(roles, nodes, self.offers, at_once=unequal)
         at_once, one_by_one = restart_steps(roles, nodes, at_once=True), restart_steps(roles, nodes, at_once=False)
         # Members may wait for each other, and no gate passes before their versions are equal.
         begun = unequal or _partly_upgraded(roles, self.offers)
@@ -131,16 +131,34 @@ def runbook(roles: Sequence[Role], offers: Offers) -> list[str]:
     return found
 
 
-def package_steps(roles: Sequence[Role], nodes: Sequence[Node], offers: Offers, *, gated: bool = True) -> list[Step]:
-    """Return the steps that upgrade the packages on one host at a time. If `gated`, health checks follow each host."""
+def package_steps(roles: Sequence[Role], nodes: Sequence[Node], offers: Offers, *, at_once: bool = False) -> list[Step]:
+    """Return the steps that upgrade the packages on one host at a time, with health checks after each host.
+
+    `at_once` is for hosts that already run unequal versions. No check passes then, and apt on an upgraded host may be
+    waiting for a daemon that waits for the other hosts.
+    """
     install = install_action(offers, package_names(layers(roles, Upgrade)))
-    if not gated:
-        return in_turn(*(host_step(node, "packages", install) for node in nodes))
+    if at_once:
+        return [host_step(node, "packages", _catch_up_action(roles, offers, install)) for node in nodes]
     steps = (
         (host_step(node, "packages", install), with_id_suffix(health_gate(roles, node), " with new packages"))
         for node in nodes
     )
     return in_turn(*(step for pair in steps for step in pair))
+
+
+def _catch_up_action(roles: Sequence[Role], offers: Offers, install: OnHost) -> OnHost:
+    """Return the action that upgrades a host, and at once restarts the daemons for which the other hosts wait."""
+
+    async def catch_up(node: Node, host: Host, cluster: Cluster) -> None:
+        await install(node, host, cluster)
+        for daemons in _daemons(roles):
+            if daemons.together and _needs_restart(daemons, offers[node.name]):
+                reason = f"{daemons.name} on the other hosts waits for this host"
+                await host.run(["systemctl", "reset-failed", *daemons.units], reason=reason, ok=None)
+                await host.run(["systemctl", "restart", "--no-block", *daemons.units], reason=reason)
+
+    return catch_up
 
 
 def restart_steps(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool) -> list[Step]:
@@ -290,10 +308,14 @@ def _needs_restart(daemons: Daemons, offer: apt.Offer) -> bool:
     return any(name in offer.changes for name in daemons.packages) or bool(_matching_units(offer.replaced, [daemons]))
 
 
-def _run_unequal_versions(roles: Sequence[Role], offers: Offers) -> bool:
-    """Return whether only some hosts run the new version of a daemon that must have the same version everywhere."""
-    together = (daemons for daemons in _daemons(roles) if daemons.together)
-    return any(len({_needs_restart(daemons, offer) for offer in offers.values()}) > 1 for daemons in together)
+def has_missed_upgrade(roles: Sequence[Role], offers: Offers) -> bool:
+    """Return whether a host lacks the version that another one already runs, of a daemon that needs equal versions."""
+    return any(
+        any(name in offer.changes for offer in offers.values() for name in daemons.packages)
+        and not all(_needs_restart(daemons, offer) for offer in offers.values())
+        for daemons in _daemons(roles)
+        if daemons.together
+    )
 
 
 def _partly_upgraded(roles: Sequence[Role], offers: Offers) -> bool:

@@ -67,6 +67,19 @@ def test_all_gates_pass_before_the_next_host_gets_packages() -> None:
     in_order(plan, "packages@node1", "healthy@node1 with new packages", "packages@node2")
 
 
+def test_a_host_is_behind_only_if_another_one_already_runs_the_newer_incus() -> None:
+    old_code = replace(NOTHING, replaced=frozenset({"incus.service"}))
+    assert upgrade.has_missed_upgrade(ROLES, {"node1": NOTHING, "node2": NEWER})
+    assert not upgrade.has_missed_upgrade(ROLES, {"node1": old_code, "node2": NEWER})
+    assert not upgrade.has_missed_upgrade(ROLES, {"node1": old_code, "node2": NOTHING})
+    assert not upgrade.has_missed_upgrade(ROLES, {"node1": NEWER, "node2": NEWER})
+
+
+def test_a_host_that_is_behind_gets_its_packages_without_waiting_for_the_others() -> None:
+    plan = Plan(upgrade.package_steps(ROLES, TRIANGLE.nodes, {}, at_once=True))
+    assert not plan.ancestors("packages@node3")
+
+
 def test_the_runbook_has_what_there_is_to_do() -> None:
     offers = {"node1": NEWER, "node2": NEWER, "node3": NOTHING}
     steps = runbook(ROLES, offers)
