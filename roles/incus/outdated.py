@@ -24,7 +24,7 @@ async def is_behind(host: Host) -> bool:
 
 def fix(topology: Topology) -> str:
     """Return the advice for a host that has missed an upgrade."""
-    return f"Run `meshctl upgrade {topology.source}` to upgrade this host, too. Instances keep running."
+    return f"Run `meshctl upgrade {topology.source}` to upgrade this host, too."
 
 
 async def refuse_if_behind(host: Host, topology: Topology) -> None:

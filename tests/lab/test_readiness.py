@@ -160,4 +160,4 @@ def test_a_host_that_has_missed_an_upgrade_of_incus_is_upgraded(workload, tmp_pa
     refused = lab.call("restore", lab.topology, "node3", "--yes", timeout=120)
     assert (refused.returncode, "meshctl upgrade" in refused.stdout + refused.stderr) == (6, True)
     follow(lab, "node3", found["fix"], "--yes")
-    Checker(workload).check()
+    Checker(workload).check(may_restart=workload.guests)  # Debian's package stops the instances in the owner's upgrade.

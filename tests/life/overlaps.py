@@ -99,6 +99,6 @@ def missed_upgrade(cluster, random):
         cluster.lab.ssh(other, failures.UPGRADE_BY_HAND)
     cluster.hardware("power-on", host)
     cluster.checker.check_reported_unhealthy()
-    cluster.may_restart |= cluster.containers()
+    cluster.may_restart = set(cluster.guests)  # Debian's package stops the instances in an upgrade by hand.
     cluster.owner.operate("upgrade")
     maintenance.check_upgraded(cluster, update)
