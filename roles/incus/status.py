@@ -99,10 +99,7 @@ async def condition(cluster: Cluster) -> Condition:
     }
     reasons = {name: line for name, line in split(await journals)[0].items() if line}
     behind = [name for name, is_behind in split(await versions)[0].items() if is_behind and name not in reasons]
-    for name in (
-        *reasons,
-        *behind,
-    ):  # this daemon will not answer, and waiting would leave no time for the global database
+    for name in (*reasons, *behind):  # It will not answer, and waiting would leave no time for the global database.
         queries.pop(name).cancel()
     daemons, silent = split({name: await task for name, task in queries.items()})
     silent |= dict.fromkeys(reasons, Part(State.BROKEN, "the host's Incus database is damaged"))
