@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import Any
 
@@ -47,6 +48,10 @@ class Run:
     def signal(self, number: signal.Signals) -> None:
         self.process.send_signal(number)
 
+    def pause_before_connecting(self) -> None:
+        self.until_says("connecting to")
+        self.signal(signal.SIGSTOP)
+
     def end(self, seconds: float = 120) -> tuple[int, str]:
         _, said = self.process.communicate(timeout=seconds)
         return self.process.returncode, said
@@ -78,6 +83,11 @@ def until_free(lab: Lab, seconds: float) -> None:
 def test_of_two_at_once_one_is_refused(cluster: Lab) -> None:
     drift(cluster)
     with bootstrap(cluster) as one, bootstrap(cluster) as other:
+        # Python can take longer to start than a run takes, so both wait here until the slower one is ready.
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(Run.pause_before_connecting, (one, other)))
+        for run in (one, other):
+            run.signal(signal.SIGCONT)
         ends = sorted((one.end(), other.end()))
     assert [code for code, _ in ends] == [0, 5], ends
     assert "error: node1: locked by " in ends[1][1]
