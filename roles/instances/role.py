@@ -45,7 +45,7 @@ class HostFacts:
     ports: frozenset[str] | None = None
     """The instance ports in Open vSwitch, or None if it does not answer."""
     unmet: tuple[Problem, ...] = ()
-    """What the host lacks to start an instance."""
+    """The problems that would prevent an instance from starting on the host."""
 
     @property
     def has_guard(self) -> bool:

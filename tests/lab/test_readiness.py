@@ -125,7 +125,7 @@ def test_member_certificates_are_renewed(workload, hosts, seconds):
     for host in hosts:
         lab.ssh(host, "mv /var/lib/incus/short.crt /var/lib/incus/server.crt")
     if hosts == NODES:
-        time.sleep(max(0, end - time.time()))
+        time.sleep(max(0, end - time.time()))  # The certificates expire at this time.
         for host in hosts:  # Open connections outlast the expiry.
             lab.ssh(host, "systemctl kill --kill-whom=main -s KILL incus")
         assert lab.there("node1", "timeout 20 incus list").returncode, "Incus works with expired certificates"
