@@ -106,6 +106,22 @@ class Role(ABC):
         """Return this layer's files for a node. The same topology must always produce the same bytes."""
         return {}
 
+    def is_in_topology(self) -> bool:
+        """Return whether the topology uses this layer. If it does not, `verify` must find no problem."""
+        return True
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether the role must run although the topology does not use it, usually to remove its files."""
+        return False
+
+    async def list_creations(self, cluster: Cluster) -> list[str]:
+        """Return a sentence for each disk that a bootstrap would overwrite, and for each instance that it would create.
+
+        The sentences are shown before the confirmation, so this method must work on freshly installed hosts.
+        `cluster.hosts` has only the hosts that the run may change.
+        """
+        return []
+
     async def foresee(self, cluster: Cluster) -> None:  # noqa: B027  (optional ability)
         """Raise any error that is certain to make this role fail later, before the operator is asked to confirm.
 

@@ -8,11 +8,14 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
+from meshctl.services import instances
 from meshctl.services.northbound import remote_options
 from meshctl.services.systemd import resident
+from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
+from meshctl.topology.duties import has_witness
 
 from . import watcher
 
@@ -25,8 +28,9 @@ def is_needed(topology: Topology) -> bool:
     """Return whether the gateway watch service is needed, which is the case if the topology has an uplink.
 
     Even a single host needs the service, because it also makes OVN routers expire the MAC addresses that they learn.
+    A cluster with a witness always needs it, because other networks can serve as uplinks too.
     """
-    return topology.uplink is not None
+    return topology.uplink is not None or has_witness(topology)
 
 
 class GatewayWatchRole(Role):
@@ -37,6 +41,14 @@ class GatewayWatchRole(Role):
     needs: ClassVar[frozenset[str]] = frozenset({"ovn"})
     carries: ClassVar[bool] = False
 
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has an uplink whose gateway can move."""
+        return is_needed(self.topology)
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has the service."""
+        return await present_anywhere(cluster, resident.unit_file(UNIT))
+
     def render(self, node: Node) -> Files:
         """Return the program files and the systemd unit of the gateway watch service."""
         if node.witness or not is_needed(self.topology):
@@ -45,11 +57,12 @@ class GatewayWatchRole(Role):
         unit = template.render(
             folder=FOLDER,
             name=node.name,
-            nic=node.uplink_plug,
+            nic=node.uplink_plug or "lo",
+            witnesses=[one.name for one in self.topology.nodes if one.witness],
             slow=f"{slow:g}",
             nbctl=remote_options(self.topology, node),
         )
-        return {resident.unit_file(UNIT): text(unit), **resident.program(watcher, FOLDER)}
+        return {resident.unit_file(UNIT): text(unit), **resident.program(watcher, FOLDER, instances)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Install and start the service, or remove it if the host has no uplink."""

@@ -33,7 +33,7 @@ async def condition(cluster: Cluster) -> Condition | None:
 
     Hosts that are down are ignored here, because other roles report them.
     """
-    if not role.is_needed(cluster.topology):
+    if cluster.topology.uplink is None:
         return None
     looks, silent = split(
         await cluster.each(lambda node, host: answer_or_error(_read_uplink(node, host)), full_hosts(cluster.topology))

@@ -7,13 +7,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from meshctl.host.base import Host
+from meshctl.services.instances.tunnels import is_witness_entry
 from meshctl.services.parsing import parser
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Topology, endpoint
 
 _PORTS = ("--columns=name,networks", "list", "Logical_Router_Port")
 _GROUPS = ("--columns=name,ha_chassis", "list", "HA_Chassis_Group")
-_CHASSIS = ("--columns=_uuid,chassis_name", "list", "HA_Chassis")
+_CHASSIS = ("--columns=_uuid,chassis_name,priority,external_ids", "list", "HA_Chassis")
 
 _BALANCERS = ("--columns=name", "list", "Load_Balancer")
 _PORT_GROUPS = ("--columns=name", "list", "Port_Group")
@@ -89,7 +90,7 @@ class Routers:
 def routers(output: str) -> Routers:
     """Parse the output of `routers_command`, which has one JSON table per line. Raise ValueError if it is invalid."""
     ports, groups, chassis = (_rows(json.loads(line)) for line in output.splitlines() if line.strip())
-    names = {_uuid(row["_uuid"]): str(row["chassis_name"]) for row in chassis}
+    names = {_uuid(row["_uuid"]): str(row["chassis_name"]) for row in chassis if not _is_witness(row)}
     return Routers(
         {str(row["name"]): frozenset(map(str, _elements(row["networks"]))) for row in ports},
         {
@@ -99,6 +100,10 @@ def routers(output: str) -> Routers:
             for row in groups
         },
     )
+
+
+def _is_witness(row: Mapping[str, Any]) -> bool:
+    return "external_ids" in row and is_witness_entry(row["priority"], dict(row["external_ids"][1]))
 
 
 @parser

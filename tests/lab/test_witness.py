@@ -13,7 +13,9 @@ from tempfile import TemporaryFile
 import pytest
 
 from meshctl.lab.login import ssh_argv
+from meshctl.lab.names import lab_namespace
 from tests.lab.conftest import ROOT, running_lab
+from tests.lab.guests import wait_for
 from tests.lab.test_bootstrap import wait_until_healthy
 from tests.lab.test_fencing import IMAGE, until
 from tests.lab.test_healing import runs, without_power
@@ -50,7 +52,9 @@ def ceph(lab, command, node="node1"):
 
 
 def gateways(lab, node="node1"):
-    return set(lab.ssh(node, "ovn-nbctl --no-leader-only --bare --columns=chassis_name list HA_Chassis").split())
+    return set(
+        lab.ssh(node, "ovn-nbctl --no-leader-only --bare --columns=chassis_name find HA_Chassis 'priority>0'").split()
+    )
 
 
 def copies_per_host(lab, pool):
@@ -105,6 +109,14 @@ def no_write_lost(lab, name):
     print(f"{name}: {len(acknowledged)} acknowledged writes are stored; the longest pause was {pause} s")
 
 
+def gateway_is_on_a_server(lab, *, without):
+    """Return whether the overlay's router answers on the uplink, which it does only through a working gateway."""
+    asked = "node1" if without == "node2" else "node2"
+    address = lab.ssh(asked, "incus network get overlay volatile.network.ipv4.address").strip()
+    ping = ["ip", "netns", "exec", lab_namespace(lab.name), "ping", "-c1", "-W1", address]
+    return subprocess.run(ping, capture_output=True, check=False).returncode == 0
+
+
 def test_the_witness_only_votes(lab):
     lab.ssh("node3", "! ip link show eth3 || ip link set eth3 down name unused")
     assert lab.bootstrap()["ok"]
@@ -132,6 +144,7 @@ def test_writes_continue_without(lab, node):
     with no_write_lost(lab, "four"), no_write_lost(lab, "two"), without_power(lab, node):
         for name in ("four", "two"):
             wait_for_write(lab, name, [other for other in ("node1", "node2") if other != node])
+        wait_for("a server to be the gateway", lambda: gateway_is_on_a_server(lab, without=node), 90)
     wait_until_healthy(lab, 400)
     assert gateways(lab) == {"node1", "node2"}
 

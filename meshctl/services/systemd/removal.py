@@ -1,8 +1,10 @@
 """Helpers for each role's `removal.py`, which stop units, delete files and restore the original files."""
 
+import asyncio
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
+from meshctl.contract.cluster import Cluster
 from meshctl.host import originals
 from meshctl.host.base import Files, Host, text
 from meshctl.host.managed import HEADER
@@ -22,6 +24,11 @@ STOPPING = 120.0
 async def present(host: Host, *paths: str) -> list[str]:
     """Return the paths that exist on the host. Shell patterns (`*`) are allowed."""
     return (await host.query(["sh", "-c", _EXPAND, "sh", *paths])).stdout.split()
+
+
+async def present_anywhere(cluster: Cluster, *paths: str) -> bool:
+    """Return whether one of the paths exists on a host that was reached. Shell patterns (`*`) are allowed."""
+    return any(await asyncio.gather(*(present(host, *paths) for host in cluster.hosts.values())))
 
 
 @dataclass(frozen=True, slots=True)

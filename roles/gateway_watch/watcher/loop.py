@@ -1,19 +1,20 @@
 """Give this host the lowest gateway priority in OVN while its uplink has no carrier.
 
 OVN chooses the gateway by the state of the tunnels between the hosts and ignores the uplink. This program runs as
-`meshctl-gateway-watch.service`. Its arguments are the host's name, its uplink NIC and `timeouts.slow`.
+`meshctl-gateway-watch.service`. Its arguments are the host's name, its uplink NIC, `timeouts.slow` and the witnesses.
 """
 
 import json
 import logging
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
+from meshctl.services.instances.tunnels import SAVED_PRIORITY
 from meshctl.services.onhost import Daemons
 
-from . import neighbours
+from . import neighbours, witnesses
 
 DOWN = frozenset({"down", "lowerlayerdown", "notpresent"})
 """The operational states of a NIC without a carrier."""
@@ -29,7 +30,6 @@ RECHECK = 5
 The check is repeated because Incus resets the priority whenever Incus starts or a network is created.
 """
 
-_SAVED = "meshctl-priority"
 _NBCTL = ("ovn-nbctl", "--no-leader-only")
 
 _log = logging.getLogger(__name__)
@@ -49,12 +49,12 @@ def changes(listing: str, *, carrier: bool) -> Iterator[str]:
     Without a carrier, each priority is saved and set to 0. With a carrier, the saved priority is restored.
     """
     for (_, uuid), priority, (_, ids) in json.loads(listing)["data"]:
-        saved = dict(ids).get(_SAVED)
+        saved = dict(ids).get(SAVED_PRIORITY)
         if carrier and saved:
             yield from ("--", "set", "HA_Chassis", uuid, f"priority={saved}")
-            yield from ("--", "remove", "HA_Chassis", uuid, "external_ids", _SAVED)
+            yield from ("--", "remove", "HA_Chassis", uuid, "external_ids", SAVED_PRIORITY)
         elif priority and not carrier:
-            yield from ("--", "set", "HA_Chassis", uuid, "priority=0", f'external_ids:{_SAVED}="{priority}"')
+            yield from ("--", "set", "HA_Chassis", uuid, "priority=0", f'external_ids:{SAVED_PRIORITY}="{priority}"')
 
 
 def adjust(daemons: Daemons, name: str, *, carrier: bool) -> None:
@@ -67,10 +67,20 @@ def adjust(daemons: Daemons, name: str, *, carrier: bool) -> None:
         )
 
 
+def complete_networks(daemons: Daemons, witness_names: Collection[str]) -> None:
+    """Add the settings that Incus does not give its networks. Raises OSError if ovn-nbctl fails."""
+    words = [
+        *neighbours.changes(daemons.run(*_NBCTL, *neighbours.LIST)),
+        *witnesses.changes(daemons.run(*_NBCTL, *witnesses.LIST), witness_names),
+    ]
+    if words:
+        daemons.run(*_NBCTL, *words)
+
+
 def main() -> None:
     """Run until the service is stopped. Each new error is logged once."""
     logging.basicConfig(format="%(message)s")
-    name, nic, slow = sys.argv[1:]
+    name, nic, slow, *witness_names = sys.argv[1:]
     daemons, carrier, due, last = Daemons(float(slow)), None, 0.0, ""
     while True:
         if (now := has_carrier(nic)) != carrier:
@@ -79,8 +89,7 @@ def main() -> None:
             due = time.monotonic() + RECHECK
             try:
                 adjust(daemons, name, carrier=now)
-                if words := list(neighbours.changes(daemons.run(*_NBCTL, *neighbours.LIST))):
-                    daemons.run(*_NBCTL, *words)
+                complete_networks(daemons, witness_names)
                 due, last = time.monotonic() + neighbours.EVERY if now else due, ""
             except OSError as error:
                 if str(error) != last:

@@ -5,7 +5,7 @@ import json
 from meshctl.condition.margin import collect_facts, may_fail
 from meshctl.contract.condition import State
 from meshctl.roles.gateway_watch import status
-from meshctl.roles.gateway_watch.watcher import neighbours
+from meshctl.roles.gateway_watch.watcher import neighbours, witnesses
 from meshctl.roles.gateway_watch.watcher.loop import changes, has_carrier
 from tests.roles import golden
 
@@ -40,3 +40,25 @@ def test_the_last_host_with_an_uplink_may_not_fail():
     assert (condition.state, [one.host for one in condition.findings]) == (State.DEGRADED, ["node2", "node3"])
     assert [name for name in carriers if may_fail(facts, name)] == ["node1"]
     assert status.derive_condition(TRIANGLE, dict.fromkeys(carriers, False), []).state is State.BROKEN
+
+
+def witness_changes(entry, names):
+    """Return the commands for a group that has node1 and, optionally, node3 with this priority and these IDs."""
+    rows = [[["uuid", "a"], "node1", 7, ["map", []]]]
+    rows += [[["uuid", "b"], "node3", entry[0], ["map", [[key, "1"] for key in entry[1:]]]]] if entry else []
+    members = ["set", [row[0] for row in rows]] if entry else rows[0][0]
+    tables = ([["incus-net2", members], ["mine", rows[0][0]]], rows)
+    return " ".join(witnesses.changes("\n".join(json.dumps({"data": table}) for table in tables), names))
+
+
+def test_a_witness_joins_the_gateway_groups_of_incus_once():
+    added = witness_changes(None, ["node3"])
+    assert 'chassis_name="node3" priority=0' in added
+    assert (added.count("add HA_Chassis_Group"), "incus-net2" in added) == (1, True)
+    assert witness_changes((0, "meshctl-witness"), ["node3"]) == ""
+
+
+def test_a_former_witness_leaves_unless_it_has_become_a_gateway():
+    assert witness_changes((0, "meshctl-witness"), []).endswith("remove HA_Chassis_Group incus-net2 ha_chassis b")
+    assert witness_changes((9, "meshctl-witness"), []) == ""
+    assert witness_changes((0, "meshctl-witness", "meshctl-priority"), []) == ""
