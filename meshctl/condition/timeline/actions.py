@@ -40,7 +40,7 @@ def run_events(messages: Sequence[Message], history: Sequence[Run]) -> Iterator[
         locks[Holder.decode(message.fields["holder"])].append(message)
     results, marks = {run.log or run.at: run for run in history}, of_kind(messages, "lock", "boot-ended")
     for holder, own in locks.items():
-        result, command = results.pop(holder.run, None), re.sub(r"^\d\S*?Z-", "", holder.run)
+        result, command = results.pop(holder.run, None), _command_of(holder.run)
         end = max(_unlocked_at(last, marks) for last in {one.host: one for one in own}.values())
         if result:
             command, end = result.command, max(own[-1].at, own[0].at + result.wall_s)
@@ -48,6 +48,11 @@ def run_events(messages: Sequence[Message], history: Sequence[Run]) -> Iterator[
     for result in results.values():
         start = started_at(result.at)
         yield from _run(result.command, result.by, (start, start + result.wall_s), result, f"run history: {result.log}")
+
+
+def _command_of(run: str) -> str:
+    """Return the command in the name of a run, which joins a group and its subcommand with a hyphen."""
+    return re.sub(r"^(certs|disk|instance)-", r"\1 ", re.sub(r"^\d\S*?Z-", "", run))
 
 
 def started_at(text: str) -> float:

@@ -92,7 +92,7 @@ def _events(topology: Topology, evidence: Evidence, readable: Sequence[str]) -> 
     yield from actions.run_events(messages, evidence.runs or ())
     yield from power
     yield from hosts.isolation_events(topology, outages, power, readable)
-    yield from (event for outage in outages for event in cables.outage_events(outage))
+    yield from (event for outage in outages for event in cables.outage_events(topology, outage))
     yield from cables.nic_events(topology, messages)
     yield from rule_events(topology, messages)
     yield from monitor_events(topology, messages)

@@ -81,13 +81,16 @@ def _cables_of(topology: Topology, message: Message) -> list[int]:
     return [port.cable for port in ports]
 
 
-def outage_events(outage: Outage) -> Iterator[Event]:
+def outage_events(topology: Topology, outage: Outage) -> Iterator[Event]:
     """Yield the failure of a cable, the reaction of the routing protocol, and the recovery."""
     kind, what = _failure(outage.first_reports)
     name = f"{'connection' if outage.cable.shared else 'cable'} {outage.cable}"
     failure = Event(outage.start, kind, f"The {name} {what}", outage.hosts, until=outage.end)
     failure.depends = (*(f"links:{host}" for host in outage.hosts), "network-run")
     failure.evidence = [one.evidence for one in outage.first_reports]
+    # A run tests and configures a cable before it has an adjacency. Static routing never has one.
+    unused = topology.routing.protocol != "static" and not of_kind(outage.reports, *_ADJACENCY_LOSSES)
+    failure.deliberate = unused or bool(of_kind(outage.first_reports, "interface-disabled"))
     yield failure
     for lost in of_kind(outage.reports, *_ADJACENCY_LOSSES)[:1]:
         protocol = "OSPF" if "AdjChg" in lost.evidence else "OpenFabric"

@@ -38,7 +38,8 @@ def link_causes(events: Sequence[Event]) -> None:
             active[topic] = [one for one in active[topic] if event.at <= one.end + KINDS[one.kind].lag]
         if best := _best_causes(event, [(topic, one) for topic in event.depends for one in active[topic]]):
             event.cause = max(best, key=lambda one: (one.at, _RANKS[one.kind]))
-            event.doubt = event.doubt or _BY_TIME_ONLY.get((event.cause.kind, event.kind), "")
+            if not event.deliberate:
+                event.doubt = event.doubt or _BY_TIME_ONLY.get((event.cause.kind, event.kind), "")
             alternatives.append((event, best))
     for event, best in alternatives:
         other = next((one.first_cause for one in best if one.first_cause.text != event.first_cause.text), None)

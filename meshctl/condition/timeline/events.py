@@ -95,6 +95,8 @@ class Event:
     until: float | None = None
     """The end of the condition. It is infinite if the condition persists, and None for a momentary event."""
     cause: "Event | None" = None
+    deliberate: bool = False
+    """Whether a run that was active at this time is known to cause such events on purpose."""
 
     @property
     def end(self) -> float:

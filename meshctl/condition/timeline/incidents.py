@@ -1,5 +1,6 @@
 """Turn linked events into incidents, each of which has one first cause."""
 
+import math
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
@@ -44,14 +45,27 @@ def _is_routine(event: Event) -> bool:
 
 def _is_expected(event: Event, run: Event) -> bool:
     """Return whether an event is a normal step of a successful run, and was over when the run ended."""
-    if event.kind == "unit-failed" and event.cause and event.cause.kind == "host-shutdown":
-        return event.at < event.cause.end  # Units such as rbdmap.service fail to stop in every shutdown.
+    if event.cause and event.cause.kind == "host-shutdown" and _ends_a_unit(event):
+        return event.at < event.cause.end
     if event.kind == "ceph-flag" and "power-run" in run.affects:
         return True  # The cluster log does not always record that the flags were cleared.
     kinds = _RUN_STEPS | _INSTANCE_MOVES if "power-run" in run.affects else _RUN_STEPS
-    if event.kind not in kinds or event.doubt or event.end > run.end + _AFTER_RUN or not event.cause:
+    if _ran(run, "bootstrap"):
+        kinds |= {"instance-created", "instance-started"}
+    # The effects of a shutdown last until the hosts are switched on.
+    outlasts = math.isinf(event.end) if _ran(run, "shutdown") else event.end > run.end + _AFTER_RUN
+    if event.kind not in kinds or event.doubt or outlasts or not event.cause:
         return False
     return event.cause.kind in {"run", "host-shutdown"} or _is_expected(event.cause, run)
+
+
+def _ends_a_unit(event: Event) -> bool:
+    """Return whether every shutdown can have this event: rbdmap.service fails to stop, and meshctl kills Incus."""
+    return event.kind == "unit-failed" or (event.kind == "daemon-killed" and event.text.startswith("Incus "))
+
+
+def _ran(event: Event, command: str) -> bool:
+    return event.text.endswith(f"`meshctl {command}`")
 
 
 def _repetitions(causes: Sequence[Event]) -> list[list[Event]]:
@@ -79,7 +93,9 @@ def _incident(causes: Sequence[Event], consequences: Sequence[Event], residents:
     by_text: dict[str, list[Event]] = defaultdict(list)
     for event in consequences:
         by_text[_text(event)].append(event)
-    succeeded = any(one.kind == "run-succeeded" for one in consequences)
+    # A shutdown cannot record its result, but it switches off the hosts only after all other steps have succeeded.
+    success = "host-shutdown" if _ran(causes[0], "shutdown") else "run-succeeded"
+    succeeded = any(one.kind == success for one in consequences)
     expected = {one for one in consequences if succeeded and _is_expected(one, causes[0])}
     return Incident(
         kind=causes[0].kind,
@@ -96,7 +112,7 @@ def _incident(causes: Sequence[Event], consequences: Sequence[Event], residents:
 def _text(event: Event) -> str:
     if event.kind == "instance-healed" and event.cause:
         return f"{event.text} after {event.at - event.first_cause.at:.0f} s"
-    if event.kind == "instance-created" and event.first_cause.text.endswith("`meshctl restore-backup`"):
+    if event.kind == "instance-created" and _ran(event.first_cause, "restore-backup"):
         return f"Instance {event.instances[0]} was restored from a backup"
     return event.text.rstrip(".")
 

@@ -299,3 +299,25 @@ def test_a_successful_run_shows_what_outlasts_it_and_only_the_selected_instance(
     everything = printed(timeline)
     assert len(everything) == 4
     assert printed(timeline.of_instance("db")) == [line for line in everything if "web" not in line]
+
+
+@pytest.mark.parametrize(("lost", "shown"), [("Link DOWN", 0), ("Lost carrier", 0), ("", 2)])
+def test_a_bootstrap_may_interrupt_a_cable_that_it_configures(lost, shown):
+    """The last case is a cable that stops passing packets while it is in use."""
+    change = "node1 frr [A] AdjChg: Nbr 10.50.1.2, NbrIP 192.168.11.2 (default) on eth1:192.168.11.1: {} -> {} (Event)"
+    failure = f"node1 systemd-networkd eth1: {lost}" if lost else change.format("Full", "Deleted")
+    recovery = "node1 systemd-networkd eth1: Gained carrier" if lost else change.format("Loading", "Full")
+    lines = [f"1 {lock('locked', 'bootstrap')}", f"2 {failure}", f"4 {recovery}", f"9 {lock('unlocked', 'bootstrap')}"]
+    run = Run("2026-01-01 00:00:01 UTC", "anna", "bootstrap", True, 2, 8.0, (), "2026Z-bootstrap")
+    timeline = explain(logs_of("\n".join(lines)), runs=[run])
+    assert sum("The cable" in line for line in printed(timeline, verbose=True)) == 2
+    assert sum("The cable" in line for line in printed(timeline)) == shown
+
+
+def test_a_shutdown_has_one_line_for_its_host():
+    lines = [f"1 {lock('locked', 'shutdown')}", f"2 {lifecycle('stopped')}", f"3 {lock('unlocked', 'shutdown')}"]
+    off = ["5 node1 systemd-logind System is powering down.", f"6 node1 {KILLED.replace('ceph-osd@1', 'incus')}"]
+    off += ["7 node1 journal last entry of a boot", "9000 node1 journal first entry of a boot"]
+    off += [f"9030 {lifecycle('started')}"]
+    assert printed(explain(logs_of("\n".join(lines)))) == ["Instance db was stopped on node1 by root."]
+    assert printed(explain(logs_of("\n".join(lines + off)))) == ["node1 was shut down."]
