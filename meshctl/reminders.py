@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from math import inf
 from time import monotonic
 from typing import TYPE_CHECKING
 
@@ -25,6 +26,7 @@ _MOST_NAMED, _LONGEST_DETAIL = 3, 200
 class _Wait:
     what: str
     state: Callable[[], str]
+    timeout: float = inf
     began: float = field(default_factory=monotonic)
     reported_age: float = 0
     inner: list["_Wait"] = field(default_factory=list)
@@ -33,6 +35,18 @@ class _Wait:
         """Return the current state, and what the inner waits are waiting for."""
         inner = [": ".join(filter(None, (one.what, one.details()))) for one in self.inner]
         return _first_of([text for text in (self.state(), *inner) if text])
+
+    def deadline(self) -> float:
+        """Return the time at which this wait or one of its inner waits expires."""
+        return min([self.began + self.timeout, *(one.deadline() for one in self.inner)])
+
+    def describe(self, now: float) -> str:
+        """Return the subject of the wait, its age, the time that is left, and what was last seen."""
+        details, left = self.details(), max(0, self.deadline() - now)
+        limit = "" if left == inf else f", gives up in {left:.0f} s"
+        if details[_LONGEST_DETAIL:]:
+            details = f"{details[:_LONGEST_DETAIL].rsplit(' ', 1)[0]} ..."
+        return f"{self.what} ({now - self.began:.0f} s{limit}){': ' if details else ''}{details}"
 
 
 class Reminders:
@@ -62,12 +76,15 @@ class Reminders:
         for wait in self._waits:
             age, pause = now - wait.began, min(wait.reported_age, _LONGEST_PAUSE * self._interval)
             if age >= wait.reported_age + max(pause, self._interval):
-                wait.reported_age, details = age, wait.details()
-                cut = "..." if details[_LONGEST_DETAIL:] else ""
-                texts.append(f"{wait.what} ({age:.0f} s){': ' if details else ''}{details[:_LONGEST_DETAIL]}{cut}")
+                wait.reported_age = age
+                texts.append(wait.describe(now))
         if texts:
             with suppress(BrokenPipeError):  # A closed pipe must not disturb the run.
                 self._write(f"waiting for {_first_of(texts)}")
+
+    def long_waits(self, now: float) -> dict[str, str]:
+        """Describe each wait that has become long, keyed by its subject."""
+        return {wait.what: wait.describe(now) for wait in self._waits if now - wait.began >= self._interval}
 
     def _start_timer(self) -> None:
         import asyncio  # noqa: PLC0415  (commands that never wait start faster without it)
@@ -93,9 +110,12 @@ def reminding(reminders: Reminders | None) -> Iterator[None]:
 
 
 @contextmanager
-def waiting_for(what: str, state: Callable[[], str] = str) -> Iterator[None]:
-    """Mark a block as a wait. `what` follows the words "waiting for", and `state` returns what was last seen."""
-    outer, wait = _CONTEXT.get(), _Wait(what, state)
+def waiting_for(what: str, state: Callable[[], str] = str, *, timeout: float = inf) -> Iterator[None]:
+    """Mark a block as a wait. `what` follows the words "waiting for", and `state` returns what was last seen.
+
+    `timeout` is the number of seconds after which the block gives up by itself.
+    """
+    outer, wait = _CONTEXT.get(), _Wait(what, state, timeout)
     if outer is None:
         yield
         return

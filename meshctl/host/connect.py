@@ -98,7 +98,8 @@ async def _close(results: list[SshHost | BaseException]) -> None:
 
 async def _connect(node: Node, dialer: Dialer, timeouts: Timeouts) -> SshHost:
     # A reminder would interrupt the question about a host key.
-    with nullcontext() if dialer.known_hosts.confirm else waiting_for(f"an SSH connection to {node.name}"):
+    wait = waiting_for(f"an SSH connection to {node.name}", timeout=dialer.ssh.connect_timeout)
+    with nullcontext() if dialer.known_hosts.confirm else wait:
         connection = await dialer.dial(node)
     sudo = dialer.ssh.user != "root"
     if sudo:

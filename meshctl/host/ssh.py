@@ -20,6 +20,7 @@ from meshctl.host.base import QUERY_TIMEOUT, RUN_TIMEOUT, Files, Host, Result
 from meshctl.host.channel import Channels, Dialogue
 from meshctl.host.commands import GRACE, Commands, Queries
 from meshctl.host.managed import same_but_for_comments
+from meshctl.reminders import waiting_for
 
 SLOWEST_LINK = 200_000.0
 """The lowest expected transfer rate in bytes per second, used to extend the timeout for large files."""
@@ -130,9 +131,9 @@ class SshHost(Host):
 
         If the call is cancelled, the remote command keeps running until it exits or times out.
         """
-        del reason  # Only the recording wrappers use the reason.
         seconds = self._usual if timeout == RUN_TIMEOUT else timeout * self.slow
-        return self._judge(argv, await self._change(argv, stdin or b"", seconds), ok)
+        with waiting_for(f"{argv[0]} on {self.name}", lambda: reason, timeout=seconds):
+            return self._judge(argv, await self._change(argv, stdin or b"", seconds), ok)
 
     async def receive(self, argv: Sequence[str]) -> AsyncGenerator[bytes, None]:
         """Stream the output of a command."""

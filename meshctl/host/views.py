@@ -6,7 +6,6 @@ from contextlib import asynccontextmanager
 
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import QUERY_TIMEOUT, RUN_TIMEOUT, File, Files, Host, HostChange, Record, Result, kind_of
-from meshctl.reminders import waiting_for
 
 
 class ReadOnlyHost(Host):
@@ -85,8 +84,7 @@ class RecordingHost(ReadOnlyHost):
         Recording comes first, because a failed command may also change the host.
         """
         self._record(HostChange(self.name, kind_of(argv), " ".join(argv), reason))
-        with waiting_for(f"{argv[0]} on {self.name}", lambda: reason):
-            return await self._host.run(argv, reason=reason, stdin=stdin, timeout=timeout, ok=ok)
+        return await self._host.run(argv, reason=reason, stdin=stdin, timeout=timeout, ok=ok)
 
     async def safeguard(
         self,

@@ -45,7 +45,7 @@ async def until(
         return seen
 
     try:
-        with waiting_for(what, lambda: seen):
+        with waiting_for(what, lambda: seen, timeout=timeout):
             await retrying(timed_probe)
     except RetryError as error:
         raise WaitError(what, timeout, str(error.last_attempt.result())) from None

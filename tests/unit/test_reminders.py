@@ -76,3 +76,12 @@ async def test_a_host_that_is_booting_is_named(tmp_path):
     with suppress(asyncio.CancelledError):
         await task
     assert line.startswith("waiting for an SSH connection to node1")
+
+
+async def test_a_wait_says_when_its_first_limit_expires():
+    reminders = Reminders(print)
+    with reminding(reminders), waiting_for("a step", timeout=600), waiting_for("a daemon", lambda: "down", timeout=90):
+        assert reminders.long_waits(time.monotonic()) == {}
+        waits = reminders.long_waits(time.monotonic() + 30)
+    assert list(waits) == ["a step"]
+    assert re.fullmatch(r"a step \(3\d s, gives up in [56]\d s\): a daemon: down", waits["a step"])

@@ -70,6 +70,8 @@ class Board:
         self.layers: dict[str, Layer] = {}
         self.waits: dict[str, str] = {}
         """The condition that each running step is waiting for, by step ID."""
+        self.long_waits: dict[str, str] = {}
+        """The description of each step that has run for long, with its time limit, by step ID."""
         self.notes: list[str] = []
         self.changes = 0
         self.over = False

@@ -8,7 +8,7 @@ from rich.text import Text
 
 from meshctl.cli.view.board import Board, Cell, Layer
 from meshctl.cli.view.notes import merge_notes
-from meshctl.cli.view.wrapping import shorten
+from meshctl.cli.view.wrapping import hanging, shorten
 from meshctl.engine.events import State
 
 NARROWEST, WIDEST = 20, 200
@@ -150,12 +150,26 @@ def _cell(cell: Cell, now: float, tick: int, icons: Icons) -> str:
 
 
 def _remarks(board: Board, width: int) -> list[Text]:
-    """Return the latest notes and pending checks, one line each. The final summary shows the notes in full."""
+    """Return the latest notes and pending checks, and the long waits. The summary shows the notes in full."""
     if board.over:
         return []
-    waits = [Text(shorten(f"{step} waits: {what}", width), "cyan") for step, what in board.waits.items()]
+    lines = [
+        shorten(f"{step} waits: {what}", width) for step, what in board.waits.items() if step not in board.long_waits
+    ]
+    oldest = list(board.long_waits.items())[: _NOTES // 2]  # Each gets at least two lines.
+    for step, text in oldest:
+        progress = f": {board.waits[step]}" if step in board.waits and text.endswith(")") else ""
+        lines += _at_most(f"waiting for {text}{progress}", width, _NOTES // len(oldest))
+    waits = [Text(line, "cyan") for line in lines]
     notes = [Text(shorten(f"note: {note}", width)) for note in merge_notes(board.notes)]
     return (notes[-_NOTES:] + waits)[-_NOTES:]
+
+
+def _at_most(text: str, width: int, count: int) -> list[str]:
+    """Wrap a text to at most `count` lines, and drop the words that do not fit."""
+    first, *others = hanging("", text, width - len("  "))
+    lines = [first, *(f"  {line}" for line in others)]
+    return [*lines[: count - 1], shorten(" ".join(lines[count - 1 :]), width)] if lines[count:] else lines
 
 
 def _legend(board: Board, icons: Icons) -> list[Text]:

@@ -13,9 +13,12 @@ from meshctl.cli.view.board import Board
 from meshctl.cli.view.drawing import draw, icons_for
 from meshctl.cli.view.output import one_line
 from meshctl.engine.events import Changed, Event
+from meshctl.reminders import Reminders
 
 REFRESH = 4
 """The number of redraws per second. This is enough for a spinner and uses about 2 % of one core."""
+_LONG_WAIT = 5.0
+"""The number of seconds after which a wait is shown with its age and its time limit."""
 
 
 class LiveView:
@@ -27,6 +30,8 @@ class LiveView:
         self._icons = icons_for(console.encoding)
         self._drawings = 0
         self._board = Board(time.monotonic)
+        self.reminders = Reminders(lambda _line: None, _LONG_WAIT)
+        """The waits of the run. They are shown below the table instead of being printed."""
         self._live = Live(console=console, get_renderable=self._picture, auto_refresh=False, redirect_stdout=False)
         self._pulse: asyncio.Task[None] | None = None
 
@@ -59,6 +64,7 @@ class LiveView:
         if not self._board.layers:
             return Text("connecting")
         self._drawings += 1
+        self._board.long_waits = self.reminders.long_waits(time.monotonic())
         picture = draw(self._board, self._console.width, self._drawings, self._icons, self._console.height)
         picture.no_wrap = True
         return picture

@@ -26,7 +26,7 @@ async def progress(options: Options) -> "AsyncIterator[Reader]":
         from meshctl.cli.view.live import LiveView
 
         async with LiveView(Console(stderr=True), verbose=options.verbose > 0) as view:
-            with reminding(None):  # The table shows the waits.
+            with reminding(view.reminders):
                 yield view.take
     else:
         from meshctl.cli.view.plain import PlainLines

@@ -312,3 +312,12 @@ def test_a_run_that_lost_its_lock_says_so_everywhere() -> None:
 
 def test_the_last_event_of_the_recording_is_the_report() -> None:
     assert isinstance([*recorded.run()][-1], RunFinished)
+
+
+def test_long_waits_keep_their_limit_and_what_they_saw_at_80_columns():
+    board = half_way()
+    seen = "its health check: the manager is neither active nor on standby"
+    board.long_waits = {f"layer{n}.verify": f"layer{n}.verify (17 s, gives up in 103 s): {seen}" for n in range(4)}
+    lines = draw(board, 80, 0, UNICODE).plain.splitlines()
+    assert max(map(len, lines)) <= 80
+    assert " ".join(" ".join(lines).split()).count(f"gives up in 103 s): {seen}") == 2
