@@ -5,7 +5,17 @@ import time
 from collections.abc import Iterator
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error, host_parts, split
+from meshctl.contract.condition import (
+    Condition,
+    Finding,
+    KnownIssue,
+    State,
+    Status,
+    answer_or_error,
+    host_parts,
+    no_answer,
+    split,
+)
 from meshctl.topology import Topology
 
 from .files import SERVICE
@@ -31,6 +41,8 @@ async def condition(cluster: Cluster) -> Condition | None:
         cluster.each(lambda _node, host: answer_or_error(read_records(host))),
     )
     by_host, silent = split(gates)
+    if not by_host:
+        return no_answer(silent)
     records: dict[str, Record] = next(iter(split(dumps)[0].values()), {})
     problems = tuple(one for own in by_host.values() for one in own)
     found = tuple(
@@ -65,7 +77,8 @@ def findings(name: str, record: Record, now: float) -> Iterator[Finding]:
     if record.left_out:
         fix = (
             "To back up instances and volumes, set `backup.volumes` to true in the topology. To back up data that "
-            "`backup.without` excludes, remove its entry from that list. For other data, see docs/how-to/backup.md."
+            "`backup.without` excludes, remove its entry from that list. For other data, see "
+            "docs/reference/archives.md."
         )
         yield LEFT_OUT.on(record.host, record.left_out, fix, journal)
 

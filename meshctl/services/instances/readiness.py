@@ -10,12 +10,16 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Need:
-    """One precondition for starting an instance. `fault` says what is wrong if `command` prints anything."""
+    """One precondition for starting an instance. `fault` says what is wrong if `command` prints anything.
+
+    `shown` is a short command with which the operator can see the fault.
+    """
 
     name: str
     fault: str
     expected: str
     command: str
+    shown: str
     advice: str
 
 
@@ -43,6 +47,7 @@ def needs(pool: str, source: str) -> tuple[Need, ...]:
             "Incus is not connected to OVN, so instances on OVN networks would not start",
             "a connection to each of OVN's databases",
             _OVN,
+            "ss -txp state established | grep incusd",
             "If the ovn layer is healthy, run `systemctl restart incus` on this host. Instances keep running.",
         ),
         Need(
@@ -50,6 +55,7 @@ def needs(pool: str, source: str) -> tuple[Need, ...]:
             "Incus cannot open its pool in Ceph, so instances on Ceph would not start",
             f"the list of the images in {pool}",
             _CEPH.format(pool=shlex.quote(pool)),
+            f"rbd --id incus ls {shlex.quote(pool)}",
             f"Run `meshctl bootstrap {source}` to restore this host's configuration and key for Ceph.",
         ),
         Need(
@@ -57,6 +63,7 @@ def needs(pool: str, source: str) -> tuple[Need, ...]:
             "root has no subordinate IDs, so containers would not start",
             "a range for root in /etc/subuid and /etc/subgid",
             _IDS,
+            "cat /etc/subuid /etc/subgid",
             "Run `usermod --add-subuids 1000000-1000999999 --add-subgids 1000000-1000999999 root` and then "
             "`systemctl restart incus` on this host. Instances keep running.",
         ),
@@ -65,6 +72,7 @@ def needs(pool: str, source: str) -> tuple[Need, ...]:
             "Incus cannot write its files, so instances would not start",
             "a writable directory with free space",
             _SPACE,
+            "findmnt -T /var/lib/incus -o TARGET,AVAIL,VFS-OPTIONS",
             "Free some space. If the file system is read-only, read the kernel's log for disk errors.",
         ),
     )
