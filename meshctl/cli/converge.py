@@ -28,6 +28,9 @@ if TYPE_CHECKING:
     from meshctl.state import StateFolder
     from meshctl.topology import Topology
 
+_OMITTING = frozenset({"add", "disk replace", "evacuate", "reboot", "replace", "restore", "shutdown", "upgrade"})
+"""The commands that omit unused layers. `bootstrap` does that itself. Those that delete data never do."""
+
 
 @dataclass(frozen=True)
 class Job:
@@ -143,6 +146,7 @@ async def _converge(job: Job, state: "StateFolder", log: "RunLog") -> "Report":
     from meshctl.cli.view.progress import progress, to_all
     from meshctl.contract.cluster import Cluster
     from meshctl.engine.discovery import discover, roles_of
+    from meshctl.engine.unused import unused_roles
     from meshctl.host.holder import Holder
     from meshctl.operations.operation import Session
 
@@ -159,7 +163,9 @@ async def _converge(job: Job, state: "StateFolder", log: "RunLog") -> "Report":
             return report
         async with _cluster_lock(job, hosts, log) as lease, progress(job.options) as show:
             emit = to_all(log.take, *job.watch, show)
-            report = await job.operation.run(Session(cluster, roles_of(job.topology), emit, hosts, lease))
+            roles = roles_of(job.topology)
+            unused = await unused_roles(roles, cluster) if job.command in _OMITTING else frozenset()
+            report = await job.operation.run(Session(cluster, roles, emit, hosts, lease, unused))
             if job.operation.recorded and (why := await history.record_run(hosts, job.command, began, report)):
                 log.note("not_in_the_history", why=why)
     return replace(report, stopped=lease.lost) if lease else report

@@ -64,7 +64,8 @@ def layers(topology: Topology) -> Diagram:
 
 def steps(topology: Topology) -> Diagram:
     """Return a diagram of the bootstrap steps, with an arrow from each step to the steps that depend on it."""
-    ordered = bootstrap_plan(topology, roles_of(topology)).order()
+    roles = roles_of(topology)
+    ordered = bootstrap_plan(topology, roles).without({one.name for one in roles if not one.is_in_topology()}).order()
     lines = tuple(Line(need, step.id) for step in ordered for need in step.needs)
     return Diagram("Steps of a bootstrap", {step.id: (step.id,) for step in ordered}, lines, directed=True)
 

@@ -1,15 +1,18 @@
-"""Find the steps that would refuse to run, so that meshctl can report them all before it changes anything."""
+"""Find out what a run would refuse or create, so that meshctl can report it before it changes anything."""
 
+import asyncio
 from collections.abc import Callable
 from dataclasses import replace
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.role import Problem
-from meshctl.engine.events import Event, Report, RunFinished, RunStarted, State, StepFinished, StepResult
+from meshctl.contract.role import Problem, Scope
+from meshctl.engine.discovery import roles_of
+from meshctl.engine.events import Event, Kind, Report, RunFinished, RunStarted, State, StepFinished, StepResult
 from meshctl.engine.executor import report_of
 from meshctl.engine.plan import Plan
 from meshctl.engine.preview import Preview, Previewer
 from meshctl.errors import HostError, HostsError, RefusedError
+from meshctl.host.base import Host
 from meshctl.host.views import remembering
 
 
@@ -34,6 +37,18 @@ def refusal_report(plan: Plan, preview: Preview, cluster: str, emit: Callable[[E
         emit(StepFinished(result))
     emit(RunFinished(report))
     return report
+
+
+async def list_creations(plan: Plan, cluster: Cluster) -> tuple[str, ...]:
+    """Return the sentences that name the disks which the plan would overwrite and the instances it would create."""
+    applied: dict[str, dict[str, Host]] = {}
+    for step in plan.order():
+        if step.kind is Kind.APPLY and step.node:
+            applied.setdefault(step.role, {})[step.node] = cluster.hosts[step.node]
+    roles = [role for role in roles_of(cluster.topology) if role.name in applied]
+    views = [cluster if one.scope is Scope.CLUSTER else replace(cluster, hosts=applied[one.name]) for one in roles]
+    found = await asyncio.gather(*(role.list_creations(view) for role, view in zip(roles, views, strict=True)))
+    return tuple(sentence for sentences in found for sentence in sentences)
 
 
 async def check_new_machine(plan: Plan, cluster: Cluster, new: str) -> None:

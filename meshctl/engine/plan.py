@@ -1,6 +1,8 @@
 """The dependency graph of a run's steps, as a networkx DAG. A bootstrap has steps for each role and host."""
 
-from collections.abc import Iterable, Mapping, Sequence
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 
 import networkx as nx
 
@@ -40,6 +42,17 @@ class Plan:
             self._ancestors[step_id] = frozenset(nx.ancestors(self.graph, step_id))
         return self._ancestors[step_id]
 
+    def without(self, roles: Collection[str]) -> "Plan":
+        """Return the plan without the steps of these roles. The remaining steps keep their order."""
+        needs: dict[str, tuple[str, ...]] = {}
+        omitted = {step_id for step_id in self.steps if re.split("[.@]", step_id)[0] in roles}
+        if not omitted:
+            return self
+        for step_id in nx.topological_sort(self.graph):
+            inherited = (needs[need] if need in omitted else (need,) for need in self.steps[step_id].needs)
+            needs[step_id] = tuple(dict.fromkeys(need for group in inherited for need in group))
+        return Plan(replace(step, needs=needs[step.id]) for step in self.steps.values() if step.id not in omitted)
+
 
 def transitive_needs(needs: Mapping[str, Iterable[str]]) -> dict[str, frozenset[str]]:
     """Map each name to its direct and indirect dependencies, with the names in dependency order."""
@@ -75,7 +88,7 @@ def bootstrap_plan(topology: Topology, roles: Sequence[Role], limits: Limits = E
 
 def verify_plan(roles: Sequence[Role]) -> Plan:
     """Build a plan that runs all health checks concurrently, so that one failure does not hide other problems."""
-    return Plan(verify(role) for role in roles)
+    return Plan(verify(role) for role in roles if role.is_in_topology())
 
 
 def _check_needs(roles: Sequence[Role]) -> None:

@@ -64,6 +64,8 @@ class Preview:
     """Notes about future risks, and about settings that differ from the topology but will not be changed."""
     margin: tuple[str, str] | None = None
     """The cluster's fault tolerance before and after the changes, or None if it stays the same."""
+    creations: tuple[str, ...] = ()
+    """The sentences that name the disks which would be overwritten and the instances which would be created."""
 
     @property
     def passing(self) -> str:

@@ -11,11 +11,12 @@ from meshctl.contract.trust import Entrance
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Event, Report
 from meshctl.engine.executor import Executor
-from meshctl.engine.foresight import refusal_report
+from meshctl.engine.foresight import list_creations, refusal_report
 from meshctl.engine.limits import EVERYTHING, Limits
 from meshctl.engine.plan import Plan, bootstrap_plan, verify_plan
 from meshctl.engine.preview import Preview, Previewer
 from meshctl.engine.settled import settled
+from meshctl.engine.unused import unused_roles
 from meshctl.host.views import remembering
 from meshctl.operations.clients import trust_ability
 from meshctl.operations.edit_history import EditHistory
@@ -37,6 +38,7 @@ class Bootstrap(Operation):
     entrance: Entrance | None = field(default=None, init=False)
     """The endpoints for Incus clients, set after a complete and successful run."""
     _edits: EditHistory = field(default_factory=EditHistory, init=False)
+    _unused: frozenset[str] = field(default=frozenset(), init=False)
 
     async def look(self, cluster: Cluster, emit: Callable[[Event], None]) -> Report | None:
         """Preview the run, and return a final report if there is nothing to do or the run is refused.
@@ -49,6 +51,7 @@ class Bootstrap(Operation):
         cluster = self._with_choices(cluster)
         async with remembering(cluster.hosts) as hosts:
             seen = replace(cluster, hosts=hosts)
+            self._unused = await unused_roles(roles_of(cluster.topology), seen) - self.limits.roles
             if not self._edits.others and (report := await settled(self._plan(cluster), seen, emit)):
                 await self._find_entrance(seen, report)
                 return report
@@ -59,12 +62,13 @@ class Bootstrap(Operation):
         chosen = {step.role for step in plan.order()}
         await asyncio.gather(*(role.foresee(cluster) for role in roles_of(cluster.topology) if role.name in chosen))
         if self.agree:
-            await self.agree(replace(preview, notes=(*preview.notes, *self._edits.notes)))
+            creations = await list_creations(plan, cluster)
+            await self.agree(replace(preview, notes=(*preview.notes, *self._edits.notes), creations=creations))
         return None
 
     async def run(self, session: Session) -> Report:
         """Configure the cluster layers in dependency order, and wait for each layer to pass its health check."""
-        plan = bootstrap_plan(session.cluster.topology, session.roles, self.limits)
+        plan = bootstrap_plan(session.cluster.topology, session.roles, self.limits).without(self._unused)
         await self._edits.begin(session.cluster.leader)
         report = await Executor(plan, self._with_choices(session.cluster), session.emit).run()
         if self._is_whole(report):
@@ -99,7 +103,7 @@ class Bootstrap(Operation):
 
     def _plan(self, cluster: Cluster) -> Plan:
         """Return a new bootstrap plan. It uses new role objects, because existing ones hold cached query results."""
-        return bootstrap_plan(cluster.topology, roles_of(cluster.topology), self.limits)
+        return bootstrap_plan(cluster.topology, roles_of(cluster.topology), self.limits).without(self._unused)
 
 
 @dataclass

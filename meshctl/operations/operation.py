@@ -53,6 +53,12 @@ class Session:
     """The connections to the hosts by name, for steps that must reconnect."""
     lease: Lease | None = None
     """The cluster lock, or None for operations that change nothing."""
+    unused: frozenset[str] = frozenset()
+    """The roles whose steps this run omits."""
+
+    def plan(self, steps: Sequence[Step]) -> Plan:
+        """Return a plan of the steps, without those of unused roles."""
+        return Plan(steps).without(self.unused)
 
 
 class Operation(ABC):
@@ -86,7 +92,7 @@ class Steps(Operation):
 
     async def run(self, session: Session) -> Report:
         """Run the steps in dependency order."""
-        return await Executor(Plan(self.steps), session.cluster, session.emit).run()
+        return await Executor(session.plan(self.steps), session.cluster, session.emit).run()
 
     def as_json(self) -> dict[str, Any]:
         """Return the additional keys for the JSON report."""
@@ -112,7 +118,7 @@ class Parts:
         self._began = time.monotonic()
         self.notes: dict[str, None] = {}
         """The notes for the report, without duplicates."""
-        steps = [step for part in parts for step in Plan(part).order()]
+        steps = [step for part in parts for step in session.plan(part).order()]
         session.emit(RunStarted(session.cluster.topology.cluster, tuple(steps)))
 
     async def run(self) -> Report:
@@ -130,7 +136,7 @@ class Parts:
     async def one(self, part: Part, cluster: Cluster | None = None) -> bool:
         """Run one list of steps and return whether it succeeded. If given, `cluster` replaces the session's cluster."""
         whole = cluster or self._session.cluster
-        report = await Executor(Plan(part), whole, self._pass_on, began=self._began).run()
+        report = await Executor(self._session.plan(part), whole, self._pass_on, began=self._began).run()
         self._results += report.results
         self._path += report.critical_path
         self.notes |= dict.fromkeys(report.notes)

@@ -11,7 +11,6 @@ from meshctl.engine.abilities import layers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Report, Step
 from meshctl.engine.executor import Executor
-from meshctl.engine.plan import Plan
 from meshctl.engine.steps import for_cluster, host_step, in_turn
 from meshctl.host.base import Host
 from meshctl.operations.operation import Operation, Session
@@ -64,7 +63,7 @@ class Shutdown(Operation):
     async def run(self, session: Session) -> Report:
         """Run all steps. No host is switched off unless all instances have stopped."""
         cluster = reachable_cluster(session.cluster)
-        report = await Executor(Plan(steps(session.roles, cluster.topology.nodes)), cluster, session.emit).run()
+        report = await Executor(session.plan(steps(session.roles, cluster.topology.nodes)), cluster, session.emit).run()
         left_out = (f"{name} could not be reached, and was not switched off" for name in self.unreachable)
         return replace(report, notes=(*report.notes, *left_out))
 

@@ -7,7 +7,7 @@ from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services.ceph import FS_DUMP, OSD_DUMP, Command, survey, tell
-from meshctl.services.systemd.removal import stop
+from meshctl.services.systemd.removal import present_anywhere, stop
 from meshctl.services.systemd.units import units
 from meshctl.services.together import together
 from meshctl.topology import Node
@@ -15,7 +15,7 @@ from meshctl.topology.cephpools import filesystem_pools
 from meshctl.topology.duties import manager_hosts
 
 from . import parse
-from .servers import run_server, service
+from .servers import key_directory, run_server, service
 
 
 class CephFsRole(Role):
@@ -25,6 +25,14 @@ class CephFsRole(Role):
     summary: ClassVar[str] = "CephFS, with active and standby metadata servers"
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_pool", "ceph_osd"})
     poll: ClassVar[float] = 0.2
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has a file system."""
+        return bool(self.topology.ceph.filesystems)
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has a metadata server, which maintenance must stop and start."""
+        return await present_anywhere(cluster, *map(key_directory, self.topology.nodes))
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Start or stop the metadata server. On the first host, also create the file systems."""

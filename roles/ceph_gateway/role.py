@@ -9,13 +9,13 @@ from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host
 from meshctl.services.ceph.gateway_hosts import runs_gateway
 from meshctl.services.parsing import parse_output
-from meshctl.services.systemd.removal import stop
+from meshctl.services.systemd.removal import present_anywhere, stop
 from meshctl.services.systemd.units import units
 from meshctl.services.tls import CA
 from meshctl.topology import Node
 
 from . import parse
-from .gateways import files, run_gateway, service
+from .gateways import files, key_directory, run_gateway, service
 from .probe import USER
 from .users import ROOT, create_users, has_object_storage
 
@@ -31,6 +31,14 @@ class CephGatewayRole(Role):
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_health"})
     rollout: ClassVar[Rollout] = Rollout.LEADER_FIRST  # the first gateway writes data that all others read
     poll: ClassVar[float] = 0.5
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has object storage."""
+        return self.topology.ceph.gateway is not None
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has a gateway, which maintenance must stop and start."""
+        return await present_anywhere(cluster, *map(key_directory, self.topology.nodes))
 
     def further_needs(self) -> frozenset[str]:
         """Return the `pki` role as an additional dependency if the gateways need certificates for HTTPS."""

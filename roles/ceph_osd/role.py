@@ -24,6 +24,7 @@ from meshctl.services.ceph import (
 )
 from meshctl.services.ceph.osdmap import addresses, buckets, destroyed, homes, osds_by_uuid, strays
 from meshctl.services.disks import DiskFacts, Verdict, empty, read_disks
+from meshctl.services.disks.overwriting import ceph_purposes, overwritten_disks
 from meshctl.services.instances.capacity import ADVISED_OSD_MEMORY, osd_memory_target
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import units
@@ -103,6 +104,10 @@ class CephOsdRole(Role):
         self._wiped: frozenset[tuple[str, str]] = frozenset()
         self._moves: dict[str, int] = {}
         """The number of bytes that Ceph will copy to each new disk, keyed by `NODE:PATH`."""
+
+    async def list_creations(self, cluster: Cluster) -> list[str]:
+        """Name the empty disks that become OSDs or hold their databases."""
+        return await overwritten_disks(cluster.hosts, ceph_purposes(self.topology, lambda node: node.disks))
 
     def render(self, node: Node) -> Files:
         """Return the systemd unit that activates raw-mode OSDs at boot, and a wrapper script for ceph-volume.

@@ -9,6 +9,7 @@ from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services.ceph import OSD_DUMP, survey
 from meshctl.services.ceph.osdmap import Osd, addresses, osds_by_uuid
+from meshctl.services.disks.overwriting import ceph_purposes, overwritten_disks
 from meshctl.topology import Disk, Node
 
 from . import definition, machines
@@ -26,6 +27,14 @@ class CephVmRole(Role):
     @property
     def _all(self) -> list[tuple[Node, Disk]]:
         return [(node, disk) for node in self.topology.nodes for disk in node.vm_disks]
+
+    async def list_creations(self, cluster: Cluster) -> list[str]:
+        """Name the empty disks that become OSDs in virtual machines."""
+        return await overwritten_disks(cluster.hosts, ceph_purposes(self.topology, lambda node: node.vm_disks))
+
+    def is_in_topology(self) -> bool:
+        """Return whether an OSD runs in a virtual machine."""
+        return bool(self._all)
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create the missing virtual machines, and start any that are stopped.

@@ -10,7 +10,7 @@ from meshctl.services.apt import software
 from meshctl.services.apt.distributions import KEEPALIVED
 from meshctl.services.floating import RELAY, SOCKET, UNIT
 from meshctl.services.parsing import parse_output
-from meshctl.services.systemd.removal import stop
+from meshctl.services.systemd.removal import present_anywhere, stop
 from meshctl.services.systemd.units import refuse_masked, start_units, units, unread
 from meshctl.topology import Node
 
@@ -26,6 +26,14 @@ class FloatingRole(Role):
     needs: ClassVar[frozenset[str]] = frozenset({"incus", "ceph_gateway"})
     carries: ClassVar[bool] = False
     poll: ClassVar[float] = 1.0
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has a floating address."""
+        return self.topology.floating is not None
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host is still configured for a floating address."""
+        return await present_anywhere(cluster, CONFIG)
 
     def render(self, node: Node) -> Files:
         """Return the configuration and the units, or no files if the host never holds the address."""

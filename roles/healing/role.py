@@ -7,6 +7,7 @@ from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
 from meshctl.services import instances
 from meshctl.services.systemd import resident
+from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.templates import environment
 from meshctl.topology import Node, endpoint
 
@@ -28,6 +29,14 @@ class HealingRole(Role):
     summary: ClassVar[str] = "a lost host is fenced, and its instances on Ceph start on the other hosts"
     needs: ClassVar[frozenset[str]] = frozenset({"incus", "ceph_mon"})
     poll: ClassVar[float] = 0.5
+
+    def is_in_topology(self) -> bool:
+        """Return whether healing is enabled."""
+        return self.topology.heals
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has the agent."""
+        return await present_anywhere(cluster, resident.unit_file(UNIT))
 
     def render(self, node: Node) -> Files:
         """Return the agent's program files and its systemd unit."""

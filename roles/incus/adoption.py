@@ -47,7 +47,7 @@ async def check(cluster: Cluster, host: Host, contents: str) -> None:
             host.name,
             f"Incus on this host is in use and is not part of the cluster ({contents})",
             advice="This host can become the first member and keep all of these. To agree, add --adopt-incus to "
-            "`plan` or `bootstrap`. See docs/how-to/standalone-incus.md.",
+            "`plan` or `bootstrap`. See docs/how-to/import-instances.md.",
         )
     cluster.note(f"{host.name}: the standalone Incus becomes the first member and keeps its data ({contents})")
 

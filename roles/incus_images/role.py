@@ -24,6 +24,10 @@ class IncusImagesRole(Role):
     needs: ClassVar[frozenset[str]] = frozenset({"incus_projects"})
     scope: ClassVar[Scope] = Scope.CLUSTER
 
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has images or settings for Incus."""
+        return bool(self.topology.incus.images or self.topology.incus.config)
+
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Apply the Incus settings, then add the images. Raise RefusedError if an image file is missing.
 

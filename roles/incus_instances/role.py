@@ -3,8 +3,9 @@
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import answer_or_error
 from meshctl.contract.role import Problem, Role, Scope
-from meshctl.errors import HostError, HostsError
+from meshctl.errors import CommandError, HostError, HostsError
 from meshctl.host.base import Host
 from meshctl.topology import Node, Topology
 from meshctl.topology.instances import Entry, entries
@@ -12,6 +13,9 @@ from meshctl.topology.instances import Entry, entries
 from . import changes, checks
 from .refusals import refuse
 from .survey import IMAGE, Survey, marked_instances, read_instances, read_survey
+
+_NOT_FOUND = 127
+"""The exit status of a shell for a command that is not installed."""
 
 
 class IncusInstancesRole(Role):
@@ -28,6 +32,21 @@ class IncusInstancesRole(Role):
         super().__init__(topology)
         self._entries = entries(topology.incus.instances)
         self._booting = False
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has instances."""
+        return bool(self._entries)
+
+    async def list_creations(self, cluster: Cluster) -> list[str]:
+        """Name the instances that do not exist yet."""
+        found = await answer_or_error(read_instances(cluster.leader))
+        without_incus = isinstance(found, CommandError) and found.status == _NOT_FOUND
+        doubt = " unless it exists" if isinstance(found, HostError) and not without_incus else ""
+        return [
+            f"The {entry.section.type.replace('-', ' ')} {entry} will be created from {entry.section.image}{doubt}"
+            for entry in self._entries
+            if entry.section.image and (isinstance(found, HostError) or str(entry) not in found)
+        ]
 
     async def prepare(self, cluster: Cluster) -> None:
         """Find out whether this run starts an instance whose port it must wait for."""

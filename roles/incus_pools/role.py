@@ -12,6 +12,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.disks.overwriting import overwritten_disks
 from meshctl.services.incus import deleted_settings, unavailable
 from meshctl.services.incus.resources import Declared
 from meshctl.services.incus.storagepools import judge, making, wanted
@@ -33,6 +34,20 @@ class IncusPoolsRole(Role):
     summary: ClassVar[str] = "Incus' additional storage pools, on every member"
     needs: ClassVar[frozenset[str]] = frozenset({"incus_storage"})
     scope: ClassVar[Scope] = Scope.CLUSTER
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has additional pools."""
+        return bool(wanted.additional_pools(self.topology))
+
+    async def list_creations(self, cluster: Cluster) -> list[str]:
+        """Name the empty disks of the local pools."""
+        purposes = {
+            (node.name, path): f"the storage pool {name}"
+            for node in self.topology.nodes
+            for name, pool in self.topology.incus.storage.items()
+            if (path := pool.disk(node.name))
+        }
+        return await overwritten_disks(cluster.hosts, purposes)
 
     def further_needs(self) -> frozenset[str]:
         """Require the gateways and their floating address if a bucket pool is configured."""

@@ -32,6 +32,10 @@ class IncusProjectsRole(Role):
     needs: ClassVar[frozenset[str]] = frozenset({"incus_pools", "incus_network", "instances"})
     scope: ClassVar[Scope] = Scope.CLUSTER
 
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has projects, profiles, certificates or groups."""
+        return _has_tenancy(self.topology)
+
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create or update the projects and their profiles, then trust the certificates.
 

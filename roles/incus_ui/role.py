@@ -8,7 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host, text
 from meshctl.host.managed import HEADER
-from meshctl.services.systemd.removal import erase, give_back, present
+from meshctl.services.systemd.removal import erase, give_back, present, present_anywhere
 from meshctl.services.systemd.units import start_units
 from meshctl.topology import Node
 
@@ -28,6 +28,14 @@ class IncusUiRole(Role):
     needs: ClassVar[frozenset[str]] = frozenset({"incus"})
     rollout: ClassVar[Rollout] = Rollout.ONE_BY_ONE
     carries: ClassVar[bool] = False
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has the web interface."""
+        return bool(self.topology.incus.web_ui)
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has the interface that meshctl installed."""
+        return await present_anywhere(cluster, files.ORIGIN, DROP_IN)
 
     def further_needs(self) -> frozenset[str]:
         """Wait for the roles whose requests a restart of Incus would interrupt."""

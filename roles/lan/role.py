@@ -9,7 +9,7 @@ from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
 from meshctl.services.network import arp
 from meshctl.services.systemd import resident
-from meshctl.services.systemd.removal import present, stop
+from meshctl.services.systemd.removal import present, present_anywhere, stop
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.lans import known_neighbours, lan_attachments, patch_port, spare_macvlan_attachments
@@ -28,6 +28,14 @@ class LanRole(Role):
     summary: ClassVar[str] = "instances on a network of type lan reach the LAN from every host"
     needs: ClassVar[frozenset[str]] = frozenset({"incus_network"})
     carries: ClassVar[bool] = False
+
+    def is_in_topology(self) -> bool:
+        """Return whether a host has a network of type lan to connect."""
+        return any(map(self.render, self.topology.nodes))
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has the service."""
+        return await present_anywhere(cluster, SCRIPT)
 
     def render(self, node: Node) -> Files:
         """Return the script and its unit, or no files if the host has nothing to connect."""

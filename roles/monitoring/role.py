@@ -14,6 +14,7 @@ from meshctl.services.apt import software
 from meshctl.services.apt.distributions import MONITORING, ZABBIX
 from meshctl.services.secret_files import read_secret
 from meshctl.services.systemd import resident
+from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.systemd.units import units
 from meshctl.topology import Node
 from meshctl.topology.monitoring import ALERTMANAGER, PROMETHEUS, Endpoint, Mail, Matrix
@@ -37,6 +38,14 @@ class MonitoringRole(Role):
     summary: ClassVar[str] = "monitors the cluster and sends an alert when something is wrong"
     needs: ClassVar[frozenset[str]] = frozenset({"incus", "ovn", "ceph_mon"})
     poll: ClassVar[float] = 1.0
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has a `monitoring` section."""
+        return self.topology.monitoring is not None
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has monitoring services."""
+        return await present_anywhere(cluster, files.FOLDER, files.PRESET)
 
     def render(self, node: Node) -> Files:
         """Return all monitoring files for a node, except those that contain passwords or tokens."""

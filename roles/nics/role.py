@@ -14,6 +14,7 @@ from meshctl.host.base import Files, Host, text
 from meshctl.services.network import deadman
 from meshctl.services.network import nicnames as naming
 from meshctl.services.parsing import parse_output
+from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 
@@ -73,6 +74,14 @@ class Nics(Role):
     def __init__(self, topology: Topology) -> None:
         super().__init__(topology)
         self._turns = lan.BridgeQueue()
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology pins a NIC or bridges a management NIC."""
+        return any(node.pins or node.paths or node.management_bridge for node in self.topology.nodes)
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has a pinned NIC."""
+        return await present_anywhere(cluster, f"{DIRECTORY}/{PREFIX}*.link")
 
     def render(self, node: Node) -> Files:
         """Return a systemd .link file for each NIC whose MAC address or path is configured in the topology."""

@@ -10,7 +10,7 @@ from meshctl.errors import RefusedError
 from meshctl.host.base import Files, Host, text
 from meshctl.services import ceph
 from meshctl.services.systemd import resident
-from meshctl.services.systemd.removal import present
+from meshctl.services.systemd.removal import present, present_anywhere
 from meshctl.services.systemd.units import units
 from meshctl.topology import Node, Topology
 from meshctl.topology.standalone import standalone
@@ -35,6 +35,14 @@ class TimersRole(Role):
     def __init__(self, topology: Topology) -> None:
         super().__init__(topology)
         self._keys: dict[str, list[str]] = {}
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has scheduled jobs."""
+        return bool(self.topology.timers)
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has the program for scheduled jobs."""
+        return await present_anywhere(cluster, DIRECTORY)
 
     def render(self, node: Node) -> Files:
         """Return the systemd units and the configuration of the SSH client and server."""

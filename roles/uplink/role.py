@@ -9,7 +9,7 @@ from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
 from meshctl.services.network import routers, vtysh
 from meshctl.services.parsing import parse_output
-from meshctl.services.systemd.removal import erase, present, stop
+from meshctl.services.systemd.removal import erase, present, present_anywhere, stop
 from meshctl.services.systemd.units import reload_if_stale, start_units, units
 from meshctl.services.templates import environment
 from meshctl.topology import Node
@@ -34,6 +34,14 @@ class UplinkRole(Role):
     summary: ClassVar[str] = "Hosts as routers of the uplink: BGP with the provider, and a shared gateway address"
     needs: ClassVar[frozenset[str]] = frozenset({"frr"})
     poll: ClassVar[float] = 0.5
+
+    def is_in_topology(self) -> bool:
+        """Return whether the hosts are routers of the uplink."""
+        return self.topology.uplink is not None and self.topology.uplink.bgp is not None
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has the uplink script."""
+        return await present_anywhere(cluster, SCRIPT, UNIT_FILE)
 
     def render(self, node: Node) -> Files:
         """Return the uplink script and its unit, or no files if the hosts are not uplink routers."""

@@ -11,14 +11,15 @@ from meshctl.topology import Node
 from . import files
 
 
-async def _configured(host: Host) -> bool:
+async def is_configured(host: Host) -> bool:
+    """Return whether meshctl has configured NUT on the host."""
     return HEADER in (await host.read(files.MODE) or "")
 
 
 async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
     """List what the host would lose if this role were removed, namely the automatic shutdown on low battery."""
     del node, cluster
-    return ["the automatic shutdown on low battery"] if await _configured(host) else []
+    return ["the automatic shutdown on low battery"] if await is_configured(host) else []
 
 
 async def remove_server(host: Host, *, reason: str) -> None:
@@ -41,7 +42,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     The UPS monitor is stopped first, so that it does not mistake the stopped NUT server for a UPS failure.
     """
     del node, cluster
-    if await _configured(host):
+    if await is_configured(host):
         reason = "the cluster no longer has a UPS"
         await stop(host, files.MONITOR_UNIT, reason=reason, disable=False)
         await remove_server(host, reason=reason)

@@ -3,6 +3,7 @@
 Every host runs the UPS monitor. The host that is connected to the UPS also runs the NUT driver and server.
 """
 
+import asyncio
 import re
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
@@ -41,6 +42,14 @@ class UpsRole(Role):
     def __init__(self, topology: Topology) -> None:
         super().__init__(topology)
         self._passwords = Passwords(secrets.token_hex(16), secrets.token_hex(16))
+
+    def is_in_topology(self) -> bool:
+        """Return whether the topology has a UPS."""
+        return self.topology.ups is not None
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether a host still has meshctl's configuration of NUT."""
+        return any(await asyncio.gather(*map(removal.is_configured, cluster.hosts.values())))
 
     def render(self, node: Node) -> Files:
         """Return the NUT configuration files that contain no passwords."""

@@ -26,6 +26,14 @@ class WipeRole(Role):
         super().__init__(topology)
         self._to_wipe: dict[str, list[DiskFacts]] = {}
 
+    def is_in_topology(self) -> bool:
+        """Return whether the topology asks for wiping, which only the command line can do."""
+        return False
+
+    async def has_other_work(self, cluster: Cluster) -> bool:
+        """Return whether the command line names a disk."""
+        return bool(cluster.wipe)
+
     async def prepare(self, cluster: Cluster) -> None:
         """Read the named disks on all hosts, and decide which of them to erase.
 

@@ -32,7 +32,17 @@ def test_every_layer_came_up(first_run: dict[str, Any]) -> None:
     assert states["smoke.verify"] == "ok"
     assert set(states.values()) <= {"ok", "changed"}
     # Which of the two ends last depends on the machine.
-    assert first_run["critical_path"][-1] in {"incus_instances.verify", "ceph_standby.verify"}
+    assert first_run["critical_path"][-1] in {"smoke.verify", "ceph_standby.verify"}
+    assert not {"ups", "floating", "ceph_gateway"} & {step.partition(".")[0] for step in states}
+
+
+def test_why_lists_nothing_that_the_first_run_did_on_purpose(cluster: Lab) -> None:
+    incidents = json.loads(cluster.ok("-o", "json", "why", cluster.topology))["incidents"]
+    run = next(one for one in incidents if one["cause"]["text"].endswith("ran `meshctl bootstrap`"))
+    assert [one["text"].split(" with ")[0] for one in run["consequences"] if not one["expected"]] == [
+        "The run succeeded"
+    ]
+    assert not run["doubts"]
 
 
 def test_ceph_is_healthy_without_warnings(cluster: Lab) -> None:

@@ -59,6 +59,8 @@ async def confirm_bootstrap(options: Options, topology: "Topology", preview: "Pr
     names = [node.name for node in topology.nodes]
     for line in overview(preview, names, style=style, more=more):
         echo(line, err=True)
+    for line in preview.creations:
+        echo(one_line(line), err=True)
     for line in wipe_warnings(preview):
         echo(style(one_line(line), "red"), err=True)
     await confirm(options, topology, "Bootstrap")
@@ -92,7 +94,7 @@ async def refusal(name: str, yes: str | None, what: str, thing: str = "cluster")
     if yes is None and not sys.stdin.isatty():
         return f"nothing was changed, because there is no terminal to ask for confirmation: pass --yes {name}"
     if yes is None:
-        click.echo(f"Type the {thing}'s name to {what}: ", err=True, nl=False)
+        click.echo(wrap_prompt(f"Type the {thing}'s name to {what}:") + " ", err=True, nl=False)
         yes = (await typed_line()).strip()
     return "" if yes == name else f"nothing was changed: the {thing} is called {name}, not {yes!r}"
 

@@ -323,3 +323,17 @@ async def test_a_failed_deletion_names_the_host_that_has_the_disk_open(address, 
     with pytest.raises(HostError) as raised:
         await delete_step(cluster.topology, configured_entry(cluster.topology, "web")).do(cluster)
     assert raised.value.message == f"web is in use: {client} has incus/container_web open"
+
+
+@pytest.mark.parametrize(
+    ("status", "expected"),
+    [(0, ["db will be created from b"]), (127, ["web will be created from a", "db will be created from b"])],
+)
+async def test_only_missing_instances_are_announced(status, expected):
+    host = Incus(instance())
+    if status:
+        host.on("* /1.0/instances?recursion*", status=status, stderr="incus: not found")
+    cluster = host.cluster("web: {image: a}, db: {image: b}")
+    assert await IncusInstancesRole(cluster.topology).list_creations(cluster) == [
+        f"The container {one}" for one in expected
+    ]
