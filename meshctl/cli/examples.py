@@ -20,7 +20,7 @@ DIRECTORY = Path(meshctl.__file__).parent / "examples"
 SUMMARIES = {
     "triangle": "Three hosts, each cabled directly to the other two",
     "small-pcs": "Three small PCs with a dual-port 10G card each",
-    "one-nic": "Three PCs with one LAN port for both SSH and instances",
+    "three-ports": "Three PCs with two mesh ports and one LAN port each",
     "home-lan": "Three PCs with separate LAN ports for SSH and instances",
     "one-port": "Three mini PCs whose only port carries everything",
     "thunderbolt": "Three mini PCs in a Thunderbolt ring",
@@ -38,12 +38,14 @@ SUMMARIES = {
     "colo": "Three servers in a data centre, with tenants",
 }
 """A one-line description of each example, by name."""
+_FORMER_NAMES = {"one-nic": "three-ports"}
 
 
 def example_file(name: str) -> Path:
     """Return the path of an example. Raises UsageError, which lists all examples, if the name is unknown."""
     from meshctl.errors import UsageError
 
+    name = _FORMER_NAMES.get(name, name)
     if name not in SUMMARIES:
         advice = f"Choose one of these examples:\n{columns(list(SUMMARIES.items()))}"
         raise UsageError(f"there is no example named {name!r}", advice=advice)

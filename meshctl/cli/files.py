@@ -5,6 +5,14 @@ import os
 from pathlib import Path
 from typing import TextIO
 
+import click
+
+out_option = click.option(
+    "--out",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Write to this new file (default: meshctl.yaml, or standard output if that is not a terminal).",
+)
+
 _SIGNATURE_LENGTH = 20
 """The number of leading bytes that are compared to recognize a file as a report that meshctl wrote earlier.
 
@@ -19,6 +27,17 @@ def check_new(file: Path) -> None:
     if file.exists() or not file.parent.is_dir():
         what = "already exists and is not overwritten" if file.exists() else "cannot be created: no such directory"
         raise UsageError(f"{file} {what}", advice="Choose a different path for --out.")
+
+
+def new_file_errors(name: str) -> list[str]:
+    """Return the reason why a file of this name cannot be created, or an empty list."""
+    from meshctl.errors import UsageError
+
+    try:
+        check_new(Path(name))
+    except UsageError as error:
+        return [error.message]
+    return []
 
 
 def write_new(file: Path, text: str) -> None:

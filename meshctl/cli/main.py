@@ -132,14 +132,15 @@ class _Root(Group):
     cls=_Root,
     params=[*COMMON],
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
-    epilog=examples("init --out my.yaml", "bootstrap my.yaml", "status my.yaml"),
+    epilog=examples("init", "bootstrap", "status"),
 )
 @click.version_option(__version__, message="%(prog)s %(version)s")
 def root() -> None:
     """Turn directly cabled Linux hosts into a hyperconverged cluster with OSPF, OVN, Ceph and Incus.
 
-    Most commands take a TOPOLOGY, the YAML file that describes the cluster. The options below are accepted before or
-    after any command. Run `meshctl COMMAND --help` for details and examples.
+    Most commands take a TOPOLOGY, the YAML file that describes the cluster. Its default is $MESHCTL_TOPOLOGY, and then
+    meshctl.yaml in the current directory. The options below are accepted before or after any command. Run `meshctl
+    COMMAND --help` for details and examples.
     """
 
 

@@ -24,11 +24,13 @@ _REFERENCE = {
     "ENVIRONMENT": {
         "COLUMNS": "The width at which output to a terminal is wrapped.",
         "MESHCTL_AGE_IDENTITY": "The default for --age-identity.",
+        "MESHCTL_TOPOLOGY": "The topology that is used if the command line names none.",
         "NO_COLOR": "If this variable is not empty, output has no colours.",
         "SSH_AUTH_SOCK": "The socket of the SSH agent.",
         "XDG_STATE_HOME": "The directory that is used instead of ~/.local/state.",
     },
     "FILES": {
+        "./meshctl.yaml": "The topology that is used if neither the command line nor the environment names one.",
         "~/.local/state/meshctl/CLUSTER/": "The state directory, with the cluster's CA, SSH host keys and run logs.",
         "~/.ssh/config": "The SSH configuration that is used to connect to the hosts.",
     },

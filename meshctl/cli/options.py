@@ -14,6 +14,7 @@ import click
 from click.core import ParameterSource
 
 from meshctl.cli.helptext import HelpContext
+from meshctl.cli.topology_path import default_topology
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -86,7 +87,8 @@ class Options:
             words.append(f"--age-identity={self.age_identity}")
         if self.ssh_config:
             words.append(f"--ssh-config={self.ssh_config}")
-        return f"{shlex.join(words)} {command} {shlex.quote(str(topology.source))}{arguments}"
+        path = "" if topology.source == default_topology() else f" {shlex.quote(str(topology.source))}"
+        return f"{shlex.join(words)} {command}{path}{arguments}"
 
 
 def _store_option(ctx: click.Context, param: click.Parameter, value: Any) -> None:
@@ -203,8 +205,6 @@ class Seconds(click.FloatRange):
             self.fail(f"{value!r} is not a number of seconds", param, ctx)
         return number
 
-
-topology_argument = click.argument("topology", metavar="TOPOLOGY", type=click.Path(path_type=Path))
 
 accept_new_option = click.option(
     "--accept-new-host-keys", "accept_new", is_flag=True, help="Accept and save unknown SSH host keys without asking."

@@ -44,7 +44,7 @@ async def connect_all_hosts(
     try:
         hosts = await connector.to_all(known)
     except HostsUnreachableError as error:
-        if (trusted := await confirm_host_keys(error.errors, known)) is None:
+        if (trusted := await confirm_host_keys(topology.cluster, error.errors, known)) is None:
             raise
         hosts = await connector.to_all(trusted)
     try:
@@ -67,7 +67,7 @@ async def connect_available_hosts(
     nodes = connector.topology.nodes
     async with _gather_connections(connector.to(node, known) for node in nodes) as (first, errors):
         key_errors = [error for error in errors if isinstance(error, StrangeKeyError)]
-        trusted = await confirm_host_keys(key_errors, known)
+        trusted = await confirm_host_keys(topology.cluster, key_errors, known)
         retry = {error.host for error in key_errors} if trusted else set()
         async with _gather_connections(connector.to(n, trusted or known) for n in nodes if n.name in retry) as (
             then,

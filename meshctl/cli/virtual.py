@@ -19,5 +19,5 @@ def refuse_vm_disks(topology: "Topology", command: str) -> None:
             raise RefusedError(
                 node.name,
                 f"the OSD of {disk.path} runs in a VM, which `meshctl {command}` cannot safely stop or move",
-                advice="See docs/how-to/virtual-osds.md for the manual procedure.",
+                advice="See docs/how-to/storage.md for the manual procedure.",
             )

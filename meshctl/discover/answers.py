@@ -174,7 +174,7 @@ def topology_text(answers: Answers, today: str = "") -> str:
     return Sheet(
         head=(
             f"Written by `meshctl init`{f' on {today}' if today else ''}. Review this file, then run:",
-            "  meshctl validate FILE, meshctl plan FILE, meshctl bootstrap FILE",
+            "  meshctl validate, meshctl plan, meshctl bootstrap",
             "No host was contacted. bootstrap checks this file against the hosts before any change.",
         ),
         cluster=answers.cluster,

@@ -101,7 +101,7 @@ def shared_lan(settings: Mapping[str, str]) -> Iterator[str]:
 
 def lan_network(*, enabled: bool) -> Iterator[str]:
     """Yield the `incus` section that puts new instances into the LAN, as a comment unless it is enabled."""
-    effect = "new instances get their addresses from your router (docs/how-to/lan.md)."
+    effect = "new instances get their addresses from your router (docs/how-to/uplink.md)."
     yield f"# With this section, {effect}" if enabled else f"# If you uncomment this section, {effect}"
     for line in ("incus:", "  networks:", f"    {LAN}: {{type: lan, default: true}}"):
         yield line if enabled else f"# {line}"

@@ -75,7 +75,7 @@ def topology_text(survey: Survey, frame: Frame) -> str:
 
 def _head(survey: Survey, frame: Frame) -> Iterator[str]:
     yield f"Found by `meshctl discover`{f' on {frame.today}' if frame.today else ''}. Review this file, then run:"
-    yield "  meshctl validate FILE, meshctl plan FILE, meshctl bootstrap FILE"
+    yield "  meshctl validate, meshctl plan, meshctl bootstrap"
     for host in survey.hosts:
         facts = host.facts
         yield ""
@@ -145,7 +145,7 @@ def _mesh(survey: Survey) -> Iterator[str]:
         yield f"  # mtu: {_JUMBO}    # all cable NICs support jumbo frames"
     yield ""
     if len(survey.hosts) > 1 and not survey.cables() and (own := survey.hosts[0].management):
-        yield "# Without cables, the cluster can use the LAN (docs/how-to/one-port.md). To do so, uncomment:"
+        yield "# Without cables, the cluster can use the LAN (docs/how-to/links.md). To do so, uncomment:"
         yield f"# segment: {{nic: {own}}}"
         yield ""
     if nic := survey.uplink():

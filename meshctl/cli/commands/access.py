@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.entrance import add_remote
 from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
@@ -35,7 +36,7 @@ def _check_client_name(_ctx: click.Context, _param: click.Parameter, name: str |
 
 @click.command(
     short_help="Grant, list or revoke remote access to Incus.",
-    epilog=examples("access my.yaml --name laptop", "access my.yaml --browser", "access my.yaml --revoke laptop"),
+    epilog=examples("access --name laptop", "access --browser", "access --revoke laptop"),
 )
 @topology_argument
 @click.option(

@@ -8,15 +8,16 @@ import click
 
 from meshctl.cli.commands.replace import host_key_check, host_key_option
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, node_argument, node_named, topology_argument
+from meshctl.cli.options import Options, node_argument, node_named
 from meshctl.cli.prompt.consent import ask, must_ask, yes_option
 from meshctl.cli.prompt.wiping import named_disks, wipe_option
+from meshctl.cli.topology_path import topology_argument
 
 if TYPE_CHECKING:
     from meshctl.topology import Node, Topology
 
 
-@click.command(short_help="Add a host to a running cluster.", epilog=examples("add my.yaml node4"))
+@click.command(short_help="Add a host to a running cluster.", epilog=examples("add node4"))
 @topology_argument
 @node_argument
 @yes_option

@@ -9,7 +9,8 @@ import click
 
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Group, Options, topology_argument
+from meshctl.cli.options import Group, Options
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import emit_json, one_line
 from meshctl.cli.view.wrapping import echo
 
@@ -18,14 +19,12 @@ if TYPE_CHECKING:
     from meshctl.topology import Topology
 
 
-@click.group(
-    "alerts", cls=Group, short_help="Test the cluster's alert notifications.", epilog=examples("alerts test my.yaml")
-)
+@click.group("alerts", cls=Group, short_help="Test the cluster's alert notifications.", epilog=examples("alerts test"))
 def group() -> None:
     """Test the notification channels in the topology's `monitoring` section."""
 
 
-@group.command("test", short_help="Send a test message through every channel.", epilog=examples("alerts test my.yaml"))
+@group.command("test", short_help="Send a test message through every channel.", epilog=examples("alerts test"))
 @topology_argument
 @click.pass_obj
 def send_test(options: Options, topology: Path) -> int:

@@ -14,7 +14,8 @@ import click
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.files import check_new
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json, one_line
 from meshctl.cli.view.wrapping import echo, echo_lines
 
@@ -44,7 +45,7 @@ recipient_option = click.option(
 
 @click.command(
     short_help="Write or verify an encrypted backup.",
-    epilog=examples("backup my.yaml --out /srv/backups", "backup my.yaml --volumes --out /srv/backups --keep 7"),
+    epilog=examples("backup --out /srv/backups", "backup --volumes --out /srv/backups --keep 7"),
 )
 @topology_argument
 @click.option(
@@ -254,7 +255,8 @@ def envelope_of(
             if again
             else "Pass --age-identity or --passphrase-file.",
         )
-    return Envelope(known.seal, str(click.prompt("Passphrase", hide_input=True, confirmation_prompt=again, err=True)))
+    question = f"Passphrase for the backup of {topology.cluster}" if topology else "Passphrase"
+    return Envelope(known.seal, str(click.prompt(question, hide_input=True, confirmation_prompt=again, err=True)))
 
 
 def passphrase_in(file: Path, *, new: bool) -> str:

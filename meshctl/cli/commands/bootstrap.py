@@ -2,6 +2,7 @@
 """The `bootstrap` command, which builds the cluster, and the `verify` command, which only checks its health."""
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -10,11 +11,12 @@ from click.core import ParameterSource
 
 from meshctl.cli.helptext import examples
 from meshctl.cli.limits import LimitedCommand, as_words, limit_options, limits_of, skip_instances_option
-from meshctl.cli.options import Options, Seconds, accept_new_option, topology_argument
+from meshctl.cli.options import Options, Seconds, accept_new_option
 from meshctl.cli.prompt.adoption import adopt_option, ask_to_adopt
 from meshctl.cli.prompt.consent import confirm_bootstrap, must_ask, yes_option
 from meshctl.cli.prompt.wiping import as_options, named_disks, wipe_option
 from meshctl.cli.run_report import RunReport, report_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.entrance import LABEL, remote_access_hint
 from meshctl.cli.view.wrapping import echo
 
@@ -25,7 +27,7 @@ if TYPE_CHECKING:
 @click.command(
     cls=LimitedCommand,
     short_help="Build the cluster, or apply changes to its topology.",
-    epilog=examples("bootstrap my.yaml", "bootstrap my.yaml --only frr --node node2"),
+    epilog=examples("bootstrap", "bootstrap --only frr --node node2"),
 )
 @topology_argument
 @yes_option
@@ -68,7 +70,9 @@ def bootstrap(
         await confirm_bootstrap(options, loaded, preview, options.line("plan", loaded, f"{words}{as_options(disks)}"))
 
     part = f"the selected part of {loaded.cluster}"
-    operation = Bootstrap(limits, ask if must_ask(options, yes=yes) else None, adopt_incus, ask_to_adopt)
+    operation = Bootstrap(
+        limits, ask if must_ask(options, yes=yes) else None, adopt_incus, partial(ask_to_adopt, loaded.cluster)
+    )
     job = converge.Job(
         "bootstrap",
         loaded,
@@ -86,7 +90,7 @@ def bootstrap(
     return code
 
 
-@click.command(short_help="Run the health check of every layer.", epilog=examples("verify my.yaml --wait 60"))
+@click.command(short_help="Run the health check of every layer.", epilog=examples("verify --wait 60"))
 @topology_argument
 @click.option(
     "--wait",

@@ -12,8 +12,9 @@ import click
 
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import ask
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import coloured, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
 
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
 
 @click.command(
     short_help="Measure links, failover times or disks.",
-    epilog=examples("certify my.yaml", "certify my.yaml --failover --html report.html"),
+    epilog=examples("certify", "certify --failover --html report.html"),
 )
 @topology_argument
 @click.option("--failover", is_flag=True, help="Take down each cable in turn, and measure how long traffic is lost.")

@@ -12,8 +12,9 @@ import click
 
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Group, Options, select_nodes, topology_argument
+from meshctl.cli.options import Group, Options, select_nodes
 from meshctl.cli.prompt.consent import ask, must_ask, yes_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import coloured, columns, emit_json
 from meshctl.cli.view.wrapping import echo
 
@@ -64,14 +65,12 @@ class Entry:
         }
 
 
-@click.group(
-    "certs", cls=Group, short_help="List or renew the cluster's certificates.", epilog=examples("certs list my.yaml")
-)
+@click.group("certs", cls=Group, short_help="List or renew the cluster's certificates.", epilog=examples("certs list"))
 def group() -> None:
     """Manage the OVN and OVS certificates, which the cluster's CA issues, and the Incus certificates."""
 
 
-@group.command("list", short_help="List every certificate with its expiry date.", epilog=examples("certs list my.yaml"))
+@group.command("list", short_help="List every certificate with its expiry date.", epilog=examples("certs list"))
 @topology_argument
 @click.pass_obj
 def list_(options: Options, topology: Path) -> int:
@@ -88,9 +87,7 @@ def list_(options: Options, topology: Path) -> int:
     return 0 if all(entry.state == "ok" for entry in entries) else UNHEALTHY
 
 
-@group.command(
-    short_help="Issue new certificates without an outage.", epilog=examples("certs renew my.yaml --node node2")
-)
+@group.command(short_help="Issue new certificates without an outage.", epilog=examples("certs renew --node node2"))
 @topology_argument
 @click.option("--node", "nodes", multiple=True, metavar="NODE", help="Renew only on this host; may be repeated.")
 @click.option("--ca", is_flag=True, help="Also replace the CA, or resume an interrupted replacement.")

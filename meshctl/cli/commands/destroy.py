@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import confirm_by_name
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.wrapping import echo_lines
 
 if TYPE_CHECKING:
@@ -21,7 +22,7 @@ VERDICTS = (
 )
 
 
-@click.command(short_help="Delete the cluster and all its data.", epilog=examples("destroy my.yaml"))
+@click.command(short_help="Delete the cluster and all its data.", epilog=examples("destroy"))
 @topology_argument
 @click.option("--yes", metavar="CLUSTER", help="Confirm with the cluster's name instead of being asked.")
 @click.pass_obj
@@ -55,7 +56,7 @@ async def _consent(options: Options, topology: "Topology", yes: str | None) -> "
     async with inspect_cluster(options, topology) as cluster:
         held = await holdings(roles_of(topology), cluster)
         echo_lines(_show(topology, held), err=True)
-        await confirm_by_name(topology.cluster, yes, "destroy the cluster")
+        await confirm_by_name(topology.cluster, yes, f"destroy {topology.cluster}")
         return held
 
 

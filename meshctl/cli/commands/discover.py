@@ -1,6 +1,7 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
 """The `discover` command, which inspects running hosts and writes a topology file."""
 
+import sys
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -10,10 +11,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from meshctl.cli.exits import INVALID
-from meshctl.cli.files import check_new, write_new
+from meshctl.cli.files import check_new, new_file_errors, out_option, write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, accept_new_option
 from meshctl.cli.prompt.login import login_options, minimal_topology
+from meshctl.cli.topology_path import default_topology
 from meshctl.cli.view.output import counted, emit_json
 from meshctl.cli.view.wrapping import echo
 
@@ -38,7 +40,7 @@ class SurveyRequest:
 
 @click.command(
     short_help="Create a topology by inspecting hosts and their cables.",
-    epilog=examples("discover --host pc1.lan --host pc2.lan --host pc3.lan --out my.yaml"),
+    epilog=examples("discover --host pc1.lan --host pc2.lan --host pc3.lan"),
 )
 @click.argument("topology", required=False, type=click.Path(path_type=Path))
 @click.option(
@@ -52,9 +54,7 @@ class SurveyRequest:
     help="Identify cabled NICs by MAC address (default: all NICs except those with kernel names, such as eth1).",
 )
 @click.option("--disks", is_flag=True, help="Also measure empty disks. Writes test data and erases it afterwards.")
-@click.option(
-    "--out", type=click.Path(path_type=Path, dir_okay=False), help="Write to this new file (default: standard output)."
-)
+@out_option
 @accept_new_option
 @click.pass_obj
 def discover(options: Options, /, topology: Path | None, out: Path | None, *, accept_new: bool, **given: Any) -> int:
@@ -69,11 +69,23 @@ def discover(options: Options, /, topology: Path | None, out: Path | None, *, ac
 
     if out:
         check_new(out)
+    if not (topology or given["hosts"]) and default_topology().exists():
+        topology = default_topology()
     if bool(topology) == bool(given["hosts"]):
         raise UsageError("pass either --host or a topology", advice="For example: meshctl discover --host 192.0.2.11 …")
     request = _from_topology(topology, given, accept_new) if topology else _from_hosts(given, accept_new)
     survey = asyncio.run(_survey(options, request))
-    return _show(options, survey, request.frame, out)
+    return _show(options, survey, request.frame, out or (_default_file(options) if given["hosts"] else None))
+
+
+def _default_file(options: Options) -> Path | None:
+    """Return the file for a new topology, or None if the topology goes to standard output."""
+    if options.json or not sys.stdout.isatty():
+        return None
+    if errors := new_file_errors(str(default_topology())):
+        echo(f"{errors[0]}, so the new topology is only printed. To save it, pass --out FILE.", err=True)
+        return None
+    return default_topology()
 
 
 def _from_hosts(given: Mapping[str, Any], accept_new: bool) -> SurveyRequest:  # noqa: FBT001  (a flag passed on)

@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Group, Options, topology_argument
+from meshctl.cli.options import Group, Options
 from meshctl.cli.prompt.consent import confirm_by_name
 from meshctl.cli.prompt.wiping import disk_of, named_disks, wipe_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.wrapping import echo, echo_lines
 from meshctl.cli.virtual import refuse_vm_disks
 
@@ -20,15 +21,13 @@ if TYPE_CHECKING:
     from meshctl.topology import Disk, Node, Topology
 
 
-@click.group(
-    "disk", cls=Group, short_help="Replace or remove a disk.", epilog=examples("disk replace my.yaml node2:/dev/sdb")
-)
+@click.group("disk", cls=Group, short_help="Replace or remove a disk.", epilog=examples("disk replace node2:/dev/sdb"))
 def group() -> None:
     """Replace or remove a Ceph disk that is listed in the topology."""
 
 
 @group.command(
-    "replace", short_help="Replace a failed or failing disk.", epilog=examples("disk replace my.yaml node2:/dev/sdb")
+    "replace", short_help="Replace a failed or failing disk.", epilog=examples("disk replace node2:/dev/sdb")
 )
 @topology_argument
 @click.argument("name", metavar="NODE:DISK")
@@ -81,7 +80,7 @@ async def _consent(
     async with inspect_cluster(options, topology, wipe=wipe) as cluster:
         operation = ReplaceDisk(node, disk, await disk_state(roles_of(topology), node, disk, cluster), working)
         echo_lines(show(operation), err=True)
-        await confirm_by_name(f"{node.name}:{disk.path}", yes, "continue", "disk")
+        await confirm_by_name(f"{node.name}:{disk.path}", yes, f"replace it in cluster {topology.cluster}", "disk")
         return operation
 
 
@@ -108,7 +107,7 @@ def _steps(place: "Place", daemons: str) -> Iterator[str]:
 @group.command(
     "remove",
     short_help="Move a disk's data elsewhere and remove the disk.",
-    epilog=examples("disk remove my.yaml node2:/dev/sdc"),
+    epilog=examples("disk remove node2:/dev/sdc"),
 )
 @topology_argument
 @click.argument("name", metavar="NODE:DISK")
@@ -143,5 +142,5 @@ async def _consent_to_removal(
     async with inspect_cluster(options, topology) as cluster:
         place, name = await removal_state(node, disk, cluster), f"{node.name}:{disk.path}"
         echo("\n  ".join([f"{', '.join(place.daemons) or 'no OSD'} at {name}: {place.old}", *place.state]), err=True)
-        await confirm_by_name(name, yes, "remove it", "disk")
+        await confirm_by_name(name, yes, f"remove it from cluster {topology.cluster}", "disk")
         return place

@@ -12,7 +12,8 @@ import click
 from meshctl.cli.examining import COLOURS, examination, timeout_option
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.notes import merge_advisories
 from meshctl.cli.view.output import Style, coloured, emit_json, one_line
 from meshctl.cli.view.wrapping import field_line, hanging, terminal_width, wrap_lines
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     PowerStates = Mapping[str, str | HostError]
 
 
-@click.command(short_help="Diagnose problems and suggest fixes.", epilog=examples("doctor my.yaml"))
+@click.command(short_help="Diagnose problems and suggest fixes.", epilog=examples("doctor"))
 @topology_argument
 @timeout_option
 @click.pass_obj

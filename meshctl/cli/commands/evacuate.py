@@ -6,11 +6,12 @@ from pathlib import Path
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, node_argument, node_named, topology_argument
+from meshctl.cli.options import Options, node_argument, node_named
 from meshctl.cli.prompt.consent import yes_option
+from meshctl.cli.topology_path import topology_argument
 
 
-@click.command(short_help="Take a host out of service for maintenance.", epilog=examples("evacuate my.yaml node2"))
+@click.command(short_help="Take a host out of service for maintenance.", epilog=examples("evacuate node2"))
 @topology_argument
 @node_argument
 @yes_option
@@ -43,7 +44,7 @@ def evacuate(options: Options, topology: Path, node: str, *, yes: bool) -> int:
     return converge.run(converge.Job("evacuate", loaded, options, steps, f" {node}", verdicts))
 
 
-@click.command(short_help="Return a host to service after maintenance.", epilog=examples("restore my.yaml node2"))
+@click.command(short_help="Return a host to service after maintenance.", epilog=examples("restore node2"))
 @topology_argument
 @node_argument
 @yes_option

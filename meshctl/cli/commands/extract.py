@@ -11,7 +11,8 @@ import click
 from meshctl.cli.commands.backup import archive_location, envelope_of, warn_if_incomplete
 from meshctl.cli.files import check_new
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
+from meshctl.cli.topology_path import future_topology_argument
 from meshctl.cli.view.output import emit_json
 from meshctl.cli.view.wrapping import echo
 
@@ -20,9 +21,9 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 
 @click.command(
     short_help="Copy one file, S3 object or disk out of a backup.",
-    epilog=examples("extract my.yaml backup.tar.age web1 /etc/hosts --out hosts"),
+    epilog=examples("extract backup.tar.age web1 /etc/hosts --out hosts"),
 )
-@topology_argument
+@future_topology_argument
 @click.argument("archive", metavar="ARCHIVE", type=_FILE)
 @click.argument("name", metavar="NAME")
 @click.argument("path", metavar="[PATH]", default="")

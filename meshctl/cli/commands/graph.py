@@ -6,12 +6,12 @@ from pathlib import Path
 import click
 
 from meshctl.cli.files import rewrite
-from meshctl.cli.options import topology_argument
+from meshctl.cli.topology_path import topology_argument
 
 
 @click.command(
     short_help="Draw the cabling and the task graph.",
-    epilog="\b\nExample:\n  meshctl graph my.yaml --view cabling --out cabling.svg",
+    epilog="\b\nExample:\n  meshctl graph --view cabling --out cabling.svg",
 )
 @topology_argument
 @click.option(

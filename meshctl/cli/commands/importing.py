@@ -12,7 +12,8 @@ import click
 
 from meshctl.cli.files import check_new, write_new
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import Style, coloured, counted, emit_json, one_line
 from meshctl.cli.view.wrapping import echo, echo_lines
 
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 @click.command(
     "import",
     short_help="Add manually created resources to a copy of the topology.",
-    epilog=examples("import my.yaml --out new.yaml"),
+    epilog=examples("import --out new.yaml"),
 )
 @topology_argument
 @click.option(

@@ -17,12 +17,13 @@ from meshctl.cli.examples import (
     provide_user_data,
     sample_certificates,
 )
-from meshctl.cli.files import check_new, write_new
+from meshctl.cli.files import check_new, new_file_errors, out_option, write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.prompt.asking import Terminal
 from meshctl.cli.prompt.interview import Given, interview
 from meshctl.cli.prompt.login import login_options
+from meshctl.cli.topology_path import default_topology
 from meshctl.cli.view.output import counted, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
 
@@ -32,11 +33,9 @@ if TYPE_CHECKING:
 
 @click.command(
     short_help="Create a topology from a few questions or an example.",
-    epilog=examples("init --out my.yaml", "init --example triangle --out my.yaml"),
+    epilog=examples("init", "init --example triangle"),
 )
-@click.option(
-    "--out", type=click.Path(path_type=Path, dir_okay=False), help="Write to this new file (default: standard output)."
-)
+@out_option
 @click.option(
     "--example",
     metavar="NAME",
@@ -84,7 +83,7 @@ def init(options: Options, /, out: Path | None, example: str | None, **given: An
     elif any(given.values()):
         raise click.UsageError("--example cannot be combined with options that describe the cluster")
     else:
-        _from_example(options, example_file(example), out)
+        _from_example(options, example, out)
 
 
 def _from_answers(options: Options, given: dict[str, Any], out: Path | None) -> None:
@@ -95,24 +94,30 @@ def _from_answers(options: Options, given: dict[str, Any], out: Path | None) -> 
     login = {key: value for key in ("user", "port", "identity") if (value := given.pop(key)) is not None}
     answers = interview(Given(**given, login=login), Terminal() if sys.stdin.isatty() else None)
     text = topology_text(answers, datetime.now(UTC).date().isoformat())
-    _write_topology(options, text, out or _ask_for_file(options, f"{answers.cluster}.yaml"))
+    _write_topology(options, text, out or _default_file(options, f"{answers.cluster}.yaml"))
 
 
-def _from_example(options: Options, example: Path, out: Path | None) -> None:
-    out = out or _ask_for_file(options, example.name)
+def _from_example(options: Options, name: str, out: Path | None) -> None:
+    example = example_file(name)
+    out = out or _default_file(options, example.name)
     for sample in sample_certificates(example):
         echo(f"note: {provide_certificate(sample, out)}", err=True)
     for note in provide_user_data(example, out):
         echo(f"note: {note}", err=True)
-    _write_topology(options, example_text(example, embed_certificates=out is None), out)
+    text = example_text(example, embed_certificates=out is None)
+    # An example that is requested by its former name also keeps its former cluster name.
+    _write_topology(options, text.replace(f"\ncluster: {example.stem}\n", f"\ncluster: {name}\n"), out)
     echo("For real hosts, first edit the example's addresses, NICs and disks.", err=True)
 
 
-def _ask_for_file(options: Options, default: str) -> Path | None:
-    """Ask for a file name in an interactive session. Return None if the topology goes to standard output."""
-    if options.json or not (sys.stdin.isatty() and sys.stdout.isatty()):
+def _default_file(options: Options, other: str) -> Path | None:
+    """Return the file for the topology, or None for standard output. Ask only if the default name is taken."""
+    if options.json or not sys.stdout.isatty():
         return None
-    return Path(Terminal().ask("Write the topology to", default, _new_file_errors))
+    if not (errors := new_file_errors(str(default_topology()))):
+        return default_topology()
+    echo(errors[0], err=True)
+    return Path(Terminal().ask("Write the topology to", other, new_file_errors)) if sys.stdin.isatty() else None
 
 
 def _write_topology(options: Options, text: str, out: Path | None) -> None:
@@ -123,16 +128,6 @@ def _write_topology(options: Options, text: str, out: Path | None) -> None:
     if out:
         write_new(out, text)
     _show(options, topology, warnings, text, out)
-
-
-def _new_file_errors(answer: str) -> list[str]:
-    from meshctl.errors import UsageError
-
-    try:
-        check_new(Path(answer))
-    except UsageError as error:
-        return [error.message]
-    return []
 
 
 def _show(options: Options, topology: "Topology", warnings: "Sequence[Finding]", text: str, out: Path | None) -> None:

@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, node_named, topology_argument
+from meshctl.cli.options import Options, node_named
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo
 
@@ -34,9 +35,9 @@ def _check_console(_ctx: click.Context, _param: click.Parameter, value: str | No
 @click.command(
     short_help="Create a USB image that installs Debian on the hosts.",
     epilog=examples(
-        "installer my.yaml --out media",
-        "installer my.yaml --out media --offline --wipe node3",
-        "installer my.yaml --out seeds --cloud-init",
+        "installer --out media",
+        "installer --out media --offline --wipe node3",
+        "installer --out seeds --cloud-init",
     ),
 )
 @topology_argument

@@ -8,8 +8,9 @@ import click
 
 from meshctl.cli.commands.instance_import import import_
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Group, Options, topology_argument
+from meshctl.cli.options import Group, Options
 from meshctl.cli.prompt.consent import ask, confirm_by_name, yes_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ _name_argument = click.argument("name", metavar="[PROJECT/]NAME")
     "instance",
     cls=Group,
     short_help="Import, restart or delete an instance.",
-    epilog=examples("instance restart my.yaml web"),
+    epilog=examples("instance restart web"),
 )
 def group() -> None:
     """Import, restart or delete a container or virtual machine. To create one, add it to `incus.instances`."""
@@ -32,7 +33,7 @@ def group() -> None:
 group.add_command(import_)
 
 
-@group.command(short_help="Restart an instance to apply its entry.", epilog=examples("instance restart my.yaml web"))
+@group.command(short_help="Restart an instance to apply its entry.", epilog=examples("instance restart web"))
 @topology_argument
 @_name_argument
 @yes_option
@@ -61,7 +62,7 @@ def restart(options: Options, topology: Path, name: str, *, yes: bool) -> int:
     return converge.run(converge.Job("instance restart", loaded, options, operation, f" {entry}", verdicts))
 
 
-@group.command(short_help="Delete an instance and its root disk.", epilog=examples("instance delete my.yaml web"))
+@group.command(short_help="Delete an instance and its root disk.", epilog=examples("instance delete web"))
 @topology_argument
 @_name_argument
 @click.option("--yes", metavar="[PROJECT/]NAME", help="Confirm with the instance's name instead of being asked.")
@@ -95,4 +96,4 @@ async def _confirm_deletion(options: Options, topology: "Topology", entry: "Entr
     echo(f"{entry} is {state}. Its root disk and its snapshots will be lost.", err=True)
     if configured_entry(topology, str(entry)):
         echo("The topology still has its entry, so the next bootstrap will create a new instance.", err=True)
-    await confirm_by_name(entry.key, yes, "delete it", "instance")
+    await confirm_by_name(entry.key, yes, f"delete it from cluster {topology.cluster}", "instance")

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, node_named, topology_argument
+from meshctl.cli.options import Options, node_named
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json, one_line
 from meshctl.cli.view.wrapping import echo
 
@@ -38,9 +39,7 @@ def _memory(_ctx: click.Context, _param: click.Parameter, value: str | None) -> 
 @click.command(
     "import",
     short_help="Import a disk image, an OVA or a Proxmox backup.",
-    epilog=examples(
-        "instance import my.yaml mail.ova --dry-run", "instance import my.yaml web.qcow2 --memory 4GiB --start"
-    ),
+    epilog=examples("instance import mail.ova --dry-run", "instance import web.qcow2 --memory 4GiB --start"),
 )
 @topology_argument
 @click.argument("source", metavar="SOURCE", type=click.Path(path_type=Path, dir_okay=False))

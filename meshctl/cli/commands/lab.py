@@ -10,7 +10,8 @@ import click
 
 from meshctl.cli.files import check_new, write_new
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Group, Options, node_argument, topology_argument
+from meshctl.cli.options import Group, Options, node_argument
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo
 
@@ -25,7 +26,7 @@ _ends = (click.argument("a", metavar="A"), click.argument("b", metavar="B"))
     "lab",
     cls=Group,
     short_help="Try a topology in a test cluster on this machine.",
-    epilog=examples("lab up my.yaml", "--lab bootstrap my.yaml", "lab down my.yaml"),
+    epilog=examples("lab up", "--lab bootstrap", "lab down"),
 )
 def group() -> None:
     """Boot the hosts of a topology in network namespaces on this machine. These commands require root.
@@ -34,7 +35,7 @@ def group() -> None:
     """
 
 
-@group.command(short_help="Boot the hosts, cables and uplink of a topology.", epilog=examples("lab up my.yaml"))
+@group.command(short_help="Boot the hosts, cables and uplink of a topology.", epilog=examples("lab up"))
 @topology_argument
 @click.option(
     "--image",
@@ -95,9 +96,7 @@ def up(
     _show(options, "up", [name])
 
 
-@group.command(
-    short_help="Adapt a topology to this machine's kernel.", epilog=examples("lab adapt my.yaml --out lab.yaml")
-)
+@group.command(short_help="Adapt a topology to this machine's kernel.", epilog=examples("lab adapt --out lab.yaml"))
 @topology_argument
 @click.option(
     "--out", type=click.Path(path_type=Path, dir_okay=False), help="Write to this new file (default: standard output)."
@@ -126,7 +125,7 @@ def adapt(options: Options, topology: Path, out: Path | None) -> None:
         echo(f"in the lab: {sentence}", err=True)
 
 
-@group.command(epilog=examples("lab down my.yaml"))
+@group.command(epilog=examples("lab down"))
 @topology_argument
 @click.pass_obj
 def down(options: Options, topology: Path) -> None:
@@ -141,7 +140,7 @@ def down(options: Options, topology: Path) -> None:
         echo(f"lab {name} was removed" if found else f"there was no lab {name}")
 
 
-@group.command(epilog=examples("lab status my.yaml"))
+@group.command(epilog=examples("lab status"))
 @click.argument("topology", required=False, type=click.Path(path_type=Path))
 @click.pass_obj
 def status(options: Options, topology: Path | None) -> None:
@@ -154,7 +153,7 @@ def status(options: Options, topology: Path | None) -> None:
 @group.command(
     context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False},
     short_help="Log in to a host, or run a command there.",
-    epilog=examples("lab ssh my.yaml node1 incus list"),
+    epilog=examples("lab ssh node1 incus list"),
 )
 @topology_argument
 @node_argument
@@ -170,7 +169,7 @@ def ssh(options: Options, topology: Path, node: str, command: Sequence[str]) -> 
     os.execvp(argv[0], argv)  # noqa: S606  (no shell; ssh gets the terminal)
 
 
-@group.command(short_help="Unplug every cable between A and B.", epilog=examples("lab cut my.yaml node1 node2"))
+@group.command(short_help="Unplug every cable between A and B.", epilog=examples("lab cut node1 node2"))
 @topology_argument
 @_ends[0]
 @_ends[1]
@@ -187,7 +186,7 @@ def cut(options: Options, topology: Path, a: str, b: str, *, silent: bool, one_w
         _change(options, "cut", topology, lambda name: cables.cut(name, a, b))
 
 
-@group.command(epilog=examples("lab heal my.yaml node1 node2"))
+@group.command(epilog=examples("lab heal node1 node2"))
 @topology_argument
 @_ends[0]
 @_ends[1]
@@ -199,9 +198,7 @@ def heal(options: Options, topology: Path, a: str, b: str) -> None:
     _change(options, "heal", topology, lambda name: cables.heal(name, a, b))
 
 
-@group.command(
-    short_help="Plug cables into other NICs.", epilog=examples("lab replug my.yaml --swap node1:eth1 node1:eth2")
-)
+@group.command(short_help="Plug cables into other NICs.", epilog=examples("lab replug --swap node1:eth1 node1:eth2"))
 @topology_argument
 @click.argument("ends", metavar="[HOST:NIC]…", nargs=-1)
 @click.option("--swap", is_flag=True, help="Swap the cables of two NICs.")
@@ -226,7 +223,7 @@ def replug(options: Options, topology: Path, ends: tuple[str, ...], *, swap: boo
         _change(options, "replug", topology, cables.restore)
 
 
-@group.command("power-off", epilog=examples("lab power-off my.yaml node2"))
+@group.command("power-off", epilog=examples("lab power-off node2"))
 @topology_argument
 @node_argument
 @click.pass_obj
@@ -237,7 +234,7 @@ def power_off(options: Options, topology: Path, node: str) -> None:
     _change(options, "power-off", topology, lambda name: running.power_off(name, node))
 
 
-@group.command("power-on", epilog=examples("lab power-on my.yaml node2"))
+@group.command("power-on", epilog=examples("lab power-on node2"))
 @topology_argument
 @node_argument
 @click.pass_obj
@@ -248,7 +245,7 @@ def power_on(options: Options, topology: Path, node: str) -> None:
     _change(options, "power-on", topology, lambda name: running.power_on(name, node))
 
 
-@group.command(short_help="Replace a host with a new, empty machine.", epilog=examples("lab renew my.yaml node2"))
+@group.command(short_help="Replace a host with a new, empty machine.", epilog=examples("lab renew node2"))
 @topology_argument
 @node_argument
 @click.option("--release", metavar="NAME", default="", help="Debian release: trixie or bookworm (default: unchanged).")
@@ -260,9 +257,7 @@ def renew(options: Options, topology: Path, node: str, release: str) -> None:
     _change(options, "renew", topology, lambda name: running.renew(name, node, release, progress=_progress))
 
 
-@group.command(
-    short_help="Save the disks of all hosts as a snapshot.", epilog=examples("lab save my.yaml before-upgrade")
-)
+@group.command(short_help="Save the disks of all hosts as a snapshot.", epilog=examples("lab save before-upgrade"))
 @topology_argument
 @_snapshot_argument
 @click.pass_obj
@@ -273,9 +268,7 @@ def save(options: Options, topology: Path, snapshot: str) -> None:
     _change(options, "save", topology, lambda name: snapshots.save(name, snapshot))
 
 
-@group.command(
-    short_help="Restore the disks of all hosts from a snapshot.", epilog=examples("lab load my.yaml before-upgrade")
-)
+@group.command(short_help="Restore the disks of all hosts from a snapshot.", epilog=examples("lab load before-upgrade"))
 @topology_argument
 @_snapshot_argument
 @click.pass_obj

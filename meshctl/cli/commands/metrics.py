@@ -10,13 +10,14 @@ import click
 from meshctl.cli.examining import examination, timeout_option
 from meshctl.cli.files import rewrite
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import emit_json
 
 
 @click.command(
     short_help="Print the cluster's health as Prometheus metrics.",
-    epilog=examples("metrics my.yaml --out meshctl.prom"),
+    epilog=examples("metrics --out meshctl.prom"),
 )
 @topology_argument
 @click.option(

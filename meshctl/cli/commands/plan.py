@@ -12,23 +12,24 @@ import click
 from meshctl.cli.exits import CHANGES, UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.limits import LimitedCommand, limit_options, limits_of, skip_instances_option
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.prompt.adoption import adopt_option
 from meshctl.cli.prompt.wiping import named_disks, wipe_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import coloured, emit_json
 from meshctl.cli.view.wrapping import echo_lines
 
 if TYPE_CHECKING:
     from meshctl.contract.cluster import Cluster
     from meshctl.engine.limits import Limits
-    from meshctl.engine.preview import Preview, Previewer
+    from meshctl.engine.preview import Preview
     from meshctl.topology import Topology
 
 
 @click.command(
     cls=LimitedCommand,
     short_help="Show what bootstrap would change.",
-    epilog=examples("plan my.yaml", "plan my.yaml --only frr ovn"),
+    epilog=examples("plan", "plan --only frr ovn"),
 )
 @topology_argument
 @limit_options
@@ -146,16 +147,18 @@ async def _preview_once(cluster: "Cluster", limits: "Limits") -> "Preview":
     from meshctl.host.views import remembering
 
     async with remembering(cluster.hosts) as hosts:
-        return await _previewer(replace(cluster, hosts=hosts), limits).run()
+        return await _run_previewer(replace(cluster, hosts=hosts), limits)
 
 
-def _previewer(cluster: "Cluster", limits: "Limits") -> "Previewer":
-    from meshctl.engine.discovery import discover
+async def _run_previewer(cluster: "Cluster", limits: "Limits") -> "Preview":
+    from meshctl.engine.discovery import roles_of
     from meshctl.engine.plan import bootstrap_plan
     from meshctl.engine.preview import Previewer
+    from meshctl.engine.unused import unused_roles
 
-    roles = [role(cluster.topology) for role in discover().values()]
-    return Previewer(bootstrap_plan(cluster.topology, roles, limits), cluster)
+    roles = roles_of(cluster.topology)
+    unused = await unused_roles(roles, cluster) - limits.roles
+    return await Previewer(bootstrap_plan(cluster.topology, roles, limits).without(unused), cluster).run()
 
 
 def _show(preview: "Preview", options: Options) -> None:

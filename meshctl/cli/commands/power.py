@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, Seconds, node_argument, node_named, topology_argument
+from meshctl.cli.options import Options, Seconds, node_argument, node_named
 from meshctl.cli.prompt.consent import DECLINED, yes_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo, wrap_prompt
 
@@ -24,7 +25,7 @@ _REQUEST_TIMEOUT = 30
 
 @click.command(
     short_help="Switch hosts on or off through their BMCs.",
-    epilog=examples("power my.yaml all status", "power my.yaml all on", "power my.yaml node2 cycle --force"),
+    epilog=examples("power all status", "power all on", "power node2 cycle --force"),
 )
 @topology_argument
 @node_argument
@@ -56,7 +57,7 @@ def power(options: Options, topology: Path, node: str, action: str, *, force: bo
     if stops:
         _raise_errors(on_each(loaded, nodes, read_state, _REQUEST_TIMEOUT))
         if not yes:
-            _confirm(nodes, action, force=force)
+            _confirm(loaded.cluster, nodes, action, force=force)
 
     def switch(bmc: Redfish) -> str:
         if stops:
@@ -74,14 +75,15 @@ def power(options: Options, topology: Path, node: str, action: str, *, force: bo
     return 0
 
 
-def _confirm(nodes: "Sequence[Node]", action: str, *, force: bool) -> None:
+def _confirm(cluster: str, nodes: "Sequence[Node]", action: str, *, force: bool) -> None:
     from meshctl.errors import UsageError
 
     if not sys.stdin.isatty():
         raise UsageError("there is no terminal to ask for confirmation", advice="Pass --yes.")
     verb = "Cut the power of" if force else "Shut down"
     again = ", and switch on again" if action == "cycle" else ""
-    question = f"{verb} {', '.join(node.name for node in nodes)} with all running instances{again}?"
+    hosts = ", ".join(node.name for node in nodes)
+    question = f"{verb} {hosts} of cluster {cluster} with all running instances{again}?"
     if not click.confirm(wrap_prompt(question), err=True):
         raise UsageError(DECLINED)
 

@@ -6,13 +6,14 @@ from pathlib import Path
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, select_nodes, topology_argument
+from meshctl.cli.options import Options, select_nodes
 from meshctl.cli.prompt.consent import yes_option
+from meshctl.cli.topology_path import topology_argument
 
 
 @click.command(
     short_help="Reboot the hosts one at a time, without an outage.",
-    epilog=examples("reboot my.yaml", "reboot my.yaml --if-needed --window 02:00-05:00"),
+    epilog=examples("reboot", "reboot --if-needed --window 02:00-05:00"),
 )
 @topology_argument
 @click.option(

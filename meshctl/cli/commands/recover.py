@@ -9,8 +9,9 @@ import click
 
 from meshctl.cli.commands.backup import envelope_of, new_archive_path, passphrase_option, recipient_option
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import confirm_by_name
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.wrapping import echo_lines
 from meshctl.cli.virtual import refuse_vm_disks
 
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 @click.command(
     short_help="Recover the cluster on its last surviving host.",
-    epilog=examples("recover my.yaml --backup /srv/backups"),
+    epilog=examples("recover --backup /srv/backups"),
 )
 @topology_argument
 @click.option("--yes", metavar="CLUSTER", help="Confirm with the cluster's name instead of being asked.")
@@ -84,7 +85,7 @@ async def _consent(options: Options, topology: "Topology", yes: str | None) -> "
     async with inspect_cluster(options, topology, some=True) as cluster:
         ground = await survey(roles_of(topology), cluster)
         echo_lines(show(topology, ground), err=True)
-        await confirm_by_name(topology.cluster, yes, "remove the lost hosts permanently")
+        await confirm_by_name(topology.cluster, yes, f"remove the lost hosts of {topology.cluster} permanently")
         return ground
 
 

@@ -13,8 +13,9 @@ import click
 from meshctl.cli.commands.backup import archive_location
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.run_report import begin_report, report_option, write_report
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import coloured, emit_json
 from meshctl.cli.view.wrapping import echo, terminal_width
 
@@ -32,7 +33,7 @@ _EXIT_CODES = {"passed": 0, "failed": UNHEALTHY, "inconclusive": 1}
 
 @click.command(
     short_help="Try an edit, upgrade, restore or failure on a twin.",
-    epilog=examples("rehearse my.yaml --apply new.yaml", "rehearse my.yaml --failures --report failures.html"),
+    epilog=examples("rehearse --apply new.yaml", "rehearse --failures --report failures.html"),
 )
 @topology_argument
 @click.option("--backup", type=_FILE, metavar="ARCHIVE", help="Restore this archive and start its instances.")

@@ -10,8 +10,9 @@ import click
 
 from meshctl.cli.commands.replace import by_layer
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, node_argument, node_named, topology_argument
+from meshctl.cli.options import Options, node_argument, node_named
 from meshctl.cli.prompt.consent import confirm_by_name
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.wrapping import echo_lines
 from meshctl.cli.virtual import refuse_vm_disks
 
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from meshctl.topology import Node, Topology
 
 
-@click.command(short_help="Drain a host and remove it from the cluster.", epilog=examples("remove my.yaml node4"))
+@click.command(short_help="Drain a host and remove it from the cluster.", epilog=examples("remove node4"))
 @topology_argument
 @node_argument
 @click.option("--yes", metavar="NODE", help="Confirm with the node's name instead of being asked.")
@@ -59,7 +60,7 @@ async def _consent(options: Options, topology: "Topology", node: "Node", yes: st
         holds = {} if missing else await host_resources(roles, node, cluster)
         found = RemoveHost(node, holds, await stale_members(roles, node, cluster), missing)
         echo_lines(show(topology, found), err=True)
-        await confirm_by_name(node.name, yes, "continue", "host")
+        await confirm_by_name(node.name, yes, f"remove it from cluster {topology.cluster}", "host")
         return found
 
 

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, node_argument, node_named, topology_argument
+from meshctl.cli.options import Options, node_argument, node_named
 from meshctl.cli.prompt.consent import confirm_by_name
 from meshctl.cli.prompt.wiping import named_disks, wipe_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.wrapping import echo, echo_lines
 from meshctl.cli.virtual import refuse_vm_disks
 
@@ -27,9 +28,7 @@ host_key_option = click.option(
 )
 
 
-@click.command(
-    short_help="Replace a permanently lost host with a new machine.", epilog=examples("replace my.yaml node2")
-)
+@click.command(short_help="Replace a permanently lost host with a new machine.", epilog=examples("replace node2"))
 @topology_argument
 @node_argument
 @click.option("--yes", metavar="NODE", help="Confirm with the node's name instead of being asked.")
@@ -92,7 +91,7 @@ async def _consent(options: Options, topology: "Topology", node: "Node", consent
             await check_new_host(roles_of(topology), node, cluster)
         stale = await stale_members(roles_of(topology), node, cluster)
         echo_lines(show(topology, node, stale), err=True)
-        await confirm_by_name(node.name, consent.yes, "continue", "host")
+        await confirm_by_name(node.name, consent.yes, f"replace it in cluster {topology.cluster}", "host")
         return stale
 
 

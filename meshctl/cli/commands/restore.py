@@ -10,8 +10,9 @@ import click
 from meshctl.cli.commands.backup import LEFT_OUT, archive_location, envelope_of, warn_if_incomplete
 from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import ask, must_ask, yes_option
+from meshctl.cli.topology_path import future_topology_argument
 from meshctl.cli.view.output import emit_json, one_line
 from meshctl.cli.view.wrapping import echo
 
@@ -28,9 +29,9 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 @click.command(
     "restore-backup",
     short_help="Restore missing instances and data from a backup.",
-    epilog=examples("restore-backup my.yaml backup.tar.age --only web1"),
+    epilog=examples("restore-backup backup.tar.age --only web1"),
 )
-@topology_argument
+@future_topology_argument
 @click.argument("archive", metavar="ARCHIVE", type=_FILE)
 @click.option(
     "--only",

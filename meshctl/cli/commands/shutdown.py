@@ -6,11 +6,12 @@ from pathlib import Path
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import yes_option
+from meshctl.cli.topology_path import topology_argument
 
 
-@click.command(short_help="Stop all instances, then switch off all hosts.", epilog=examples("shutdown my.yaml"))
+@click.command(short_help="Stop all instances, then switch off all hosts.", epilog=examples("shutdown"))
 @topology_argument
 @yes_option
 @click.pass_obj

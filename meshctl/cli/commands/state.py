@@ -10,8 +10,9 @@ import click
 
 from meshctl.cli.files import check_new, write_new
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Group, Options, accept_new_option, topology_argument
+from meshctl.cli.options import Group, Options, accept_new_option
 from meshctl.cli.prompt.login import login_options, minimal_topology
+from meshctl.cli.topology_path import default_topology, topology_argument
 from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
 
@@ -36,13 +37,13 @@ class StoredState:
     "state",
     cls=Group,
     short_help="Show or fetch the topology and CA stored in the cluster.",
-    epilog=examples("state show my.yaml"),
+    epilog=examples("state show"),
 )
 def group() -> None:
     """Read the topology, SSH host keys, encrypted CA and run history from the cluster's replicated store."""
 
 
-@group.command(short_help="Show the stored state and the most recent runs.", epilog=examples("state show my.yaml"))
+@group.command(short_help="Show the stored state and the most recent runs.", epilog=examples("state show"))
 @topology_argument
 @click.pass_obj
 def show(options: Options, topology: Path) -> int:
@@ -66,11 +67,14 @@ def show(options: Options, topology: Path) -> int:
 
 @group.command(
     short_help="Copy the stored topology and CA to this machine.",
-    epilog=examples("state fetch --host 192.0.2.11 --out my.yaml"),
+    epilog=examples("state fetch --host 192.0.2.11"),
 )
 @click.option("--host", required=True, metavar="ADDR", help="Management address of any host that is up.")
 @click.option(
-    "--out", required=True, type=click.Path(path_type=Path, dir_okay=False), help="Write the topology to this new file."
+    "--out",
+    default=default_topology,
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Write the topology to this new file (default: meshctl.yaml).",
 )
 @login_options
 @accept_new_option

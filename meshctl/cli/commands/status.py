@@ -14,7 +14,8 @@ from meshctl.cli.examining import COLOURS, examination, timeline_of, timeout_opt
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.files import rewrite
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, Seconds, topology_argument
+from meshctl.cli.options import Options, Seconds
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.entrance import LABEL, remote_access_hint
 from meshctl.cli.view.output import Style, coloured, emit_json
 from meshctl.cli.view.wrapping import hanging, terminal_width
@@ -28,9 +29,7 @@ _TIMELINE_SECONDS = 30
 _CLEAR = "\x1b[H\x1b[2J"
 
 
-@click.command(
-    short_help="Show the health of all layers and hosts.", epilog=examples("status my.yaml", "status my.yaml --watch")
-)
+@click.command(short_help="Show the health of all layers and hosts.", epilog=examples("status", "status --watch"))
 @topology_argument
 @click.option("--watch", is_flag=True, help="Refresh until Ctrl-C.")
 @click.option(
@@ -114,8 +113,9 @@ def lines(found: "Examination", *, style: Style, columns: int | None, doctor: st
     """Yield the lines of the status screen."""
     nodes, away = found.topology.nodes, found.unreachable
     yield style(found.headline, COLOURS[found.verdict()]) + f"  {len(nodes) - len(away)} of {len(nodes)} hosts answer"
-    wide = max(map(len, found.conditions), default=0)
-    for layer, condition in found.conditions.items():
+    layers = {name: one for name, one in found.conditions.items() if one.detail or one.state != "healthy"}
+    wide = max(map(len, layers), default=0)
+    for layer, condition in layers.items():
         verdict = found.verdict(layer)
         shown = f"  {layer.ljust(wide)}  {style(verdict.ljust(8), COLOURS[verdict])}  "
         unseen = ", ".join(name for name in away if name in condition.nodes)

@@ -11,8 +11,9 @@ from meshctl.cli.commands import doctor, status
 from meshctl.cli.examining import reachable_hosts
 from meshctl.cli.files import check_new
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.since import log_timeout_option, since_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json, one_line
 from meshctl.cli.view.wrapping import echo
 
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 
 @click.command(
     short_help="Write an archive for a bug report.",
-    epilog=examples("support my.yaml", "support my.yaml --since 3d --anonymize --out support.tar.gz"),
+    epilog=examples("support", "support --since 3d --anonymize --out support.tar.gz"),
 )
 @topology_argument
 @click.option(

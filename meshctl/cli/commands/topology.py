@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, counted, emit_json
 from meshctl.cli.view.wrapping import echo
 
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from meshctl.topology import Finding, Topology, TopologyError
 
 
-@click.command(short_help="Check a topology file.", epilog=examples("validate my.yaml"))
+@click.command(short_help="Check a topology file.", epilog=examples("validate"))
 @topology_argument
 @click.pass_obj
 def validate(options: Options, topology: Path) -> None:
@@ -58,7 +59,7 @@ def schema() -> None:
 
 
 @click.command(
-    short_help="Write the hosts' configuration files to a directory.", epilog=examples("render my.yaml --out rendered")
+    short_help="Write the hosts' configuration files to a directory.", epilog=examples("render --out rendered")
 )
 @topology_argument
 @click.option("--out", required=True, type=click.Path(path_type=Path, file_okay=False), help="Directory to write to.")

@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.prompt import consent
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
 
@@ -41,7 +42,7 @@ class Outcome:
         return int(bool(self.refusal or self.unreachable))
 
 
-@click.command(short_help="Break the lock that another run holds on the cluster.", epilog=examples("unlock my.yaml"))
+@click.command(short_help="Break the lock that another run holds on the cluster.", epilog=examples("unlock"))
 @topology_argument
 @click.option("--yes", metavar="CLUSTER", help="Confirm with the cluster's name instead of being asked.")
 @click.pass_obj
@@ -78,7 +79,7 @@ async def _unlock(options: Options, topology: "Topology", yes: str | None) -> Ou
         locks = {name: shown for name, shown in seen.items() if isinstance(shown, Shown)}
         if not options.json:
             echo_lines(show(topology.cluster, locks))
-        refusal = await consent.refusal(topology.cluster, yes, "break the lock") if locks else ""
+        refusal = await consent.refusal(topology.cluster, yes, f"break the lock of {topology.cluster}") if locks else ""
         found = Outcome(topology.cluster, locks, (*errors, *_errors(seen.values())), refusal=refusal)
         return found if refusal else await break_locks(hosts, found)
 

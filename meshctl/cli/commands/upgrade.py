@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 import click
 
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Options, topology_argument
+from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import must_ask, yes_option
+from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, counted, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
 
@@ -27,7 +28,7 @@ VERDICTS = ("every host runs the newest available versions", "the upgrade is not
 
 @click.command(
     short_help="Upgrade FRR, OVN, Ceph and Incus, or the Debian release.",
-    epilog=examples("upgrade my.yaml --dry-run", "upgrade my.yaml --release trixie"),
+    epilog=examples("upgrade --dry-run", "upgrade --release trixie"),
 )
 @topology_argument
 @click.option("--release", metavar="NAME", help="Upgrade the hosts to this Debian release, one at a time.")

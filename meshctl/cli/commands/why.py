@@ -12,13 +12,14 @@ from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.since import log_timeout_option, since_option
+from meshctl.cli.topology_path import existing_default_topology
 from meshctl.cli.view.output import coloured, emit_json
 from meshctl.cli.view.wrapping import terminal_width
 
 
 @click.command(
     short_help="Explain what happened, from the logs of all hosts.",
-    epilog=examples("why my.yaml", "why my.yaml --since 3d --instance web", "why --from support.tar.gz"),
+    epilog=examples("why", "why --since 3d --instance web", "why --from support.tar.gz"),
 )
 @click.argument("topology", metavar="[TOPOLOGY]", required=False, type=click.Path(path_type=Path))
 @since_option
@@ -54,9 +55,9 @@ def why(
     from meshctl.operations.support.archive import read_timeline
     from meshctl.topology import load
 
-    if topology and not archive:
-        timeline = asyncio.run(timeline_of(load(topology), options, timeout, since))
-    elif archive and not topology:
+    if not archive:
+        timeline = asyncio.run(timeline_of(load(topology or existing_default_topology()), options, timeout, since))
+    elif not topology:
         timeline = read_timeline(archive)
         timeline = timeline.starting_at(since or timeline.since)
     else:

@@ -18,7 +18,7 @@ adopt_option = click.option(
 )
 
 
-async def ask_to_adopt(problem: "Problem") -> bool:
+async def ask_to_adopt(cluster: str, problem: "Problem") -> bool:
     """Describe the standalone server, and return whether the operator wants it to become the first member."""
     from meshctl.cli.prompt.asking import typed_line
 
@@ -28,6 +28,6 @@ async def ask_to_adopt(problem: "Problem") -> bool:
         "It gets a new server certificate, and it cannot become standalone again.",
         err=True,
     )
-    question = wrap_prompt(f"Use {problem.host} as the first member and keep its instances?")
+    question = wrap_prompt(f"Use {problem.host} as the first member of cluster {cluster} and keep its instances?")
     click.echo(f"{question} [y/N]: ", err=True, nl=False)
     return (await typed_line()).strip().lower() in {"y", "yes"}

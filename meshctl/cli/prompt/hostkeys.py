@@ -13,7 +13,7 @@ from meshctl.host.known_hosts import KnownHosts, StrangeKeyError
 from meshctl.topology import Node
 
 
-async def confirm_host_keys(errors: Sequence[HostError], known: KnownHosts) -> KnownHosts | None:
+async def confirm_host_keys(cluster: str, errors: Sequence[HostError], known: KnownHosts) -> KnownHosts | None:
     """Ask whether to trust unknown or changed host keys. Return the updated KnownHosts, or None if not confirmed.
 
     The question is skipped if there are other connection errors, because the command would fail anyway. It is also
@@ -25,7 +25,7 @@ async def confirm_host_keys(errors: Sequence[HostError], known: KnownHosts) -> K
         return None
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         return None
-    click.echo(wrap_lines(question(key_errors), terminal_width(sys.stderr)), err=True, nl=False)
+    click.echo(wrap_lines(question(cluster, key_errors), terminal_width(sys.stderr)), err=True, nl=False)
     if (await typed_line()).strip().lower() not in {"y", "yes"}:
         return None
     shown = {error.host: error.fingerprint for error in key_errors}
@@ -38,7 +38,7 @@ async def confirm_host_keys(errors: Sequence[HostError], known: KnownHosts) -> K
     return replace(known, confirm=same, renewed=known.renewed | shown.keys())
 
 
-def question(strange: Sequence[StrangeKeyError]) -> Iterator[str]:
+def question(cluster: str, strange: Sequence[StrangeKeyError]) -> Iterator[str]:
     """Yield the lines of the prompt, with each host's fingerprint and instructions for checking it."""
     for error in strange:
         known = "a different key is on record" if error.line else "no key is on record"
@@ -46,4 +46,4 @@ def question(strange: Sequence[StrangeKeyError]) -> Iterator[str]:
     if any(error.line for error in strange):
         yield "Either a machine was reinstalled or replaced, or a different machine is using its address."
     yield "To compare the keys, run `ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on each host's console."
-    yield f"{'Trust these keys' if len(strange) > 1 else 'Trust this key'}? [y/N] "
+    yield f"{'Trust these keys' if len(strange) > 1 else 'Trust this key'} for cluster {cluster}? [y/N] "

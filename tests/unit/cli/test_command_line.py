@@ -44,7 +44,7 @@ Captured = pytest.CaptureFixture[str]
         (["validate", "--lab", TRIANGLE], 0, "3 hosts, 3 cables, 3 disks"),
         (["status", TRIANGLE, "--lab=not-there"], 1, "there is no lab not-there"),
         (["validate", "--help"], 0, "Global options (see `meshctl --help`): --lab, -o, -v,"),
-        (["bootstrap"], 1, "Missing argument 'TOPOLOGY'"),
+        (["bootstrap"], 1, "There is no meshctl.yaml in this directory"),
         (["plan", TRIANGLE, "--only", "frr", "ovm"], 1, "Did you mean ovn? Known: "),
         (["bootstrap", "--only", "frr", TRIANGLE, "--node", "node1", "nod2"], 1, "--node nod2: there is no node"),
         (["plan", TRIANGLE, "--only", "frr", "--wipe", "node1:/dev/sdb"], 1, "--only excludes the role wipe"),

@@ -67,9 +67,16 @@ def test_answers_are_not_silently_ignored(capsys):
     assert "cannot be combined" in capsys.readouterr().err
 
 
-def test_a_terminal_is_asked_for_the_file(tmp_path):
+def test_a_terminal_is_asked_for_the_file_only_if_the_default_is_taken(tmp_path):
+    code, shown = on_terminal(["init", "--example", "dual"], "", tmp_path)
+    assert (code, shown.count(" bootstrap\r\n")) == (0, 1)
     assert on_terminal(["init", "--example", "ring"], "\n", tmp_path)[0] == 0
-    assert len(load(Path("ring.yaml")).nodes) == 4
+    assert [len(load(Path(name)).nodes) for name in ("meshctl.yaml", "ring.yaml")] == [3, 4]
+
+
+def test_a_former_name_gives_the_same_cluster(tmp_path):
+    assert on_terminal(["init", "--example", "one-nic"], "", tmp_path)[0] == 0
+    assert load(Path("meshctl.yaml")).cluster == "one-nic"
 
 
 def test_names_complete():

@@ -25,7 +25,8 @@ def parse(line):
 
 
 @pytest.mark.parametrize("path", COMMANDS)
-def test_every_command_has_examples_that_parse(path):
+def test_every_command_has_examples_that_parse(path, monkeypatch):
+    monkeypatch.setenv("MESHCTL_TOPOLOGY", __file__)
     selected = [parse(line) for line in examples_of(COMMANDS[path])]
     assert any(f"{command} ".startswith(f"{path} ") for command in selected)
 
@@ -72,4 +73,4 @@ def test_groff_formats_the_manual_without_warnings():
     argv = ["groff", "-man", "-ww", "-Tutf8", "-P-cbou"]
     done = subprocess.run(argv, input=manual_page(), capture_output=True, text=True, check=True, timeout=60)
     assert done.stderr == ""
-    assert "meshctl init --example triangle --out my.yaml\n" in done.stdout
+    assert "meshctl init --example triangle\n" in done.stdout

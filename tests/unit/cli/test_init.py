@@ -235,7 +235,8 @@ def test_nonsense_before_each_answer_changes_nothing(data: st.DataObject) -> Non
 
 
 def test_on_a_terminal(tmp_path: Path) -> None:
-    (tmp_path / "there.yaml").write_text("mine")
+    for name in ("there.yaml", "meshctl.yaml"):
+        (tmp_path / name).write_text("mine")
     typed = (
         "triangle\n3\n172.31.0.1111\n172.31.0.11\n\n\n\n\n\n\ny\neth3\n203.0.113.1/24\n203.0.113.100-203.0.113.199\n"
     )

@@ -116,5 +116,5 @@ def test_and_nothing_else(call, tmp_path, capsys, *, writer, name, said):
 
 
 def test_the_manual_names_every_metric_and_no_other():
-    manual = (Path(__file__).parents[3] / "docs/how-to/monitoring.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/how-to/alerts.md").read_text()
     assert set(re.findall(r"meshctl_\w+", manual)) == set(metrics.HELP)

@@ -165,7 +165,7 @@ def test_a_truncated_archive_is_a_usage_error(archive, capsys, length):
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [
-        ("", "either TOPOLOGY"),
+        ("", "Pass TOPOLOGY"),
         ("t.yaml --from a", "either TOPOLOGY"),
         ("--from missing", "No such file"),
         ("t.yaml --since soon", "is not a time"),
