@@ -172,7 +172,7 @@ docs: $(READY) ## Regenerate the reference pages, the schema, the pictures, the 
 	@$(BIN)/meshctl schema > topologies/topology.schema.json
 	@$(BIN)/meshctl graph topologies/triangle.yaml --view cabling --out docs/images/triangle.svg
 	@$(BIN)/meshctl graph topologies/triangle.yaml --view layers --out docs/images/layers.svg
-	@$(BIN)/meshctl graph topologies/one-nic.yaml --view cabling --out docs/images/tutorial.svg
+	@$(BIN)/meshctl graph topologies/three-ports.yaml --view cabling --out docs/images/tutorial.svg
 	@$(BIN)/meshctl man > meshctl/share/man/man1/meshctl.1
 	@$(BIN)/meshctl completion bash > meshctl/share/bash-completion/completions/meshctl
 	@$(BIN)/meshctl completion zsh > meshctl/share/zsh/site-functions/_meshctl
@@ -181,7 +181,7 @@ docs: $(READY) ## Regenerate the reference pages, the schema, the pictures, the 
 site: $(READY) ## Build the manual as a web site in build/site; any warning is an error
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict --config-file docs/site/mkdocs.yml
 
-bench: setup ## Compare bootstrap with the last release and update the benchmarks page; BENCH=installed or bare (root)
+bench: setup ## Compare bootstrap and status with earlier releases, and update the page; BENCH=idle, installed or bare (root)
 	$(BIN)/python -m tests.bench.bench $(BENCH)
 
 bench-failover: setup ## Measure how long traffic stops for each kind of cable failure (root)

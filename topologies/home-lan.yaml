@@ -7,7 +7,7 @@
 #                              └─────┴─ node3 ─┘
 #                            eth0   eth3
 #
-# If the PCs have only one NIC in the LAN, see one-nic.yaml. If that NIC is already in a bridge, see small-pcs.yaml.
+# If the PCs have only one NIC in the LAN, see three-ports.yaml. If that NIC is already in a bridge, see small-pcs.yaml.
 cluster: home-lan
 
 nodes:

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=topology.schema.json
 # One host at home that can grow to three. To add node2, connect it, uncomment its entry and its cable to node1,
-# and run `meshctl add my.yaml node2`. Repeat this for node3 and its cables. Instances keep running.
+# and run `meshctl add node2`. Repeat this for node3 and its cables. Instances keep running.
 cluster: homelab-single
 
 nodes:                                     # create bond0 yourself; use balance-alb if the switch has no LACP

@@ -5,7 +5,7 @@
 #                     ├─ eth0:node2
 #                     └─ eth0:node3
 #
-# The cluster survives the loss of any PC, but not of the switch. See docs/how-to/one-port.md.
+# The cluster survives the loss of any PC, but not of the switch. See docs/how-to/links.md.
 cluster: one-port
 
 nodes:

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=topology.schema.json
 # Three rented servers, each with one NIC and one address. The provider connects them through a private VLAN.
-# See docs/how-to/one-port.md.
+# See docs/how-to/links.md.
 cluster: rented
 
 nodes:

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=topology.schema.json
 # The triangle with two provider routers. Every host has a BGP session with both, and the hosts share the instances'
-# gateway address. Any one router and any one host may fail. See docs/how-to/uplink.md.
+# gateway address. Any one router and any one host may fail. See docs/how-to/bgp.md.
 #
 #        provider1   provider2
 #            |           |

@@ -32,57 +32,39 @@ nav:
       - Set up:
           - how-to/install.md
           - how-to/installer.md
-          - how-to/cloud-init.md
           - how-to/ssh.md
-          - how-to/standalone-incus.md
           - how-to/wiring.md
           - how-to/links.md
-          - how-to/one-port.md
           - how-to/witness.md
-          - how-to/voters.md
-          - how-to/lan.md
           - how-to/uplink.md
-          - how-to/floating.md
+          - how-to/bgp.md
           - how-to/site.md
           - how-to/storage.md
           - how-to/certify.md
-          - how-to/other-programs.md
-          - how-to/virtual-osds.md
       - Run workloads:
           - how-to/instances.md
-          - how-to/import-instances.md
-          - how-to/browser.md
           - how-to/virtual-machines.md
-          - how-to/laptop.md
+          - how-to/import-instances.md
+          - how-to/access.md
           - how-to/networks.md
-          - how-to/images.md
           - how-to/tenants.md
       - Monitor:
-          - how-to/status.md
           - how-to/doctor.md
           - how-to/why.md
-          - how-to/support.md
           - how-to/alerts.md
-          - how-to/monitoring.md
       - Maintain:
           - how-to/editing.md
           - how-to/rehearse.md
-          - how-to/git.md
-          - how-to/import.md
-          - how-to/network-changes.md
           - how-to/reboot.md
           - how-to/shutdown.md
-          - how-to/power.md
           - how-to/upgrade.md
-          - how-to/upgrade-release.md
           - how-to/certificates.md
           - how-to/timers.md
-          - how-to/grow.md
           - how-to/destroy.md
       - Back up and repair:
           - how-to/backup.md
           - how-to/disk.md
-          - how-to/replace.md
+          - how-to/hosts.md
           - how-to/recover.md
   - Reference:
       - reference/requirements.md
@@ -93,6 +75,7 @@ nav:
       - reference/ports.md
       - reference/installed.md
       - reference/security.md
+      - reference/archives.md
       - reference/benchmarks.md
       - reference/glossary.md
   - Explanation:
@@ -100,7 +83,6 @@ nav:
       - explanation/routing.md
       - explanation/placement.md
       - explanation/healing.md
-      - explanation/fencing.md
       - explanation/locking.md
       - explanation/reliability.md
   - Development:
@@ -108,6 +90,7 @@ nav:
       - development/roles.md
       - development/role-packages.md
       - development/testing.md
+      - development/benchmarks.md
       - development/life.md
       - development/lab.md
       - development/installer.md

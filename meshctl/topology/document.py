@@ -176,7 +176,7 @@ class SegmentSection(Section):
 
     nic: NicName = Field(
         description="The NIC that connects each host to the switch. It can be the management NIC; without `vlan`, the "
-        "hosts then use their management addresses. See docs/how-to/one-port.md."
+        "hosts then use their management addresses. See docs/how-to/links.md."
     )
     vlan: VlanId | None = Field(
         None, description="A VLAN id for the cluster's traffic. meshctl creates an interface such as `eth0.100`."
@@ -273,7 +273,7 @@ class Uplink(Section):
         description="The DNS servers for instances. Default: the DNS servers of the hosts.",
     )
     bgp: BgpSection | None = Field(
-        None, description="Configures the hosts as BGP routers on the uplink. See docs/how-to/uplink.md."
+        None, description="Configures the hosts as BGP routers on the uplink. See docs/how-to/bgp.md."
     )
 
     @field_validator("range", "range6")

@@ -9,7 +9,7 @@ from meshctl.topology.values import MOST_ENTRIES, ImageAlias, LocalPath, Project
 
 
 class ImageSection(Section):
-    """An image from a server or a file. See docs/how-to/images.md.
+    """An image from a server or a file. See docs/how-to/instances.md.
 
     A plain string can be written instead of this section, and is used as the value of `image`.
     """

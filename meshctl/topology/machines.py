@@ -57,7 +57,7 @@ class NodeInstall(Install):
 
 
 class Bmc(Section):
-    """A host's baseboard management controller, which must support Redfish. See docs/how-to/power.md."""
+    """A host's baseboard management controller, which must support Redfish. See docs/how-to/shutdown.md."""
 
     url: RedfishUrl = Field(
         description="The HTTPS address of the BMC. If it manages several systems, append `/redfish/v1/Systems/ID`."

@@ -174,7 +174,7 @@ class NetworkSection(Section):
     type: Literal["ovn", "lan", "bridge", "physical", "macvlan"] = Field(
         "ovn",
         description="The network type. `ovn` spans all hosts behind a router, and `lan` puts instances directly into "
-        "your LAN (docs/how-to/lan.md). `bridge` is local to each host. `physical` is an existing network that OVN "
+        "your LAN (docs/how-to/uplink.md). `bridge` is local to each host. `physical` is an existing network that OVN "
         "networks can use as an uplink. `macvlan` is like `lan`, but an instance cannot reach its own host.",
     )
     default: bool = Field(False, description="Whether new instances use this network instead of `incus.network`.")

@@ -230,7 +230,7 @@ class Incus(Section):
     web_ui: bool | LocalPath = Field(
         False,
         description="Installs the web interface: `true` for the upstream package, or the name of a .deb file or tar "
-        "archive, relative to the topology file. See docs/how-to/browser.md.",
+        "archive, relative to the topology file. See docs/how-to/access.md.",
     )
     config: dict[SettingName, SettingValue] = Field(
         default_factory=dict,
@@ -355,7 +355,8 @@ class Timeouts(Section):
         ge=1,
         le=100,
         description="A factor for slow or busy hosts. "
-        "It multiplies every timeout that cannot be configured separately. It "
+        "It multiplies `packages` and most built-in timeouts, but not `command`, `gate`, the short limits in scripts "
+        "on the hosts, or the 1 s that `status` allows for a connection. It "
         "also multiplies the leader election timeouts of OVN and Ceph, by at most 10. For OVN, this applies only "
         "when the databases are created.",
     )

@@ -14,10 +14,10 @@ from tempfile import TemporaryDirectory
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.test_takeover import source_of
 
-BASELINE = "a87a43d6"
+RELEASES = {"0.1.1": "a87a43d6", "0.2.0": "a4910f72"}
 RUNS = int(os.environ.get("BENCH_RUNS", "5"))
 PACKAGES_ALONE = ("--only", "nics", "wiring", "system", "ceph_packages", "incus_packages")
-PAGE = ROOT / "docs/reference/benchmarks.md"
+PAGE = ROOT / "docs/development/benchmarks.md"
 
 fresh_lab = contextlib.contextmanager(running_lab)
 
@@ -28,9 +28,9 @@ def busy():
     return (user + nice + system + hard + soft) / os.sysconf("SC_CLK_TCK")
 
 
-def timed(source, *arguments):
+def timed(source, *arguments, lab="bench"):
     """Run the meshctl in a source directory. Return its JSON report, with its wall time and the machine's CPU time."""
-    command = [sys.executable, "-m", "meshctl", "--lab=bench", "--output", "json", *map(str, arguments)]
+    command = [sys.executable, "-m", "meshctl", f"--lab={lab}", "--output", "json", *map(str, arguments)]
     began, before = time.monotonic(), busy()
     done = subprocess.run(command, cwd=source, capture_output=True, text=True, timeout=900, check=False)
     if done.returncode:
@@ -51,10 +51,14 @@ def alternating(measure, *variants):
 def with_packages(source, topology):
     with fresh_lab("bench"):
         first = timed(source, "bootstrap", topology, "--yes")
-        again = [timed(source, "bootstrap", topology, "--yes") for _ in range(3)]
-    if any(run["changed"] for run in again):
+    return first["wall"], first["cpu"]
+
+
+def without_changes(source, lab, topology):
+    again, status = timed(source, "bootstrap", topology, "--yes", lab=lab), timed(source, "status", topology, lab=lab)
+    if again["changed"]:
         sys.exit(f"a repeated bootstrap by {source} changed something")
-    return first["wall"], first["cpu"], statistics.median(run["wall"] for run in again)
+    return again["wall"], status["wall"]
 
 
 def on_bare_hosts(*runs):
@@ -63,17 +67,34 @@ def on_bare_hosts(*runs):
         return [timed(ROOT, "bootstrap", "--yes", *arguments)["wall"] for arguments in runs]
 
 
-def installed(containers):
-    baseline = containers.with_name(BASELINE)
-    baseline.mkdir()
-    for source in (ROOT, source_of(BASELINE, baseline)):
+def release(version, beside):
+    """Return the source directory of a release, after compiling it and the present source."""
+    directory = beside.with_name(version)
+    directory.mkdir()
+    for source in (ROOT, source_of(RELEASES[version], directory)):
         subprocess.run([sys.executable, "-m", "compileall", "-q", "meshctl", "roles"], cwd=source, check=True)
-    now, then = alternating(with_packages, (ROOT, containers), (baseline, TRIANGLE))
-    figures = (("first bootstrap", 0.8), ("first bootstrap, CPU of all hosts", None), ("nothing to do", 1.2))
+    return directory
+
+
+def compared(version, now, then, figures):
     return [
-        row(f"{name} / `{BASELINE}`", [run[index] for run in now], [run[index] for run in then], target)
-        for index, (name, target) in enumerate(figures)
+        row(f"{name} / {version}", [run[index] for run in now], [run[index] for run in then], target)
+        for index, (name, target) in enumerate(figures.items())
     ]
+
+
+def installed(containers):
+    now, then = alternating(with_packages, (ROOT, containers), (release("0.1.1", containers), TRIANGLE))
+    return compared("0.1.1", now, then, {"first bootstrap": 0.8, "first bootstrap, CPU of all hosts": None})
+
+
+def idle(containers):
+    variants = (ROOT, "bench", containers), (release("0.2.0", containers), "bench-released", containers)
+    with fresh_lab("bench"), fresh_lab("bench-released"):
+        for source, lab, topology in variants:
+            timed(source, "bootstrap", topology, "--yes", lab=lab)
+        now, then = alternating(without_changes, *variants)
+    return compared("0.2.0", now, then, {"nothing to do": 0.8, "`status`": 0.8})
 
 
 def bare(containers):
@@ -110,7 +131,7 @@ def rewritten(page, part, text):
     return re.sub(rf"(?s)(?<=<!-- make bench {part} -->).*?(?=<!-- end -->)", lambda _: f"\n{text}\n\n", page)
 
 
-PARTS = {"installed": installed, "bare": bare}
+PARTS = {"idle": idle, "installed": installed, "bare": bare}
 
 
 def main(parts):

@@ -18,9 +18,9 @@ from tests.lab.test_renderers import INSTALL, INTERFACES, NETPLAN, reboot
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-HOME, ONE_NIC = "topologies/home-lan.yaml", "topologies/one-nic.yaml"
+HOME, THREE_PORTS = "topologies/home-lan.yaml", "topologies/three-ports.yaml"
 HOSTS = ("node1", "node2", "node3")
-NICS = ("bootstrap", ONE_NIC, "--yes", "--only", "nics")
+NICS = ("bootstrap", THREE_PORTS, "--yes", "--only", "nics")
 LOOK = """ip -o link show | awk '{ sub(/@.*/, "", $2); print $2, $3, $5 }' | sort
 ip -4 -o addr | awk '{ print $2, $4 }' | sort; ip -4 route"""
 
@@ -52,16 +52,16 @@ def test_a_second_nic_in_the_lan() -> None:
 
 
 @pytest.fixture(scope="module")
-def one_nic() -> Iterator[Lab]:
-    yield from running_lab(f"one{os.getpid()}", topology=ONE_NIC)
+def three_ports() -> Iterator[Lab]:
+    yield from running_lab(f"one{os.getpid()}", topology=THREE_PORTS)
 
 
-def test_killed_run_leaves_the_nic_as_it_was(one_nic: Lab) -> None:
+def test_killed_run_leaves_the_nic_as_it_was(three_ports: Lab) -> None:
     """It is killed as soon as the files are there; the host takes them back."""
-    before = one_nic.ssh("node1", LOOK)
-    disk = paths(one_nic.name).host("node1").upper
+    before = three_ports.ssh("node1", LOOK)
+    disk = paths(three_ports.name).host("node1").upper
     pending, port = Path(disk, "var/lib/meshctl/rollback/pending"), Path(disk, "etc/systemd/network/05-meshctl.network")
-    command = [sys.executable, "-m", "meshctl", f"--lab={one_nic.name}", *NICS]
+    command = [sys.executable, "-m", "meshctl", f"--lab={three_ports.name}", *NICS]
     run = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     while not (pending.exists() and port.exists()):
         assert run.poll() is None
@@ -72,20 +72,20 @@ def test_killed_run_leaves_the_nic_as_it_was(one_nic: Lab) -> None:
     while pending.exists():
         assert time.monotonic() < deadline
         time.sleep(0.5)
-    assert one_nic.ssh("node1", LOOK) == before
+    assert three_ports.ssh("node1", LOOK) == before
     assert not port.exists()
 
 
-def test_the_only_nic_carries_hosts_and_instances(one_nic: Lab) -> None:
-    before = {node: one_nic.ssh(node, LOOK) for node in HOSTS}
-    settled(one_nic)
+def test_the_only_nic_carries_hosts_and_instances(three_ports: Lab) -> None:
+    before = {node: three_ports.ssh(node, LOOK) for node in HOSTS}
+    settled(three_ports)
     for node in HOSTS:
-        assert "master lan" in one_nic.ssh(node, "ip -o link show eth0")
-    one_nic.ok("reboot", ONE_NIC, "--nodes", "node2", "--yes")
-    settled(one_nic)
-    one_nic.ok("destroy", ONE_NIC, "--yes", "one-nic")
+        assert "master lan" in three_ports.ssh(node, "ip -o link show eth0")
+    three_ports.ok("reboot", THREE_PORTS, "--nodes", "node2", "--yes")
+    settled(three_ports)
+    three_ports.ok("destroy", THREE_PORTS, "--yes", "three-ports")
     for node in HOSTS:
-        after = one_nic.ssh(node, LOOK)
+        after = three_ports.ssh(node, LOOK)
         assert "lan" not in after
         assert {line for line in before[node].splitlines() if "eth0" in line} <= set(after.splitlines())
 
@@ -97,7 +97,7 @@ OWN = {
 
 
 def test_what_configures_the_nic_goes_on_with_the_bridge() -> None:
-    for lab in running_lab(f"own{os.getpid()}", "--image", "bare", topology=ONE_NIC):
+    for lab in running_lab(f"own{os.getpid()}", "--image", "bare", topology=THREE_PORTS):
         for node, (package, path, text) in OWN.items():
             address = lab.ssh(node, "ip -4 -o addr show eth0 | awk '{ print $4 }'").strip()
             lab.ssh(node, "sh", "-c", f"'{INSTALL}'", "sh", package, path, given=text.format(address=address))
@@ -109,5 +109,5 @@ def test_what_configures_the_nic_goes_on_with_the_bridge() -> None:
         assert lab.report(*NICS)["changed"] == 0
         reboot(lab, *HOSTS)
         assert {node: lab.ssh(node, "ip -4 -o addr | awk '{ print $2, $4 }'") for node in HOSTS} == bridged
-        lab.ok("destroy", ONE_NIC, "--yes", "one-nic")
+        lab.ok("destroy", THREE_PORTS, "--yes", "three-ports")
         assert {node: lab.ssh(node, LOOK) for node in HOSTS} == before

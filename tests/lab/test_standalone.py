@@ -107,7 +107,7 @@ def test_destroy_refuses_to_delete_the_container(lab):
 
 
 def test_the_commands_of_the_manual_move_the_container_to_ceph(lab):
-    for command in re.findall(r"^incus .*", (ROOT / "docs/how-to/standalone-incus.md").read_text(), re.MULTILINE):
+    for command in re.findall(r"^incus .*", (ROOT / "docs/how-to/import-instances.md").read_text(), re.MULTILINE):
         lab.ssh("node1", command)
     assert "container_web" in lab.ssh("node1", "rbd ls incus").split()
     assert lab.ssh("node1", f"{INSIDE} cat /root/data") == "precious\n"

@@ -1,6 +1,7 @@
 """The commands of the two tutorials are run as printed, from a pipx installation. `pytest -s` shows their output.
 
-A comment before a code block says where it runs.
+A comment before a code block says where it runs. `<!-- replaced by: NAME -->` stands for the blocks that have the
+comment NAME on the lab's page.
 """
 
 import re
@@ -15,13 +16,25 @@ from tests.lab.guests import wait_for
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 BLOCK = re.compile(r"^(?:<!-- ([^\n]*) -->\n)?```(sh|yaml)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+REPLACED = re.compile(r"^<!-- replaced by: (\w+) -->\n(?:```.*?^```\n)?", re.MULTILINE | re.DOTALL)
 LAB = Lab("tutorial")
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 
 
 def blocks():
-    text = "".join((ROOT / f"docs/tutorial/{page}.md").read_text() for page in ("lab", "first-vm"))
-    return [block for block in BLOCK.findall(text) if block[0] != "not run by the test"]
+    setup, _, differences = (ROOT / "docs/tutorial/lab.md").read_text().partition("## 3. ")
+
+    def in_the_lab(name):
+        return "".join(f"```{language}\n{text}```\n" for at, language, text in BLOCK.findall(differences) if at == name)
+
+    tutorial = REPLACED.sub(lambda found: in_the_lab(found[1]), (ROOT / "docs/tutorial/first-vm.md").read_text())
+    return [block for block in BLOCK.findall(setup + tutorial + in_the_lab("end")) if block[0] != "not run by the test"]
+
+
+def on_terminal(script):
+    """Return a command that runs the script in a terminal of 80 columns, and answers its question with yes."""
+    command = shlex.quote(f"stty cols 80 rows 24; {script}")
+    return f"SHELL=/bin/bash TERM=dumb script -qec {command} /dev/null <<<y"
 
 
 def in_guest(command):
@@ -41,19 +54,23 @@ def user(tmp_path):
 
 def test_the_virtual_machine_reaches_the_router_and_survives_the_reboot_of_its_host(user):
     (_, _, function), *steps = blocks()
-    guest_boots, host_boots = [], []
+    guest_boots, host_boots, shown = [], [], ""
     for place, language, text in steps:
         print(f"$ {text}")
+        assert language == "yaml" or ".yaml" not in text
         if language == "yaml":
-            (user.home / "my.yaml").write_text((user.home / "my.yaml").read_text() + text)
+            (user.home / "meshctl.yaml").write_text((user.home / "meshctl.yaml").read_text() + text)
         elif place == "in vm1":
             guest_boots.append(in_guest(text))
             host_boots.append(LAB.ssh("node1", BOOT_ID))
         elif place == "on node1":
-            print(user.ok(f"{function}meshctl lab ssh pcs.yaml node1 {shlex.quote('set -e; ' + text)}")[-500:])
+            print(user.ok(f"{function}meshctl lab ssh node1 {shlex.quote('set -e; ' + text)}")[-500:])
         else:
-            done = user.call(f"exec 2>&1; {function}{text}")
+            done = user.call(on_terminal(f"set -e; {function}{text}"))
             print(done.stdout)
+            shown += " ".join(done.stdout.split())
             assert bool(done.returncode) == (place == "reports a fault"), done.stdout
     assert guest_boots[0] == guest_boots[1]
     assert host_boots[0] != host_boots[1]
+    assert len(re.findall(r"node\d: /dev/\S+ \([^)]* GB\) will be overwritten for Ceph", shown)) == 3
+    assert shown.count("The virtual machine vm1 will be created from guest") == 1

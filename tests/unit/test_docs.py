@@ -23,7 +23,7 @@ from meshctl.topology import load
 from meshctl.topology.ports import DIRECTIONS
 from meshctl.topology.storage import GatewaySection
 from meshctl.topology.ups import NUT
-from tests.bench.bench import PARTS, rewritten, row
+from tests.bench.bench import PAGE, PARTS, rewritten, row
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -32,7 +32,7 @@ TOPOLOGIES = sorted(ROOT.glob("topologies/*.yaml"))
 
 CALL = re.compile(r"^ {4,}(?:.*(?:&& |ExecStart=)|sudo )?\S*\bmeshctl (.*)$", re.MULTILINE)
 FENCED = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.MULTILINE | re.DOTALL)
-INLINE = re.compile(r"`meshctl ([^`\n]*(?:my\.yaml| T\b)[^`\n]*)`")
+INLINE = re.compile(r"`meshctl ([^`\n]*(?:\.yaml| --| node\d)[^`\n]*)`")
 HOSTLESS = {"validate", "schema", "render", "completion"}
 
 
@@ -65,14 +65,15 @@ def parsing(command):
 
 
 @pytest.mark.parametrize("argv", calls())
-def test_commands_exist(argv):
+def test_commands_exist(argv, monkeypatch):
+    monkeypatch.setenv("MESHCTL_TOPOLOGY", str(ROOT / "topologies/triangle.yaml"))
     parsing(root).main(args=argv, prog_name="meshctl", standalone_mode=False)
 
 
 @pytest.mark.parametrize("argv", [one for one in calls() if HOSTLESS & set(one.values[0])])
 def test_commands_that_need_no_host_work(argv, tmp_path, capsys):
     (tmp_path / "topologies").symlink_to(ROOT / "topologies")
-    for file in {"my.yaml", *(word for word in argv if word.endswith(".yaml") and "/" not in word)}:
+    for file in {"meshctl.yaml", *(word for word in argv if word.endswith(".yaml") and "/" not in word)}:
         shutil.copy(ROOT / "topologies/triangle.yaml", tmp_path / file)
     with contextlib.chdir(tmp_path):
         assert run(argv) == 0, capsys.readouterr().err
@@ -130,7 +131,7 @@ def test_every_port_is_documented():
 
 @pytest.mark.parametrize("part", PARTS)
 def test_the_bench_writes_ratios_into_its_own_table(part):
-    page = (ROOT / "docs/reference/benchmarks.md").read_text()
+    page = PAGE.read_text()
     text = row("a / b", [1, 9, 30], [2, 10, 20], 0.8)
     assert text == "| a / b | **0.90** | 0.50 to 1.50 | 9.0 / 10.0 | 0.8: missed |"
     written = rewritten(page, part, text)
@@ -187,7 +188,7 @@ def named(path, page):
 
 @pytest.mark.parametrize("page", [*PAGES, *ROLE_PAGES], ids=name)
 def test_links_lead_somewhere(page):
-    text = re.sub(r"`[^`\n]*`", "", page.read_text())
+    text = re.sub(r"`[^`\n]*`", "", FENCED.sub("", page.read_text()))
     broken = []
     for target in re.findall(r"\]\(([^)\s]+)\)", text):
         file, _, anchor = target.partition("#")

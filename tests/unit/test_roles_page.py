@@ -19,7 +19,7 @@ PAGE = (ROOT / "docs/development/roles.md").read_text()
 FILES = dict(re.findall(r"^`([\w/.]+)`[^\n]*\n(?:[^\n]+\n)*\n```\w+\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL))
 (SECTION,) = re.findall(r"^```python\n(class \w+\(Section\).*?)^```", PAGE, re.MULTILINE | re.DOTALL)
 (SETTING,) = re.findall(r"`(journal: .*?)` to `Settings`", PAGE)
-(ROW,) = re.findall(r"^(\| `journal` \| .*\n)", PAGE, re.MULTILINE)
+(ROW,) = re.findall(r"^(\| \[journal\].*\n)", PAGE, re.MULTILINE)
 HALF_WRITTEN = shutil.ignore_patterns("*.pyc.*")
 FOLDERS = ("meshctl", "roles", "tests", "docs", "topologies")
 
@@ -34,7 +34,7 @@ def checkout(tmp_path):
     for path, content in FILES.items():
         (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / path).write_text(content)
-    insert(tmp_path / "docs/architecture.md", ROW, before="| `links` | ")
+    insert(tmp_path / "docs/explanation/layers.md", ROW, before="| [links]")
     settings = tmp_path / "meshctl/topology/settings.py"
     imports = "from typing import Annotated\nfrom meshctl.topology.values import SIZED\n"
     insert(settings, f"{imports}\n\n{SECTION}\n\n", before="@dataclass(frozen=True, kw_only=True)\nclass Settings")

@@ -1,7 +1,7 @@
 """A dead-man switch for network changes: the host rolls a change back unless a new SSH connection confirms it.
 
 The host performs the rollback by itself with the script `deadman.sh`, which a transient systemd timer runs. If the host
-loses power before the timer expires, a systemd unit runs the script at the next boot. docs/how-to/network-changes.md
+loses power before the timer expires, a systemd unit runs the script at the next boot. docs/how-to/wiring.md
 describes the feature for operators.
 """
 

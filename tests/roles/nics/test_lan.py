@@ -42,7 +42,7 @@ def fake(kept=NETWORKD, links=None):
 
 
 async def run(host):
-    cluster = cluster_of(golden.topology("one-nic"), {"node1": host})
+    cluster = cluster_of(golden.topology("three-ports"), {"node1": host})
     await Nics(cluster.topology).apply(cluster.topology.nodes[0], host, cluster)
     return await lan.problems(replace(cluster, topology=replace(cluster.topology, nodes=cluster.topology.nodes[:1])))
 
@@ -96,7 +96,7 @@ def test_conditions_that_a_bridge_cannot_fulfil_are_taken_back():
 
 
 async def test_no_other_host_is_tried_after_one_that_was_cut_off():
-    topology = golden.topology("one-nic")
+    topology = golden.topology("three-ports")
     hosts = {node.name: FakeHost(node.name).on("cat -- *", status=1).on(LOOK, "no JSON") for node in topology.nodes[:2]}
     cluster, turns = cluster_of(topology, hosts), lan.BridgeQueue()
     for node, why in zip(topology.nodes, ("JSON", "because the same change failed on node1"), strict=False):

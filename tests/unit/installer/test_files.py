@@ -126,7 +126,7 @@ def test_a_node_gets_its_address_access_and_package_sources(offline):
     ("example", "expected"),
     [
         ("small-pcs", network.Management("lan", "", None, "172.31.11.11/24", "172.31.11.1", ("172.31.11.1",))),
-        ("one-nic", network.Management("eth0", "eth0", None, "172.31.14.11/24", "172.31.14.1", ("172.31.14.1",))),
+        ("three-ports", network.Management("eth0", "eth0", None, "172.31.14.11/24", "172.31.14.1", ("172.31.14.1",))),
     ],
 )
 def test_the_uplink_supplies_the_router_and_only_a_bridge_that_bootstrap_expects_is_created(example, expected):

@@ -312,7 +312,7 @@ def test_routers_of_the_uplink(old: str, new: str, rule: str | None, tmp_path: P
 
 
 HOME = (TOPOLOGIES / "home-lan.yaml").read_text().partition("\nincus:")[0]
-ONE_NIC = (TOPOLOGIES / "one-nic.yaml").read_text().partition("\nincus:")[0]
+THREE_PORTS = (TOPOLOGIES / "three-ports.yaml").read_text().partition("\nincus:")[0]
 BRIDGED = HOME.replace("disks:", "management_nic: br0, disks:").replace("nic: eth3", "nic: br0")
 
 
@@ -321,15 +321,15 @@ BRIDGED = HOME.replace("disks:", "management_nic: br0, disks:").replace("nic: et
     [
         (HOME, None, ""),
         (BRIDGED, None, ""),
-        (ONE_NIC, None, ""),
+        (THREE_PORTS, None, ""),
         (
-            ONE_NIC + "incus: {networks: {web: {address: 10.20.0.1/24, forwards: {172.31.14.12: 10.20.0.9}}}}\n",
+            THREE_PORTS + "incus: {networks: {web: {address: 10.20.0.1/24, forwards: {172.31.14.12: 10.20.0.9}}}}\n",
             "network-listen",
             "172.31.14.12 is the address of node2",
         ),
         (HOME.replace("nic: eth3", "nic: eth0"), "uplink-reserved", "set `bridge: lan` so that meshctl moves"),
         (
-            ONE_NIC.replace("disks:", "management_nic: wlan0, disks:").replace("nic: eth0", "nic: wlan0"),
+            THREE_PORTS.replace("disks:", "management_nic: wlan0, disks:").replace("nic: eth0", "nic: wlan0"),
             "uplink-reserved",
             "wireless",
         ),

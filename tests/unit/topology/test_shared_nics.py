@@ -69,7 +69,7 @@ def test_a_segment_on_the_management_nic_leaves_that_nic_alone():
         ("one-port", {}, "br-lan", None, "br-lan"),
         ("one-port", {"vlan": 20}, "eth0", 20, None),
         ("one-port", {"nic": "eth5"}, "eth5", None, None),
-        ("one-nic", {}, "lan", None, "lan"),
+        ("three-ports", {}, "lan", None, "lan"),
         ("home-lan", {}, "br-uplink", None, None),
         ("thunderbolt", {}, "vmbr0", None, None),
     ],
