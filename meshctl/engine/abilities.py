@@ -13,7 +13,6 @@ from typing import Generic, TypeVar
 from meshctl.contract.ability import Ability
 from meshctl.contract.role import Role
 from meshctl.contract.role_packages import package_of
-from meshctl.engine.plan import transitive_needs
 from meshctl.errors import UsageError
 
 A = TypeVar("A", bound=Ability)
@@ -74,6 +73,8 @@ def offered(role: str, kind: type[A]) -> A | None:
 
 
 def _stacked(roles: Sequence[Role], kind: type[A]) -> Iterator[tuple[Role, A | None, frozenset[str]]]:
+    from meshctl.engine.plan import transitive_needs  # noqa: PLC0415  (`status` starts faster without networkx)
+
     known = {role.name: (role, offered(role.name, kind)) for role in roles}
     uses = {name: role.needs | (record.uses if record else frozenset()) for name, (role, record) in known.items()}
     for name, below in transitive_needs({name: used & known.keys() for name, used in uses.items()}).items():
