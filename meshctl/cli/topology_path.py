@@ -15,7 +15,7 @@ _ARCHIVE_HEADER = b"age-encryption.org/"
 
 def default_topology() -> Path:
     """Return the path of the topology that commands use if none is given. The file may not exist."""
-    return Path(os.environ.get(VARIABLE) or FILE_NAME).expanduser()
+    return Path(os.environ.get(VARIABLE) or FILE_NAME)
 
 
 def existing_default_topology() -> Path:
