@@ -57,9 +57,11 @@ class UpgradeCluster(Operation):
         self.offers = await self.ask(roles, cluster)
         unequal = has_missed_upgrade(roles, self.offers)
         old, new = cleanup_steps(roles, nodes), package_steps(roles, nodes, self.offers, at_once=unequal)
-        at_once, one_by_one = restart_steps(roles, nodes, at_once=True), restart_steps(roles, nodes, at_once=False)
         # Members may wait for each other, and no gate passes before their versions are equal.
         begun = unequal or _partly_upgraded(roles, self.offers)
+        # A host that healing has evacuated also fails the gates until `old` has restored it.
+        at_once = restart_steps(roles, nodes, at_once=True, checked=not begun)
+        one_by_one = restart_steps(roles, nodes, at_once=False)
         first = (new, at_once, old, one_by_one) if begun else (old, new, at_once, one_by_one)
         drained = {node.name: _drained_steps(session, node) for node in nodes}
         last = in_turn(return_instances_steps(roles, nodes), guest_steps(roles, nodes), finalize_steps(roles, nodes[0]))
@@ -161,15 +163,15 @@ def _catch_up_action(roles: Sequence[Role], offers: Offers, install: OnHost) -> 
     return catch_up
 
 
-def restart_steps(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool) -> list[Step]:
+def restart_steps(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool, checked: bool = True) -> list[Step]:
     """Return the steps that restart one of two groups of daemons.
 
     If `at_once` is true, the steps cover the daemons that must restart on all hosts together. Otherwise they cover the
-    daemons that restart on one host at a time.
+    daemons that restart on one host at a time. Without `checked`, they do not wait for the layer's health check.
     """
     return in_turn(
         *(
-            host_step(node, daemons.name, restart_action(layer, daemons, daemons_needing_drain(roles)))
+            host_step(node, daemons.name, restart_action(layer, daemons, daemons_needing_drain(roles), checked=checked))
             for layer in layers(roles, Upgrade)
             for daemons in _daemons_of(layer)
             if daemons.restart and daemons.together is at_once
@@ -216,7 +218,9 @@ def install_action(offers: Offers, names: Sequence[str]) -> OnHost:
     return install
 
 
-def restart_action(layer: Layer[Upgrade], daemons: Daemons, drained: Sequence[Daemons] = ()) -> OnHost:
+def restart_action(
+    layer: Layer[Upgrade], daemons: Daemons, drained: Sequence[Daemons] = (), *, checked: bool = True
+) -> OnHost:
     """Return the action that restarts one kind of daemon if it is outdated, and waits until it is healthy.
 
     `drained` lists the daemons that can restart only on a drained host. If one of those is outdated, the host will be
@@ -239,7 +243,8 @@ def restart_action(layer: Layer[Upgrade], daemons: Daemons, drained: Sequence[Da
             await together(*(restart_on(other, cluster.host(other), cluster) for other in cluster.topology.nodes))
         else:
             await restart_on(node, host, cluster)
-        await wait_for_gate(layer.role, cluster)
+        if checked:
+            await wait_for_gate(layer.role, cluster)
 
     return restart
 

@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.role import Role
+from meshctl.contract.role import Problem, Role
 from meshctl.contract.upgrade import Daemons, Upgrade
 from meshctl.engine.abilities import Layer
 from meshctl.engine.discovery import discover
 from meshctl.engine.plan import Plan
+from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.host.fake import FakeHost
 from meshctl.operations import upgrade
@@ -152,6 +153,21 @@ async def test_only_who_runs_replaced_code_starts_anew(
     for _run in range(2):
         await restart(TRIANGLE.nodes[0], hosts[0], cluster)
         assert [host.name for host in hosts for _ in host.ran] == ran
+
+
+async def test_a_restart_before_the_cleanup_does_not_wait_for_an_evacuated_host(cluster, hosts):
+    class Evacuated(Toy):
+        async def verify(self, _cluster):
+            return [Problem("node1", "sees node1 as Evacuated", "", "", final=True)]
+
+    for host in hosts:
+        host.on("sh -s", "toy@1.service").on("systemctl restart *", then=partial(renewed, host))
+    toys = Daemons("toys", ("toy@*.service",), ("toy",), "restart", anew, together=True)
+    layer = Layer(Evacuated(TRIANGLE), Upgrade(packages=(), daemons=()))
+    await restart_action(layer, toys, checked=False)(TRIANGLE.nodes[0], hosts[0], cluster)
+    assert all(host.ran for host in hosts)
+    with pytest.raises(HostError, match="Evacuated"):
+        await restart_action(layer, toys)(TRIANGLE.nodes[0], hosts[0], cluster)
 
 
 async def test_what_carries_the_others_starts_anew_from_the_bottom_up(cluster: Cluster, hosts: list[FakeHost]) -> None:
