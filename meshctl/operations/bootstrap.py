@@ -16,10 +16,9 @@ from meshctl.engine.limits import EVERYTHING, Limits
 from meshctl.engine.plan import Plan, bootstrap_plan, verify_plan
 from meshctl.engine.preview import Preview, Previewer
 from meshctl.engine.settled import settled
-from meshctl.engine.unused import unused_roles
 from meshctl.host.views import remembering
 from meshctl.operations.clients import trust_ability
-from meshctl.operations.edit_history import EditHistory
+from meshctl.operations.edit_history import EditHistory, read_history_and_unused_roles
 from meshctl.operations.fixed_values import refuse_changes
 from meshctl.operations.operation import Operation, Session
 
@@ -47,11 +46,11 @@ class Bootstrap(Operation):
         that it can foresee. Only after that is the operator asked to confirm, unless `--yes` was given. The preview
         needs no lock and sends each query to a host only once.
         """
-        self._edits = await EditHistory.read(cluster)
+        self._edits, unused = await read_history_and_unused_roles(cluster)
+        self._unused = unused - self.limits.roles
         cluster = self._with_choices(cluster)
         async with remembering(cluster.hosts) as hosts:
             seen = replace(cluster, hosts=hosts)
-            self._unused = await unused_roles(roles_of(cluster.topology), seen) - self.limits.roles
             if not self._edits.others and (report := await settled(self._plan(cluster), seen, emit)):
                 await self._find_entrance(seen, report)
                 return report

@@ -1,8 +1,11 @@
 """Find out how the topology was edited since the last complete bootstrap."""
 
+import asyncio
 from dataclasses import dataclass, field, replace
 
 from meshctl.contract.cluster import Cluster
+from meshctl.engine.discovery import roles_of
+from meshctl.engine.unused import unused_roles, used_by
 from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import Host
 from meshctl.services.ceph import topology_history
@@ -61,3 +64,9 @@ class EditHistory:
         """Delete the stored earlier topologies after a complete bootstrap."""
         if self.others:
             await topology_history.forget(host, [self.text, *self.others])
+
+
+async def read_history_and_unused_roles(cluster: Cluster) -> tuple[EditHistory, frozenset[str]]:
+    """Return the history of edits and the roles that a bootstrap can omit. Both queries share one round trip."""
+    edits, unused = await asyncio.gather(EditHistory.read(cluster), unused_roles(roles_of(cluster.topology), cluster))
+    return edits, unused - used_by(edits.topologies)

@@ -73,16 +73,16 @@ async def _preview(
 
     from meshctl.cli.reach import connect_all_hosts
     from meshctl.contract.cluster import Cluster
-    from meshctl.operations.edit_history import EditHistory
+    from meshctl.operations.edit_history import read_history_and_unused_roles
 
     state = options.state(topology)
     async with connect_all_hosts(topology, options, state, accept_new=False) as hosts:
         cluster = Cluster(topology, hosts, state, wipe=wipe, adopt_incus=adopt_incus)
-        edits = await EditHistory.read(cluster)
+        edits, unused = await read_history_and_unused_roles(cluster)
         cluster = edits.given_to(cluster)
         if cluster.earlier and (refused := await _edit_refusals(cluster)):
             return refused
-        preview = await preview_bootstrap(cluster, limits)
+        preview = await preview_bootstrap(cluster, limits, unused - limits.roles)
         if not (cluster.earlier or preview.empty) and (refused := await _edit_refusals(cluster)):
             return refused
         preview = replace(preview, notes=(*preview.notes, *edits.notes))
@@ -119,13 +119,13 @@ async def _with_margin(preview: "Preview", cluster: "Cluster") -> "Preview":
         return replace(preview, notes=(*preview.notes, f"the current failure margin could not be determined: {error}"))
 
 
-async def preview_bootstrap(cluster: "Cluster", limits: "Limits") -> "Preview":
-    """Return a preview of what a bootstrap would change.
+async def preview_bootstrap(cluster: "Cluster", limits: "Limits", unused: frozenset[str] = frozenset()) -> "Preview":
+    """Return a preview of what a bootstrap without the roles in `unused` would change.
 
     If a health check fails, the preview is repeated for as long as `meshctl verify` would wait. Query results are
     cached during each attempt.
     """
-    previews = [await _preview_once(cluster, limits)]
+    previews = [await _preview_once(cluster, limits, unused)]
     if not previews[-1].passing:
         return previews[-1]
 
@@ -134,7 +134,7 @@ async def preview_bootstrap(cluster: "Cluster", limits: "Limits") -> "Preview":
     from meshctl.host.wait import until
 
     async def look() -> str:
-        previews.append(await _preview_once(cluster, limits))
+        previews.append(await _preview_once(cluster, limits, unused))
         return previews[-1].passing
 
     # The timeout starts only now, because the first attempt alone can take that long on a busy machine.
@@ -143,22 +143,15 @@ async def preview_bootstrap(cluster: "Cluster", limits: "Limits") -> "Preview":
     return previews[-1]
 
 
-async def _preview_once(cluster: "Cluster", limits: "Limits") -> "Preview":
-    from meshctl.host.views import remembering
-
-    async with remembering(cluster.hosts) as hosts:
-        return await _run_previewer(replace(cluster, hosts=hosts), limits)
-
-
-async def _run_previewer(cluster: "Cluster", limits: "Limits") -> "Preview":
+async def _preview_once(cluster: "Cluster", limits: "Limits", unused: frozenset[str]) -> "Preview":
     from meshctl.engine.discovery import roles_of
     from meshctl.engine.plan import bootstrap_plan
     from meshctl.engine.preview import Previewer
-    from meshctl.engine.unused import unused_roles
+    from meshctl.host.views import remembering
 
-    roles = roles_of(cluster.topology)
-    unused = await unused_roles(roles, cluster) - limits.roles
-    return await Previewer(bootstrap_plan(cluster.topology, roles, limits).without(unused), cluster).run()
+    steps = bootstrap_plan(cluster.topology, roles_of(cluster.topology), limits).without(unused)
+    async with remembering(cluster.hosts) as hosts:
+        return await Previewer(steps, replace(cluster, hosts=hosts)).run()
 
 
 def _show(preview: "Preview", options: Options) -> None:

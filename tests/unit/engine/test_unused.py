@@ -6,7 +6,7 @@ import pytest
 
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.plan import bootstrap_plan
-from meshctl.engine.unused import unused_roles
+from meshctl.engine.unused import unused_roles, used_by
 from meshctl.host import text
 from meshctl.host.managed import HEADER
 from tests.clusters import cluster_of
@@ -50,8 +50,9 @@ async def test_a_role_runs_if_a_host_cannot_be_asked():
 
 async def test_a_deleted_section_and_the_option_wipe_count_as_work():
     earlier = replace(TRIANGLE, incus=TRIANGLE.incus.model_copy(update={"config": {"a": "b"}}))
-    cluster = clean_cluster(earlier=(earlier,), wipe=frozenset({("node1", "/dev/sdb")}))
-    assert ABSENT - await unused_roles(ROLES, cluster) == {"incus_images", "wipe"}
+    cluster = clean_cluster(wipe=frozenset({("node1", "/dev/sdb")}))
+    assert ABSENT - await unused_roles(ROLES, cluster) == {"wipe"}
+    assert ABSENT & used_by([earlier]) == {"incus_images"}
 
 
 def test_the_remaining_steps_keep_their_order():
