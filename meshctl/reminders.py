@@ -19,6 +19,8 @@ INTERVAL = 15.0
 """The number of seconds after which a wait is long, which is also the shortest time between two lines."""
 _LONGEST_PAUSE = 20
 """The longest time between two reminders of one wait, in intervals."""
+_UNLIMITED = 86400
+"""The number of seconds above which a timeout only stands for having none, as for a copy that makes progress."""
 _MOST_NAMED, _LONGEST_DETAIL = 3, 200
 
 
@@ -43,7 +45,7 @@ class _Wait:
     def describe(self, now: float) -> str:
         """Return the subject of the wait, its age, the time that is left, and what was last seen."""
         details, left = self.details(), max(0, self.deadline() - now)
-        limit = "" if left == inf else f", gives up in {left:.0f} s"
+        limit = "" if left > _UNLIMITED else f", gives up in {left:.0f} s"
         if details[_LONGEST_DETAIL:]:
             details = f"{details[:_LONGEST_DETAIL].rsplit(' ', 1)[0]} ..."
         return f"{self.what} ({now - self.began:.0f} s{limit}){': ' if details else ''}{details}"
