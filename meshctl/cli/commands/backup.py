@@ -106,9 +106,10 @@ def backup(
     from meshctl.topology import load
 
     loaded = load(topology)
-    envelope = envelope_of(options, loaded, settings["recipients"], settings["passphrase_file"], again=archive is None)
     if archive:
-        return _verify(options, loaded, archive_location(archive, loaded), envelope)
+        found = archive_location(archive, loaded)
+        return _verify(options, loaded, found, key_for(options, loaded, found, settings["passphrase_file"]))
+    envelope = envelope_of(options, loaded, settings["recipients"], settings["passphrase_file"], again=True)
     target = _destination(out, loaded)
     entry = _next_archive(target or Path(), loaded, envelope) if volumes else None
     operation = BackupCluster(_file(target, loaded, entry), envelope, mon_store, entry, settings["without"])
@@ -257,6 +258,15 @@ def envelope_of(
         )
     question = f"Passphrase for the backup of {topology.cluster}" if topology else "Passphrase"
     return Envelope(known.seal, str(click.prompt(question, hide_input=True, confirmation_prompt=again, err=True)))
+
+
+def key_for(options: Options, topology: "Topology | None", archive: "Location", file: Path | None) -> "Envelope":
+    """Return what decrypts an archive. Raises UsageError for a missing local archive, before any question."""
+    from meshctl.errors import UsageError
+
+    if isinstance(archive, Path) and not archive.exists():
+        raise UsageError(f"{archive} can't be read: No such file or directory")
+    return envelope_of(options, topology, (), file, again=False)
 
 
 def passphrase_in(file: Path, *, new: bool) -> str:

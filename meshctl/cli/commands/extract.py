@@ -8,7 +8,7 @@ from typing import IO
 
 import click
 
-from meshctl.cli.commands.backup import archive_location, envelope_of, warn_if_incomplete
+from meshctl.cli.commands.backup import archive_location, key_for, warn_if_incomplete
 from meshctl.cli.files import check_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -44,7 +44,7 @@ def extract(options: Options, topology: Path, *, archive: Path, name: str, path:
     loaded = load(topology) if topology.exists() else None
     out = out or Path(Path(path).name or f"{Path(name).name}.raw")
     check_new(out)
-    envelope, file = envelope_of(options, loaded, (), None, again=False), archive_location(archive, loaded)
+    envelope = key_for(options, loaded, file := archive_location(archive, loaded), None)
     contents, saved = open_archive(file, envelope)
     files, chain = zip(*base_files(file, contents, envelope), (file, saved), strict=True)
     extraction = Extraction(files, chain, envelope, out.parent, warn_if_incomplete(file, contents))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.commands.backup import LEFT_OUT, archive_location, envelope_of, warn_if_incomplete
+from meshctl.cli.commands.backup import LEFT_OUT, archive_location, key_for, warn_if_incomplete
 from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -73,8 +73,8 @@ def restore_backup(
         raise UsageError("--roll-back needs --only", advice="Name each instance that must be rolled back with --only.")
     loaded = load(topology) if topology.exists() else None
     asking = loaded and must_ask(options, yes=yes)
-    envelope = envelope_of(options, loaded, (), passphrase_file, again=False)
-    contents, saved = open_archive(file := archive_location(archive, loaded), envelope)
+    envelope = key_for(options, loaded, file := archive_location(archive, loaded), passphrase_file)
+    contents, saved = open_archive(file, envelope)
     incomplete = warn_if_incomplete(file, contents)
     for line in contents.left_out:
         echo(f"{LEFT_OUT}{one_line(line)}", err=True)

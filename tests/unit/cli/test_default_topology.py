@@ -76,3 +76,9 @@ def test_a_pipe_gets_the_new_topology_and_no_file_is_left(capsys):
     assert run(["init", "--example", "triangle"]) == 0
     assert "cluster: triangle" in capsys.readouterr().out
     assert not Path("meshctl.yaml").exists()
+
+
+@pytest.mark.parametrize("line", ["restore-backup gone.age --yes", "extract gone.age web", "backup --verify gone.age"])
+def test_a_missing_archive_is_named_before_a_key_is_asked_for(line, capsys):
+    assert run(line.split()) == 1
+    assert "gone.age can't be read: No such file" in capsys.readouterr().err
