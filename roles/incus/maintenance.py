@@ -74,12 +74,20 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
         await tunnels.await_sessions(host, cluster.topology)
     await evacuation.restore(node, host)
     await tunnels.remove_group(host, cluster.topology)
+    await host.until(f"the member {node.name}", lambda: _why_not_online(node, cluster), timeout=RESTORE_TIMEOUT)
 
-    async def away() -> str:
-        seen = await evacuation.state(node, other)
-        return "" if seen == "Online" else f"{node.name} is {seen}"
 
-    await other.until(f"the member {node.name}", away, timeout=RESTORE_TIMEOUT)
+async def _why_not_online(node: Node, cluster: Cluster) -> str:
+    """Ask the first other member that answers. Incus may be stopped on a second host that is drained."""
+    failure = ""
+    for other in [host for name, host in cluster.hosts.items() if name != node.name] or [cluster.host(node)]:
+        try:
+            seen = await evacuation.state(node, other)
+        except (CommandError, CommandTimeout) as error:
+            failure = str(error)
+        else:
+            return "" if seen == "Online" else f"{node.name} is {seen}"
+    return failure
 
 
 async def _start_pools(host: Host) -> None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import RefusedError, WaitError
+from meshctl.errors import CommandError, RefusedError, WaitError
 from meshctl.host.base import Result
 from meshctl.roles.incus import maintenance, tunnels
 from tests.clusters import cluster_of
@@ -147,6 +147,22 @@ async def test_what_stopped_comes_back(hosts: list[Member], mesh: Cluster) -> No
     hosts[2].ran.clear()
     await maintenance.restore(NODE3, hosts[2], mesh)
     assert hosts[2].ran == []
+
+
+async def test_a_member_is_checked_while_incus_is_stopped_on_a_drained_host(
+    hosts: list[Member], mesh: Cluster, monkeypatch
+) -> None:
+    """A run that was killed leaves node1 drained, and the next run first checks the other members."""
+
+    def stopped(path):
+        raise CommandError("node1", ["incus", "query", path], 1, "Error: connection refused")
+
+    monkeypatch.setattr(hosts[0], "_query", stopped)
+    await maintenance.restore(NODE3, hosts[2], mesh)
+    assert hosts[2].changed == []
+    monkeypatch.setattr(hosts[1], "_query", stopped)
+    with pytest.raises(WaitError, match="connection refused"):
+        await maintenance.restore(NODE3, hosts[2], mesh)
 
 
 async def test_a_member_that_has_missed_an_upgrade_is_refused_at_once(hosts: list[Member], mesh: Cluster) -> None:
