@@ -100,7 +100,7 @@ test: setup test-packages ## Run the linters, the unit tests, the short lab test
 
 test-long: setup ## Run the lab tests that take hours or need an idle machine (root)
 	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) rclone"
-	$(BIN)/pytest -m "lab and long" tests/lab
+	$(BIN)/pytest -m "lab and long" tests/lab tests/life
 
 test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)
 	@$(MAKE) packages PACKAGES="mtools qemu-utils rclone"

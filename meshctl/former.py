@@ -67,7 +67,13 @@ _SERVICES = {
     "watchdog": "systemd.watchdog",
     "written": "incus.importable",
 }
-_MOVED = {f"meshctl.services.{old}": f"meshctl.services.{new}" for old, new in _SERVICES.items()}
+_RULES = ("capacity", "expected", "inventory", "marks", "mobility", "moving", "mtu", "placement", "stop_order")
+_MOVED = {
+    **{f"meshctl.services.{old}": f"meshctl.services.{new}" for old, new in _SERVICES.items()},
+    **{f"meshctl.services.instances.{name}": f"meshctl.agent.instances.{name}" for name in _RULES},
+    "meshctl.services.instances": "meshctl.agent.instances",
+    "meshctl.services.onhost": "meshctl.agent.system",
+}
 """The current name of each module that has moved since release a87a43d6."""
 
 _FIRST_RELEASE = {
@@ -117,6 +123,7 @@ SYMBOLS = {
     "meshctl.services.fsid": {"stated": "configured_fsid"},
     "meshctl.services.movement": {"told": "describe_estimate"},
     "meshctl.services.nicnames": {"known": "recorded_macs", "likely": "guess_new_name"},
+    "meshctl.services.onhost": {"Daemons": "System"},
     "meshctl.services.policyrules": {"maker": "vpn_name", "look": "find_detours", "judge": "detour_problems"},
     "meshctl.services.series": {"following": "next_entry"},
     "meshctl.services.storagepools.sources": {"members_own": "member_configs"},

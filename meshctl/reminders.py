@@ -31,6 +31,7 @@ class _Wait:
     timeout: float = inf
     began: float = field(default_factory=monotonic)
     reported_age: float = 0
+    renewed: float = -inf
     inner: list["_Wait"] = field(default_factory=list)
 
     def details(self) -> str:
@@ -38,9 +39,12 @@ class _Wait:
         inner = [": ".join(filter(None, (one.what, one.details()))) for one in self.inner]
         return _first_of([text for text in (self.state(), *inner) if text])
 
+    def restart(self) -> None:
+        self.renewed = monotonic()
+
     def deadline(self) -> float:
         """Return the time at which this wait or one of its inner waits expires."""
-        return min([self.began + self.timeout, *(one.deadline() for one in self.inner)])
+        return min([max(self.began, self.renewed) + self.timeout, *(one.deadline() for one in self.inner)])
 
     def describe(self, now: float) -> str:
         """Return the subject of the wait, its age, the time that is left, and what was last seen."""
@@ -112,20 +116,21 @@ def reminding(reminders: Reminders | None) -> Iterator[None]:
 
 
 @contextmanager
-def waiting_for(what: str, state: Callable[[], str] = str, *, timeout: float = inf) -> Iterator[None]:
+def waiting_for(what: str, state: Callable[[], str] = str, *, timeout: float = inf) -> Iterator[Callable[[], None]]:
     """Mark a block as a wait. `what` follows the words "waiting for", and `state` returns what was last seen.
 
-    `timeout` is the number of seconds after which the block gives up by itself.
+    `timeout` is the number of seconds after which the block gives up by itself. The block gets a function that restarts
+    that time.
     """
     outer, wait = _CONTEXT.get(), _Wait(what, state, timeout)
     if outer is None:
-        yield
+        yield wait.restart
         return
     add, remove = (outer.inner.append, outer.inner.remove) if isinstance(outer, _Wait) else (outer.add, outer.remove)
     add(wait)
     token = _CONTEXT.set(wait)
     try:
-        yield
+        yield wait.restart
     finally:
         remove(wait)
         _CONTEXT.reset(token)

@@ -7,6 +7,8 @@ import json
 import unicodedata
 from pathlib import Path
 
+from meshctl.errors import UsageError
+
 
 class TextFault(ValueError):  # noqa: N818  (callers translate it)
     """A file could not be decoded as text. `line` and `column` locate the first invalid byte, counting from 1."""
@@ -56,3 +58,10 @@ def character_name(character: str) -> str:
     """
     name = unicodedata.name(character, "character without a name").lower()
     return f"{'an' if name[0] in 'aeiou' else 'a'} {name} (U+{ord(character):04X})"
+
+
+def check_new(file: Path) -> None:
+    """Raise UsageError if the file already exists or its directory is missing."""
+    if file.exists() or not file.parent.is_dir():
+        what = "already exists and is not overwritten" if file.exists() else "cannot be created: no such directory"
+        raise UsageError(f"{file} {what}", advice="Choose a different path for --out.")

@@ -7,6 +7,7 @@ from copy import copy
 from typing import TYPE_CHECKING
 
 import click
+from click.core import ParameterSource
 
 from meshctl.cli.options import Options, Seconds
 
@@ -22,10 +23,12 @@ if TYPE_CHECKING:
 
 COLOURS = {"healthy": "green", "degraded": "yellow", "broken": "red", "unknown": "yellow"}
 
-_CONNECT_TIMEOUT, _MIN_QUERY_TIME = 1.0, 0.5
-"""Two durations in seconds: the TCP connection timeout, and the minimum time allowed for health queries.
+_MIN_QUERY_TIME = 0.5
+"""The minimum time for health queries in seconds, which applies when slow logins have used up most of `--timeout`."""
+_CONNECT_SHARE, _LONGEST_CONNECT = 0.3, 3.5
+"""The share of `--timeout` that a TCP connection may take, and its limit in seconds on a host that is not slow.
 
-The minimum applies when slow SSH logins have used up most of `--timeout`.
+Linux repeats a lost SYN after 1 s and after 3 s, so the default allows for one lost packet.
 """
 
 
@@ -52,16 +55,23 @@ timeout_option = click.option(
 )
 
 
+def patience(topology: "Topology", seconds: float) -> float:
+    """Return the value of `--timeout`. Its default is multiplied by `timeouts.slow`."""
+    source = click.get_current_context().get_parameter_source("timeout")
+    return topology.timeouts.stretched(seconds) if source is ParameterSource.DEFAULT else seconds
+
+
 @asynccontextmanager
 async def reachable_hosts(
     topology: "Topology", options: Options, seconds: float
 ) -> "AsyncIterator[tuple[Cluster, dict[str, HostError]]]":
     """Yield a cluster of the hosts that accept a login within `seconds`, and the errors of the other hosts."""
-    from meshctl.cli.reach import probe_hosts
     from meshctl.contract.cluster import Cluster
+    from meshctl.operations.connection import probe_hosts
 
     state = options.state(topology)
-    async with probe_hosts(topology, options, state, knock=_CONNECT_TIMEOUT, login=seconds) as (hosts, errors):
+    knock = max(1, min(_CONNECT_SHARE * seconds, topology.timeouts.stretched(_LONGEST_CONNECT)))
+    async with probe_hosts(topology, options, state, knock=knock, login=seconds) as (hosts, errors):
         yield Cluster(topology, hosts, state), {error.host: error for error in errors}
 
 
@@ -69,7 +79,7 @@ async def examination(
     topology: "Topology", options: Options, seconds: float, *, activity: bool = False
 ) -> "Examination":
     """Query the cluster's health. Unresponsive hosts and daemons are listed in the result and raise no error."""
-    import meshctl.cli.reach  # noqa: F401  (see the next comment)
+    import meshctl.operations.connection  # noqa: F401  (see the next comment)
     from meshctl.condition.gather import abilities, examine
     from meshctl.engine.discovery import discover
 

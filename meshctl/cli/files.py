@@ -7,6 +7,8 @@ from typing import TextIO
 
 import click
 
+from meshctl.textfile import check_new
+
 out_option = click.option(
     "--out",
     type=click.Path(path_type=Path, dir_okay=False),
@@ -18,15 +20,6 @@ _SIGNATURE_LENGTH = 20
 
 These bytes are the same in every version of meshctl.
 """
-
-
-def check_new(file: Path) -> None:
-    """Raise UsageError if the file already exists or its directory is missing."""
-    from meshctl.errors import UsageError
-
-    if file.exists() or not file.parent.is_dir():
-        what = "already exists and is not overwritten" if file.exists() else "cannot be created: no such directory"
-        raise UsageError(f"{file} {what}", advice="Choose a different path for --out.")
 
 
 def new_file_errors(name: str) -> list[str]:

@@ -101,6 +101,8 @@ _JSON = re.compile(r"(^| )(-o|--output)[ =]?json( |$)")
 
 
 class _Root(Group):
+    tasks = TASKS
+
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the commands under one heading per task."""
         width = max(map(len, self.commands))

@@ -8,7 +8,6 @@ import click
 
 from meshctl import __version__
 from meshctl.cli.helptext import examples_of, walk_commands
-from meshctl.cli.main import TASKS, root
 
 _REFERENCE = {
     "EXIT STATUS": {
@@ -40,13 +39,14 @@ _ESCAPES = str.maketrans(
 )
 
 
-def manual_page() -> str:
+def manual_page(root: click.Command) -> str:
     """Return the manual page. It has no date and depends only on the source code, so builds are reproducible."""
     context = click.Context(root, info_name="meshctl", **root.context_settings)
     return "".join(f"{line}\n" for line in (*_introduction(context), *_commands(context), *_reference()))
 
 
 def _introduction(context: click.Context) -> Iterator[str]:
+    root = context.command
     yield f'.TH MESHCTL 1 "" "meshctl {__version__}" "User Commands"'
     yield from (".nr HY 0", ".nh", ".ds AD l", ".ad l")  # Disable hyphenation and justification.
     yield from (".SH NAME", r"meshctl \- build and operate a cluster of directly cabled Linux hosts")
@@ -56,7 +56,7 @@ def _introduction(context: click.Context) -> Iterator[str]:
 
 
 def _commands(parent: click.Context) -> Iterator[str]:
-    headings = {commands[0]: task for task, commands in TASKS.items()}
+    headings = {commands[0]: task for task, commands in getattr(parent.command, "tasks", {}).items()}
     for context in walk_commands(parent):
         command = context.command
         if command in headings:

@@ -5,7 +5,8 @@ import inspect
 import math
 import shlex
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
@@ -15,28 +16,23 @@ from click.core import ParameterSource
 
 from meshctl.cli.helptext import HelpContext
 from meshctl.cli.topology_path import default_topology
+from meshctl.operations.operator import Operator
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
-    from meshctl.state import StateFolder
+    from meshctl.engine.events import Event
+    from meshctl.errors import HostError
+    from meshctl.host.known_hosts import KnownHosts
     from meshctl.topology import Node, Topology
 
 
 @dataclass(frozen=True)
-class Options:
-    """The values of the global options."""
+class Options(Operator):
+    """The values of the global options, and the terminal of the person who has given them."""
 
-    lab: str | None = None
-    """The name of the lab. An empty string selects the lab named after the cluster, and None selects real hosts."""
     output: Literal["table", "json"] = "table"
     verbose: int = 0
-    log_file: Path | None = None
-    state_dir: Path | None = None
-    age_identity: Path | None = None
-    """The age identity file that decrypts the CA key."""
-    ssh_config: Path | None = None
-    """The SSH configuration file that overrides the topology's SSH settings and ~/.ssh/config."""
     began: float = field(default_factory=time.monotonic, compare=False)
     """The time on the monotonic clock at which the command line was read."""
 
@@ -45,36 +41,20 @@ class Options:
         """Whether the command prints its result as a JSON object (`--output json`)."""
         return self.output == "json"
 
-    def lab_name(self, topology: "Topology") -> str:
-        """Return the validated name of the lab, which defaults to the name of the cluster."""
-        from meshctl.lab.names import check_lab_name
+    def say(self, text: str) -> None:
+        from meshctl.cli.view.wrapping import echo
 
-        return check_lab_name(self.lab or topology.cluster)
+        echo(text, err=True)
 
-    def state(self, topology: "Topology") -> "StateFolder":
-        """Return the cluster's state directory. A cluster in a lab uses a directory that belongs to the lab.
+    def progress(self) -> "AbstractAsyncContextManager[Callable[[Event], None]]":
+        from meshctl.cli.view.progress import progress
 
-        Raises LabError if the lab does not exist, and UsageError if both --lab and --ssh-config are given.
-        """
-        from meshctl.errors import UsageError
-        from meshctl.secrets import Seal
-        from meshctl.state import StateFolder
+        return progress(self)
 
-        if self.lab is not None and self.ssh_config:
-            advice = "A lab has its own SSH keys and addresses. Omit one of the two options."
-            raise UsageError("--lab and --ssh-config cannot be used together", advice=advice)
-        seal = Seal(tuple(topology.secrets.age_recipients), self.age_identity)
-        if self.state_dir:
-            return StateFolder(self.state_dir, seal)
-        if self.lab is None:
-            return StateFolder.default(topology.cluster, seal)
-        from meshctl.lab import requirements, running
-        from meshctl.lab.names import paths
+    async def trust(self, cluster: str, errors: "Sequence[HostError]", known: "KnownHosts") -> "KnownHosts | None":
+        from meshctl.cli.prompt.hostkeys import confirm_host_keys
 
-        requirements.check()
-        # Fail early: creating the state directory of a missing lab would leave an incomplete lab behind.
-        running.existing_plan(self.lab_name(topology))
-        return StateFolder(paths(self.lab_name(topology)).state, seal)
+        return await confirm_host_keys(cluster, errors, known)
 
     def line(self, command: str, topology: "Topology", arguments: str = "") -> str:
         """Return a meshctl command line for the operator to paste, including the current connection options."""

@@ -6,9 +6,9 @@ from dataclasses import asdict
 import click
 
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_for_job
 from meshctl.cli.view.output import emit_json
 from meshctl.contract.cluster import Cluster
+from meshctl.operations.connection import connect_for_job
 from meshctl.roles.ceph_gateway.credentials import credentials
 from meshctl.topology import Topology
 

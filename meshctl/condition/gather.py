@@ -28,6 +28,7 @@ from meshctl.engine.discovery import discover, roots
 from meshctl.errors import HostError, MeshctlError
 from meshctl.host.clusterlock import Shown
 from meshctl.host.clusterlock import look as look_at_lock
+from meshctl.host.overload import overload
 from meshctl.host.views import RememberingHost
 from meshctl.topology import Topology
 
@@ -70,6 +71,16 @@ class Examination:
     """The cluster's traffic, instances and events, if they were requested."""
     unread: Mapping[str, str] = field(default_factory=dict)
     """The kinds of activity data that could not be read, each with the reason."""
+    overload: str = ""
+    """The sentences that name the overloaded hosts, or ""."""
+
+    @property
+    def slowness(self) -> str:
+        """The explanation of late replies, or "" if all replies came in time."""
+        parts = (part for one in self.conditions.values() for part in one.nodes.values())
+        if not (self.timed_out or any(part.detail == TOO_SLOW for part in parts)):
+            return ""
+        return f"{self.overload or 'Hosts or daemons are slow or hanging.'} Pass --timeout 30 to wait longer."
 
     @property
     def state(self) -> State:
@@ -153,7 +164,8 @@ async def examine(
     hosts = {node.name: RememberingHost({**asked, **absent}[node.name]) for node in cluster.topology.nodes}
     view = replace(cluster, hosts=hosts)
     try:
-        locks, found, (facts, unread) = await asyncio.gather(
+        slow, locks, found, (facts, unread) = await asyncio.gather(
+            overload(hosts),
             view.each(lambda _node, host: answer_or_error(look_at_lock(host))),
             _conditions(view),
             _read_activity(view, activities() if activity else ()),
@@ -162,7 +174,7 @@ async def examine(
         await asyncio.gather(*(host.close() for host in hosts.values()))
     away |= {name: host.lost for name, host in asked.items() if host.lost}
     held = {name: lock for name, lock in locks.items() if isinstance(lock, Shown)}
-    return Examination(cluster.topology, found, away, held, time.monotonic() - began, facts, unread)
+    return Examination(cluster.topology, found, away, held, time.monotonic() - began, facts, unread, slow)
 
 
 async def _conditions(cluster: Cluster) -> dict[str, Condition]:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import combinations
 
-from meshctl.contract.condition import Condition, PlacementGroup, Quorum
+from meshctl.contract.condition import Condition, PlacementGroup, Quorum, late_hosts
 from meshctl.topology import Topology
 from meshctl.topology.connectivity import parts, unreachable_pairs
 
@@ -38,6 +38,8 @@ class Facts:
     """Functions that return the hosts that might have to start the instances of the given hosts."""
     unready: Mapping[str, str] = field(default_factory=dict)
     """The hosts on which an instance would not start or work, each with the lowest layer that has such a problem."""
+    late: frozenset[str] = frozenset()
+    """The hosts whose reply for a layer did not arrive in time. They count as lost for that layer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +73,7 @@ def collect_facts(topology: Topology, up: Collection[str], conditions: Mapping[s
             for problem in condition.problems
             if problem.blocks_starts
         },
+        frozenset(name for condition in conditions.values() for name in late_hosts(condition.nodes)),
     )
 
 
@@ -83,7 +86,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
     leader is elected.
     """
     gone = frozenset(nodes)
-    return [
+    reasons = [
         *(Reason(layer, f"fault tolerance is unknown: {why}") for layer, why in facts.unknown.items()),
         *(reason for quorum in facts.quorums if (reason := _quorum(quorum, gone))),
         *_placement(facts.placement, gone),
@@ -97,6 +100,9 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
             else []
         ),
     ]
+    if reasons and (late := sorted(facts.late - gone)):
+        return [Reason("late replies", f"fault tolerance is unknown, because {', '.join(late)} answered too slowly")]
+    return reasons
 
 
 def cable_may_fail(facts: Facts, cable: int) -> list[Reason]:

@@ -6,6 +6,9 @@ import json
 from dataclasses import replace
 from itertools import combinations
 
+from meshctl.agent.instances import placement
+from meshctl.agent.instances.capacity import Capacity, shown
+from meshctl.agent.instances.inventory import Inventory, Member
 from meshctl.condition.margin import Facts, cable_may_fail, may_fail
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Quorum
@@ -13,9 +16,6 @@ from meshctl.host.base import Host
 from meshctl.services import ceph
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.reservation import reservation
-from meshctl.services.instances import placement
-from meshctl.services.instances.capacity import Capacity, shown
-from meshctl.services.instances.inventory import Inventory, Member
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Node, Topology, cephpools, loads
 

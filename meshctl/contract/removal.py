@@ -18,6 +18,10 @@ from meshctl.host.base import Files, Host
 from meshctl.topology import Node
 
 
+async def _no_data(_node: Node, _host: Host, _cluster: Cluster) -> list[str]:
+    return []
+
+
 def _no_files() -> Files:
     return {}
 
@@ -28,7 +32,7 @@ class Removal(Ability):
 
     module: ClassVar[str] = "removal"
 
-    holdings: Callable[[Node, Host, Cluster], Awaitable[list[str]]]
+    holdings: Callable[[Node, Host, Cluster], Awaitable[list[str]]] = _no_data
     """Describe the data that removal would destroy, without changing anything."""
     remove: OnHost
     """Stop the role's service and remove it from the host, even if the service is broken or only partly set up."""

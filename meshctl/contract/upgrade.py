@@ -81,6 +81,8 @@ class Upgrade(Ability):
 
     Both versions run side by side during a rolling upgrade. The arguments are upstream versions such as "18.2.7".
     """
+    untested: Callable[[str], str] = lambda _version: ""
+    """Explain why meshctl may not work with a new upstream version, or return "". The operator can override this."""
     beside: Callable[[Node, bool, Cluster], Awaitable[None]] | None = None
     """Prepare a drained host for a release upgrade, so that its new daemons work with the old ones on other hosts.
 

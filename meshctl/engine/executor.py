@@ -10,7 +10,6 @@ import resource
 import time
 import traceback
 from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
@@ -34,10 +33,11 @@ from meshctl.engine.events import (
     StepStarted,
 )
 from meshctl.engine.plan import Plan
-from meshctl.errors import ConnectError, ConnectionLost, MeshctlError, RefusedError, WaitError, single
+from meshctl.errors import CommandTimeout, ConnectError, ConnectionLost, MeshctlError, RefusedError, WaitError, single
 from meshctl.host.base import Host, HostChange, Record
+from meshctl.host.overload import overload
 from meshctl.host.views import ReadOnlyHost, RecordingHost
-from meshctl.host.wait import until
+from meshctl.host.wait import Remaining, until
 from meshctl.reminders import waiting_for
 from meshctl.services.apt.versions import with_versions
 from meshctl.topology import Topology
@@ -125,7 +125,8 @@ class Executor:
         except MeshctlError as error:
             detailed = await with_versions(error, self._cluster.hosts)
             found = (_with_node_names(problem, self._cluster.topology) for problem in _problems(detailed, step))
-            self._finish(step, State.FAILED, started, tuple(found))
+            late = all(isinstance(one, CommandTimeout | WaitError) for one in single(error))
+            self._finish(step, State.FAILED, started, await self._with_overload(found) if late else tuple(found))
         except Exception as error:  # noqa: BLE001  (a defect of one role must not take the others' steps down)
             crash = _bug(error, step)
             self._finish(step, State.FAILED, started, (crash,), trace=traceback.format_exc())
@@ -153,13 +154,21 @@ class Executor:
                 self._emit(GateWaits(step, found, self._now()))
             seen = found
             hopeless = any(problem.final for problem in found) or _all_on_hosts(given_up, found)
-            return "" if hopeless else "; ".join(p.what for p in found)
+            left = sum(one.seen.amount if isinstance(one.seen, Remaining) else 1 for one in found)
+            return "" if hopeless else Remaining("; ".join(p.what for p in found), left)
 
-        with suppress(WaitError):
+        try:
             await until("its health check", check, timeout=timeout, every=step.patience.poll)
+        except WaitError:
+            seen = await self._with_overload(seen)
         if seen and _all_on_hosts(given_up, seen):
             raise _Blocked
         return tuple(problem for problem in seen if problem.host not in given_up)
+
+    async def _with_overload(self, problems: Iterable[Problem]) -> tuple[Problem, ...]:
+        """Add to the advice of problems whose time has run out that hosts are overloaded, if they are."""
+        slow = await overload(self._cluster.hosts)
+        return tuple(replace(one, advice=f"{slow} {one.advice}".strip()) for one in problems)
 
     async def _awaited(self, step: Step) -> frozenset[str]:
         """Wait for the parallel steps that a health check needs, and return the hosts on which such a step failed."""

@@ -79,8 +79,9 @@ def verify(role: Role, needs: tuple[str, ...] = ()) -> Step:
     """Create the step that runs a role's health check."""
     # The short timeout is for layers that a limited run only depends on. A role without `apply`, such as preflight,
     # keeps its full timeout, because it waits for outside events.
-    unchanged = inf if type(role).apply is Role.apply else UNCHANGED_GATE_TIMEOUT
-    patience = Patience(role.gate_timeout, unchanged, role.poll, role.awaits)
+    timeouts = role.topology.timeouts
+    unchanged = inf if type(role).apply is Role.apply else timeouts.stretched(UNCHANGED_GATE_TIMEOUT)
+    patience = Patience(lambda: timeouts.of_gate(role.gate_timeout()), unchanged, role.poll, role.awaits)
     return Step(f"{role.name}.verify", role.name, Kind.VERIFY, None, needs, role.verify, patience)
 
 

@@ -8,6 +8,7 @@ import asyncio
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from meshctl.errors import CommandError, CommandTimeout, ConnectionLost, HostError, shown
 from meshctl.host import batch, quoting
@@ -37,10 +38,10 @@ _NOT_FOUND = 127
 class Commands:
     """A runner for commands on one SSH connection. Acquire the semaphore `slots` before using a channel."""
 
-    def __init__(self, channels: Channels, *, sudo: bool, grace: float = GRACE) -> None:
+    def __init__(self, channels: Channels, *, sudo: bool, grace: float = GRACE, slow: float = 1) -> None:
         self.channels = channels
-        self.sudo = sudo
         self.grace = grace
+        self.one_line = partial(quoting.one_line, sudo=sudo, slow=slow)
         self.slots = asyncio.Semaphore(CHANNELS)
         self.change_slots = asyncio.Semaphore(RUNNING)
 
@@ -52,7 +53,7 @@ class Commands:
         Raises CommandTimeout after `seconds`, ConnectionLost if the connection drops, and HostError if sshd refuses the
         channel.
         """
-        line = quoting.one_line(argv, seconds, sudo=self.sudo, before=before)
+        line = self.one_line(argv, seconds, before=before)
         began = time.monotonic()
         try:
             async with asyncio.timeout(seconds + self.grace):
@@ -218,7 +219,7 @@ class Queries:
     async def _carry(self, taken: Sequence[_Pending]) -> None:
         reader = batch.Reader(lambda number, answer: self._deliver(taken[number], answer))
         script = batch.script([pending.question for pending in taken])
-        request = quoting.one_line(batch.PERL, None, sudo=self._commands.sudo) + script
+        request = self._commands.one_line(batch.PERL, None) + script
         try:
             ended = await self._commands.channels.execute(quoting.ONE_COMMAND, request, "queries", on_data=reader.feed)
         except ConnectionLost:

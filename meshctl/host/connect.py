@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from functools import partial
 
 import asyncssh
@@ -97,8 +98,10 @@ async def _close(results: list[SshHost | BaseException]) -> None:
 
 
 async def _connect(node: Node, dialer: Dialer, timeouts: Timeouts) -> SshHost:
+    seconds = timeouts.unless_set(dialer.ssh, "connect_timeout")
+    dialer = replace(dialer, ssh=dialer.ssh.model_copy(update={"connect_timeout": seconds}))
     # A reminder would interrupt the question about a host key.
-    wait = waiting_for(f"an SSH connection to {node.name}", timeout=dialer.ssh.connect_timeout)
+    wait = waiting_for(f"an SSH connection to {node.name}", timeout=seconds)
     with nullcontext() if dialer.known_hosts.confirm else wait:
         connection = await dialer.dial(node)
     sudo = dialer.ssh.user != "root"
@@ -109,7 +112,9 @@ async def _connect(node: Node, dialer: Dialer, timeouts: Timeouts) -> SshHost:
             connection.abort()
             raise
     dial = partial(dialer.dial, node)
-    return SshHost(node.name, connection, dial, sudo=sudo, usual=timeouts.command, slow=timeouts.slow)
+    return SshHost(
+        node.name, connection, dial, sudo=sudo, usual=timeouts.unless_set(timeouts, "command"), slow=timeouts.slow
+    )
 
 
 async def _check_sudo(node: Node, dialer: Dialer, connection: asyncssh.SSHClientConnection) -> None:

@@ -185,6 +185,8 @@ class DryRunHost(Host):
     async def _diff(self, path: str, file: File) -> str:
         if file.secret:
             return f"(secret: {len(file.content)} bytes, not shown)"
+        if b"\0" in file.content:
+            return f"(binary: {len(file.content)} bytes, not shown)"
         old = await self.read(path)
         return unified(path, old, file.content.decode(errors="replace"))
 

@@ -142,7 +142,7 @@ _BREAK = (
     + r"""
 alive && [ "$epoch" = "$shown" ] || exit 3
 kill -KILL "$pid"
-flock -w 5 "$d/lock" true
+flock -w $((5 * ${MESHCTL_SLOW:-1})) "$d/lock" true
 """
 )
 

@@ -4,6 +4,7 @@ sshd passes a command to the user's login shell, which may be csh or fish with d
 therefore always sends the same line, which starts a POSIX shell that reads the real command from stdin.
 """
 
+import math
 import shlex
 from collections.abc import Sequence
 
@@ -45,17 +46,21 @@ def join(argv: Sequence[str]) -> str:
     return " ".join(quote(argument) for argument in argv)
 
 
-def one_line(argv: Sequence[str], seconds: float | None, *, sudo: bool, before: Sequence[str] = ()) -> bytes:
+def one_line(
+    argv: Sequence[str], seconds: float | None, *, sudo: bool, before: Sequence[str] = (), slow: float = 1
+) -> bytes:
     """Return the shell line that ONE_COMMAND reads to run a command as root in `/`.
 
     The command is terminated after `seconds` (None means no limit) and killed 5 s later. `before` is a wrapper command
-    that is placed in front of both the command and its timeout.
+    that is placed in front of both the command and its timeout. Scripts multiply their own timeouts by
+    `${MESHCTL_SLOW:-1}`, which is `slow` as a whole number.
     """
+    environment = (*ENVIRONMENT, f"MESHCTL_SLOW={math.ceil(slow)}") if slow > 1 else ENVIRONMENT
     limited = (*before, *(() if seconds is None else ("timeout", "-k", "5", f"{seconds:.3f}")), *argv)
     if sudo:
-        body = f"cd /; exec {join((*SUDO, 'env', *ENVIRONMENT, *limited))}"
+        body = f"cd /; exec {join((*SUDO, 'env', *environment, *limited))}"
     else:
-        body = f"cd /; export {join(ENVIRONMENT)}; exec {join(limited)}"
+        body = f"cd /; export {join(environment)}; exec {join(limited)}"
     if "\n" in body:
         body = NEWLINE + body.replace("\n", "'\"$n\"'")
     return body.encode(errors="surrogateescape") + b"\n"

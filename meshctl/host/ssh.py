@@ -67,7 +67,7 @@ class SshHost(Host):
         self._again = partial(SshHost, name, dial=dial, sudo=sudo, grace=grace, usual=usual, slow=slow)
         self._dial = dial
         self._channels = Channels(name, connection)
-        self._commands = Commands(self._channels, sudo=sudo, grace=grace)
+        self._commands = Commands(self._channels, sudo=sudo, grace=grace, slow=slow)
         self._queries = Queries(self._commands)
         self._putting = asyncio.Lock()  # `put` removes leftover staging directories, so calls must not overlap.
         self._reconnecting = asyncio.Lock()
@@ -185,7 +185,7 @@ class SshHost(Host):
     async def talk(self, argv: Sequence[str], what: str, on_data: Callable[[bytes], None]) -> Dialogue:
         """Start a long-running command on an additional channel, and pass its output to `on_data`."""
         dialogue = await self._channels.talk(quoting.ONE_COMMAND, what, on_data)
-        dialogue.write(quoting.one_line(argv, None, sudo=self._commands.sudo))
+        dialogue.write(self._commands.one_line(argv, None))
         return dialogue
 
     async def reconnect(self, *, seconds: float | None = None) -> None:

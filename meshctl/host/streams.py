@@ -70,7 +70,7 @@ async def _start(
     commands: Commands, argv: Sequence[str], before: Sequence[str], on_data: Callable[[bytes], None]
 ) -> Dialogue:
     dialogue = await commands.channels.talk(quoting.ONE_COMMAND, f"`{shown(argv)}`", on_data)
-    dialogue.write(quoting.one_line(argv, None, sudo=commands.sudo, before=before))
+    dialogue.write(commands.one_line(argv, None, before=before))
     return dialogue
 
 

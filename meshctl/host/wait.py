@@ -1,9 +1,11 @@
 """Polling for a condition, with a timeout and a description for the error message."""
 
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
+from math import inf
+from typing import Self
 
-from tenacity import AsyncRetrying, RetryError, retry_if_result, stop_after_delay, wait_exponential
+from tenacity import AsyncRetrying, RetryError, retry_if_result, wait_exponential
 
 from meshctl.errors import WaitError
 from meshctl.reminders import waiting_for
@@ -13,6 +15,23 @@ REST = 2.0
 
 RESTED = 60.0
 """The maximum pause in seconds after a slow check."""
+
+
+class Remaining(str):  # noqa: SLOT000  (a subclass of str cannot have slots)
+    """The answer of a probe that also counts the work that is left. The timeout restarts at each new minimum."""
+
+    amount: float
+
+    def __new__(cls, text: str, amount: float) -> Self:
+        answer = super().__new__(cls, text)
+        answer.amount = amount
+        return answer
+
+
+def listed(items: Iterable[str], separator: str = ", ") -> Remaining:
+    """Return the answer of a probe that waits until none of the items is left."""
+    left = list(items)
+    return Remaining(separator.join(left), len(left))
 
 
 async def until(
@@ -29,23 +48,28 @@ async def until(
     the pause is longer, so that polling does not slow down a busy host. That pause is the check's duration multiplied
     by the factor `rest`, but at most one minute.
     """
-    took, seen = 0.0, ""
+    took, seen, least, since = 0.0, "", inf, time.monotonic()
     slower = wait_exponential(multiplier=every, min=every, max=5 * every, exp_base=1.3)
     retrying = AsyncRetrying(
-        stop=stop_after_delay(timeout),
+        stop=lambda _: time.monotonic() - since >= timeout,
         wait=lambda state: max(slower(state), min(rest * took, RESTED)),
         retry=retry_if_result(bool),
     )
 
     async def timed_probe() -> str:
-        nonlocal took, seen
+        nonlocal took, seen, least, since
         began = time.monotonic()
         seen = await probe()
         took = time.monotonic() - began
+        if isinstance(seen, Remaining) and seen.amount < least:
+            if least < inf:
+                since = time.monotonic()
+                restart()
+            least = seen.amount
         return seen
 
     try:
-        with waiting_for(what, lambda: seen, timeout=timeout):
+        with waiting_for(what, lambda: seen, timeout=timeout) as restart:
             await retrying(timed_probe)
     except RetryError as error:
         raise WaitError(what, timeout, str(error.last_attempt.result())) from None

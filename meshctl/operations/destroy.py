@@ -28,7 +28,7 @@ def destroy_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
         for role, removal in reversed(ordered(roles, Removal))
         if removal or any(role.render(node) for node in nodes)
     ]
-    last = Patience(lambda: roles[0].topology.timeouts.gate)
+    last = Patience(roles[0].topology.timeouts.of_gate)
     return in_turn(
         *left, [host_step(node, "traces", clear) for node in nodes], gate("traces", nothing_left(roles), last)
     )

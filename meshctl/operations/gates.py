@@ -10,7 +10,7 @@ from meshctl.engine.events import Patience, Step
 from meshctl.engine.steps import gate
 from meshctl.errors import ConnectionLost, HostError, MeshctlError, single
 from meshctl.host.views import RememberingHost
-from meshctl.host.wait import until
+from meshctl.host.wait import listed, until
 from meshctl.services.apt.versions import with_versions
 from meshctl.topology import Node
 
@@ -64,7 +64,7 @@ async def wait_for_gate(role: Role, cluster: Cluster) -> None:
         problems = await gates.look(cluster)
         if final := next((problem for problem in problems if problem.final), None):
             raise HostError(final.host, final.what, advice=final.advice)
-        return "; ".join(map(_sentence, problems))
+        return listed(map(_sentence, problems), "; ")
 
     await until(
         f"the health check of {role.name} to pass",

@@ -34,7 +34,7 @@ class UpgradeFromBackports(UpgradeCluster):
     lacking: Mapping[str, Files] = field(default_factory=dict)
     """The apt configuration files that each host still lacks."""
 
-    async def ask(self, roles: Sequence[Role], cluster: Cluster) -> Offers:
+    async def find_offers(self, roles: Sequence[Role], cluster: Cluster) -> Offers:
         """Return the upgrades that backports would offer, without adding the repository to any host."""
         missing = await cluster.each(lambda node, host: missing_sources(node, host, cluster.topology.packages))
         self.lacking = {name: files for name, files in missing.items() if files}

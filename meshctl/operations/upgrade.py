@@ -33,6 +33,7 @@ from meshctl.operations.versions import (
     blockers,
     package_names,
     unreadable_list_notes,
+    untested_versions,
     upgrades,
 )
 from meshctl.services import apt
@@ -50,6 +51,7 @@ class UpgradeCluster(Operation):
     """The operation that upgrades the cluster's packages on all hosts. Up-to-date hosts are not changed."""
 
     offers: Offers = field(default_factory=dict)
+    allow_untested: bool = False
 
     async def run(self, session: Session) -> Report:
         """Check the available upgrades again, now that the hosts are locked, and apply them."""
@@ -79,6 +81,12 @@ class UpgradeCluster(Operation):
 
     async def ask(self, roles: Sequence[Role], cluster: Cluster) -> Offers:
         """Return the available upgrades of each host. Raises UpgradeRefusedError if they are unsafe."""
+        offers = await self.find_offers(roles, cluster)
+        refuse([] if self.allow_untested else list(untested_versions(offers, layers(roles, Upgrade))))
+        return offers
+
+    async def find_offers(self, roles: Sequence[Role], cluster: Cluster) -> Offers:
+        """Return the upgrades that the hosts' repositories offer."""
         return await survey(roles, cluster)
 
     def before(self, nodes: Sequence[Node]) -> list[Step]:

@@ -110,6 +110,17 @@ def _skews(offers: Offers, layers: Sequence[Layer[Upgrade]]) -> Iterator[str]:
                 yield f"{package} {old} → {new}: {why}"
 
 
+def untested_versions(offers: Offers, layers: Sequence[Layer[Upgrade]]) -> Iterator[str]:
+    """Yield a refusal for each untested new version. A host that has missed an upgrade may follow the others."""
+    for layer in layers:
+        name = layer.offers.packages[0]
+        installed = {upstream(offer.packages[name].version) for offer in offers.values() if name in offer.packages}
+        offered = {upstream(offer.changes[name].new) for offer in offers.values() if name in upgrades(offer)}
+        for version in sorted(offered - installed):
+            if why := layer.offers.untested(version):
+                yield f"{name} {version}: {why}. Install a newer meshctl, or pass --allow-untested"
+
+
 def upstream(version: str) -> str:
     """Return the upstream version, without the epoch, the Debian revision and any repack suffix.
 

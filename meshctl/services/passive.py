@@ -7,9 +7,9 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
+from meshctl.agent.system import HOLDER, PASSIVE
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error
-from meshctl.services.onhost import HOLDER, PASSIVE
 
 
 @asynccontextmanager
@@ -19,11 +19,11 @@ async def passive(cluster: Cluster) -> AsyncIterator[None]:
     A marker file on each host signals this state. The file is valid only for the lock of the current run, so a file
     that a killed run leaves behind has no effect.
     """
-    await _on_all(cluster, ["cp", str(HOLDER), str(PASSIVE)])
+    await _on_all(cluster, ["cp", HOLDER, PASSIVE])
     try:
         yield
     finally:
-        await _on_all(cluster, ["rm", "-f", str(PASSIVE)])
+        await _on_all(cluster, ["rm", "-f", PASSIVE])
 
 
 async def _on_all(cluster: Cluster, argv: Sequence[str]) -> None:

@@ -1,11 +1,19 @@
 """Load the Jinja templates of roles in strict mode, so that a misspelt variable is an error instead of empty text."""
 
 from functools import cache
+from pathlib import Path
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from meshctl.host.managed import HEADER
 from meshctl.topology import endpoint
+
+
+def program(source: Path, settings: str = "") -> str:
+    """Return a program for the hosts, with the header and the lines in `settings` after any first line with `#!`."""
+    content = source.read_text()
+    start = content.index("\n") + 1 if content.startswith("#!") else 0
+    return f"{content[:start]}# {HEADER}\n{settings}{content[start:]}"
 
 
 @cache  # also caches the compiled templates

@@ -2,7 +2,8 @@
 
 import hashlib
 
-from meshctl.topology.model import Attachment, Node, Topology
+from meshctl.topology.cabling import Attachment
+from meshctl.topology.model import Node, Topology
 
 
 def lan_attachments(topology: Topology, node: Node) -> list[Attachment]:

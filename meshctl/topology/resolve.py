@@ -10,10 +10,11 @@ from pathlib import Path
 
 from meshctl.topology import sharing
 from meshctl.topology.addresses import PARALLEL, ends, link_prefix, loopback, loopback6, node_ids
+from meshctl.topology.cabling import Cable, Plug, Port, Vlan
 from meshctl.topology.default_names import replacement_names
 from meshctl.topology.document import CableSection, Document, NodeSection, SegmentSection
 from meshctl.topology.interfaces import vlan_parent
-from meshctl.topology.model import Cable, Node, Plug, Port, Topology, Vlan
+from meshctl.topology.model import Node, Topology
 from meshctl.topology.positions import Path as YamlPath
 from meshctl.topology.settings import Incus, Settings
 from meshctl.topology.values import End

@@ -354,12 +354,20 @@ class Timeouts(Section):
         1,
         ge=1,
         le=100,
-        description="A factor for slow or busy hosts. "
-        "It multiplies `packages` and most built-in timeouts, but not `command`, `gate`, the short limits in scripts "
-        "on the hosts, or the 1 s that `status` allows for a connection. It "
+        description="A factor for slow or busy hosts. It multiplies `packages` and all built-in timeouts, including "
+        "the defaults of `command`, `gate`, `ssh.connect_timeout` and the option `--timeout`. It "
         "also multiplies the leader election timeouts of OVN and Ceph, by at most 10. For OVN, this applies only "
         "when the databases are created.",
     )
+
+    def unless_set(self, section: Section, key: str, seconds: float | None = None) -> float:
+        """Return a setting, or seconds derived from it. They are multiplied by `slow` unless the topology sets it."""
+        seconds = getattr(section, key) if seconds is None else seconds
+        return seconds if key in section.model_fields_set else self.stretched(seconds)
+
+    def of_gate(self, seconds: float | None = None) -> float:
+        """Return the time that a health check may take, which is `gate` unless its role asks for other seconds."""
+        return self.unless_set(self, "gate", seconds)
 
     def stretched(self, seconds: float) -> float:
         """Multiply a built-in timeout for a cluster-wide operation by the factor `timeouts.slow`.

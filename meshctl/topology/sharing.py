@@ -1,8 +1,8 @@
 """Decide how the uplink, the `lan` networks and the host itself share a host's interfaces."""
 
+from meshctl.topology.cabling import Attachment, Uplinked
 from meshctl.topology.document import Document
 from meshctl.topology.interfaces import LAN_BRIDGE, may_be_bridge, vlan_parent
-from meshctl.topology.model import Attachment, Uplinked
 from meshctl.topology.networks import NetworkSection
 
 UPLINK_BRIDGE = "br-uplink"

@@ -7,6 +7,7 @@ import asyncio
 import base64
 from collections.abc import Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
@@ -18,7 +19,7 @@ from meshctl.services.apt.distributions import os_release
 from meshctl.services.ceph import ASK, CONF
 from meshctl.services.ceph.fsid import fsid
 from meshctl.services.systemd.units import units
-from meshctl.services.templates import environment
+from meshctl.services.templates import environment, program
 from meshctl.services.voters import refuse_unsafe_change
 from meshctl.topology import Node, Topology, endpoint
 from meshctl.topology.duties import has_non_voters
@@ -38,8 +39,9 @@ MODULES = "/usr/share/ceph/mgr"
 MGR_DROPIN = "/etc/systemd/system/ceph-mgr@.service.d/50-meshctl.conf"
 
 NEED_WORKAROUNDS = frozenset({("debian", "13")})
-"""Distributions whose Ceph manager needs the workarounds `templates/bcrypt.py.j2` and `sitecustomize.py.j2`."""
+"""Distributions whose Ceph manager needs the workarounds `bcrypt.py` and `sitecustomize.py` in `programs/`."""
 
+_PROGRAMS = Path(__file__).with_name("programs")
 _UNKNOWN_FSID = "<made up by the first bootstrap>"
 
 _STORE = """
@@ -56,7 +58,7 @@ _MKFS = """
 set -eu
 id=$1 data=$2 keyring=$3 monmap=$4 draft=/var/lib/ceph/mon/.$1.new
 exec 9>/run/lock/meshctl-ceph-mon
-flock -w 30 9
+flock -w $((30 * ${MESHCTL_SLOW:-1})) 9
 [ ! -s "$data/store.db/CURRENT" ] || exit 0
 rm -rf -- "$draft"
 install -d -o ceph -g ceph -m 0755 -- "$draft"
@@ -250,14 +252,18 @@ def _secret(content: str) -> File:
     return text(content, mode=0o600, owner="ceph", group="ceph", secret=True)
 
 
+def ask_program(monitors: Mapping[str, tuple[str, int]]) -> str:
+    """Return the text of `ceph-ask` for monitors at these addresses and ports."""
+    return "#!/usr/bin/python3\n" + program(_PROGRAMS / "ceph_ask.py").replace("int]] = {}", f"int]] = {monitors!r}", 1)
+
+
 def _programs(topology: Topology, *, workarounds: bool) -> dict[str, File]:
     env = environment(__package__)
-    monitors = [(node.name, node.loopback, 3300) for node in topology.voters]
-    files = {ASK: text(env.get_template("ceph-ask.j2").render(conf=CONF, monitors=monitors), mode=0o755)}
+    files = {ASK: text(ask_program({node.name: (str(node.loopback), 3300) for node in topology.voters}), mode=0o755)}
     if workarounds:
         files[MGR_DROPIN] = text(env.get_template("mgr.conf.j2").render(shims=SHIMS))
         for name in ("bcrypt.py", "sitecustomize.py"):
-            files[f"{SHIMS}/{name}"] = text(env.get_template(f"{name}.j2").render())
+            files[f"{SHIMS}/{name}"] = text(program(_PROGRAMS / name))
     return files
 
 

@@ -10,12 +10,6 @@ from meshctl.topology import Node
 from .servers import key_directory
 
 
-async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
-    """Return an empty list: removing a metadata server deletes no data, because the data is stored on the OSDs."""
-    del node, host, cluster
-    return []
-
-
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Stop the metadata server and remove its key."""
     del cluster
@@ -25,4 +19,4 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         await erase(host, LISTINGS, *paths, reason=reason)
 
 
-REMOVAL = Removal(holdings=holdings, remove=remove)
+REMOVAL = Removal(remove=remove)

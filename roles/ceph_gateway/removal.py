@@ -10,12 +10,6 @@ from meshctl.topology import Node
 from .gateways import PEM, drop_in, key_directory, service
 
 
-async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
-    """Return an empty list: removing a gateway deletes no data, because the objects are stored on the OSDs."""
-    del node, host, cluster
-    return []
-
-
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Stop the gateway and remove its key."""
     del cluster
@@ -27,4 +21,4 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         await erase(host, LISTINGS, *paths, reason=reason)
 
 
-REMOVAL = Removal(holdings=holdings, remove=remove)
+REMOVAL = Removal(remove=remove)

@@ -4,6 +4,7 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from meshctl.host.wait import Remaining
 from meshctl.services.parsing import parser
 
 from .checks import NON_BLOCKING
@@ -36,7 +37,9 @@ class Status:
         states = [f"{count} {state}" for state, count in sorted(self.pgs.items()) if not state.startswith(CLEAN)]
         if not states and clean < self.pg_count:
             states = [f"{self.pg_count - clean} not reported"]
-        return ", ".join(states) or ("" if self.pg_count else "there are no placement groups")
+        if not (states or self.pg_count):
+            return "there are no placement groups"
+        return Remaining(", ".join(states), self.pg_count - clean)
 
     @property
     def new(self) -> bool:

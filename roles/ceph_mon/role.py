@@ -190,7 +190,7 @@ class CephMonRole(Role):
         listed = osds.read(fencing.blocklist)
         for node in self.topology.nodes:
             if fencing.is_fenced(node, listed):
-                await fencing.unfence(node, cluster.host(node), host)
+                await fencing.unfence(self.topology, node, cluster.host(node), host)
 
 
 async def _stop_duplicate_unit(host: Host, unit: Unit) -> None:

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from meshctl.agent.fencing import FENCED_FOR
 from meshctl.services.ceph import Command, Setting
-from meshctl.services.ceph.fencing import FENCED_FOR
 from meshctl.topology import Topology
 
 # Unused manager modules. Each costs 0.1 s of CPU time whenever a manager starts, even if it is not enabled.

@@ -25,7 +25,7 @@ shift 6
 echo "$size $free $at"
 [ $((100 * free / size)) -lt "$limit" ] || exit 0
 for path; do [ ! -d "$path" ] || [ -L "$path" ] || echo "$path"; done |
-    timeout 2 xargs du -xsk -- 2>/dev/null | sort -rn
+    timeout $((2 * ${MESHCTL_SLOW:-1})) xargs du -xsk -- 2>/dev/null | sort -rn
 exit 0
 """
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar
 
+from meshctl.agent.instances.capacity import ADVISED_OSD_MEMORY, osd_memory_target
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import HostError, RefusedError
@@ -25,7 +26,6 @@ from meshctl.services.ceph import (
 from meshctl.services.ceph.osdmap import addresses, buckets, destroyed, homes, osds_by_uuid, strays
 from meshctl.services.disks import DiskFacts, Verdict, empty, read_disks
 from meshctl.services.disks.overwriting import ceph_purposes, overwritten_disks
-from meshctl.services.instances.capacity import ADVISED_OSD_MEMORY, osd_memory_target
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
@@ -50,7 +50,7 @@ set -eu
 disk=$1
 shift
 exec 9>"/run/lock/meshctl-osd$(printf %s "$disk" | tr / -)"
-flock -w 240 9
+flock -w $((240 * ${MESHCTL_SLOW:-1})) 9
 label=$(ceph-bluestore-tool show-label --dev "$disk" 2>/dev/null) || label=
 """
 

@@ -1,6 +1,6 @@
 """Install the gateway watch service, which moves the OVN gateway off a host whose uplink has no carrier.
 
-The source code of the service is in `watcher/`.
+The source code of the service is in `meshctl/agent/gateway/`.
 """
 
 from typing import ClassVar
@@ -8,19 +8,15 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
-from meshctl.services import instances
 from meshctl.services.northbound import remote_options
-from meshctl.services.systemd import resident
+from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.duties import has_witness
 
-from . import watcher
-
 UNIT = "meshctl-gateway-watch.service"
-FOLDER = "/usr/local/lib/meshctl/gateway-watch"
 JOURNAL = f"journalctl -u {UNIT}"
 
 
@@ -38,7 +34,7 @@ class GatewayWatchRole(Role):
 
     name: ClassVar[str] = "gateway_watch"
     summary: ClassVar[str] = "the gateway of the OVN networks moves away from a host whose uplink has no carrier"
-    needs: ClassVar[frozenset[str]] = frozenset({"ovn"})
+    needs: ClassVar[frozenset[str]] = frozenset({"agent", "ovn"})
     carries: ClassVar[bool] = False
 
     def is_in_topology(self) -> bool:
@@ -50,27 +46,22 @@ class GatewayWatchRole(Role):
         return await present_anywhere(cluster, resident.unit_file(UNIT))
 
     def render(self, node: Node) -> Files:
-        """Return the program files and the systemd unit of the gateway watch service."""
+        """Return the systemd unit of the gateway watch service."""
         if node.witness or not is_needed(self.topology):
             return {}
-        template, slow = environment(__package__).get_template("watch.service.j2"), self.topology.timeouts.stretched(1)
-        unit = template.render(
-            folder=FOLDER,
-            name=node.name,
-            nic=node.uplink_plug or "lo",
-            witnesses=[one.name for one in self.topology.nodes if one.witness],
-            slow=f"{slow:g}",
-            nbctl=remote_options(self.topology, node),
-        )
-        return {resident.unit_file(UNIT): text(unit), **resident.program(watcher, FOLDER, instances)}
+        witnesses = (one.name for one in self.topology.nodes if one.witness)
+        command = agent.command(self.topology, "watch-gateway", node.name, node.uplink_plug or "lo", *witnesses)
+        template = environment(__package__).get_template("watch.service.j2")
+        unit = template.render(command=command, nbctl=remote_options(self.topology, node))
+        return {resident.unit_file(UNIT): text(unit)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Install and start the service, or remove it if the host has no uplink."""
         cluster.harmless()
         if files := self.render(node):
-            await resident.keep_running(host, UNIT, files)
+            await agent.run_service(host, UNIT, files)
         else:
-            await resident.retire(host, UNIT, FOLDER, reason="the host has no uplink")
+            await agent.remove_service(host, UNIT, reason="the host has no uplink")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that the service is running on every host."""
@@ -84,7 +75,7 @@ async def problems(host: Host) -> list[Problem]:
     A cluster that an earlier version of meshctl built lacks the service until its next bootstrap.
     """
     unit = (await units(host, UNIT, files=False))[UNIT]
-    if unit.active or not (unit.enabled or unit.disabled or unit.masked):
+    if unit.active or not unit.installed:
         return []
     what, advice = "the host would remain the gateway if its uplink failed", "Run bootstrap to start the service."
     return [Problem(host.name, what, f"{UNIT} active", unit.state, JOURNAL, advice)]

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 
+from meshctl.agent.gateway.loop import DOWN
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     Condition,
@@ -21,7 +22,6 @@ from meshctl.topology import Node, Topology
 from meshctl.topology.duties import full_hosts
 
 from . import role
-from .watcher.loop import DOWN
 
 UPLINK_DOWN = KnownIssue(
     "uplink-down", "A host's uplink has no carrier, so the host cannot be the gateway for instances."

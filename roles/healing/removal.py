@@ -9,20 +9,13 @@ from meshctl.host.base import Host
 from meshctl.services.systemd import resident
 from meshctl.topology import Node
 
-from .role import DIRECTORY
 from .service import UNIT
-
-
-async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
-    """Return an empty list, because the agent keeps no data on the host."""
-    del node, host, cluster
-    return []
 
 
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Stop and remove the agent, even if the topology has disabled healing."""
     del node, cluster
-    await resident.retire(host, UNIT, DIRECTORY, reason="the cluster is being destroyed")
+    await resident.retire(host, UNIT, reason="the cluster is being destroyed")
 
 
-REMOVAL = Removal(holdings=holdings, remove=remove)
+REMOVAL = Removal(remove=remove)

@@ -5,6 +5,8 @@ A host whose instances were taken over returns to service automatically, but not
 
 import json
 
+from meshctl.agent import fencing
+from meshctl.agent.healing.facts import LOCKED
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, WaitError
 from meshctl.host.base import Host
@@ -12,7 +14,6 @@ from meshctl.services.ceph import ask
 from meshctl.services.parsing import parser
 from meshctl.services.systemd.units import units
 
-from .agent.facts import KEYS, LOCKED
 from .service import UNIT, state
 
 SECONDS = 150
@@ -36,7 +37,7 @@ async def wait_for_returning_hosts(cluster: Cluster) -> None:
 
 
 async def _wait(cluster: Cluster, host: Host, other: Host) -> None:
-    (record,) = await ask(other, {"prefix": "config-key get", "key": f"{KEYS}{host.name}"}, ok=None)
+    (record,) = await ask(other, fencing.record("get", host.name), ok=None)
     if record.status or not record.read(_taken_over) or not (await units(host, UNIT))[UNIT].enabled:
         return
 

@@ -1,21 +1,18 @@
-"""Install the agent (`agent/`) that takes over the instances of a lost host and later moves them back."""
+"""Run the service (`meshctl/agent/healing/`) that takes over the instances of a lost host and later moves them back."""
 
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
-from meshctl.services import instances
-from meshctl.services.systemd import resident
+from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.templates import environment
-from meshctl.topology import Node, endpoint
+from meshctl.topology import Node, bracketed
 
-from . import agent
 from .returning import wait_for_returning_hosts
 from .service import UNIT, state
 
-DIRECTORY = "/usr/local/lib/meshctl/healing"
 JOURNAL = f"journalctl -u {UNIT}"
 
 
@@ -27,7 +24,7 @@ class HealingRole(Role):
 
     name: ClassVar[str] = "healing"
     summary: ClassVar[str] = "a lost host is fenced, and its instances on Ceph start on the other hosts"
-    needs: ClassVar[frozenset[str]] = frozenset({"incus", "ceph_mon"})
+    needs: ClassVar[frozenset[str]] = frozenset({"agent", "ceph_mon"})
     poll: ClassVar[float] = 0.5
 
     def is_in_topology(self) -> bool:
@@ -39,15 +36,13 @@ class HealingRole(Role):
         return await present_anywhere(cluster, resident.unit_file(UNIT))
 
     def render(self, node: Node) -> Files:
-        """Return the agent's program files and its systemd unit."""
+        """Return the systemd unit."""
         if not self.topology.heals:
             return {}
-        address = endpoint(node.loopback, 0).removesuffix(":0")
-        template = environment(__package__).get_template("healing.service.j2")
-        unit = template.render(
-            name=node.name, address=address, ovn=self.topology.ovn, slow=f"{self.topology.timeouts.stretched(1):g}"
-        )
-        return {resident.unit_file(UNIT): text(unit), **resident.program(agent, DIRECTORY, instances)}
+        ports = self.topology.ovn.northbound_port, self.topology.ovn.southbound_port
+        command = agent.command(self.topology, "heal", node.name, bracketed(node.loopback), *ports)
+        unit = environment(__package__).get_template("healing.service.j2").render(command=command)
+        return {resident.unit_file(UNIT): text(unit)}
 
     async def foresee(self, cluster: Cluster) -> None:
         """Wait for recovering hosts to return to service before meshctl takes the cluster lock.
@@ -61,8 +56,8 @@ class HealingRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Start the agent, or remove it if healing is disabled."""
         if not self.topology.heals:
-            await resident.retire(host, UNIT, DIRECTORY, reason="healing is off")
-        elif await resident.keep_running(host, UNIT, self.render(node)) and node == self.topology.nodes[0]:
+            await agent.remove_service(host, UNIT, reason="healing is off")
+        elif await agent.run_service(host, UNIT, self.render(node)) and node == self.topology.nodes[0]:
             cluster.note(
                 "when a host is lost, its instances on Ceph start on the other hosts; "
                 "`incus: {healing: false}` switches that off"

@@ -1,7 +1,7 @@
 """The systemd unit of the healing agent, and the state that the agent reports."""
 
+from meshctl.agent.system import HEALING
 from meshctl.host.base import Host
-from meshctl.services.onhost import HEALING
 
 UNIT = "meshctl-healing.service"
 

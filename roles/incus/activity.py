@@ -7,7 +7,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.services import incus as incusapi
 from meshctl.services.parsing import parser
 
-from .membership import STATES
+STATES = "/1.0/instances?recursion=1&all-projects=true"
 
 
 async def list_instances(cluster: Cluster) -> tuple[Instance, ...]:

@@ -4,11 +4,11 @@ from pathlib import Path
 
 from meshctl.host.base import Files, text
 from meshctl.host.managed import HEADER
+from meshctl.services.templates import program
 
 SCRIPT = "/usr/local/lib/meshctl/incus-api"
 UNIT = "meshctl-incus-api.service"
 
-_INTERPRETER, _PROGRAM = Path(__file__).with_name("late.sh").read_text().split("\n", 1)
 _SERVICE = f"""\
 # {HEADER}
 [Unit]
@@ -28,5 +28,5 @@ WantedBy=incus.service
 
 def files() -> Files:
     """Return the script and its unit file, which are the same on every host."""
-    script = f"{_INTERPRETER}\n# {HEADER}\n{_PROGRAM}"
+    script = program(Path(__file__).with_name("late.sh"))
     return {SCRIPT: text(script, mode=0o755), f"/etc/systemd/system/{UNIT}": text(_SERVICE)}

@@ -16,6 +16,11 @@ def files(topology: Topology) -> Files:
     directory = f"{HOME}/storage-pools/{topology.incus.remote_pool}"
     pools = [topology.ceph.pool, *(place(pool) for pool in additional_pools(topology) if pool.kind == "ceph")]
     rendered = unit.render(
-        folder=directory, user=CLIENT, pool=topology.ceph.pool, pools=pools, in_instances=bool(topology.vm_disks)
+        slow=topology.timeouts.stretched(1),
+        folder=directory,
+        user=CLIENT,
+        pool=topology.ceph.pool,
+        pools=pools,
+        in_instances=bool(topology.vm_disks),
     )
     return {f"/etc/systemd/system/{UNIT}": text(rendered)}

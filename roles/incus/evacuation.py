@@ -8,11 +8,12 @@ If the daemon stops during one of these commands, the member keeps the status th
 command finishes.
 """
 
+from meshctl.agent import database
+from meshctl.agent.instances import marks
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import execute, read_inventory
 from meshctl.services.incus.member_operations import DURATION, wait_until_ended
-from meshctl.services.instances import marks
 from meshctl.topology import Node
 
 AWAY = frozenset({"Evacuated", "Evacuating", "Restoring"})
@@ -34,7 +35,9 @@ async def evacuate(node: Node, other: Host) -> None:
         await _evacuate(node, other, "the member's instances have moved or are stopped")
     if any(one.config.get(marks.START) == marks.PENDING for one in (await read_inventory(other)).on(node.name)):
         await execute(
-            other, *marks.hand_over(node.name), reason="`incus cluster restore` would also start the stopped instances"
+            other,
+            *database.hand_over(node.name),
+            reason="`incus cluster restore` would also start the stopped instances",
         )
 
 
@@ -60,5 +63,5 @@ async def _evacuate(node: Node, host: Host, reason: str) -> None:
 
 
 async def _restore(node: Node, host: Host, reason: str) -> None:
-    await execute(host, *marks.claim(node.name), reason="meshctl starts and moves each instance individually")
+    await execute(host, *database.claim(node.name), reason="meshctl starts and moves each instance individually")
     await host.run(["incus", "cluster", "restore", "-q", "--force", node.name], reason=reason, timeout=DURATION)

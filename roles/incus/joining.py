@@ -3,13 +3,14 @@
 import json
 from pathlib import Path
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, CommandTimeout, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services import slow_hosts
 from meshctl.services.ceph import fencing
-from meshctl.services.incus import Member
+from meshctl.services.incus import Member, creation
 from meshctl.services.systemd.units import start_units
 from meshctl.topology import Node, Topology, endpoint
 
@@ -59,7 +60,7 @@ THRESHOLD = "cluster.offline_threshold"
 Incus sends heartbeats at half this interval and allows 2 s for each (`HeartbeatNode`).
 """
 
-_NODES = sql.command("local", "SELECT address FROM raft_nodes")
+_NODES = sql.command("local", database.RAFT_NODES)
 _HERE = Path(__file__).parent
 _RESET = (_HERE / "reset.sh").read_text()
 
@@ -174,9 +175,9 @@ async def _join(topology: Topology, node: Node, host: Host, seed: Host, clients:
     values = await member_config.join_values(topology, node, seed)  # refuses before the host is given a token
     await _set_client_address(host, clients)
     if any(key.entity == "storage-pool" for key in values):  # Incus opens Ceph pools during the join
-        await fencing.unfence_newcomer(node, host, seed)
+        await fencing.unfence_newcomer(topology, node, host, seed)
     for pool, directory in member_config.pool_directories(topology, node):
-        await incusapi.make_folder(host, pool, directory)
+        await creation.make_folder(host, pool, directory)
     added = await seed.run(["incus", "cluster", "add", "-q", node.name], reason=f"{node.name} needs a token to join")
     preseed = join_preseed(topology, node, added.stdout.strip(), values)
 

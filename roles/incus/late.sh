@@ -2,7 +2,7 @@
 # Incus opens the address where it answers clients when it starts, and never again. Where the host gets it later, as
 # behind a switch that starts more slowly, no client would reach it. So the address is stated again once it is there.
 while :; do
-    if stated=$(timeout 20 incus config get core.https_address); then
+    if stated=$(incus config get core.https_address); then
         case $stated in
         [1-9]*.*.*.*:* | "["*[0-9a-f]"]:"*) ;; # one address and its port
         *) exit ;;

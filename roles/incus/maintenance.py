@@ -2,6 +2,7 @@
 
 import asyncio
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import RESTORE_TIMEOUT, STOP_TIMEOUT, Maintenance, any_other_host, observer
 from meshctl.contract.membership import despite_errors
@@ -18,18 +19,7 @@ from . import evacuation, outdated, sql, tunnels
 UNITS = ("incus-startup.service", "incus.socket", "incus-user.socket", "incus.service")
 
 
-def heartbeat_query(share: float) -> tuple[str, ...]:
-    """Return the command that lists the members with a recent heartbeat.
-
-    `share` is the maximum age of the heartbeat, as a fraction of `cluster.offline_threshold`. The command uses SQL,
-    because the API does not show whether an Evacuated, Evacuating or Restoring member is online.
-    """
-    limit = "COALESCE((SELECT CAST(value AS INTEGER) FROM config WHERE key = 'cluster.offline_threshold'), 20)"
-    age = "strftime('%s', 'now') - strftime('%s', heartbeat)"
-    return sql.command("global", f"SELECT name FROM nodes WHERE {age} < {share:g} * {limit}")  # noqa: S608  (no input)
-
-
-FRESH = heartbeat_query(0.75)
+FRESH = sql.command("global", database.heard_members(0.75))
 """The command that lists the members with a recent heartbeat.
 
 The leader records heartbeats at intervals of half of `cluster.offline_threshold`.

@@ -9,6 +9,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, CommandTimeout, ConnectError, ConnectionLost, RefusedError
 from meshctl.host.base import Host
@@ -30,13 +31,7 @@ RECORD = "user.meshctl.member."
 _INITIAL = "volatile.initial_source"
 """The key that keeps a pool's original source after Incus has replaced `source` with a pool name or UUID."""
 
-_ROWS = sql.command(
-    "global",
-    "SELECT nodes.name, 'storage-pool', thing.name, config.key, config.value FROM storage_pools_config AS config "
-    "JOIN storage_pools AS thing ON thing.id = config.storage_pool_id JOIN nodes ON nodes.id = config.node_id "
-    "UNION ALL SELECT nodes.name, 'network', thing.name, config.key, config.value FROM networks_config AS config "
-    "JOIN networks AS thing ON thing.id = config.network_id JOIN nodes ON nodes.id = config.node_id",
-)
+_ROWS = sql.command("global", database.MEMBER_SETTINGS)
 
 # Print one line for each missing or non-empty disk, directory or NIC. Empty subdirectories are ignored, because an
 # interrupted join leaves them behind.

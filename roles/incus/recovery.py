@@ -6,6 +6,7 @@ killed, because a normal shutdown hangs while the database has no leader.
 
 from pathlib import Path
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.recovery import COPIES, COPY_TIMEOUT, QuorumState, QuorumStatus, Recovery
 from meshctl.errors import CommandError, CommandTimeout
@@ -48,7 +49,7 @@ async def recover(node: Node, host: Host, cluster: Cluster) -> None:
     """Make the survivor the only voter, start Incus, and wait until its database answers."""
     if (await quorum_status(node, host, cluster)).state is QuorumState.STANDALONE:
         return
-    argv = ["sh", "-c", _ONLY_VOTER, "sh", address(cluster.topology, node), COPIES]
+    argv = ["sh", "-c", _ONLY_VOTER, "sh", address(cluster.topology, node), COPIES, database.RAFT_NODES]
     await host.run(argv, reason="the other voters of Incus' database were permanently lost", timeout=COPY_TIMEOUT)
 
     async def silent() -> str:

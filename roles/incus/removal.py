@@ -1,5 +1,6 @@
 """Remove Incus' instances, volumes and database from a host that is a member of this cluster."""
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.errors import HostError, RefusedError
@@ -8,7 +9,7 @@ from meshctl.services.parsing import parse_output, parser
 from meshctl.services.systemd.removal import STOPPING, erase, present, stop
 from meshctl.topology import Node, endpoint
 
-from . import adoption, api_service, ceph_wait, strays
+from . import adoption, api_service, ceph_wait
 from .census import HOME
 
 UNITS = ("incus.socket", "incus-user.socket", "incus-user.service", "incus-startup.service", "incus.service")
@@ -16,9 +17,9 @@ UNITS = ("incus.socket", "incus-user.socket", "incus-user.service", "incus-start
 # The database's own list of nodes can be read without a quorum, and without Incus.
 _READ = (
     "import sqlite3, sys; db = sqlite3.connect(f'file:{sys.argv[1]}?mode=ro', uri=True); "
-    "[print(row[0]) for row in db.execute('SELECT address FROM raft_nodes')]"
+    "[print(row[0]) for row in db.execute(sys.argv[2])]"
 )
-MEMBERS = ("python3", "-c", _READ, f"{HOME}/database/local.db")
+MEMBERS = ("python3", "-c", _READ, f"{HOME}/database/local.db", database.RAFT_NODES)
 _INSTANCES = (
     *("find", f"{HOME}/containers", f"{HOME}/virtual-machines"),
     *("-mindepth", "1", "-maxdepth", "1", "-printf", r"%f\n"),
@@ -30,10 +31,8 @@ _UNMOUNT = (
 )
 
 # A daemon whose cluster has no quorum waits for one until systemd's own deadline of ten minutes.
-_STOP = (
-    'timeout 20 systemctl stop -- "$@" || '
-    '{ systemctl kill --signal=KILL -- "$@"; timeout 20 systemctl stop -- "$@"; }; systemctl reset-failed -- "$@" || :'
-)
+_STOP = """stop() { timeout $((20 * ${MESHCTL_SLOW:-1})) systemctl stop -- "$@"; }
+stop "$@" || { systemctl kill --signal=KILL -- "$@"; stop "$@"; }; systemctl reset-failed -- "$@" || :"""
 
 SHUTDOWN = 90.0
 """Seconds to wait for instances to shut down cleanly."""
@@ -55,7 +54,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Shut instances down, stop Incus, and remove its data. Raises HostError when instances keep running."""
     del node
     reason = "the cluster is being destroyed"
-    await stop(host, strays.UNIT, ceph_wait.UNIT, api_service.UNIT, reason=reason)  # even if Incus was already removed
+    await stop(host, ceph_wait.UNIT, api_service.UNIT, reason=reason)  # even if Incus was already removed
     if not await _is_member(host, cluster):
         return
     if (await host.query(_RUNNING, ok=(0, 1))).stdout:
@@ -73,10 +72,10 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     await host.run(["sh", "-c", _UNMOUNT], reason=reason)
     # The certificate that identifies the cluster is removed last, so that a killed run can be repeated.
     inside = [path for path in await present(host, f"{HOME}/*", f"{HOME}/.[!.]*") if not path.endswith("/cluster.crt")]
-    database = [path for path in inside if path == f"{HOME}/database"]
+    last = [path for path in inside if path == f"{HOME}/database"]
     logs = await present(host, "/var/log/incus/*")
-    await erase(host, *(path for path in inside if path not in database), *logs, "/run/incus", reason=reason)
-    await erase(host, *database, reason=reason)
+    await erase(host, *(path for path in inside if path not in last), *logs, "/run/incus", reason=reason)
+    await erase(host, *last, reason=reason)
     await erase(host, f"{HOME}/cluster.crt", reason=reason)  # the directories belong to the package
 
 

@@ -8,8 +8,9 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host, text
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Member, Resource, Wanted, member_duties
-from meshctl.services.systemd.units import reload_if_stale, start_units, units
+from meshctl.services.incus import Member, Resource, creation, member_duties
+from meshctl.services.incus.creation import Wanted
+from meshctl.services.systemd.units import reload_if_stale, units
 from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
@@ -26,13 +27,12 @@ from . import (
     floating,
     joining,
     member_config,
-    strays,
 )
 from .census import SERVICE, STARTUP, Census, State
 from .sockets import Api, closed_address
 
 DROP_INS = {f"/etc/systemd/system/{unit}.d/meshctl.conf": f"{unit}.conf.j2" for unit in (SERVICE, STARTUP)}
-HELPER_UNITS = (strays.UNIT, ceph_wait.UNIT, api_service.UNIT)
+HELPER_UNITS = (ceph_wait.UNIT, api_service.UNIT)
 
 
 class IncusRole(Role):
@@ -55,7 +55,7 @@ class IncusRole(Role):
         """Return the drop-ins for the Incus units and the files of the helper services."""
         env = environment(__package__)
         drop_ins = {path: text(env.get_template(template).render()) for path, template in DROP_INS.items()}
-        return {**drop_ins, **strays.files(node), **ceph_wait.files(self.topology), **api_service.files()}
+        return {**drop_ins, **ceph_wait.files(self.topology), **api_service.files()}
 
     async def foresee(self, cluster: Cluster) -> None:
         """Refuse a host that cannot join because of pools or networks that meshctl did not create."""
@@ -80,9 +80,6 @@ class IncusRole(Role):
             await host.run(["systemctl", "daemon-reload"], reason="Incus' units have changed")
         elif node.name in found.unread:
             await reload_if_stale(host, census.SERVICE, *census.UNITS, reason="Incus' units have changed")
-        if strays.SCRIPT in changed or not seen[strays.UNIT].runs:
-            reason = "this service stops local containers that another host has taken over"
-            await start_units(host, strays.UNIT, reason=reason, restart=True)
 
     async def _converge_member(self, node: Node, host: Host, cluster: Cluster, found: Census) -> None:
         state = found.states[node.name]
@@ -156,9 +153,9 @@ class IncusRole(Role):
             await incusapi.change(host, "DELETE", path, None, reason=f"{pool.name} is incomplete and empty")
             pool = None
         if pool is None or not pool.created_on(names):
-            cleanups = (incusapi.clear_folder(cluster.hosts[name], self.topology.incus.local_pool) for name in names)
+            cleanups = (creation.clear_folder(cluster.hosts[name], self.topology.incus.local_pool) for name in names)
             await together(*cleanups)
-            await incusapi.create_resource(host, self._wanted(list(names)), pool)
+            await creation.create_resource(host, self._wanted(list(names)), pool)
 
     async def _is_incomplete(self, host: Host, pool: Resource) -> bool:
         """Return whether an unused pool was only partly created.

@@ -1,10 +1,10 @@
 """Report Incus members, voters and instances, without blocking on a database that has no leader."""
 
 import asyncio
-import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     TOO_SLOW,
@@ -34,6 +34,7 @@ from meshctl.topology import Topology
 from . import checks as gate
 from . import damaged, entrance, evacuation, outdated, parse, sql
 from .joining import address
+from .upgrade import untested
 
 HALF_JOINED = KnownIssue(
     "half-joined-incus-member", "A host has only partly joined the Incus cluster and cannot be used."
@@ -41,23 +42,15 @@ HALF_JOINED = KnownIssue(
 EVACUATED = KnownIssue(
     "evacuated-member", "A host is still evacuated: no instances run there, and the other hosts carry its load."
 )
+UNTESTED = KnownIssue(
+    "untested-incus", "A host runs a version of Incus that this meshctl was not tested with.", advisory=True
+)
 
 NAME = "Incus' database"
-RAFT = sql.command("local", "SELECT address, role FROM raft_nodes")
-COUNTS = sql.command(
-    "global",
-    "SELECT nodes.name, COUNT(*) FROM instances JOIN nodes ON nodes.id = instances.node_id GROUP BY nodes.name",
-)
-_RESOURCES = """SELECT r.name, r.type = 3, r.state, COALESCE((SELECT group_concat(name) FROM nodes
-WHERE id IN (SELECT node_id FROM networks_nodes WHERE network_id = r.id)), '') FROM networks r
-WHERE project_id = (SELECT id FROM projects WHERE name = 'default')
-UNION ALL SELECT r.name, 0, r.state, COALESCE((SELECT group_concat(name) FROM nodes
-WHERE id IN (SELECT node_id FROM storage_pools_nodes WHERE storage_pool_id = r.id)), '') FROM storage_pools r"""
+RAFT = sql.command("local", database.RAFT_NODES)
+COUNTS = sql.command("global", database.INSTANCE_COUNTS)
 _STATES = {0: "Pending", 1: incusapi.CREATED, 2: "Errored"}
-"""The state codes in the Incus database.
-
-These codes, and 3 for the network type ovn, come from internal/server/db/networks.go and storage_pools.go.
-"""
+"""The state codes of networks and pools in the Incus database (internal/server/db/networks.go)."""
 _VOTER = "0"
 _LEADERLESS = 2.0
 _ABSENT = "host unreachable"
@@ -116,6 +109,13 @@ async def condition(cluster: Cluster) -> Condition:
     return replace(found, findings=(*missed, *found.findings, *_damaged(cluster.topology, reasons, found)))
 
 
+def _untested(daemons: Mapping[str, Daemon]) -> Iterator[Finding]:
+    fix = "Install a newer meshctl and run its bootstrap. Until then, test a restore before you rely on it."
+    for name, version in ((name, daemon.server.version) for name, daemon in daemons.items()):
+        if version and (reason := untested(version)):
+            yield UNTESTED.on(name, f"Incus is {version}, but {reason}", fix, "incus version")
+
+
 def _damaged(topology: Topology, reasons: Mapping[str, str], found: Condition) -> Iterator[Finding]:
     fix = f"Run `meshctl bootstrap {topology.source}` to move the damaged database aside and fetch a new copy."
     if found.state is State.BROKEN and found.unknown != TOO_SLOW:
@@ -164,7 +164,7 @@ async def _resources(host: Host, seconds: float) -> tuple[Resource, ...]:
     """Read the networks and pools with SQL, because the API would scan all instances for each pool and each NIC."""
     return tuple(
         Resource(name, "ovn" if is_ovn else "", _STATES.get(state, "Unknown"), frozenset(members.split(",")), {})
-        for name, is_ovn, state, members in await select(host, _RESOURCES, seconds)
+        for name, is_ovn, state, members in await select(host, database.RESOURCES, seconds)
     )
 
 
@@ -192,7 +192,7 @@ def assess_condition(
         State.HEALTHY if whole else State.DEGRADED if serves else State.BROKEN,
         detail,
         nodes={**{name: _part(name, view, shared, quorum) for name in daemons}, **silent},
-        findings=tuple(diagnose(topology, daemons, silent, shared)),
+        findings=(*diagnose(topology, daemons, silent, shared), *_untested(daemons)),
         quorums=(quorum,),
         carries=dict(_carries(topology, shared, quorum)),
         problems=problems,
@@ -288,7 +288,7 @@ def diagnose(
             reporter,
             f"{NAME} lists {unknown}, which is not a host in the topology",
             f"If that host is permanently gone, run on {reporter}: `incus admin cluster remove-raft-node {unknown}`",
-            shlex.join(RAFT),
+            "incus admin cluster list-database",
         )
 
 
@@ -323,4 +323,6 @@ def _half_joined(topology: Topology, host: str, evidence: str) -> Finding:
     )
 
 
-STATUS = Status(condition=condition, known_issues=(HALF_JOINED, damaged.DAMAGED, outdated.OUTDATED, EVACUATED))
+STATUS = Status(
+    condition=condition, known_issues=(HALF_JOINED, damaged.DAMAGED, outdated.OUTDATED, EVACUATED, UNTESTED)
+)

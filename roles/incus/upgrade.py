@@ -6,6 +6,7 @@ once another member has been upgraded. All daemons therefore restart at the same
 running during the restart.
 """
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import RESTORE_TIMEOUT
 from meshctl.contract.upgrade import Daemons, Upgrade
@@ -33,8 +34,17 @@ async def restart(node: Node, host: Host, cluster: Cluster) -> None:
     await host.until("Incus", lambda: database_error(host), timeout=RESTORE_TIMEOUT)
 
 
+def untested(version: str) -> str:
+    """Return why meshctl may not work with a version of Incus, or "" if it is tested."""
+    if database.is_tested(version):
+        return ""
+    series = " and ".join(database.TESTED)
+    return f"healing and restores use the private database of Incus, and are tested only with Incus {series}"
+
+
 UPGRADE = Upgrade(
     packages=PACKAGES,
+    untested=untested,
     daemons=(
         Daemons(
             "Incus", (UNIT,), PACKAGES, "all members restart together; instances keep running", restart, together=True

@@ -5,14 +5,14 @@ import secrets
 from collections.abc import Sequence
 from typing import Any
 
+from meshctl.agent.instances import marks, moving
+from meshctl.agent.instances.conflicts import conflict_of
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.secret_keys import private
-from meshctl.services.instances import marks, moving
-from meshctl.services.instances.conflicts import conflict_of
 from meshctl.topology.instances import Entry
 
 from .definition import PROFILES, Settings, volumes, wanted_settings

@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 
+from meshctl.agent.instances import marks
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.services.incus import ports
-from meshctl.services.instances import marks
 from meshctl.topology.instances import Entry, entries
 
 from .differences import Difference, describe, differences

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Any
 
+from meshctl.agent.instances.capacity import limit_in_bytes
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostsError, RefusedError
-from meshctl.services.instances.capacity import limit_in_bytes
 from meshctl.topology.instance_resources import is_local_pool
 from meshctl.topology.instances import ROOT, Entry
 from meshctl.topology.lint.instances import user_data_fault

@@ -6,10 +6,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from meshctl.agent import database
+from meshctl.agent.instances import marks
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import select
-from meshctl.services.instances import marks
 from meshctl.topology.instances import Entry
 
 from .definition import PROFILES, Settings, Volume, flatten
@@ -24,15 +25,6 @@ KEYS = "user.meshctl.keys"
 """The key that lists the settings which came from the topology, so that deleted settings can be unset."""
 IMAGE = "user.meshctl.image"
 """The key with the configured name of the image from which the instance was created."""
-
-# Type 2 is a custom volume (internal/server/db/storage_volumes.go).
-_VOLUMES = """SELECT p.name, s.name, v.name, COALESCE(c.key, ''), COALESCE(c.value, '') FROM storage_volumes v
-JOIN projects p ON p.id = v.project_id JOIN storage_pools s ON s.id = v.storage_pool_id
-LEFT JOIN storage_volumes_config c ON c.storage_volume_id = v.id
-AND (c.key = 'size' OR c.key LIKE 'snapshots.%') WHERE v.type = 2"""
-_MARKED = f"""SELECT c.value FROM instances_config c JOIN instances i ON i.id = c.instance_id
-JOIN projects p ON p.id = i.project_id WHERE c.key = '{ENTRY}'
-AND p.name || '/' || i.name IN (c.value, 'default/' || c.value)"""  # noqa: S608  (a constant)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +56,7 @@ async def read_survey(host: Host) -> Survey:
     instances, profiles, rows = await asyncio.gather(
         read_instances(host),
         incusapi.read(host, PROFILE_LISTING, lambda data: {(one["project"], one["name"]): one for one in data}),
-        select(host, _VOLUMES),
+        select(host, database.CUSTOM_VOLUMES),
     )
     volumes: dict[tuple[str, str, str], Settings] = {}
     for project, pool, name, key, value in rows:
@@ -81,7 +73,7 @@ async def read_instances(host: Host) -> dict[str, Json]:
 
 async def marked_instances(host: Host) -> list[str]:
     """Return the names of the instances that were created or changed from an entry."""
-    return [name for (name,) in await select(host, _MARKED)]
+    return [name for (name,) in await select(host, database.MARKED_INSTANCES)]
 
 
 def current_settings(instance: Json) -> Settings:

@@ -13,11 +13,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from meshctl.agent import database
+from meshctl.agent.instances.inventory import Instance
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import read_inventory, select
-from meshctl.services.instances.inventory import Instance
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Topology
 
@@ -25,9 +26,6 @@ from . import nb
 
 FIXED_IN = (6, 0, 6)
 
-_ACLS = "SELECT project_id, name, id FROM networks_acls"
-_NETWORKS = """SELECT n.id, n.project_id, p.name, COALESCE(key, ''), COALESCE(value, '') FROM networks n
-JOIN projects p ON p.id = n.project_id LEFT JOIN networks_config ON network_id = n.id AND key LIKE 'security.acls%'"""
 _PORT = re.compile(r"incus-net(\d+)-instance-([0-9a-f-]{36})-(.+)")
 _GROUP = re.compile(r"incus_acl\d+")
 _DEFAULT_RULES = {"ingress": ("outport", 100), "egress": ("inport", 111)}
@@ -56,11 +54,11 @@ class Stale:
 
 async def read_stale_ports(host: Host, topology: Topology) -> list[Stale]:
     """Return the instance ports with outdated ACLs, or an empty list if there are no ACLs or OVN does not answer."""
-    acls = await select(host, _ACLS)
+    acls = await select(host, database.ACLS)
     if not acls or await incusapi.read(host, "/1.0", _version) >= FIXED_IN:
         return []
     rows, found, result = await asyncio.gather(
-        select(host, _NETWORKS), read_inventory(host), host.query(nb.acl_command(host, topology), ok=None)
+        select(host, database.NETWORK_ACLS), read_inventory(host), host.query(nb.acl_command(host, topology), ok=None)
     )
     if not result.ok:
         return []

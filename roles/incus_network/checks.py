@@ -5,7 +5,8 @@ from dataclasses import dataclass
 
 from meshctl.contract.role import Problem
 from meshctl.host.base import Result
-from meshctl.services.incus import Resource, Wanted, wrong_settings
+from meshctl.services.incus import Resource
+from meshctl.services.incus.creation import Wanted, wrong_settings
 from meshctl.services.network import arp
 from meshctl.topology import Node, Topology
 from meshctl.topology.duties import full_hosts

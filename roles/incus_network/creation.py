@@ -5,7 +5,8 @@ from dataclasses import replace
 from meshctl.errors import CommandError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Resource, Wanted
+from meshctl.services.incus import Resource, creation
+from meshctl.services.incus.creation import Wanted
 from meshctl.topology import Topology
 
 from . import dns
@@ -23,7 +24,7 @@ async def ensure_network(host: Host, topology: Topology, network: Wanted, seen: 
 
     Raises RefusedError if the existing network has a different type, or has the status Errored and is in use.
     """
-    incusapi.refuse_other(host, network, seen)
+    creation.refuse_other(host, network, seen)
     network = await dns.with_name_servers(host, topology, network, seen)
     if seen is None or not seen.created_on(network.per_member):
         await _create_network(host, network, seen)
@@ -32,9 +33,9 @@ async def ensure_network(host: Host, topology: Topology, network: Wanted, seen: 
         servers = network.config.get(dns.KEY) or seen.config.get(dns.KEY, "")
         network = replace(network, config={**network.config, dns.KEY: servers})
         first = replace(network, config={**network.config, dns.KEY: alike})
-        await incusapi.correct(host, first, seen)
+        await creation.correct(host, first, seen)
         seen = replace(seen, config={**seen.config, **first.config})
-    await incusapi.correct(host, network, seen)
+    await creation.correct(host, network, seen)
 
 
 async def _create_network(host: Host, network: Wanted, seen: Resource | None) -> None:
@@ -44,9 +45,9 @@ async def _create_network(host: Host, network: Wanted, seen: Resource | None) ->
             await _remove(host, seen)
             seen = None
         try:
-            await incusapi.create_resource(host, network, seen)
+            await creation.create_resource(host, network, seen)
         except CommandError:
-            seen = await incusapi.find_resource(host, network)
+            seen = await creation.find_resource(host, network)
             if seen is None or seen.status != "Errored" or not attempts_left:
                 raise
         else:

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host, Result
-from meshctl.services import incus as incusapi
 from meshctl.services.incus import Resource, resources
+from meshctl.services.incus.creation import undeclared
 from meshctl.services.incus.resources import Declared, Seen
 from meshctl.topology import Topology
 
@@ -43,7 +43,7 @@ async def _read_resources(
 
 
 def _leftover_notes(topology: Topology, networks: Iterable[Resource], paths: Iterable[str]) -> Iterable[str]:
-    for name in incusapi.undeclared(networks, topology.incus.networks):
+    for name in undeclared(networks, topology.incus.networks):
         yield (
             f"the network {name!r} was removed from the topology but still exists in Incus; "
             f"to delete the network, run `incus network delete {name}`"

@@ -6,6 +6,7 @@ from typing import Any
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus import creation
 
 NAME = "eth0"
 
@@ -21,7 +22,7 @@ async def converge(host: Host, cluster: Cluster, devices: Mapping[str, Mapping[s
         await _keep_instances(host, present)
         argv = ["incus", "profile", "device", "set", "default", NAME, f"network={topology.default_network}"]
         await host.run(argv, reason=f"new instances would still use {present['network']}")
-    elif differs := await incusapi.ensure_device(host, NAME, device):
+    elif differs := await creation.ensure_device(host, NAME, device):
         cluster.note(f"the default profile of Incus keeps its existing {NAME} ({differs})")
 
 

@@ -3,7 +3,8 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from meshctl.services.incus import MARK, Wanted
+from meshctl.services.incus import MARK
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.network_members import member_settings
 from meshctl.services.incus.overlay import mtu
 from meshctl.services.incus.resources import Declared

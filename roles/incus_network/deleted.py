@@ -3,7 +3,8 @@
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Wanted, deleted_settings
+from meshctl.services.incus import creation, deleted_settings
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Node, Topology
 
@@ -63,9 +64,9 @@ def _of_member(topology: Topology, node: Node) -> dict[str, str]:
 async def _with_name_servers(host: Host, cluster: Cluster, one: Wanted) -> Wanted:
     """Configure an uplink with the hosts' name servers if its `dns` key was deleted from the topology."""
     before = [old.config for old in wanted.earlier_versions(cluster, one)]
-    seen = await incusapi.network(host, one.name) if before else None
+    seen = await creation.network(host, one.name) if before else None
     if seen and dns.KEY in deleted_settings.keys(before, one.config, seen.config):
         named = await dns.with_name_servers(host, cluster.topology, one, None)
-        await incusapi.correct(host, named, seen)
+        await creation.correct(host, named, seen)
         return named
     return one

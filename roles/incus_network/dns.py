@@ -6,7 +6,8 @@ By default, Incus uses the gateway as the name server, but the gateway may not s
 from dataclasses import replace
 
 from meshctl.host.base import Host
-from meshctl.services.incus import Resource, Wanted
+from meshctl.services.incus import Resource
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.network import nameservers
 from meshctl.topology import Topology
 

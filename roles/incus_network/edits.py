@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.edits import Edits
 from meshctl.errors import RefusedError
-from meshctl.services import incus as incusapi
-from meshctl.services.incus import Resource, Wanted, subnets
+from meshctl.services.incus import Resource, creation, subnets
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.deleted_settings import as_declared
 
 from . import uplinks, wanted
@@ -25,7 +25,7 @@ async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
     """
     host, earlier = cluster.leader, [wanted.all_networks(old) for old in cluster.earlier]
     for one in wanted.all_networks(cluster.topology):
-        if all(one in networks for networks in earlier) or not (seen := await incusapi.network(host, one.name)):
+        if all(one in networks for networks in earlier) or not (seen := await creation.network(host, one.name)):
             continue
         before = wanted.earlier_versions(cluster, one)
         if what := _why_unchangeable(one, before, seen):

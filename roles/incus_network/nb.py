@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from meshctl.agent.instances.tunnels import is_witness_entry
 from meshctl.host.base import Host
-from meshctl.services.instances.tunnels import is_witness_entry
 from meshctl.services.parsing import parser
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Topology, endpoint

@@ -7,22 +7,18 @@ import re
 from collections.abc import AsyncIterator
 from ipaddress import ip_address, ip_interface
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Wanted, deleted_settings
+from meshctl.services.incus import deleted_settings
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.database import select
 from meshctl.services.incus.uplink_routes import listed
 
 from . import wanted
 from .uplink_config import ISOLATED
 
-_ROUTERS = """SELECT p.name, n.name, u.value, a.key, a.value FROM networks n JOIN projects p ON p.id = n.project_id
-JOIN networks_config u ON u.network_id = n.id AND u.key = 'network'
-JOIN networks_config a ON a.network_id = n.id AND a.key LIKE 'volatile.network.%.address'"""
-_TRANSLATED = """SELECT n.id, n.name, a.value FROM networks n JOIN projects p ON p.id = n.project_id
-JOIN networks_config t ON t.network_id = n.id AND t.key LIKE 'ipv_.nat' AND t.value = 'true'
-JOIN networks_config a ON a.network_id = n.id AND a.key = replace(t.key, 'nat', 'address') WHERE p.name = 'default'"""
 _EXEMPT = re.compile(r"^dnat_and_snat +(\S+) +\1(?!\S)", re.MULTILINE)
 _NBCTL = ("ovn-nbctl", "--no-leader-only")
 
@@ -67,7 +63,7 @@ async def apply_edits(host: Host, cluster: Cluster) -> None:
 
 async def _translate_all(host: Host, one: Wanted) -> None:
     """Remove the NAT exemptions that Incus creates on an isolated network and keeps when an uplink is added."""
-    for number, name, subnet in await select(host, _TRANSLATED):
+    for number, name, subnet in await select(host, database.NAT_SUBNETS):
         if name != one.name or "/" not in subnet:
             continue
         router = f"incus-net{number}-lr"
@@ -82,7 +78,7 @@ async def _readdress(host: Host, one: Wanted, before: list[Wanted]) -> None:
 
     An address that was set manually outside the earlier range is kept, as long as it is in the uplink's subnet.
     """
-    for project, name, uplink, key, address in await select(host, _ROUTERS):
+    for project, name, uplink, key, address in await select(host, database.ROUTERS):
         fits = _in_subnet(one, address) and (_in_range(one, address) or not any(_in_range(o, address) for o in before))
         if uplink == one.name and not fits:
             argv = ["incus", "network", "unset", "--project", project, name, key]

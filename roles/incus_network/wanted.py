@@ -1,7 +1,7 @@
 """Build the Incus server settings and network definitions from the topology."""
 
 from meshctl.contract.cluster import Cluster
-from meshctl.services.incus import Wanted
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.network_members import uplink_settings
 from meshctl.services.incus.overlay import mtu
 from meshctl.topology import Topology, endpoint

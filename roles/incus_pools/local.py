@@ -6,7 +6,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services.disks import Verdict, describe, judge_disk, obstacle, read_disks
-from meshctl.services.incus import Wanted
+from meshctl.services.incus.creation import Wanted
 from meshctl.topology import Node, Topology
 
 HOME = "/var/lib/incus/storage-pools"

@@ -13,7 +13,7 @@ from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.disks.overwriting import overwritten_disks
-from meshctl.services.incus import deleted_settings, unavailable
+from meshctl.services.incus import creation, deleted_settings, unavailable
 from meshctl.services.incus.resources import Declared
 from meshctl.services.incus.storagepools import judge, making, wanted
 from meshctl.services.incus.storagepools.wanted import ENDPOINT
@@ -65,15 +65,15 @@ class IncusPoolsRole(Role):
         pools = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
         for pool in wanted.additional_pools(self.topology):
             current = pools.get(pool.name)
-            incusapi.refuse_other(host, pool, current)
+            creation.refuse_other(host, pool, current)
             await making.converge(host, cluster, pool, current)
             if current and current.created_on(pool.per_member):
-                await incusapi.correct(host, pool, current)
+                await creation.correct(host, pool, current)
         earlier = (_optional(pool) for old in cluster.earlier for pool in wanted.additional_pools(old))
         await deleted_settings.unset(
             host, earlier, map(deleted_settings.as_declared, wanted.additional_pools(self.topology))
         )
-        for name in incusapi.undeclared(pools.values(), self.topology.incus.storage):
+        for name in creation.undeclared(pools.values(), self.topology.incus.storage):
             cluster.note(
                 f"the topology no longer configures the storage pool {name}: it is left as it is, with its data"
             )
@@ -89,7 +89,7 @@ class IncusPoolsRole(Role):
         return [*judged, *unusable, *await _bucket_problems(cluster, further)]
 
 
-def _optional(pool: incusapi.Wanted) -> Declared:
+def _optional(pool: creation.Wanted) -> Declared:
     """Return the pool with only the settings that meshctl may unset.
 
     The settings for the Ceph user and for RBD image locking are left out, because they must always stay set.
@@ -99,7 +99,7 @@ def _optional(pool: incusapi.Wanted) -> Declared:
     )
 
 
-async def _bucket_problems(cluster: Cluster, pools: Sequence[incusapi.Wanted]) -> list[Problem]:
+async def _bucket_problems(cluster: Cluster, pools: Sequence[creation.Wanted]) -> list[Problem]:
     """Return a problem for each host that cannot reach the S3 endpoint through which Incus creates buckets."""
 
     async def check(node: Node, host: Host) -> list[Problem]:

@@ -35,7 +35,7 @@ cp "$1" "$d/client.crt"
 cp "$2" "$d/client.key"
 cp /var/lib/incus/cluster.crt "$d/servercerts/here.crt"
 printf 'remotes:\n  here: {addr: "https://%s", protocol: incus, auth_type: tls}\n' "$3" >"$d/config.yml"
-INCUS_CONF=$d timeout 20 incus query here:/1.0/projects/default
+INCUS_CONF=$d timeout $((20 * ${MESHCTL_SLOW:-1})) incus query here:/1.0/projects/default
 """
 
 # $1: the previous settings, $2: the probe's fingerprint.

@@ -5,25 +5,12 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Any
 
+from meshctl.agent import database
 from meshctl.host.base import Host
 from meshctl.services.incus.database import select
 from meshctl.services.incus.uplink_routes import listed
 
 Subnet = IPv4Network | IPv6Network
-
-# Each row has the project, the object's kind and name, and one setting's key and value.
-_OF_NETWORK = "FROM networks n JOIN projects p ON p.id = n.project_id JOIN networks_{} x ON x.network_id = n.id"
-_OF_NIC = """SELECT p.name, '{0}', o.name || '/' || d.name, x.key, x.value FROM {0}s_devices_config x
-JOIN {0}s_devices d ON d.id = x.{0}_device_id JOIN {0}s o ON o.id = d.{0}_id JOIN projects p ON p.id = o.project_id
-WHERE x.key LIKE 'ipv_.routes.external'"""
-_SETTINGS = " UNION ALL ".join(
-    (
-        f"SELECT p.name, 'network', n.name, x.key, x.value {_OF_NETWORK.format('config')}",
-        f"SELECT p.name, 'forward', n.name, '', x.listen_address {_OF_NETWORK.format('forwards')}",
-        f"SELECT p.name, 'load balancer', n.name, '', x.listen_address {_OF_NETWORK.format('load_balancers')}",
-        *map(_OF_NIC.format, ("instance", "profile")),
-    )
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +34,7 @@ class Claim:
 
 async def claims(host: Host) -> list[Claim]:
     """Return the uplink addresses in use by all projects except `default`."""
-    return list(from_rows(await select(host, _SETTINGS)))
+    return list(from_rows(await select(host, database.UPLINK_CLAIMS)))
 
 
 def from_rows(rows: Sequence[Any]) -> Iterator[Claim]:

@@ -8,7 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Resource, unavailable
+from meshctl.services.incus import Resource, creation, unavailable
 from meshctl.services.incus.storagepools import judge, making, wanted
 from meshctl.topology import Node
 
@@ -36,7 +36,7 @@ class IncusStorageRole(Role):
         other = [name for name, one in devices.items() if name != ROOT and one.get("path") == "/"]
         differs = other[0] if other else ""
         if not other and devices.get(ROOT) != device:
-            differs = await incusapi.ensure_device(host, ROOT, device)
+            differs = await creation.ensure_device(host, ROOT, device)
         if differs:
             cluster.note(f"the default profile of Incus keeps its existing root disk ({differs})")
 

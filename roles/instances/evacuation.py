@@ -3,18 +3,18 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from meshctl.agent.instances import marks, mobility
+from meshctl.agent.instances.inventory import Instance, Inventory
+from meshctl.agent.mover import CRASHED
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Action, Move, any_other_host, refuse_what_does_not_fit
 from meshctl.errors import HostError, MeshctlError
 from meshctl.host.base import Host
 from meshctl.services.incus.member_operations import wait_until_ended
-from meshctl.services.instances import marks, mobility
-from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.services.together import together
 from meshctl.topology import Node
 
 from . import survey
-from .guard.mover import CRASHED
 from .movers import Movers, wait_for_earlier_runs
 from .planning import Decision
 

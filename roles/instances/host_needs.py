@@ -2,9 +2,9 @@
 
 import asyncio
 
+from meshctl.agent.instances import readiness
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
-from meshctl.services.instances import readiness
 from meshctl.topology import Node, Topology
 
 

@@ -1,4 +1,3 @@
-# ruff: noqa: S608  (the values in SQL statements are numbers or hex-encoded)
 """Enable live migration for new virtual machines, without changing existing virtual machines.
 
 meshctl adds `migration.stateful=true` to the default profiles only once, and does not add it again if an administrator
@@ -9,18 +8,16 @@ A single host does not get the setting. Before version 6.0.5, Incus gives such a
 *other* members, which leaves it a bare kvm64 CPU without SSE 4 or AES.
 """
 
-from collections.abc import Sequence
 from typing import Any
 from urllib.parse import urlencode
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import execute, read_inventory
 from meshctl.services.incus.virtualization import STATEFUL
-from meshctl.services.instances import marks
-from meshctl.services.instances.inventory import Instance
 from meshctl.services.parsing import parser
 
 DONE = "user.meshctl.live-migration"
@@ -50,29 +47,17 @@ async def enable_live_migration(host: Host, cluster: Cluster) -> None:
 async def _keep_existing(host: Host, cluster: Cluster, users: frozenset[str]) -> None:
     """Set `migration.stateful=false` on the existing virtual machines that use the profile.
 
-    The key is written with SQL, because Incus refuses to set it on a running virtual machine.
+    Their snapshots get it too, because restoring a snapshot replaces the instance's configuration.
     """
     instances = (await read_inventory(host)).instances if users else []
     machines = [one for one in instances if one.is_vm and one.path().removesuffix("?project=default") in users]
     if unset := [one for one in machines if STATEFUL not in one.config]:
-        await execute(host, *_statements(unset), reason="existing virtual machines must keep their current behaviour")
+        statements = database.default_key([one.id for one in unset], STATEFUL, "false")
+        await execute(host, *statements, reason="existing virtual machines must keep their current behaviour")
         cluster.note(
             f"live migration is enabled for new virtual machines; these existing ones keep {STATEFUL}=false: "
             f"{', '.join(map(str, unset))}. `meshctl doctor` shows how to enable it for each of them"
         )
-
-
-def _statements(machines: Sequence[Instance]) -> list[str]:
-    """Return the SQL statements that disable `migration.stateful` on the virtual machines and their snapshots.
-
-    Snapshots need the key because restoring a snapshot replaces the instance's configuration.
-    """
-    numbers = ", ".join(f"{one.id:d}" for one in machines)
-    snapshots = (
-        "INSERT OR IGNORE INTO instances_snapshots_config (instance_snapshot_id, key, value) "
-        f"SELECT id, '{STATEFUL}', 'false' FROM instances_snapshots WHERE instance_id IN ({numbers})"
-    )
-    return [snapshots, *(marks.set_key(one.id, STATEFUL, "false") for one in machines)]
 
 
 async def _set_in_profile(host: Host, cluster: Cluster, project: str) -> None:

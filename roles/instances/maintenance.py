@@ -3,13 +3,13 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from meshctl.agent.instances import marks
+from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import STOP_TIMEOUT, Action, Maintenance, Move, any_other_host
 from meshctl.contract.membership import despite_errors
 from meshctl.host.base import Host
 from meshctl.services.incus.database import read_inventory
-from meshctl.services.instances import marks
-from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.topology import Node
 
 from . import shutdown, survey

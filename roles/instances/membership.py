@@ -1,11 +1,11 @@
 """When a host leaves the cluster, its instances move permanently to the other hosts."""
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import any_other_host
 from meshctl.contract.membership import Membership
 from meshctl.host.base import Host
 from meshctl.services.incus.database import execute, read_inventory
-from meshctl.services.instances import marks
 from meshctl.topology import Node
 
 from .evacuation import Evacuation
@@ -26,7 +26,9 @@ async def purge_name(node: Node, cluster: Cluster) -> None:
     """Delete the records that move evacuated instances back to this host, because a new host may reuse its name."""
     other = any_other_host(node, cluster)
     if any(one.origin == node.name for one in (await read_inventory(other)).instances):
-        await execute(other, marks.forget_origin(node.name), reason=f"instances must no longer return to {node.name}")
+        await execute(
+            other, database.forget_origin(node.name), reason=f"instances must no longer return to {node.name}"
+        )
 
 
 MEMBERSHIP = Membership(leave=leave, purge_name=purge_name)

@@ -1,22 +1,23 @@
-"""Migrate, stop or start several instances at a time by running `guard/mover.py` on their hosts."""
+"""Migrate, stop or start several instances at a time by running `meshctl/agent/mover.py` on their hosts."""
 
 import asyncio
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from meshctl.agent.instances import moving, stop_order
+from meshctl.agent.instances.inventory import Instance
+from meshctl.agent.mover import OUTCOMES, PROVE_MAPPING, Outcome
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Action
 from meshctl.errors import HostError
 from meshctl.host.base import Host
-from meshctl.services.instances import moving, stop_order
-from meshctl.services.instances.inventory import Instance
 from meshctl.services.parsing import parse_output, parser
+from meshctl.services.systemd import agent
 from meshctl.services.together import together
 from meshctl.topology import Node
 
 from . import service
-from .guard.mover import OUTCOMES, PROVE_MAPPING, Outcome
 from .planning import Decision
 
 AT_ONCE = {Action.LIVE: 1, Action.COPY: 2, Action.RESTART: 6, Action.MOVE: 6, Action.STOP: 32}
@@ -58,6 +59,7 @@ class Movers:
     async def install(self) -> None:
         """Install or update the migration programs on every host, in case an older meshctl created the cluster."""
         if not self.installed:
+            await self.cluster.each(lambda _node, host: host.put(agent.files()))
             await self.cluster.each(lambda node, host: service.install(self.cluster.topology, node, host))
         self.installed = True
 
@@ -142,17 +144,8 @@ class Movers:
         return outcome.error
 
     async def _run(self, host: Host, reason: str, verb: str, number: int, *target: str) -> Outcome:
-        unit = [
-            "systemd-run",
-            "--quiet",
-            "--collect",
-            f"--unit={_UNIT}{number}",
-            f"--working-directory={service.DIRECTORY}",
-        ]
-        program = ["/usr/bin/python3", "-BS", "-m", "meshctl.roles.instances.guard.mover"]
-        await host.run(
-            [*unit, *program, service.slowness(self.cluster.topology), verb, str(number), *target], reason=reason
-        )
+        program = agent.command(self.cluster.topology, "move", verb, number, *target)
+        await host.run(["systemd-run", "--quiet", "--collect", f"--unit={_UNIT}{number}", *program], reason=reason)
         argv, outcomes = ["sh", "-c", _OUTCOME, "sh", str(number)], []
 
         async def active() -> str:

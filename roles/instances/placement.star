@@ -1,4 +1,4 @@
-# Incus runs this to choose the host of an instance. It applies the rules of meshctl/services/instances/placement.py.
+# Incus runs this to choose the host of an instance. It applies the rules of meshctl/agent/instances/placement.py.
 MIB = 1024 * 1024
 
 def size(text, total):

@@ -8,11 +8,11 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from meshctl.agent.instances import marks, mobility, placement, processors
+from meshctl.agent.instances.capacity import shown
+from meshctl.agent.instances.conflicts import Conflict, address_conflicts
+from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.maintenance import Action, Move
-from meshctl.services.instances import marks, mobility, placement, processors
-from meshctl.services.instances.capacity import shown
-from meshctl.services.instances.conflicts import Conflict, address_conflicts
-from meshctl.services.instances.inventory import Instance, Inventory
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,11 +6,12 @@ The check reads the hosts' processes, because Incus is slow to list many instanc
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
+from meshctl.agent import database
+from meshctl.agent.instances import expected, marks, moving
+from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.host.base import Host
 from meshctl.services.incus.database import select
-from meshctl.services.instances import expected, marks, moving
-from meshctl.services.instances.inventory import Instance, Inventory
 
 NOT_RUNNING = KnownIssue("instance-not-running", "An instance that was running did not start after its host rebooted.")
 
@@ -31,7 +32,7 @@ async def running_on(host: Host) -> frozenset[str]:
 async def boot_failures(host: Host) -> dict[int, Failure]:
     """Return the instances that Incus could not start at boot, keyed by instance ID."""
     return {
-        number: Failure(warning, message) for number, warning, message in await select(host, expected.FAILED_AT_BOOT)
+        number: Failure(warning, message) for number, warning, message in await select(host, database.FAILED_AT_BOOT)
     }
 
 

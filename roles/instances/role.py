@@ -8,6 +8,9 @@ from functools import partial
 from pathlib import Path
 from typing import ClassVar
 
+from meshctl.agent.instances import conflicts
+from meshctl.agent.instances.inventory import Inventory
+from meshctl.agent.instances.marks import APART
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host
@@ -16,8 +19,6 @@ from meshctl.services import incus as incusapi
 from meshctl.services.incus import member_duties, virtualization
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.reservation import reservation
-from meshctl.services.instances import conflicts
-from meshctl.services.instances.inventory import APART, Inventory
 from meshctl.services.systemd.units import Unit, units
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
@@ -50,7 +51,7 @@ class HostFacts:
     @property
     def has_guard(self) -> bool:
         """Whether `meshctl-instances.service` is installed. It is missing if an older meshctl set up the host."""
-        return self.guard.runs or self.guard.enabled or self.guard.disabled or self.guard.masked
+        return self.guard.installed
 
 
 class InstancesRole(Role):
@@ -58,16 +59,13 @@ class InstancesRole(Role):
 
     name: ClassVar[str] = "instances"
     summary: ClassVar[str] = "instances are placed by free memory, and live migration is enabled and monitored"
-    needs: ClassVar[frozenset[str]] = frozenset({"incus_network", "incus_storage"})
-    """The roles that must finish first, because they also change the Incus configuration or default profile.
-
-    Incus may lose one of two simultaneous changes.
-    """
+    needs: ClassVar[frozenset[str]] = frozenset({"agent", "incus_network", "incus_storage"})
+    """The last two also change the Incus configuration or default profile, and Incus may lose one of two changes."""
     carries: ClassVar[bool] = False
     poll: ClassVar[float] = 0.5
 
     def render(self, node: Node) -> Files:
-        """Return the programs and systemd units of the migration monitor and the shutdown service."""
+        """Return the systemd units of the migration monitor and the shutdown service."""
         return {**service.files(self.topology, node), **service.shutdown_files(self.topology, node)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:

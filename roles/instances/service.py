@@ -1,48 +1,32 @@
-"""Render and install the units and programs of `meshctl-instances.service` and `meshctl-shutdown.service`."""
+"""Render and install the units of `meshctl-instances.service` and `meshctl-shutdown.service`."""
 
 from meshctl.host.base import Files, Host, text
-from meshctl.services import instances
 from meshctl.services.incus.reservation import reservation
 from meshctl.services.northbound import remote_options
-from meshctl.services.systemd import resident
+from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.units import reload_if_stale
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 
-from . import guard
-
 UNIT = "meshctl-instances.service"
-DIRECTORY = "/usr/local/lib/meshctl/instances"
 JOURNAL = f"journalctl -u {UNIT}"
 SHUTDOWN_UNIT = "meshctl-shutdown.service"
 
 _ORDER = {"incus.service": "incus-order.conf.j2", "ceph-osd@.service": "osd-order.conf.j2"}
 
 
-def slowness(topology: Topology) -> str:
-    """Return `timeouts.slow` as an argument for the programs on the hosts."""
-    return f"{topology.timeouts.stretched(1):g}"
-
-
 def files(topology: Topology, node: Node) -> Files:
-    """Return the source files of the programs that run on the host, and the migration monitor's systemd unit."""
+    """Return the migration monitor's systemd unit."""
+    reserved = reservation(topology, node)
+    command = agent.command(topology, "guard", node.name, reserved.fixed, reserved.automatic_osds)
     template = environment(__package__).get_template("instances.service.j2")
-    unit = template.render(
-        folder=DIRECTORY,
-        name=node.name,
-        slow=slowness(topology),
-        reservation=reservation(topology, node),
-        nbctl=remote_options(topology, node),
-    )
-    return {resident.unit_file(UNIT): text(unit), **resident.program(guard, DIRECTORY, instances)}
+    return {resident.unit_file(UNIT): text(template.render(command=command, nbctl=remote_options(topology, node)))}
 
 
 def shutdown_files(topology: Topology, node: Node) -> Files:
     """Return the unit that shuts down the instances, and the drop-ins that set the order in which daemons stop."""
     templates = environment(__package__)
-    unit = templates.get_template("shutdown.service.j2").render(
-        folder=DIRECTORY, name=node.name, slow=slowness(topology)
-    )
+    unit = templates.get_template("shutdown.service.j2").render(command=agent.command(topology, "poweroff", node.name))
     drop_ins = {
         f"{resident.unit_file(name)}.d/meshctl-shutdown.conf": text(templates.get_template(template).render())
         for name, template in _ORDER.items()
@@ -53,5 +37,5 @@ def shutdown_files(topology: Topology, node: Node) -> Files:
 async def install(topology: Topology, node: Node, host: Host) -> None:
     """Install and start the migration monitor and the shutdown service."""
     await resident.keep_running(host, UNIT, files(topology, node))
-    await resident.keep_running(host, SHUTDOWN_UNIT, shutdown_files(topology, node))
+    await agent.run_service(host, SHUTDOWN_UNIT, shutdown_files(topology, node))
     await reload_if_stale(host, "incus.service", "ceph-osd@*", reason="the order in which the daemons stop has changed")

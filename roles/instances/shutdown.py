@@ -2,13 +2,15 @@
 
 import asyncio
 
+from meshctl.agent import database
+from meshctl.agent.instances import conflicts, expected, moving, stop_order
+from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import RESTORE_TIMEOUT, Action, Move
 from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Host
+from meshctl.host.wait import listed
 from meshctl.services.incus.database import execute, read_inventory
-from meshctl.services.instances import conflicts, expected, marks, moving, stop_order
-from meshctl.services.instances.inventory import Instance, Inventory
 
 from . import presence, survey
 from .movers import Movers, wait_for_earlier_runs
@@ -37,7 +39,7 @@ async def shut_down(cluster: Cluster) -> None:
     await wait_for_earlier_runs(cluster)
     host, inventory = await _survey(cluster)
     await Movers(cluster).shut_down(_guests(cluster, inventory))
-    statements = (statement for name in cluster.hosts for statement in marks.hand_over(name))
+    statements = (statement for name in cluster.hosts for statement in database.hand_over(name))
     await execute(host, *statements, reason="mark the stopped instances to start when their hosts boot")
 
 
@@ -52,7 +54,7 @@ async def wait_until_started(cluster: Cluster) -> None:
 
     async def starting() -> str:
         missing, failed = await stopped()
-        return ", ".join(f"{one} has not started yet" for one in missing if one.id not in failed)
+        return listed(f"{one} has not started yet" for one in missing if one.id not in failed)
 
     delays = sum(one.number("boot.autostart.delay") for one in inventory.instances)
     await host.until("the instances to start", starting, timeout=RESTORE_TIMEOUT + delays, every=1)

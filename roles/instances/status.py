@@ -1,10 +1,14 @@
 """Report which instances need attention, which hosts can run VMs, and whether memory suffices if a host fails."""
 
 import asyncio
+import shlex
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 
+from meshctl.agent.instances import conflicts, marks, mobility, placement
+from meshctl.agent.instances.capacity import shown
+from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error, host_parts, split
 from meshctl.errors import HostError
@@ -12,9 +16,7 @@ from meshctl.host.base import Host
 from meshctl.services.apt.distributions import MACHINES
 from meshctl.services.incus import lost_ports, oversized_mtu, virtualization
 from meshctl.services.incus.database import read_inventory
-from meshctl.services.instances import conflicts, marks, mobility, placement
-from meshctl.services.instances.capacity import shown
-from meshctl.services.instances.inventory import Instance, Inventory
+from meshctl.services.systemd import agent
 from meshctl.topology import Node, Topology
 
 from . import presence, role
@@ -98,7 +100,7 @@ def build_condition(
     short = _shortfalls(inventory)
     findings = [
         *_memory_findings(topology, short),
-        *_not_started_findings(inventory),
+        *_not_started_findings(topology, inventory),
         *_conflict_findings(inventory),
         *_shared_host_findings(inventory),
         *_displaced_findings(topology, inventory),
@@ -168,13 +170,16 @@ def _memory_findings(topology: Topology, short: Mapping[str, placement.Shortfall
         )
 
 
-def _not_started_findings(inventory: Inventory) -> Iterator[Finding]:
+def _not_started_findings(topology: Topology, inventory: Inventory) -> Iterator[Finding]:
     for instance in placement.stranded(inventory):
         if reason := placement.not_healed_because(instance, inventory):
             fix = (
-                "Fix the cause. The healing agent then starts the instance within a minute. "
+                "The healing agent then starts the instance within a minute. "
                 "If you do nothing, the instance starts when its host is back online."
             )
+            forget = shlex.join(agent.command(topology, "forget-backups", instance.member))
+            first = f"To give up the backups on {instance.member}, run `{forget}` on another host."
+            fix = f"{first if instance.backup else 'Fix the cause.'} {fix}"
             yield Finding(
                 NOT_STARTED.name, instance.member, f"{instance} is down: {reason}", fix, "journalctl -u meshctl-healing"
             )

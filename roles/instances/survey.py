@@ -6,14 +6,14 @@ from collections.abc import Collection, Sequence
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from meshctl.agent.instances import marks, mobility
+from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services import ceph
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import read_inventory
-from meshctl.services.instances import marks, mobility
-from meshctl.services.instances.inventory import Instance, Inventory
 from meshctl.services.parsing import parse_output, parser
 
 from .planning import Disks, Planner

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.edits import Edits
 from meshctl.errors import RefusedError
-from meshctl.services import incus as incusapi
+from meshctl.services.incus import creation
 from meshctl.topology import Topology
 
 
@@ -15,7 +15,7 @@ async def refusals(cluster: Cluster) -> AsyncIterator[RefusedError]:
     for name in sorted(
         {name for old in cluster.earlier for name, _ in _lans(old) ^ wanted if name in old.incus.networks}
     ):
-        network = await incusapi.network(cluster.leader, name)
+        network = await creation.network(cluster.leader, name)
         paths = network.used_by if network else ()
         if users := [path.rpartition("/")[2] for path in paths if path.startswith("/1.0/instances/")]:
             yield RefusedError(

@@ -12,8 +12,8 @@ from meshctl.services.systemd import resident
 from meshctl.services.systemd.removal import present, present_anywhere, stop
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
+from meshctl.topology.cabling import Attachment
 from meshctl.topology.lans import known_neighbours, lan_attachments, patch_port, spare_macvlan_attachments
-from meshctl.topology.model import Attachment
 
 UNIT = "meshctl-lan.service"
 DIRECTORY = "/usr/local/lib/meshctl/lan"

@@ -9,8 +9,8 @@ from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Interface, IPv6Interface
 
 from meshctl.topology import Node, Port
+from meshctl.topology.cabling import Vlan
 from meshctl.topology.document import BondSection
-from meshctl.topology.model import Vlan
 
 ETHERNET = 1500
 """The default Ethernet MTU. It is set explicitly on the uplink VLAN, which might otherwise inherit jumbo frames."""

@@ -11,16 +11,15 @@ import yaml
 
 from meshctl.host.base import File, Files, text
 from meshctl.host.managed import HEADER
-from meshctl.services import instances, tls
+from meshctl.services import tls
 from meshctl.services.incus import overlay
 from meshctl.services.network import deadman
-from meshctl.services.systemd import resident
+from meshctl.services.systemd import agent, resident
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology, endpoint
-from meshctl.topology.model import Port
+from meshctl.topology.cabling import Port
 from meshctl.topology.monitoring import ALERTMANAGER, EXPORTER, GOSSIP, NODE_EXPORTER, PROMETHEUS, Monitoring, Zabbix
 
-from . import exporter as program
 from . import rules
 from .api import request
 
@@ -83,7 +82,6 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "host": node.name,
         "address": str(node.loopback),
         "port": EXPORTER,
-        "slow": topology.timeouts.stretched(1),
         "heals": topology.heals,
         "watches": node in rules.watchers(topology),
         **({} if node.voter else {"voter": False}),
@@ -98,12 +96,11 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "certificates": [tls.CA, tls.CERTIFICATE, "/var/lib/incus/cluster.crt"],
         "channels": {name: one.model_dump(mode="json", exclude=_PRIVATE) for name, one in section.channels.items()},
     }
-    directory = f"{FOLDER}/exporter"
-    command = [f"/usr/bin/python3 -BS -m {program.__name__}.server settings.json {SECRETS}"]
+    path = f"{FOLDER}/exporter/settings.json"
+    command = [" ".join(agent.command(topology, "export", path, SECRETS))]
     return {
-        **_unit("exporter", "Metrics of links, FRR, OVN, Ceph and Incus", command, f"WorkingDirectory={directory}"),
-        **resident.program(program, directory, instances),
-        f"{directory}/settings.json": text(f"{json.dumps(settings, indent=1)}\n", mode=0o600),
+        **_unit("exporter", "Metrics of links, FRR, OVN, Ceph and Incus", command, "SyslogIdentifier=meshctl-exporter"),
+        path: text(f"{json.dumps(settings, indent=1)}\n", mode=0o600),
     }
 
 

@@ -13,7 +13,7 @@ from meshctl.host.managed import HEADER
 from meshctl.services.apt import software
 from meshctl.services.apt.distributions import MONITORING, ZABBIX
 from meshctl.services.secret_files import read_secret
-from meshctl.services.systemd import resident
+from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.systemd.units import units
 from meshctl.topology import Node
@@ -36,7 +36,7 @@ class MonitoringRole(Role):
 
     name: ClassVar[str] = "monitoring"
     summary: ClassVar[str] = "monitors the cluster and sends an alert when something is wrong"
-    needs: ClassVar[frozenset[str]] = frozenset({"incus", "ovn", "ceph_mon"})
+    needs: ClassVar[frozenset[str]] = frozenset({"agent", "ovn", "ceph_mon"})
     poll: ClassVar[float] = 1.0
 
     def is_in_topology(self) -> bool:
@@ -62,6 +62,7 @@ class MonitoringRole(Role):
         for name, own in wanted.items():
             await resident.keep_running(host, files.unit(name), own)
         await keep_only(host, wanted, reason="the topology no longer configures this monitoring service")
+        await agent.delete_obsolete(host)
 
     def _secrets(self, node: Node) -> File:
         """Return the file with the channels' credentials and URLs. Raises RefusedError if a secret file is invalid."""

@@ -2,8 +2,8 @@
 
 import asyncio
 
+from meshctl.agent.instances import tunnels
 from meshctl.host.base import Host
-from meshctl.services.instances import tunnels
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import units
 from meshctl.services.tls import CA, CERTIFICATE, KEY

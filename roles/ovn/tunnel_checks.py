@@ -4,8 +4,8 @@ import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
+from meshctl.agent.instances.tunnels import COMMAND
 from meshctl.contract.role import Problem
-from meshctl.services.instances.tunnels import COMMAND
 from meshctl.topology import Topology
 
 _ADVICE = (

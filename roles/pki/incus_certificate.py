@@ -21,7 +21,7 @@ from . import member_certificates
 
 CERTIFICATE, KEY = "/var/lib/incus/cluster.crt", "/var/lib/incus/cluster.key"
 
-_SERVED = 'timeout 5 openssl s_client -connect "$1" </dev/null 2>/dev/null | openssl x509'
+_SERVED = 'timeout $((5 * ${MESHCTL_SLOW:-1})) openssl s_client -connect "$1" </dev/null 2>/dev/null | openssl x509'
 _START = 300.0
 
 

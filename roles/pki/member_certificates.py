@@ -10,18 +10,16 @@ import ssl
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.pki.certs import inspect
-from meshctl.services.instances.marks import literal
 from meshctl.topology import Node
 
 CERTIFICATE = "/var/lib/incus/server.crt"
 
 _RENEWED = f"{CERTIFICATE}.renewed"
 _SOON = timedelta(days=60)
-_SERVER = 2
-"""The type code of a member's certificate (internal/server/certificate/type.go)."""
 
 _RENEW = f"""set -e
 openssl x509 -in {CERTIFICATE} -key /var/lib/incus/server.key -days 3650 -out {_RENEWED}.draft
@@ -58,6 +56,4 @@ async def _renew(_node: Node, host: Host) -> str | None:
 
 
 def _trust(name: str, pem: str) -> str:
-    fingerprint = sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest()
-    values = f"{literal(fingerprint)}, {_SERVER}, {literal(name)}, {literal(pem)}"
-    return f"INSERT OR IGNORE INTO certificates (fingerprint, type, name, certificate) VALUES ({values});\n"  # noqa: S608  (quoted)
+    return database.trust_member(name, sha256(ssl.PEM_cert_to_DER_cert(pem)).hexdigest(), pem)

@@ -30,7 +30,8 @@ INCUS = ("/var/lib/incus/cluster.crt", "/var/lib/incus/server.crt")
 def handshake_script(pipeline: str) -> str:
     """Return a script that prints one line per port, with the TLS handshake output filtered through `pipeline`."""
     return (
-        'address=$1 ca=$2 certificate=$3 key=$4; shift 4; for port; do echo "$port $(timeout 3 openssl s_client '
+        'address=$1 ca=$2 certificate=$3 key=$4; shift 4; for port; do echo "$port '
+        "$(timeout $((3 * ${MESHCTL_SLOW:-1})) openssl s_client "
         '-connect "$address:$port" -CAfile "$ca" -cert "$certificate" -key "$key" </dev/null 2>/dev/null | '
         f'{pipeline})"; done'
     )

@@ -6,7 +6,7 @@ A failure is reported but does not fail the smoke test, because not every networ
 from collections.abc import Iterable, Mapping
 
 from meshctl.host.base import Host
-from meshctl.services import incus as incusapi
+from meshctl.services.incus import creation
 from meshctl.services.network import nameservers
 from meshctl.topology import Topology
 
@@ -20,7 +20,7 @@ async def servers(topology: Topology, host: Host) -> list[str]:
     """
     if topology.uplink is None:
         return []
-    uplink = await incusapi.network(host, topology.incus.uplink)
+    uplink = await creation.network(host, topology.incus.uplink)
     if configured := uplink.config.get("dns.nameservers", "") if uplink else "":
         return [server.strip() for server in configured.split(",")]
     host_servers = await nameservers.usable(host, topology)

@@ -4,12 +4,12 @@ import asyncio
 import re
 from dataclasses import dataclass
 
+from meshctl.agent.instances import moving
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus import virtualization
-from meshctl.services.instances import moving
 from meshctl.services.slow_hosts import NO_MIGRATION, timers
 
 from .plan import PROJECT, UNHEALED

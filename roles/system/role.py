@@ -36,7 +36,7 @@ Without these files, an automatic upgrade could restart the same daemon on every
 """
 CLOUD = "/etc/cloud/cloud.cfg.d"
 HOSTNAME = ("cat", "/proc/sys/kernel/hostname")
-FULL_NAME = ("timeout", "5", "hostname", "-f")
+FULL_NAME = ("hostname", "-f")
 """The command that prints the host's FQDN. It needs a timeout, because it queries DNS if /etc/hosts has no domain."""
 
 UNCONFINED = (
@@ -123,7 +123,7 @@ class System(Role):
             host.query(software.OS_RELEASE),
             host.query(["cat", "--", hosts.PATH], ok=(0, 1)),
             host.query(HOSTNAME),
-            host.query(FULL_NAME, ok=None),
+            host.query(["timeout", host.patience(5), *FULL_NAME], ok=None),
             host.query(["test", "-d", CLOUD], ok=(0, 1)),
             host.query(software.query(self.topology), ok=(0, 1)),
             host.query(sysctls.read_command(self._settings(node)), ok=(0, 2)),

@@ -24,7 +24,7 @@ KEY = "/etc/ssh/ssh_host_ed25519_key"
 TIMER, SERVICE = "meshctl-timers.timer", "meshctl-timers.service"
 SOCKET, LOGIN = "meshctl-ssh.socket", "meshctl-ssh@.service"
 UNITS = (TIMER, SERVICE, SOCKET, LOGIN)
-RUNNER = ("/usr/bin/env", "-C", PROGRAM, "/usr/bin/python3", "-S", "-m", "meshctl.roles.timers.runner")
+RUNNER = ("/usr/bin/env", "-C", PROGRAM, "/usr/bin/python3", "-S", "-m", "meshctl.operations.scheduled.runner")
 
 
 def render_files(topology: Topology, node: Node) -> Files:

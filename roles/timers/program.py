@@ -43,7 +43,7 @@ cat >all.zip
 /usr/bin/python3 -m zipfile -e all.zip .
 for wheel in *.whl; do /usr/bin/python3 -m zipfile -e "$wheel" .; done
 rm all.zip ./*.whl
-/usr/bin/python3 -S -c 'import pyrage, meshctl.cli.reach, meshctl.roles.timers.runner'
+/usr/bin/python3 -S -c 'import pyrage, meshctl.operations.scheduled.runner'
 sync -f .
 rm -rf "$1/version" "$1"
 mv "$1.new" "$1"

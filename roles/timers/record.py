@@ -4,7 +4,7 @@ import json
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from meshctl.services.onhost import TIMERS
+from meshctl.agent.system import TIMERS
 from meshctl.services.parsing import parser
 
 DUMP = {"prefix": "config-key dump", "key": TIMERS, "format": "json"}

@@ -1,7 +1,7 @@
 """The uplink role, which prepares the kernel for routing the uplink and verifies BGP and VRRP."""
 
 import asyncio
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
@@ -11,7 +11,7 @@ from meshctl.services.network import routers, vtysh
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.removal import erase, present, present_anywhere, stop
 from meshctl.services.systemd.units import reload_if_stale, start_units, units
-from meshctl.services.templates import environment
+from meshctl.services.templates import environment, program
 from meshctl.topology import Node
 
 from . import parse
@@ -49,13 +49,11 @@ class UplinkRole(Role):
         if uplink is None or uplink.bgp is None:
             return {}
         vrid, env = uplink.bgp.vrrp, environment(__package__)
-        script = env.get_template("uplink.sh.j2").render(
-            nic=node.uplink_nic,
-            table=routers.TABLE,
-            vrrp=routers.vrrp_device(vrid) if vrid else "",
-            mac=f"00:00:5e:00:01:{vrid or 0:02x}",  # RFC 5798, section 7.3
-            gateway=uplink.gateway4.ip,
+        vrrp, mac = routers.vrrp_device(vrid) if vrid else "", f"00:00:5e:00:01:{vrid or 0:02x}"  # RFC 5798, 7.3
+        settings = (
+            f"nic={node.uplink_nic} table={routers.TABLE}\nvrrp='{vrrp}' mac={mac} gateway={uplink.gateway4.ip}\n"
         )
+        script = program(Path(__file__).with_name("uplink.sh"), settings)
         unit = env.get_template("meshctl-uplink.service.j2").render(script=SCRIPT)
         return {SCRIPT: text(script, mode=0o755), UNIT_FILE: text(unit)}
 

@@ -37,7 +37,7 @@ def main(release: str, record: Path) -> str:
         from meshctl.contract.existing import Existing  # noqa: PLC0415
         from meshctl.engine.abilities import offered  # noqa: PLC0415
         from meshctl.engine.discovery import discover  # noqa: PLC0415
-        from meshctl.roles.incus import evacuation, maintenance, member_config, membership, status, trust  # noqa: PLC0415
+        from meshctl.roles.incus import evacuation, maintenance, member_config, status, trust  # noqa: PLC0415
         from meshctl.roles.smoke import parse as smoke  # noqa: PLC0415
         from meshctl.services import incus as api  # noqa: PLC0415
         from meshctl.services.incus import member_operations  # noqa: PLC0415
@@ -58,7 +58,6 @@ def main(release: str, record: Path) -> str:
             await maintenance.database_error(first)
             for path, read in (
                 (api.DEFAULT_PROFILE, api.devices),
-                (membership.STATES, membership.statuses),
                 ("/1.0/instances?recursion=2&all-projects=true", smoke.addresses),
                 ("/1.0/projects?recursion=1", smoke.projects),
                 ("/1.0", smoke.record),

@@ -21,12 +21,12 @@ from typing import Literal
 from meshctl.certify.cuts import armed
 from meshctl.certify.failover import Phase, Watch, measure_outage
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_all_hosts
 from meshctl.contract.cluster import Cluster
 from meshctl.host.wait import until
 from meshctl.lab import cables, running
 from meshctl.lab.names import lab_namespace
 from meshctl.lab.proc import ip_batch
+from meshctl.operations.connection import connect_all_hosts
 from meshctl.roles.frr.role import Frr
 from meshctl.topology import Topology, load
 from meshctl.topology.settings import Bfd, Ospf, Routing

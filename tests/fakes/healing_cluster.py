@@ -8,7 +8,7 @@ import itertools
 import math
 from dataclasses import dataclass, field
 
-from meshctl.services.instances import marks
+from meshctl.agent.instances import marks
 from tests.fakes.healing_world import World
 from tests.fakes.simulated_time import Scheduler
 
@@ -237,7 +237,7 @@ class Cluster(World):
             raise
 
     def release_disks(self, host):
-        """Do what `strays.sh --on-ceph` does. The kernel closes a disk only when Ceph has answered."""
+        """Do what `release.main` does. The kernel closes a disk only when Ceph has answered."""
         for copy in host.copies.values():
             copy.running = False
         self.begin_fault(host, "Incus outage", 10)

@@ -2,8 +2,8 @@
 
 from contextlib import contextmanager
 
-from meshctl.roles.healing.agent import facts
-from meshctl.services.instances import marks
+from meshctl.agent.healing import facts
+from meshctl.agent.instances import marks
 from tests.fakes.healing_cluster import Cluster
 
 PATIENCE = 3000

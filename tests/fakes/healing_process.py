@@ -4,23 +4,26 @@ import re
 from functools import partial
 from urllib.parse import parse_qs, urlsplit
 
-from meshctl.roles.healing.agent.loop import EVERY
-from meshctl.services.instances import marks
-from meshctl.services.onhost import ANSWER, OPERATION
+from meshctl.agent import database
+from meshctl.agent.healing.loop import EVERY
+from meshctl.agent.instances import marks
+from meshctl.agent.system import ANSWER, OPERATION
 from tests.fakes.healing_cluster import MIGRATION
 from tests.fakes.simulated_time import Ended
+from tests.fakes.system import SimulatedSystem
 
 RESTART = 5
 """`RestartSec` of the agent's unit."""
 
 
-class Process:
-    """Runs the real agent as `loop.main` does, and stands in for its `Daemons`.
+class Process(SimulatedSystem):
+    """Runs the real agent as `loop.main` does, and is its `System`.
 
     `faults` decides how each call goes (`mishap`), and may begin a fault after it (`after_call`).
     """
 
     def __init__(self, cluster, host, faults, delay):
+        super().__init__()
         self._cluster, self._host, self._faults = cluster, host, faults
         self.failure = ""  # The error that ended the last check.
         self.agent, host.process = cluster.agent(host.number, self), self
@@ -47,7 +50,7 @@ class Process:
         if self._host.process is not self:
             raise Ended
 
-    def _sleep(self, seconds):
+    def sleep(self, seconds):
         self._cluster.scheduler.sleep(seconds)
         self._await_processor()
 
@@ -59,9 +62,9 @@ class Process:
         cluster, began = self._cluster, self._cluster.now
         mishap, delay = self._faults.mishap(self._host, daemon, timeout)
         if takes:
-            self._sleep(takes)
+            self.sleep(takes)
         if mishap == "hangs" or cluster.now - began > ANSWER or not self._answers(daemon):
-            self._sleep(max(0, min(timeout, 60) - (cluster.now - began)))
+            self.sleep(max(0, min(timeout, 60) - (cluster.now - began)))
             mishap = "times out"
         outcome = mishap
         try:
@@ -70,7 +73,7 @@ class Process:
             outcome = str(error)
         self._finish_call(change, outcome)
         if delay:
-            self._sleep(delay)
+            self.sleep(delay)
         if outcome:
             raise OSError(f"{daemon}: {outcome}")
         return result
@@ -92,8 +95,9 @@ class Process:
         """Whether meshctl holds this host's lock, which a host that is cut off gives up."""
         return self._cluster.locked_until > self._cluster.now and self._cluster.reaches_ceph(self._host)
 
-    def stretched(self, seconds):
-        return seconds
+    @property
+    def now(self):
+        return self._cluster.now
 
     def sql(self, *statements):
         if all(one.startswith("SELECT") for one in statements):
@@ -102,7 +106,7 @@ class Process:
 
     def _write_sql(self, statement):
         def write():
-            if marks.literal(marks.FAILED) in statement and self.agent.state[0] == "returning":
+            if database.literal(marks.FAILED) in statement and self.agent.state[0] == "returning":
                 self._cluster.given_up.add(int(re.search(r"VALUES \((\d+)", statement)[1]))
             return self._cluster.sql(statement)[0]
 
@@ -143,16 +147,19 @@ class Process:
         return self._call("Incus", migrate, change=f"migrate {name} live to {target}", timeout=seconds)
 
     def wait(self, operation, seconds):
-        self._sleep(MIGRATION + 0.1)
+        self.sleep(MIGRATION + 0.1)
         if error := self._call("Incus", lambda: operation["err"]):
             raise OSError(error)
         return self._cluster.wait(operation, seconds)
 
+    def run_program(self, program, seconds):
+        assert program == "release"
+        release = partial(self._cluster.release_disks, self._host)
+        self._call("host", release, change="close the disks", takes=2, timeout=seconds)
+        return ""
+
     def run(self, *argv, seconds=60):
-        if "--on-ceph" in argv:
-            release = self._cluster.release_disks
-            self._call("host", lambda: release(self._host), change="close the disks", takes=2, timeout=seconds)
-        elif argv[0] == "rbd" and "map" in argv:
+        if argv[0] == "rbd" and "map" in argv:
             self._call("Ceph", self._map_image, timeout=seconds)
         return "connected" if argv[0] == "ovn-appctl" else ""
 
@@ -163,7 +170,7 @@ class Process:
     def reaches(self, address):
         (peer,) = (host for host in self._cluster.hosts.values() if host.address == address)
         if not (answered := self._cluster.connected(self._host, peer)):
-            self._sleep(2)
+            self.sleep(2)
         return answered
 
 
@@ -173,6 +180,6 @@ def _instance_and_target(path):
 
 
 def _readable(statement):
-    """Return an SQL statement with the hexadecimal strings of `marks.literal` decoded."""
+    """Return an SQL statement with the hexadecimal strings of `database.literal` decoded."""
     decoded = re.sub(r"CAST\(x'(\w*)' AS TEXT\)", lambda found: bytes.fromhex(found[1]).decode(), statement)
     return decoded.replace("INSERT OR REPLACE INTO instances_config (instance_id, key, value)", "SET")[:100]

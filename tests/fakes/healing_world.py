@@ -2,8 +2,7 @@
 
 import json
 
-from meshctl.roles.healing.agent.loop import EVERY, Agent
-from meshctl.roles.healing.agent.watch import Watch
+from meshctl.agent.healing.loop import EVERY, Agent
 from tests.fakes.incus_daemons import IncusDaemons
 
 
@@ -17,10 +16,7 @@ class World(IncusDaemons):
 
     def agent(self, number, daemons=None):
         """Return a new agent for a host. It reaches this world directly, or through `daemons`."""
-        daemons = daemons or self
-        watch = Watch(1)
-        watch.running = watch.date = lambda: self.now
-        return Agent(f"node{number}", f"10.50.1.{number}", daemons, watch, lambda: daemons.locked, ovn=["6641"])
+        return Agent(daemons or self, f"node{number}", f"10.50.1.{number}", "6641")
 
     def passes(self, seconds, *agents):
         failures = set()
@@ -63,11 +59,13 @@ class World(IncusDaemons):
 
     def run(self, *argv, seconds=0):
         self.ran = (*self.ran, " ".join(argv))
-        if "--on-ceph" in argv:
-            self.does("release")
         if argv[:2] == ("ceph", "tell"):
             return json.dumps([{"entity": {"addr": {"addr": f"10.50.1.{n}:0", "nonce": 77}}} for n in (2, 3)])
         return super().run(*argv) or "connected"
+
+    def run_program(self, program, seconds):
+        self.does(program)
+        return ""
 
     def reaches(self, _address):
         return self.neighbours

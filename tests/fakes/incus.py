@@ -10,11 +10,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
+from meshctl.agent import rescue
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import QUERY_TIMEOUT, RUN_TIMEOUT, Result
 from meshctl.host.fake import Answer, FakeHost
-from meshctl.roles.incus import api_service, strays
+from meshctl.roles.incus import api_service
 from meshctl.roles.incus.role import IncusRole
 from meshctl.services import ceph
 from meshctl.topology import Topology
@@ -88,8 +89,6 @@ class World:
     instances: list[Json] = field(default_factory=list)
     tables: IncusDaemons = field(default_factory=IncusDaemons)
     """The database, for code that reads it with SQL."""
-    broken: set[str] = field(default_factory=set)
-    """Instances that don't start."""
     projects: dict[str, dict[str, str]] = field(default_factory=lambda: {"default": {}})
     failing: dict[str, str] = field(default_factory=dict)
     """The pools and networks whose first creation fails, with the error message."""
@@ -130,8 +129,11 @@ class World:
         match list(argv):
             case [ceph.ASK, _, '{"format": "json", "prefix": "osd dump"}']:
                 return _answer(json.dumps({"blocklist": dict.fromkeys(self.fenced, "later")}))
-            case [ceph.ASK, _, '{"format": "json", "prefix": "fs dump"}']:
-                return _answer('{"filesystems": []}')
+            case ["/usr/bin/python3", "-BS", _, "fence", _, _, address]:
+                self.fenced.add(f"{address}:0/0")
+                return ""
+            case ["/usr/bin/python3", "-BS", _, "rescue", _, *arguments]:
+                return self._rescue(*arguments)
             case [ceph.ASK, _, change] if '"blocklistop": "rm"' in change:
                 self.fenced.remove(json.loads(change)[0]["addr"])
                 return _answer("")
@@ -145,8 +147,6 @@ class World:
                 return json.dumps({"rows": self.own or None})
             case ["incus", "admin", "sql", "global", "--format", "json", query] if "heartbeat" in query:
                 return json.dumps({"rows": [[name] for name in self.members if name not in self.unheard]})
-            case ["incus", "admin", "sql", "global", "--format", "json", _]:
-                return json.dumps({"rows": [_row(one) for one in self.instances] or None})
             case ["incus", "admin", "sql", "local", "--format", "json", _]:
                 return json.dumps({"rows": [[address] for address in self.raft] or None})
             case ["incus", "admin", "cluster", "remove-raft-node", "-q", address]:
@@ -177,6 +177,13 @@ class World:
                 return ""
         return None
 
+    def _rescue(self, name, *arguments):
+        assert self.fenced, "nothing may start elsewhere while the old host can write"
+        try:
+            return "\n".join(rescue.main(self.tables, name, *arguments))
+        except OSError as error:
+            raise Refused(error) from error
+
     def _configure(self, daemon: Daemon, verb: str, setting: str) -> str:
         if verb == "unset":
             del daemon.config[setting]
@@ -194,9 +201,9 @@ class World:
             case ["remove", name, "--force", "--yes"]:
                 del self.members[name]  # the Raft node list is separate and may keep the member
                 self.own = [row for row in self.own if row[0] != name]
-                self.instances = [one for one in self.instances if one["location"] != name]
+                self.tables.database.execute("DELETE FROM instances WHERE node_id = ?", [name[-1]])
             case ["remove", "-q", name]:
-                if any(one["location"] == name for one in self.instances):
+                if self.tables.on(name):
                     raise Refused("Node still has instances")
                 del self.members[name]
             case ["evacuate", "-q", "--force", "--action=stop", name]:
@@ -319,13 +326,6 @@ class World:
                 self.networks[name]["config"].update(body["config"])
             case "PATCH", ["storage-pools", name]:
                 self.pools[name]["config"].update(body["config"])
-            case "POST", ["instances", name]:
-                assert body == {"migration": True, "live": False}
-                self._instance(name).update(location=parse_qs(query)["target"][0], status="Stopped")
-            case "PUT", ["instances", name, "state"]:
-                if name in self.broken:
-                    raise Refused("Failed to start")
-                self._instance(name).update(status={"start": "Running"}[body["action"]])
             case "PATCH", []:
                 self.config.update(body["config"])
             case _:
@@ -343,9 +343,6 @@ class World:
         """Return an instance as the API lists it, with only its name if its member is offline."""
         away = self.status.get(one.get("location", "")) == "Offline"
         return one | {"config": None, "expanded_devices": None, "status": "Error"} if away else one
-
-    def _instance(self, name: str) -> Json:
-        return next(one for one in self.instances if one["name"] == name)
 
     def _make(self, store: dict[str, Json], body: Json, target: str) -> None:
         name = body["name"]
@@ -427,13 +424,6 @@ def _answer(output: str) -> str:
     return json.dumps([{"status": 0, "output": output, "error": ""}])
 
 
-def _row(one: Json) -> list[str]:
-    """Return an instance as a result row of `roles/incus/instances.sql`."""
-    pools = sorted({device["pool"] for device in one["expanded_devices"].values() if "pool" in device})
-    power = one["config"]["volatile.last_state.power"]
-    return [one["name"], one["project"], one["location"], power, ",".join(pools)]
-
-
 class KilledError(Exception):
     """The simulated death of the controller."""
 
@@ -480,8 +470,8 @@ class IncusHost(FakeHost):
         return done
 
     def _incus(self, argv: Sequence[str], stdin: bytes, seconds: float, ok: Collection[int] | None) -> Result | None:
-        if tuple(argv[:2]) == ("systemctl", "show") and argv[-1] in {strays.UNIT, api_service.UNIT}:
-            shown = (f"Id={unit}\nActiveState=active\nUnitFileState={self.beside}\n" for unit in argv[-3:])
+        if tuple(argv[:2]) == ("systemctl", "show") and argv[-1] == api_service.UNIT:
+            shown = (f"Id={unit}\nActiveState=active\nUnitFileState={self.beside}\n" for unit in argv[-2:])
             return Result(tuple(argv), 0, "\n".join(shown), "")
         if argv[-1] == "/internal/sql":
             return Result(tuple(argv), 0, self.world.tables.internal_sql(argv[-2]), "")

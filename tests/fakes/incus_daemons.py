@@ -6,17 +6,20 @@ import weakref
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
-from meshctl.services.instances import capacity, marks
-from meshctl.services.instances.capacity import GIB, Capacity
-from meshctl.services.instances.inventory import APART, DISK
+from meshctl.agent.instances import capacity, marks
+from meshctl.agent.instances.capacity import GIB, Capacity
+from meshctl.agent.instances.inventory import DISK
+from meshctl.agent.instances.marks import APART
+from tests.fakes.system import SimulatedSystem
 
 _TYPES = {"nic": 1, "disk": DISK, "gpu": 6, "tpm": 10}
 
 
-class IncusDaemons:
+class IncusDaemons(SimulatedSystem):
     """Three members; the containers `web` and `db` run on node3. `done` lists changes, `failing` those that fail."""
 
-    def __init__(self):
+    def __init__(self, *root):
+        super().__init__(*root)
         # The garbage collector closes it, in whichever thread it happens to run.
         self.database = sqlite3.connect(":memory:", isolation_level=None, check_same_thread=False)
         weakref.finalize(self, self.database.close)
@@ -27,7 +30,9 @@ class IncusDaemons:
     def add(self, name, member, *, vm=False, running=True, config=None, devices=None):
         """Add an instance with the default profile. A virtual machine can migrate live unless `config` differs."""
         number = self._one("SELECT COALESCE(MAX(id), 0) + 1 FROM instances")
-        self.database.execute("INSERT INTO instances VALUES (?, ?, 1, ?, ?, 0)", [number, name, member[-1], int(vm)])
+        self.database.execute(
+            "INSERT INTO instances VALUES (?, ?, 1, ?, ?, 0, NULL)", [number, name, member[-1], int(vm)]
+        )
         self.database.execute("INSERT INTO instances_profiles VALUES (?, 1, 1)", [number])
         usual = {marks.POWER: "RUNNING" if running else "STOPPED", **({"migration.stateful": "true"} if vm else {})}
         self.configure(name, usual | (config or {}))
@@ -71,9 +76,6 @@ class IncusDaemons:
             raise OSError(what)
         self.done += [what] * change
 
-    def stretched(self, seconds):
-        return seconds
-
     def sql(self, *statements):
         self.does("sql", change=False)
         return [self.database.execute(one).fetchall() for one in statements]
@@ -90,6 +92,9 @@ class IncusDaemons:
             if self.unconnected:
                 raise OSError(self.unconnected.pop())
             return {}
+        if parts[2:] == ["instances"]:
+            names = [name for (name,) in self.database.execute("SELECT name FROM instances")]
+            return [{"project": "default", "name": one, **self.incus("GET", f"/1.0/instances/{one}")} for one in names]
         if parts[2] == "cluster":
             self.does(body["action"])
             self.sql("UPDATE nodes SET state = 0")
@@ -115,7 +120,7 @@ class IncusDaemons:
     def wait(self, _operation, seconds):
         return {"status": "Success"}
 
-    def run(self, *argv, seconds=0):
+    def run(self, *argv, seconds=0, check=True):
         if argv[0] == "rbd" and "map" in argv:
             self.does("map")
         return ""

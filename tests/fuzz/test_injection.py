@@ -17,7 +17,7 @@ from pydantic import ValidationError
 
 from meshctl.engine.discovery import discover
 from meshctl.roles.incus_network import wanted
-from meshctl.services.incus import Wanted
+from meshctl.services.incus.creation import Wanted
 from meshctl.topology import Topology, TopologyError, loads
 from meshctl.topology.document import Document
 from tests.fuzz.budget import LONG

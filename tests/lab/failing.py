@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_all_hosts
 from meshctl.contract.cluster import Cluster
+from meshctl.operations.connection import connect_all_hosts
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, Lab
 

@@ -6,7 +6,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_all_hosts
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.engine.discovery import discover
@@ -14,6 +13,7 @@ from meshctl.engine.events import Report
 from meshctl.engine.executor import Executor
 from meshctl.engine.plan import bootstrap_plan
 from meshctl.host.wait import until
+from meshctl.operations.connection import connect_all_hosts
 from meshctl.roles.frr.role import Frr
 from meshctl.topology import load
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from meshctl.agent import database
 from meshctl.roles.incus import evacuation, membership
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, TRIANGLE
@@ -53,6 +54,17 @@ async def test_a_member_is_marked_and_restored_in_every_state(members: tuple[Mem
         await evacuation.evacuate(node, first)
         assert (await evacuation.state(node, first), place(first)) == ("Evacuated", "node2")
         await evacuation.restore(node, first)
+
+
+def test_the_recorded_schemas_are_those_of_the_daemon(members):
+    series = ".".join(members[0].does("incus", "--version").stdout.split(".")[:2])
+    assert series in database.TESTED
+    for name in ("global", "local"):
+        dump = members[0].does("incus", "admin", "sql", name, ".schema").stdout
+        file = ROOT / f"tests/agent/data/incus-{series}-{name}.sql"
+        if os.environ.get("UPDATE_GOLDEN"):
+            file.write_text(dump)
+        assert dump == file.read_text()
 
 
 async def test_one_that_dies_evacuated_is_known_to_be_dead(members: tuple[Member, Member]) -> None:

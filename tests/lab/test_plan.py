@@ -9,10 +9,10 @@ import pytest
 
 from meshctl.cli.commands.plan import preview_bootstrap
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_all_hosts
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.limits import EVERYTHING
 from meshctl.engine.preview import Preview
+from meshctl.operations.connection import connect_all_hosts
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, Lab
 

@@ -13,12 +13,12 @@ from typing import TypeVar
 import pytest
 
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_all_hosts
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.engine.events import Report
 from meshctl.lab import running
 from meshctl.lab.login import ssh_argv
+from meshctl.operations.connection import connect_all_hosts
 from meshctl.roles.frr import status
 from meshctl.roles.frr.role import Frr
 from meshctl.topology import load

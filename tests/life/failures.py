@@ -1,11 +1,14 @@
 """The events in which hardware fails. Each takes the cluster and the random numbers of this event."""
 
 import time
+from types import SimpleNamespace
 
 from tests.lab.guests import wait_for
 from tests.life.checker import wait_until_none
 
 UPGRADE_BY_HAND = "apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qqy upgrade"
+WITHOUT_CHECK = SimpleNamespace(random=lambda: 1)
+"""The chance with which `wait_for_return` neither runs the checker nor brings instances home."""
 
 
 def cut_cable(cluster, random):

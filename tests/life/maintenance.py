@@ -1,7 +1,7 @@
 """The events that an owner plans. Each takes the cluster and the random numbers of this event."""
 
+from meshctl.agent.instances.marks import INCUS_ORIGIN, ORIGIN
 from meshctl.lab.hosts.machines import supervisor
-from meshctl.services.instances.marks import INCUS_ORIGIN, ORIGIN
 from tests.lab.guests import wait_for
 from tests.lab.newer import Newer
 from tests.lab.repacked import SOURCES

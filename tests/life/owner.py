@@ -15,7 +15,7 @@ from tests.lab.guests import wait_for
 
 LOCKED, REFUSED = 5, 6
 _LONGEST_RUN = 1800
-_WITHOUT_CONFIRMATION = {"status", "doctor", "verify", "plan", "why", "backup", "lab"}
+_WITHOUT_CONFIRMATION = {"status", "doctor", "verify", "plan", "why", "backup", "extract", "support", "lab"}
 
 
 @dataclass(frozen=True)
@@ -50,6 +50,8 @@ class Owner:
 
     def __init__(self, lab, directory, say):
         self._lab, self._directory, self._say = lab, directory, say
+        self.source = ROOT
+        """The directory with the version of meshctl that runs."""
         self.interruption = None
         """The interruption that the next runs are watched for. It happens only once."""
 
@@ -87,7 +89,7 @@ class Owner:
         earlier = set(self._run_logs())
         with output.open("w") as stdout, progress.open("w") as stderr:
             argv = [sys.executable, "-m", "meshctl", *options, *words]
-            process = subprocess.Popen(argv, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr)
+            process = subprocess.Popen(argv, cwd=self.source, stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr)
             try:
                 self._watch(process, earlier)
                 process.wait(_LONGEST_RUN)

@@ -22,6 +22,7 @@ import pytest
 
 from meshctl.contract.role import Role
 from meshctl.host.base import Files
+from meshctl.services.systemd import agent
 from meshctl.topology import Topology, load
 
 TOPOLOGIES = Path(__file__).resolve().parents[2] / "topologies"
@@ -66,7 +67,7 @@ def as_text(files: Files) -> str:
         f"{file.content.decode()}"
         for path, file in sorted(files.items())
     ]
-    return "\n".join(parts)
+    return "\n".join(parts).replace(agent.archive()[0], "VERSION")
 
 
 def listing(texts: Sequence[str]) -> list[str]:

@@ -12,9 +12,9 @@ import asyncssh
 import pytest
 
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_all_hosts, probe_hosts
 from meshctl.host.connect import HostsUnreachableError
 from meshctl.host.sshconfig import logins
+from meshctl.operations.connection import connect_all_hosts, probe_hosts
 from meshctl.state import StateFolder
 from meshctl.topology import load
 from meshctl.topology.settings import Ssh

@@ -9,8 +9,8 @@ import asyncssh
 import pytest
 
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_all_hosts, connect_available_hosts
 from meshctl.host.connect import HostsUnreachableError
+from meshctl.operations.connection import connect_all_hosts, connect_available_hosts
 from meshctl.state import StateFolder
 from tests.ssh.sshd import Server
 from tests.ssh.test_sshconfig import NAMES, TRIANGLE, vagrant
@@ -21,7 +21,7 @@ import asyncio, sys
 from pathlib import Path
 from meshctl.cli import failures
 from meshctl.cli.options import Options
-from meshctl.cli.reach import {way}
+from meshctl.operations.connection import {way}
 from meshctl.state import StateFolder
 from tests.ssh.test_sshconfig import TRIANGLE
 

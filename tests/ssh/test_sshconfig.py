@@ -10,11 +10,11 @@ import asyncssh
 import pytest
 
 from meshctl.cli.options import Options
-from meshctl.cli.reach import connect_all_hosts, connect_available_hosts, probe_hosts
 from meshctl.errors import AuthError, UsageError
 from meshctl.host.connect import HostsUnreachableError
 from meshctl.host.known_hosts import KnownHosts, StrangeKeyError
 from meshctl.host.sshconfig import logins
+from meshctl.operations.connection import connect_all_hosts, connect_available_hosts, probe_hosts
 from meshctl.state import StateFolder
 from meshctl.topology import load
 from meshctl.topology.settings import Ssh

@@ -98,12 +98,8 @@ def test_above_the_hosts_nobody_sleeps() -> None:
                 "meshctl/host/",
                 "meshctl/cli/",
                 "meshctl/operations/rehearsal/writer.py",
-                "meshctl/services/onhost.py",
-                "roles/gateway_watch/watcher/",
-                "roles/healing/agent/",
-                "roles/instances/guard/",
-                "roles/monitoring/exporter/",
-                "roles/timers/runner.py",
+                "meshctl/agent/",
+                "meshctl/operations/scheduled/runner.py",
             )
         )
         and not nothing(call.args[0])
@@ -133,6 +129,21 @@ def test_deadlines_among_arguments_grow_with_a_slow_host() -> None:
         for place, argv in program()
         if isinstance(argv, ast.List | ast.Tuple) and place.startswith("roles/") and fixed.search(ast.unparse(argv))
     ]
+
+
+def test_deadlines_in_scripts_grow_with_a_slow_host() -> None:
+    """They multiply by `${MESHCTL_SLOW:-1}`."""
+    fixed = re.compile(r"""\btimeout( -\w \w+)* \d[\d.]* \S|"timeout", "\d|flock -w \d|-timeout=\d|-[Tt]\d+",""")
+    files = (one for folder in ("meshctl", "roles") for one in (ROOT / folder).rglob("*.*") if one.is_file())
+    sources = (one for one in files if one.suffix in {".py", ".sh", ".pl", ".j2"})
+    found = {str(one.relative_to(ROOT)) for one in sources if fixed.search(one.read_text())}
+    assert {name for name in found if not name.startswith(("meshctl/lab/", "meshctl/cli/", "meshctl/installer/"))} == {
+        "meshctl/condition/gather.py",  # It advises the owner to pass --timeout.
+        "roles/monitoring/files.py",  # They are intervals of Alertmanager, which ends nothing when they expire.
+        "meshctl/operations/rehearsal/failures.py",  # It passes --timeout to doctor on this machine.
+        "roles/floating/check.sh",  # It defines how fast Incus must answer on the host that holds the address.
+        "roles/incus/templates/incus.service.conf.j2",  # It only ends one of unlimited attempts.
+    }
 
 
 def test_only_hosts_and_one_table_know_that_hosts_are_slow() -> None:

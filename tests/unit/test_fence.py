@@ -5,13 +5,16 @@ import json
 
 import pytest
 
+from meshctl.agent.fencing import fence_for_good
 from meshctl.errors import CommandError, HostError
 from meshctl.host.fake import FakeHost
 from meshctl.services.ceph import fencing
+from tests.fakes.healing_world import World
 from tests.fakes.maintenance_host import MaintenanceHost
 from tests.roles import golden
 
-NODE = golden.topology("triangle").nodes[2]
+TRIANGLE = golden.topology("triangle")
+NODE = TRIANGLE.nodes[2]
 
 
 def failing_once(number):
@@ -23,15 +26,30 @@ def failing_once(number):
 
 
 async def test_a_change_that_an_election_drops_is_made_again():
-    one, other = failing_once(errno.ETIMEDOUT), failing_once(errno.ETIMEDOUT)
-    await fencing.fence(NODE, one)
-    await fencing.unfence(NODE, FakeHost("node3").on("rbd *", "[]"), other)
-    assert (len(one.ran), len(other.ran)) == (3, 2)
+    other = failing_once(errno.ETIMEDOUT)
+    await fencing.unfence(TRIANGLE, NODE, FakeHost("node3").on("* open-disks *"), other)
+    assert len(other.ran) == 2
 
 
 async def test_one_that_is_refused_is_not():
     with pytest.raises(CommandError):
-        await fencing.fence(NODE, failing_once(errno.EACCES))
+        await fencing.unfence(TRIANGLE, NODE, FakeHost("node3").on("* open-disks *"), failing_once(errno.EACCES))
+
+
+def test_a_host_that_is_removed_loses_its_record_before_it_is_fenced_despite_an_election():
+    world, seen = World(), []
+    world.servers = {"gid_1": {"name": "node1", "addr": "10.50.1.1:6801/5"}}
+    answer = world.ceph
+
+    def ceph(command):
+        seen.append(command.get("addr", command["prefix"]))
+        if len(seen) == 1:
+            raise OSError("timed out")
+        return answer(command)
+
+    world.ceph = ceph
+    fence_for_good(world, "node3", "10.50.1.3")
+    assert seen == ["config-key rm", "config-key rm", "fs dump", "10.50.1.3:0/77", "10.50.1.3:0/0"]
 
 
 async def test_a_host_that_was_taken_over_is_the_operators_only_when_it_has_left_its_fence():

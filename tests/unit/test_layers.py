@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-ORDER: tuple[str, ...] = ("errors", "reminders textfile", "secrets", "topology", "state", "pki", "host")
+ORDER: tuple[str, ...] = ("agent", "errors", "reminders textfile", "secrets", "topology", "state", "pki", "host")
 ORDER += (
     "contract",
     "services roles",
@@ -19,11 +19,13 @@ ORDER += (
 )
 RANK = {f"meshctl.{name}": rank for rank, names in enumerate(ORDER) for name in names.split()}
 CONTRACT = {
+    "agent",
     "errors",
     "topology",
     "host.base",
     "host.managed",
     "host.holder",
+    "host.wait",
     "host",
     "state",
     "pki",
@@ -73,7 +75,7 @@ def allowed_in_role(imported: str, role: str) -> bool:
     if imported.startswith("meshctl.roles."):
         return f"{imported}.".startswith(f"{role}.")
     layer = imported.removeprefix("meshctl.")
-    return layer in CONTRACT or layer.split(".")[0] in {"topology", "pki", "contract", "services"}
+    return layer in CONTRACT or layer.split(".")[0] in {"agent", "topology", "pki", "contract", "services"}
 
 
 def test_the_layers_are_all_there() -> None:

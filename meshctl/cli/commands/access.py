@@ -119,9 +119,9 @@ async def _cluster(options: Options, topology: "Topology") -> "AsyncIterator[tup
 
     No cluster lock is needed, because only the list of clients changes and Incus handles concurrent edits itself.
     """
-    from meshctl.cli.reach import connect_for_job
     from meshctl.contract.cluster import Cluster
     from meshctl.operations.clients import trust_ability
+    from meshctl.operations.connection import connect_for_job
 
     state = options.state(topology)
     state.ensure()

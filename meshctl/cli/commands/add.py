@@ -51,7 +51,7 @@ def add(options: Options, topology: Path, node: str, *, yes: bool, host_key: str
 
 async def _accept_host_key(options: Options, topology: "Topology", node: "Node", host_key: str | None) -> None:
     """Connect to all hosts once, so that the operator can confirm the new host's SSH host key."""
-    from meshctl.cli.reach import connect_all_hosts
+    from meshctl.operations.connection import connect_all_hosts
 
     state = options.state(topology)
     state.ensure()
@@ -62,8 +62,8 @@ async def _accept_host_key(options: Options, topology: "Topology", node: "Node",
 
 async def _check(options: Options, topology: "Topology", node: "Node", wipe: frozenset[tuple[str, str]]) -> None:
     """Raise the errors for which the run would reject the new host."""
-    from meshctl.cli.converge import inspect_cluster
     from meshctl.engine.discovery import roles_of
+    from meshctl.operations.job import inspect_cluster
     from meshctl.operations.membership import check_new_host
 
     async with inspect_cluster(options, topology, wipe=wipe) as cluster:

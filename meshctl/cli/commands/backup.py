@@ -1,7 +1,6 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
 """The `backup` command, which writes or verifies an encrypted archive of the cluster."""
 
-import re
 import shlex
 import sys
 from collections.abc import Iterator
@@ -12,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from meshctl.cli.exits import UNHEALTHY
-from meshctl.cli.files import check_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import topology_argument
@@ -24,14 +22,10 @@ if TYPE_CHECKING:
     from meshctl.operations.backup import BackupCluster
     from meshctl.operations.envelope import DamagedError, Envelope
     from meshctl.services.backups.offsite import Location
-    from meshctl.services.backups.series import Entry
     from meshctl.topology import Topology
 
 VERDICTS = ("the backup is written", "the backup is NOT complete; the archive lists what is missing")
 LEFT_OUT = "not in the backup: "
-
-_REMOTE = re.compile(r"-$|[\w.-]+@[\w.-]+:|[a-z][a-z0-9]*:/")
-"""The pattern of unsupported destinations: `-` for standard output, scp targets and URLs."""
 
 passphrase_option = click.option(
     "--passphrase-file",
@@ -102,6 +96,7 @@ def backup(
     never stored unencrypted. The cluster keeps running. Instance data is included only with --volumes.
     """
     from meshctl.operations.backup import BackupCluster
+    from meshctl.operations.backup_target import archive_location, destination, new_archive
     from meshctl.services.backups.series import prune
     from meshctl.topology import load
 
@@ -110,71 +105,13 @@ def backup(
         found = archive_location(archive, loaded)
         return _verify(options, loaded, found, key_for(options, loaded, found, settings["passphrase_file"]))
     envelope = envelope_of(options, loaded, settings["recipients"], settings["passphrase_file"], again=True)
-    target = _destination(out, loaded)
-    entry = _next_archive(target or Path(), loaded, envelope) if volumes else None
-    operation = BackupCluster(_file(target, loaded, entry), envelope, mon_store, entry, settings["without"])
+    file, entry = new_archive(destination(out, loaded), loaded, envelope, volumes=volumes)
+    operation = BackupCluster(file, envelope, mon_store, entry, settings["without"])
     code = _write(options, loaded, operation, settings["keep"])
     if settings["keep"] and not code:
         for file in prune(operation.path.parent, loaded.cluster, settings["keep"]):
             echo(f"deleted: {file}", err=True)
     return code
-
-
-def archive_location(path: Path, topology: "Topology | None") -> "Location":
-    """Convert an archive path from the command line to a local path or an rclone path.
-
-    If the topology sets `backup.rclone_config` and that file exists, rclone reads its remotes from that file.
-    """
-    from meshctl.services.backups.offsite import location
-    from meshctl.topology.named_files import named_files
-
-    files = (one.path for one in (named_files(topology) if topology else ()) if one.key == "backup.rclone_config")
-    return location(str(path), next((str(file) for file in files if file.exists()), ""))
-
-
-def _destination(out: Path | None, topology: "Topology") -> "Location | None":
-    """Return the backup destination that `--out` specifies.
-
-    Raises UsageError for `-`, a URL or an scp target, which would otherwise be mistaken for a local file name.
-    """
-    from meshctl.errors import UsageError
-
-    target = out and archive_location(out, topology)
-    if isinstance(target, Path) and _REMOTE.match(str(target)) and not target.is_dir():
-        advice = "For S3 or SFTP, create a remote with `rclone config`, and write --out rclone:REMOTE:DIRECTORY."
-        raise UsageError(f"--out must be a file, a directory or an rclone remote, not {out}", advice=advice)
-    return target
-
-
-def _file(target: "Location | None", topology: "Topology", entry: "Entry | None") -> "Location":
-    """Return the path of the new archive.
-
-    A remote directory is created at this point, so that a connection problem is detected before the backup starts.
-    """
-    from meshctl.services.backups.offsite import RemotePath
-    from meshctl.services.backups.series import Entry, now
-
-    if isinstance(target, RemotePath):
-        target.mkdir()
-        return target / (entry or Entry(topology.cluster, now())).name
-    return new_archive_path((target or Path()) / entry.name if entry else target, topology.cluster)
-
-
-def _next_archive(directory: "Location", topology: "Topology", envelope: "Envelope") -> "Entry":
-    from meshctl.errors import UsageError
-    from meshctl.services.backups.series import next_entry
-
-    if isinstance(directory, Path) and not directory.is_dir():
-        raise UsageError(
-            f"{directory} is not a directory",
-            advice="With --volumes, --out must be a directory, because backups are incremental.",
-        )
-    if envelope.passphrase is not None:
-        advice = "Set secrets.age_recipients in the topology, or pass --to."
-        raise UsageError(
-            "--volumes cannot use a passphrase, because all volumes would have to fit into memory", advice=advice
-        )
-    return next_entry(directory, topology.cluster)
 
 
 def _write(options: Options, topology: "Topology", operation: "BackupCluster", keep: int | None) -> int:
@@ -288,16 +225,6 @@ def passphrase_in(file: Path, *, new: bool) -> str:
     if not first:
         raise SecretsError(f"{file} has no passphrase in its first line")
     return first
-
-
-def new_archive_path(out: Path | None, cluster: str) -> Path:
-    """Return the path of a new local archive. Raises UsageError if it exists or its directory is missing."""
-    from meshctl.services.backups.series import Entry, now
-
-    name = Entry(cluster, now()).name
-    path = out / name if out and out.is_dir() else out or Path(name)
-    check_new(path)
-    return path
 
 
 def lines(path: "Location", contents: "Contents") -> Iterator[str]:

@@ -112,4 +112,8 @@ def verify(options: Options, topology: Path, *, wait: float, accept_new: bool) -
     given = click.get_current_context().get_parameter_source("wait") is not ParameterSource.DEFAULT
     if given and wait > loaded.ssh.connect_timeout:
         loaded = replace(loaded, ssh=loaded.ssh.model_copy(update={"connect_timeout": wait}))
-    return converge.run(converge.Job("verify", loaded, options, Verify(wait), accept_new=accept_new))
+    return converge.run(
+        converge.Job(
+            "verify", loaded, options, Verify(wait if given else loaded.timeouts.stretched(wait)), accept_new=accept_new
+        )
+    )

@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from meshctl.certify.facts import Cut, LinkFacts, Measured
     from meshctl.certify.measure import Say
     from meshctl.certify.verdicts import Check
-    from meshctl.cli.view.runlog import RunLog
     from meshctl.contract.cluster import Cluster
     from meshctl.host.ssh import SshHost
+    from meshctl.operations.run_log import RunLog
     from meshctl.topology import Topology
 
 
@@ -83,7 +83,7 @@ def _measure_and_log(
 
     from meshctl.certify.document import as_json
     from meshctl.certify.verdicts import evaluate_measurements
-    from meshctl.cli.view.runlog import RunLog
+    from meshctl.operations.run_log import RunLog
 
     state = options.state(topology)
     state.ensure()
@@ -99,8 +99,8 @@ async def _measure(topology: "Topology", options: Options, log: "RunLog", *, fai
     from meshctl.certify.facts import Measured
     from meshctl.certify.measure import Links, clocks
     from meshctl.certify.pools import measure_pools
-    from meshctl.cli.reach import connect_all_hosts
     from meshctl.contract.cluster import Cluster
+    from meshctl.operations.connection import connect_all_hosts
 
     def say(text: str) -> None:
         echo(text, err=True)

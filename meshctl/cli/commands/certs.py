@@ -2,11 +2,9 @@
 """The `certs list` and `certs renew` commands."""
 
 import sys
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -20,49 +18,10 @@ from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:
     from meshctl.cli.converge import Job
-    from meshctl.pki.certs import Facts
+    from meshctl.operations.certificate_list import Entry
     from meshctl.topology import Topology
 
-SOON = timedelta(days=14)
-"""The warning period: `certs list` exits with 4 if a certificate expires within this time.
-
-For comparison, `meshctl bootstrap` renews the certificates that it issued 60 days before they expire.
-"""
-
 _COLOURS = {"expired": "red", "expiring": "yellow"}
-
-
-@dataclass(frozen=True, slots=True)
-class Entry:
-    """A certificate and its location. `node` is empty for a certificate in the local state directory."""
-
-    node: str
-    path: str
-    facts: "Facts"
-    now: datetime
-
-    @property
-    def days_left(self) -> int:
-        """The number of whole days until the certificate expires, which is negative after it has expired."""
-        return (self.facts.not_after - self.now).days
-
-    @property
-    def state(self) -> str:
-        """The state of the certificate: `ok`, `expiring` (within two weeks) or `expired`."""
-        left = self.facts.not_after - self.now
-        return "expired" if left <= timedelta(0) else "expiring" if left < SOON else "ok"
-
-    def as_json(self) -> dict[str, Any]:
-        """Return the certificate's entry in the JSON output of `certs list`."""
-        return {
-            "node": self.node,
-            "path": self.path,
-            "subject": self.facts.subject,
-            "issuer": self.facts.issuer,
-            "not_after": self.facts.not_after.isoformat(),
-            "days_left": self.days_left,
-            "state": self.state,
-        }
 
 
 @click.group("certs", cls=Group, short_help="List or renew the cluster's certificates.", epilog=examples("certs list"))
@@ -80,9 +39,10 @@ def list_(options: Options, topology: Path) -> int:
     """
     import asyncio
 
+    from meshctl.operations.certificate_list import list_certificates
     from meshctl.topology import load
 
-    entries = asyncio.run(_entries(load(topology), options))
+    entries = asyncio.run(list_certificates(load(topology), options))
     _show(entries, options)
     return 0 if all(entry.state == "ok" for entry in entries) else UNHEALTHY
 
@@ -119,8 +79,8 @@ def renew(options: Options, topology: Path, nodes: tuple[str, ...], *, ca: bool,
 
 async def _check_key(options: Options, topology: "Topology", *, ca: bool) -> None:
     """Raise SecretsError if the renewal would fail because the CA's key is missing or cannot be decrypted."""
-    from meshctl.cli.converge import inspect_cluster
     from meshctl.operations.certificates import issuer
+    from meshctl.operations.job import inspect_cluster
 
     certificates = issuer(topology)
     async with inspect_cluster(options, topology) as cluster:
@@ -138,30 +98,7 @@ def job(options: Options, topology: "Topology", nodes: Sequence[str], *, ca: boo
     return Job("certs renew", topology, options, Steps(steps), words)
 
 
-async def _entries(topology: "Topology", options: Options) -> list[Entry]:
-    from meshctl.cli.converge import inspect_cluster
-    from meshctl.operations.certificates import issuer
-    from meshctl.pki.ca import authorities
-
-    certificates = issuer(topology).found
-    own = {str(one.where): one.certificate for one in authorities(options.state(topology))}
-    async with inspect_cluster(options, topology) as cluster:
-        found = await cluster.each(lambda _node, host: certificates(host))
-    return entries({"": own, **found}, datetime.now(UTC))
-
-
-def entries(found: Mapping[str, Mapping[str, str]], now: datetime) -> list[Entry]:
-    """Return an Entry for each certificate. `found` contains the text of PEM files by node and path.
-
-    Files that are not certificates are skipped.
-    """
-    from meshctl.pki.certs import inspect
-
-    read = [(node, path, inspect(pem)) for node, files in found.items() for path, pem in files.items()]
-    return [Entry(node, path, facts, now) for node, path, facts in read if facts]
-
-
-def _show(found: Sequence[Entry], options: Options) -> None:
+def _show(found: "Sequence[Entry]", options: Options) -> None:
     if options.json:
         ok = all(entry.state == "ok" for entry in found)
         emit_json("certs", {"ok": ok, "certificates": [entry.as_json() for entry in found]})
@@ -177,5 +114,5 @@ def _show(found: Sequence[Entry], options: Options) -> None:
         echo(style(line, colour) if colour else line)
 
 
-def _expiry_cells(entry: Entry) -> list[str]:
+def _expiry_cells(entry: "Entry") -> list[str]:
     return [f"{entry.facts.not_after:%Y-%m-%d}", str(entry.days_left), "" if entry.state == "ok" else entry.state]

@@ -49,9 +49,9 @@ def destroy(options: Options, topology: Path, *, yes: str | None) -> int:
 
 async def _consent(options: Options, topology: "Topology", yes: str | None) -> "Mapping[str, list[str]]":
     """Show and return what will be deleted on each host. Raises UsageError unless the operator confirms."""
-    from meshctl.cli.converge import inspect_cluster
     from meshctl.engine.discovery import roles_of
     from meshctl.operations.destroy import holdings
+    from meshctl.operations.job import inspect_cluster
 
     async with inspect_cluster(options, topology) as cluster:
         held = await holdings(roles_of(topology), cluster)

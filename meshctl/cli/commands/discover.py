@@ -11,13 +11,14 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from meshctl.cli.exits import INVALID
-from meshctl.cli.files import check_new, new_file_errors, out_option, write_new
+from meshctl.cli.files import new_file_errors, out_option, write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, accept_new_option
 from meshctl.cli.prompt.login import login_options, minimal_topology
 from meshctl.cli.topology_path import default_topology
 from meshctl.cli.view.output import counted, emit_json
 from meshctl.cli.view.wrapping import echo
+from meshctl.textfile import check_new
 
 if TYPE_CHECKING:
     from meshctl.discover.survey import Found, Survey
@@ -125,8 +126,8 @@ def _today() -> str:
 
 
 async def _survey(options: Options, request: SurveyRequest) -> "Survey":
-    from meshctl.cli.reach import connect_all_hosts
     from meshctl.discover.survey import survey
+    from meshctl.operations.connection import connect_all_hosts
 
     topology, state = request.topology, options.state(request.topology)
     state.ensure()

@@ -72,9 +72,9 @@ async def _consent(
     yes: str | None,
 ) -> "ReplaceDisk":
     """Show the planned disk replacement and return the operation. Raises UsageError if the operator declines."""
-    from meshctl.cli.converge import inspect_cluster
     from meshctl.engine.discovery import roles_of
     from meshctl.operations.disk import ReplaceDisk, disk_state
+    from meshctl.operations.job import inspect_cluster
 
     node, disk = which
     async with inspect_cluster(options, topology, wipe=wipe) as cluster:
@@ -136,8 +136,8 @@ def remove(options: Options, topology: Path, name: str, *, yes: str | None) -> i
 async def _consent_to_removal(
     options: Options, topology: "Topology", node: "Node", disk: "Disk", yes: str | None
 ) -> "Place":
-    from meshctl.cli.converge import inspect_cluster
     from meshctl.operations.disk_removal import removal_state
+    from meshctl.operations.job import inspect_cluster
 
     async with inspect_cluster(options, topology) as cluster:
         place, name = await removal_state(node, disk, cluster), f"{node.name}:{disk.path}"

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli.examining import COLOURS, examination, timeout_option
+from meshctl.cli.examining import COLOURS, examination, patience, timeout_option
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -44,7 +44,8 @@ def doctor(options: Options, topology: Path, *, timeout: float) -> int:
     from meshctl.condition.prognosis import prognosis
     from meshctl.topology import load
 
-    found = asyncio.run(examination(load(topology), options, timeout))
+    loaded = load(topology)
+    found = asyncio.run(examination(loaded, options, patience(loaded, timeout)))
     expected = prognosis(found)
     power = _power_states(found, timeout) if options.lab is None else {}
     if options.json:

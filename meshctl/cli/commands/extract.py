@@ -8,13 +8,13 @@ from typing import IO
 
 import click
 
-from meshctl.cli.commands.backup import archive_location, key_for, warn_if_incomplete
-from meshctl.cli.files import check_new
+from meshctl.cli.commands.backup import key_for, warn_if_incomplete
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import future_topology_argument
 from meshctl.cli.view.output import emit_json
 from meshctl.cli.view.wrapping import echo
+from meshctl.textfile import check_new
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
 
@@ -37,6 +37,7 @@ def extract(options: Options, topology: Path, *, archive: Path, name: str, path:
     NAME is an instance or volume ([PROJECT/]NAME), cephfs:NAME or s3:BUCKET. No host is contacted. A disk is first
     rebuilt in an unnamed, unencrypted temporary file in the output directory, which must have room for the disk's data.
     """
+    from meshctl.operations.backup_target import archive_location
     from meshctl.operations.extract import Extraction
     from meshctl.operations.restore import base_files, open_archive
     from meshctl.topology import load

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli.files import check_new, write_new
+from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import Style, coloured, counted, emit_json, one_line
 from meshctl.cli.view.wrapping import echo, echo_lines
+from meshctl.textfile import check_new
 
 if TYPE_CHECKING:
     from meshctl.contract.existing import Omission
@@ -75,13 +76,13 @@ async def _import_resources(
     options: Options, topology: "Topology", text: str, *, changes: bool, instances: bool
 ) -> "tuple[Completed, Preview]":
     from meshctl.cli.commands.plan import preview_bootstrap
-    from meshctl.cli.reach import connect_all_hosts
     from meshctl.contract.cluster import Cluster
     from meshctl.contract.existing import together
     from meshctl.discover.existing import complete, read_inventory, with_changes
     from meshctl.engine.discovery import roles_of
     from meshctl.engine.limits import EVERYTHING
     from meshctl.host.views import remembering
+    from meshctl.operations.connection import connect_all_hosts
     from meshctl.roles.incus_instances.importing import importable_instances
 
     state = options.state(topology)

@@ -17,7 +17,7 @@ from meshctl.cli.examples import (
     provide_user_data,
     sample_certificates,
 )
-from meshctl.cli.files import check_new, new_file_errors, out_option, write_new
+from meshctl.cli.files import new_file_errors, out_option, write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.prompt.asking import Terminal
@@ -26,6 +26,7 @@ from meshctl.cli.prompt.login import login_options
 from meshctl.cli.topology_path import default_topology
 from meshctl.cli.view.output import counted, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
+from meshctl.textfile import check_new
 
 if TYPE_CHECKING:
     from meshctl.topology import Finding, Topology

@@ -119,8 +119,8 @@ def _new_private_directory(out: Path) -> Iterator[Path]:
     """Yield a directory that only its owner can read, and rename it to `out` if the block succeeds."""
     from tempfile import TemporaryDirectory
 
-    from meshctl.cli.files import check_new
     from meshctl.errors import UsageError
+    from meshctl.textfile import check_new
 
     check_new(out)
     mask = os.umask(0o077)

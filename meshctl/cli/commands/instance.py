@@ -87,8 +87,8 @@ def delete(options: Options, topology: Path, name: str, *, yes: str | None) -> i
 
 
 async def _confirm_deletion(options: Options, topology: "Topology", entry: "Entry", yes: str | None) -> None:
-    from meshctl.cli.converge import inspect_cluster
     from meshctl.operations.instance import configured_entry, find_instance
+    from meshctl.operations.job import inspect_cluster
 
     async with inspect_cluster(options, topology) as cluster:
         instance = await find_instance(cluster, entry)

@@ -111,7 +111,7 @@ class _Import:
 
     async def execute(self, progress: "ByteProgress") -> "Job":
         """Import through one reachable host. The cluster lock is not taken, because a transfer can take hours."""
-        from meshctl.cli.reach import connect_for_job
+        from meshctl.operations.connection import connect_for_job
         from meshctl.operations.instance_import.planning import plan_import
         from meshctl.operations.instance_import.transfer import transfer
 

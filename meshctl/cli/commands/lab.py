@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli.files import check_new, write_new
+from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Group, Options, node_argument
 from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo
+from meshctl.textfile import check_new
 
 if TYPE_CHECKING:
     from meshctl.lab.status import CableStatus, HostStatus, LabStatus

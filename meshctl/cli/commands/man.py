@@ -11,4 +11,4 @@ def man() -> None:
     """Print the manual page meshctl(1) in roff format."""
     from meshctl.cli.manual import manual_page
 
-    click.echo(manual_page(), nl=False)
+    click.echo(manual_page(click.get_current_context().find_root().command), nl=False)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from meshctl.cli.examining import examination, timeout_option
+from meshctl.cli.examining import examination, patience, timeout_option
 from meshctl.cli.files import rewrite
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -37,7 +37,9 @@ def metrics(options: Options, topology: Path, *, out: Path | None, timeout: floa
     from meshctl.condition.metrics import samples, text
     from meshctl.topology import load
 
-    found = samples(asyncio.run(examination(load(topology), options, timeout, activity=True)), datetime.now(UTC))
+    loaded = load(topology)
+    seen = asyncio.run(examination(loaded, options, patience(loaded, timeout), activity=True))
+    found = samples(seen, datetime.now(UTC))
     if out:
         rewrite(out, text(found), "--out")
     if options.json:

@@ -71,8 +71,8 @@ async def _preview(
     adopt_incus: bool = False,
 ) -> "Preview":
 
-    from meshctl.cli.reach import connect_all_hosts
     from meshctl.contract.cluster import Cluster
+    from meshctl.operations.connection import connect_all_hosts
     from meshctl.operations.edit_history import read_history_and_unused_roles
 
     state = options.state(topology)
@@ -139,7 +139,8 @@ async def preview_bootstrap(cluster: "Cluster", limits: "Limits", unused: frozen
 
     # The timeout starts only now, because the first attempt alone can take that long on a busy machine.
     with suppress(WaitError):
-        await until("all health checks to pass", look, timeout=UNCHANGED_GATE_TIMEOUT, every=1)
+        seconds = cluster.topology.timeouts.stretched(UNCHANGED_GATE_TIMEOUT)
+        await until("all health checks to pass", look, timeout=seconds, every=1)
     return previews[-1]
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.commands.backup import envelope_of, new_archive_path, passphrase_option, recipient_option
+from meshctl.cli.commands.backup import envelope_of, passphrase_option, recipient_option
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import confirm_by_name
@@ -58,6 +58,7 @@ def recover(
 
     from meshctl.cli import converge
     from meshctl.operations.backup import BackupCluster
+    from meshctl.operations.backup_target import new_archive_path
     from meshctl.operations.recover import RecoverCluster
     from meshctl.topology import load
 
@@ -78,8 +79,8 @@ def recover(
 
 async def _consent(options: Options, topology: "Topology", yes: str | None) -> "RecoveryState":
     """Show and return the state of the surviving host. Raises UsageError unless the operator confirms."""
-    from meshctl.cli.converge import inspect_cluster
     from meshctl.engine.discovery import roles_of
+    from meshctl.operations.job import inspect_cluster
     from meshctl.operations.recover import survey
 
     async with inspect_cluster(options, topology, some=True) as cluster:

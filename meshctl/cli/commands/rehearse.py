@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli.commands.backup import archive_location
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -133,6 +132,7 @@ def _upgrade_arguments(chosen: Mapping[str, Any]) -> list[str] | None:
 
 def _backup_source(options: Options, topology: "Topology", archive: Path, only: Sequence[str]) -> "BackupSource":
     from meshctl.errors import UsageError
+    from meshctl.operations.backup_target import archive_location
     from meshctl.operations.envelope import Envelope
     from meshctl.operations.rehearsal.backup_contents import BackupSource
     from meshctl.secrets import Seal
@@ -164,9 +164,9 @@ def _reserved_lab(options: Options, topology: "Topology") -> Iterator[str]:
 
 async def _read_cluster(options: Options, topology: "Topology") -> "Original":
     """Read the real cluster through read-only hosts, without writing to its state directory."""
-    from meshctl.cli.converge import read_only_cluster
-    from meshctl.cli.reach import connect_for_job
     from meshctl.errors import HostError, HostsError
+    from meshctl.operations.connection import connect_for_job
+    from meshctl.operations.job import read_only_cluster
     from meshctl.operations.rehearsal.original import OFFLINE, from_hosts
     from meshctl.state import VolatileState
 
@@ -181,7 +181,7 @@ async def _read_cluster(options: Options, topology: "Topology") -> "Original":
 
 def lab_twin(lab: str, topology: "Topology", log: Callable[[str], None]) -> "Twin":
     """Return the twin in a lab. It inherits no global options, so it cannot use the real keys or state directory."""
-    from meshctl.cli.reach import connect_all_hosts
+    from meshctl.operations.connection import connect_all_hosts
     from meshctl.operations.rehearsal.twin import Twin
 
     options = Options(lab=lab)
@@ -192,8 +192,8 @@ async def _rehearse(options: Options, lab: str, original: "Original", request: "
     import asyncio
     import signal
 
-    from meshctl.cli.view.runlog import RunLog
     from meshctl.operations.rehearsal import run
+    from meshctl.operations.run_log import RunLog
     from meshctl.services.backups.offsite import RemotePath
 
     began = time.monotonic()

@@ -73,10 +73,10 @@ async def _cluster_for_removal(
     The error is None if `node` is reachable. Raises HostsUnreachableError if any other host is unreachable, or if a
     host key or login is rejected.
     """
-    from meshctl.cli.converge import read_only_cluster
-    from meshctl.cli.reach import connect_available_hosts
     from meshctl.errors import AuthError, HostKeyError
     from meshctl.host.connect import HostsUnreachableError
+    from meshctl.operations.connection import connect_available_hosts
+    from meshctl.operations.job import read_only_cluster
     from meshctl.operations.remove import with_absent_host
 
     state = options.state(topology)

@@ -77,9 +77,9 @@ async def _consent(options: Options, topology: "Topology", node: "Node", consent
 
     Raises UsageError unless the operator confirms the replacement.
     """
-    from meshctl.cli.converge import read_only_cluster
-    from meshctl.cli.reach import connect_all_hosts
     from meshctl.engine.discovery import roles_of
+    from meshctl.operations.connection import connect_all_hosts
+    from meshctl.operations.job import read_only_cluster
     from meshctl.operations.membership import check_new_host, stale_members
 
     state = options.state(topology)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.commands.backup import LEFT_OUT, archive_location, key_for, warn_if_incomplete
+from meshctl.cli.commands.backup import LEFT_OUT, key_for, warn_if_incomplete
 from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -66,6 +66,7 @@ def restore_backup(
 
     from meshctl.cli import converge
     from meshctl.errors import UsageError
+    from meshctl.operations.backup_target import archive_location
     from meshctl.operations.restore import RestoreBackup, bases, open_archive
     from meshctl.topology import load
 
@@ -96,7 +97,7 @@ def restore_backup(
 
 async def _show(options: Options, topology: "Topology", operation: "RestoreBackup") -> bool:
     """List the archived items that the cluster lacks, and return whether there are any."""
-    from meshctl.cli.converge import inspect_cluster
+    from meshctl.operations.job import inspect_cluster
 
     async with inspect_cluster(options, topology) as cluster:
         aside = await operation.survey_rollback(cluster) if operation.roll_back else {}

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli.files import check_new, write_new
+from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Group, Options, accept_new_option
 from meshctl.cli.prompt.login import login_options, minimal_topology
 from meshctl.cli.topology_path import default_topology, topology_argument
 from meshctl.cli.view.output import columns, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
+from meshctl.textfile import check_new
 
 if TYPE_CHECKING:
     from meshctl.roles.handover.bundle import Bundle
@@ -117,7 +118,7 @@ def fetch(options: Options, /, host: str, out: Path, *, accept_new: bool, **logi
 async def _read_stored_state(
     options: Options, topology: "Topology", state: "StateFolder", *, accept_new: bool = False
 ) -> StoredState:
-    from meshctl.cli.reach import connect_for_job
+    from meshctl.operations.connection import connect_for_job
     from meshctl.roles.handover import history
     from meshctl.roles.handover.role import read_bundle
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli.examining import COLOURS, examination, timeline_of, timeout_option
+from meshctl.cli.examining import COLOURS, examination, patience, timeline_of, timeout_option
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.files import rewrite
 from meshctl.cli.helptext import examples
@@ -60,6 +60,7 @@ def status(options: Options, topology: Path, *, watch: bool, every: float, html:
     from meshctl.topology import load
 
     loaded = load(topology)
+    timeout = patience(loaded, timeout)
     timelines = _timelines(loaded, options, timeout)
     code = _show_status(loaded, options, timeout, html, timelines, clear=watch)
     try:
@@ -138,8 +139,6 @@ def _host(found: "Examination", name: str) -> str:
 
 
 def _remarks(found: "Examination", columns: int | None, doctor: str) -> Iterator[str]:
-    from meshctl.contract.condition import TOO_SLOW
-
     for holder in dict.fromkeys(lock.holder for lock in found.locks.values()):
         hosts = ", ".join(name for name, lock in found.locks.items() if lock.holder == holder)
         yield from hanging("  lock: ", f"{holder} ({hosts})", columns)
@@ -149,9 +148,8 @@ def _remarks(found: "Examination", columns: int | None, doctor: str) -> Iterator
         remedy = f". {finding.remedy}" if finding.remedy else ""
         yield from hanging(f"  {finding.issue}: ", f"{finding.host}: {finding.evidence}{remedy}", columns)
     yield from _notes(found, columns)
-    parts = (part for one in found.conditions.values() for part in one.nodes.values())
-    if found.timed_out or any(part.detail == TOO_SLOW for part in parts):
-        yield from hanging("  ", "Hosts or daemons are slow or hanging. Pass --timeout 30 to wait longer.", columns)
+    if found.slowness:
+        yield from hanging("  ", found.slowness, columns)
     if found.state != "healthy":
         yield from hanging("  What to do: ", doctor, columns)
 

@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 import click
 
 from meshctl.cli.commands import doctor, status
-from meshctl.cli.examining import reachable_hosts
-from meshctl.cli.files import check_new
+from meshctl.cli.examining import patience, reachable_hosts
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.since import log_timeout_option, since_option
 from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json, one_line
 from meshctl.cli.view.wrapping import echo
+from meshctl.textfile import check_new
 
 if TYPE_CHECKING:
     from meshctl.operations.support.contents import Contents
@@ -50,7 +50,8 @@ def support(
 
     out = out or Path(f"meshctl-support-{datetime.now().astimezone():%Y%m%d-%H%M%S}.tar.gz")
     check_new(out)
-    contents = asyncio.run(_collect(load(topology), options, since, timeout, anonymize=anonymize))
+    loaded = load(topology)
+    contents = asyncio.run(_collect(loaded, options, since, patience(loaded, timeout), anonymize=anonymize))
     write_archive(out, contents.members)
     if options.json:
         files = [{"name": one.name, "description": one.description} for one in contents.members]

@@ -68,9 +68,9 @@ def unlock(options: Options, topology: Path, *, yes: str | None) -> int:
 async def _unlock(options: Options, topology: "Topology", yes: str | None) -> Outcome:
     import asyncio
 
-    from meshctl.cli.reach import connect_available_hosts
     from meshctl.contract.condition import answer_or_error
     from meshctl.host.clusterlock import Shown, look
+    from meshctl.operations.connection import connect_available_hosts
 
     async with connect_available_hosts(topology, options, options.state(topology)) as (hosts, errors):
         seen = dict(

@@ -35,10 +35,20 @@ VERDICTS = ("every host runs the newest available versions", "the upgrade is not
 @click.option(
     "--backports", is_flag=True, help="Upgrade Incus to the next long-term support series, from Debian backports."
 )
+@click.option("--allow-untested", is_flag=True, help="Install a version of Incus that meshctl was not tested with.")
 @click.option("--dry-run", is_flag=True, help="Show the new versions and the planned steps without changing anything.")
 @yes_option
 @click.pass_obj
-def upgrade(options: Options, topology: Path, *, release: str | None, backports: bool, dry_run: bool, yes: bool) -> int:
+def upgrade(
+    options: Options,
+    topology: Path,
+    *,
+    release: str | None,
+    backports: bool,
+    allow_untested: bool,
+    dry_run: bool,
+    yes: bool,
+) -> int:
     """Upgrade FRR, OVN, Ceph and Incus host by host, and restart their daemons in the order that upstream requires.
 
     The command refuses (exit code 6) if upstream does not support the combination of versions, or if the hosts'
@@ -56,7 +66,7 @@ def upgrade(options: Options, topology: Path, *, release: str | None, backports:
     from meshctl.topology import load
 
     loaded = load(topology)
-    operation = UpgradeFromBackports() if backports else UpgradeCluster()
+    operation = (UpgradeFromBackports if backports else UpgradeCluster)(allow_untested=allow_untested)
     if release and backports:
         raise UsageError(
             "--release and --backports cannot be used together",
@@ -77,7 +87,7 @@ def upgrade(options: Options, topology: Path, *, release: str | None, backports:
             return 0
         question = question if steps else "Clean up after interrupted runs and evacuations in"
     announced = _with_announcement(options, loaded, operation, question, yes=yes)
-    flags = " --backports" if backports else ""
+    flags = " --backports" * backports + " --allow-untested" * allow_untested
     return converge.run(converge.Job("upgrade", loaded, options, announced, flags, VERDICTS))
 
 
@@ -103,8 +113,8 @@ async def _plan_upgrade(
     options: Options, topology: "Topology", operation: "UpgradeCluster"
 ) -> "tuple[Offers, list[str]]":
     """Return the package versions that are available to each host, and the steps of the upgrade."""
-    from meshctl.cli.converge import inspect_cluster
     from meshctl.engine.discovery import roles_of
+    from meshctl.operations.job import inspect_cluster
     from meshctl.operations.upgrade import runbook
 
     roles = roles_of(topology)
@@ -118,6 +128,7 @@ def _to_release(options: Options, topology: "Topology", release: str, *, dry_run
 
     from meshctl.cli import converge
     from meshctl.engine.discovery import roles_of
+    from meshctl.operations.job import inspect_cluster
     from meshctl.operations.release import UpgradeRelease, runbook, survey, target_release
     from meshctl.operations.release_checks import notes
 
@@ -127,7 +138,7 @@ def _to_release(options: Options, topology: "Topology", release: str, *, dry_run
         asyncio.run(_supply_lab_packages(options.lab_name(topology), operation.release))
 
     async def look() -> None:
-        async with converge.inspect_cluster(options, topology) as cluster:
+        async with inspect_cluster(options, topology) as cluster:
             operation.outlooks = await survey(roles, cluster, operation.release)
 
     question = f"Upgrade to {operation.release.title} all hosts of"

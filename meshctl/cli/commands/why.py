@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from meshctl.cli.examining import timeline_of
+from meshctl.cli.examining import patience, timeline_of
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -56,7 +56,8 @@ def why(
     from meshctl.topology import load
 
     if not archive:
-        timeline = asyncio.run(timeline_of(load(topology or existing_default_topology()), options, timeout, since))
+        loaded = load(topology or existing_default_topology())
+        timeline = asyncio.run(timeline_of(loaded, options, patience(loaded, timeout), since))
     elif not topology:
         timeline = read_timeline(archive)
         timeline = timeline.starting_at(since or timeline.since)

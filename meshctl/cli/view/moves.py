@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 
+from meshctl.agent.instances.capacity import shown
 from meshctl.cli.view.wrapping import hanging
 from meshctl.contract.maintenance import Move
-from meshctl.services.instances.capacity import shown
 
 _HEADING = ("instance", "on", "what happens")
 _ROOM_FOR_REASONS = 24

@@ -4,7 +4,7 @@
 import os
 import sys
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, TextIO
 
 from meshctl.cli.options import Options
@@ -37,14 +37,3 @@ async def progress(options: Options) -> "AsyncIterator[Reader]":
 def _wants_live(stream: TextIO) -> bool:
     """Return whether the stream is a terminal that supports cursor movement."""
     return stream.isatty() and os.environ.get("TERM", "dumb") not in {"dumb", "unknown", ""}
-
-
-def to_all(*readers: "Reader") -> "Reader":
-    """Return an event handler that forwards every event to all given handlers."""
-
-    def emit(event: "Event") -> None:
-        for reader in readers:
-            with suppress(OSError):  # a closed pipe must not stop the run
-                reader(event)
-
-    return emit

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from meshctl.topology import Node, Topology
-from meshctl.topology.model import Cable
+from meshctl.topology.cabling import Cable
 
 from .events import Event
 from .messages import Message, of_kind

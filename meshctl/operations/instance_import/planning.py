@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 from urllib.parse import urlencode
 
+from meshctl.agent import database
 from meshctl.errors import RefusedError, UsageError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
@@ -15,12 +16,6 @@ from meshctl.services.incus.database import select
 from .definition import NO_NETWORK, Choices, instance_request, volume_sizes
 from .guest import Guest
 from .receiver import Job
-
-# The API omits the configuration of instances on offline members.
-_MAC_ADDRESSES = """SELECT lower(c.value), p.name || '/' || i.name FROM (
-SELECT instance_id, value FROM instances_config WHERE key LIKE 'volatile.%.hwaddr' UNION
-SELECT d.instance_id, value FROM instances_devices_config JOIN instances_devices d ON d.id = instance_device_id
-WHERE key = 'hwaddr') c JOIN instances i ON i.id = c.instance_id JOIN projects p ON p.id = i.project_id"""
 
 
 async def plan_import(host: Host, guest: Guest, choices: Choices) -> Job:
@@ -36,7 +31,7 @@ async def plan_import(host: Host, guest: Guest, choices: Choices) -> Job:
         incusapi.read(host, f"{incusapi.NETWORKS}&{scope}", incusapi.networks),
         incusapi.read(host, f"/1.0/instances?{scope}", _names),
         incusapi.read(host, f"/1.0/storage-pools/{choices.pool}/volumes/custom?{scope}", _names),
-        select(host, _MAC_ADDRESSES),
+        select(host, database.MAC_ADDRESSES),
     )
     for network in choices.networks:
         _require("network", network, [*networks, NO_NETWORK])

@@ -7,6 +7,8 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from meshctl.agent.instances.capacity import GIB, MIB, limit_in_bytes, shown
+from meshctl.agent.instances.inventory import VM_MEMORY
 from meshctl.contract.backup import Saved
 from meshctl.errors import MeshctlError, UsageError
 from meshctl.lab.names import LABS
@@ -16,8 +18,6 @@ from meshctl.roles.incus.saved import catalog, layers
 from meshctl.roles.incus.saved.catalog import Item
 from meshctl.services.backups import streams
 from meshctl.services.backups.offsite import Location
-from meshctl.services.instances.capacity import GIB, MIB, limit_in_bytes, shown
-from meshctl.services.instances.inventory import VM_MEMORY
 from meshctl.topology import Topology
 
 _DATA_KINDS = frozenset({"instance", "volume", "image", "image alias", "bucket", "bucket key"})

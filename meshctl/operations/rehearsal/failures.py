@@ -3,19 +3,19 @@
 import json
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from meshctl.agent.instances.mobility import heals
 from meshctl.errors import CommandError, CommandTimeout, WaitError
 from meshctl.host.wait import until
 from meshctl.lab import cables, running
 from meshctl.services.incus.database import read_inventory
-from meshctl.services.instances.mobility import heals
-from meshctl.topology.model import Cable
+from meshctl.topology.cabling import Cable
 
 from . import instances
-from .result import Claim, Issue, Phase
+from .result import Claim, Issue, Phase, local_overload
 from .stage import Stage
 from .twin import Hosts, Twin
 
@@ -46,8 +46,8 @@ async def try_failures(stage: Stage) -> None:
 async def try_fault(stage: Stage, fault: Fault) -> None:
     """Add a phase in which the fault is caused and repaired, and its prediction is checked."""
     async with stage.trial(f"fail {fault.subject}") as phase:
-        outage = await _cause_and_repair(stage, fault, phase)
-    phase.problems += wrong_prediction(fault.subject, fault.prediction, outage)
+        outage, slow = await _cause_and_repair(stage, fault, phase)
+    phase.problems += [replace(one, advice=slow) for one in wrong_prediction(fault.subject, fault.prediction, outage)]
 
 
 def wrong_prediction(subject: str, prediction: Mapping[str, Any], outage: str) -> list[Issue]:
@@ -82,12 +82,13 @@ async def _on_strands(action: Callable[[str, str, str], Awaitable[object]], lab:
         await action(lab, str(a), str(b))
 
 
-async def _cause_and_repair(stage: Stage, fault: Fault, phase: Phase) -> str:
-    """Cause and repair a fault. Return a description of the outage, or "" if the cluster survived."""
+async def _cause_and_repair(stage: Stage, fault: Fault, phase: Phase) -> tuple[str, str]:
+    """Cause and repair a fault. Describe the outage, if there was one, and an overload of this machine during it."""
     expected = await _surviving_instances(stage.twin, fault.host)
     await fault.cause()
     phase.finish_step("cut the power" if fault.host else "unplug the cable")
     outage = await _lasting_outage(stage, fault, expected)
+    slow = outage and local_overload()
     phase.finish_step("wait for the cluster to work", ok=not outage)
     claim = Claim(fault.subject, fault.prediction["may_fail"], survived=not outage)
     stage.result.claims.append(claim)
@@ -97,7 +98,7 @@ async def _cause_and_repair(stage: Stage, fault: Fault, phase: Phase) -> str:
     await fault.repair()
     await _healthy_margin(stage.twin)
     phase.finish_step("repair, and wait for the recovery")
-    return outage
+    return outage, slow
 
 
 async def _surviving_instances(twin: Twin, failed: str) -> list[str]:
@@ -149,5 +150,5 @@ async def _healthy_margin(twin: Twin) -> dict[str, Any]:
         found = (one for key in ("errors", "unreachable", "issues", "problems") for one in output.get(key, ()))
         return "; ".join(one.get("what") or one["evidence"] for one in found) or f"the twin is {output['state']}"
 
-    await until("the twin to be healthy", complaints, timeout=2 * twin.topology.timeouts.gate, every=2)
+    await until("the twin to be healthy", complaints, timeout=2 * twin.topology.timeouts.of_gate(), every=2)
     return margin

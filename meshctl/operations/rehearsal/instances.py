@@ -58,7 +58,7 @@ def entries_with_ports(topology: Topology, names: Collection[str]) -> list[Entry
 
 async def closed_ports(cluster: Cluster, expected: Sequence[Entry]) -> list[Issue]:
     """Wait for the port of each instance, and return a problem for each port that does not answer."""
-    seconds = cluster.topology.timeouts.gate
+    seconds = cluster.topology.timeouts.of_gate()
 
     async def check(entry: Entry) -> Issue | None:
         try:

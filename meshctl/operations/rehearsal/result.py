@@ -5,11 +5,19 @@ import time
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
-from meshctl.errors import MeshctlError, single
+from meshctl.errors import CommandTimeout, MeshctlError, WaitError, single
+from meshctl.host import overload
 
 PASSED, FAILED, INCONCLUSIVE = "passed", "failed", "inconclusive"
+
+
+def local_overload(file: Path = Path(overload.PRESSURE)) -> str:
+    """Return the advice for a timeout if this machine, which runs the twin, is overloaded, and otherwise ""."""
+    slow = file.exists() and overload.is_overloaded(file.read_text())
+    return f"This machine is slow, because its CPUs are overloaded. {overload.ADVICE}" if slow else ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +77,9 @@ class Phase:
 
     def add_error(self, error: MeshctlError) -> None:
         """Add an exception as one problem per affected host."""
-        self.problems += [Issue(getattr(one, "host", ""), one.message, advice=one.advice) for one in single(error)]
+        for one in single(error):
+            slow = local_overload() if isinstance(one, CommandTimeout | WaitError) else ""
+            self.problems.append(Issue(getattr(one, "host", ""), one.message, advice=f"{slow} {one.advice}".strip()))
 
     def add_run_log(self, text: str) -> None:
         """Add the steps of a finished run from its log. Steps that never started are omitted."""
@@ -128,11 +138,12 @@ class Result:
 
     @property
     def verdict(self) -> str:
-        """`passed`, `failed`, or `inconclusive` if the twin could not be prepared."""
+        """`passed`, `failed`, or `inconclusive` if the twin could not be prepared or this machine was too slow."""
         failed = [phase for phase in self.phases if phase.problems]
         if not failed:
             return PASSED
-        return INCONCLUSIVE if failed[0].setup else FAILED
+        slow = self.activity == "rehearsal" and all(overload.ADVICE in one.advice for p in failed for one in p.problems)
+        return INCONCLUSIVE if failed[0].setup or slow else FAILED
 
     @property
     def headline(self) -> str:

@@ -5,10 +5,10 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from meshctl.agent.instances.capacity import GIB, shown
 from meshctl.lab import capabilities, plan, running
 from meshctl.lab.releases import BACKPORTS, RELEASES
 from meshctl.operations.envelope import DamagedError
-from meshctl.services.instances.capacity import GIB, shown
 from meshctl.topology import Topology
 from meshctl.topology.standalone import standalone
 

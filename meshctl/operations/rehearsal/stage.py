@@ -73,7 +73,7 @@ class Stage:
         await self.twin.verify(phase)
         if phase.problems:
             return
-        topology, seconds = self.twin.topology, self.twin.topology.timeouts.gate
+        topology, seconds = self.twin.topology, self.twin.topology.timeouts.of_gate()
         running = set(names) - {str(one) for one in entries(topology.incus.instances) if not one.section.running}
         async with self.twin.hosts() as hosts:
             await self.load.wait_for_answers(hosts)

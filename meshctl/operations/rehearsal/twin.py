@@ -94,4 +94,4 @@ class Twin:
 
     async def verify(self, phase: Phase) -> None:
         """Wait for the gates of all layers."""
-        await self.run(phase, "verify", f"--wait={self.topology.timeouts.gate}")
+        await self.run(phase, "verify", f"--wait={self.topology.timeouts.of_gate()}")

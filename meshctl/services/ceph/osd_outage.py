@@ -15,6 +15,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import RESTORE_TIMEOUT, any_other_host, observer
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
+from meshctl.host.wait import listed
 from meshctl.services.ceph import Answer, Command, ask, copying, tell
 from meshctl.services.ceph.osdmap import addresses, buckets, homes
 from meshctl.services.parsing import parser
@@ -132,7 +133,7 @@ async def osds_of(node: Node, host: Host, cluster: Cluster) -> tuple[int, ...]:
 async def _down_osds(host: Host, osds: Iterable[int]) -> str:
     (dump,) = await ask(host, DUMP)
     up = dump.read(up_osds)
-    return ", ".join(f"osd.{osd} is down" for osd in osds if osd not in up)
+    return listed(f"osd.{osd} is down" for osd in osds if osd not in up)
 
 
 async def pending_groups(host: Host, osds: Iterable[int]) -> str:

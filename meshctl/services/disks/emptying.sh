@@ -13,4 +13,4 @@ done
 wipefs --all "$disk" >/dev/null
 zero 0 10485760
 blockdev --rereadpt "$disk" 2>/dev/null || partx --delete --nr 1:128 "$disk" 2>/dev/null || : # loop devices need partx
-if command -v udevadm >/dev/null; then udevadm settle --timeout=10 || :; fi
+if command -v udevadm >/dev/null; then udevadm settle --timeout=$((10 * ${MESHCTL_SLOW:-1})) || :; fi

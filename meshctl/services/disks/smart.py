@@ -12,7 +12,8 @@ from .facts import sections
 
 # A disk in standby is not woken up, and the timeout keeps a hung disk from delaying the other results.
 _ASK = """command -v smartctl >/dev/null || exit 0
-for disk; do echo "@@ smart $disk"; timeout 3 smartctl --json=c --nocheck=standby -H -A "$disk"; echo; done 2>/dev/null
+for disk; do echo "@@ smart $disk"
+timeout $((3 * ${MESHCTL_SLOW:-1})) smartctl --json=c --nocheck=standby -H -A "$disk"; echo; done 2>/dev/null
 exit 0"""
 
 _UNREADABLE = {197: "sectors can't be read", 198: "sectors could not be repaired"}

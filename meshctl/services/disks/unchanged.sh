@@ -3,7 +3,7 @@
 set -eu
 disk=$1 seen=$2
 exec 9<"$disk"
-flock -w 10 9 || { echo "$disk is locked: an OSD runs on it" >&2; exit 1; }
+flock -w $((10 * ${MESHCTL_SLOW:-1})) 9 || { echo "$disk is locked: an OSD runs on it" >&2; exit 1; }
 now=$(head -c 4096 "$disk" | sha256sum)
 if [ "${now%% *}" != "$seen" ]; then
     echo "what is on $disk has changed since it was looked at; it was left alone" >&2

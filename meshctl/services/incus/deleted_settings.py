@@ -9,7 +9,7 @@ from typing import Any
 from meshctl.errors import CommandError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Wanted
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.resources import Declared
 from meshctl.services.incus.uplink_routes import without_added
 

@@ -8,8 +8,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from meshctl.contract.existing import NO_KEY, SECRET, Inventory, Omission, Path
-from meshctl.services import incus as incusapi
-from meshctl.services.incus import MARK, resources
+from meshctl.services.incus import MARK, creation, resources
 from meshctl.services.incus.resources import Declared
 from meshctl.services.incus.secret_keys import secret
 
@@ -78,7 +77,7 @@ def additional_settings(
     defaults that bootstrap applies by itself.
     """
     every = {key: there.get(key, "") for key in (*there, *stated)}
-    differs = open_settings(incusapi.differing(every, stated))
+    differs = open_settings(creation.differing(every, stated))
     return settings({key: value for key, value in differs.items() if usual.get(key) != value})
 
 

@@ -2,10 +2,10 @@
 
 from collections.abc import Collection, Iterator
 
+from meshctl.agent.instances import mtu, ports
+from meshctl.agent.instances.inventory import Inventory
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.host.base import Host
-from meshctl.services.instances import mtu, ports
-from meshctl.services.instances.inventory import Inventory
 from meshctl.services.parsing import parse_output
 
 DISCONNECTED = KnownIssue(

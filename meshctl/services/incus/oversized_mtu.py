@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator, Mapping
 
+from meshctl.agent.instances import mtu
+from meshctl.agent.instances.inventory import Inventory
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.host.base import Host
 from meshctl.services.incus import overlay
 from meshctl.services.incus.database import read_inventory
-from meshctl.services.instances import mtu
-from meshctl.services.instances.inventory import Inventory
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Topology
 

@@ -1,6 +1,6 @@
 """Compute how much of a host's memory is reserved for the system and daemons, and is thus unavailable to instances."""
 
-from meshctl.services.instances.capacity import GIB, MIB, Reservation
+from meshctl.agent.instances.capacity import GIB, MIB, Reservation
 from meshctl.topology import Node, Topology
 
 SYSTEM = 1536 * MIB

@@ -12,7 +12,8 @@ from typing import Any
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError
 from meshctl.host.base import Host
-from meshctl.services.incus import Wanted, read, status_on
+from meshctl.services.incus import read, status_on
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.parsing import parser
 
 WARNINGS = "/1.0/warnings?recursion=1"

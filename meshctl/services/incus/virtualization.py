@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from meshctl.agent.instances.capacity import MOST_HOTPLUG_CPUS, THREADS
 from meshctl.host.base import Host
-from meshctl.services.instances.capacity import MOST_HOTPLUG_CPUS, THREADS
 from meshctl.services.parsing import parse_output, parser
 
 STATEFUL = "migration.stateful"

@@ -67,7 +67,7 @@ def deadline(topology: Topology) -> float:
 
     The result is never less than the SSH connect timeout, which may be long for slow hosts such as emulated machines.
     """
-    return max(DEADLINE, topology.ssh.connect_timeout)
+    return max(DEADLINE, topology.timeouts.unless_set(topology.ssh, "connect_timeout"))
 
 
 @asynccontextmanager

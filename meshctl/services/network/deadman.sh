@@ -37,7 +37,7 @@ arm() {
 	mv "$D/pending.new" "$D/pending"
 	sync -- "$D"
 	systemd-run -q --collect --unit="meshctl-rollback-$token" --on-active="$seconds" \
-		--timer-property=AccuracySec=100ms /bin/sh "$D/deadman" rollback "$token" || {
+		--setenv=MESHCTL_SLOW="${MESHCTL_SLOW:-1}" --timer-property=AccuracySec=100ms /bin/sh "$D/deadman" rollback "$token" || {
 		forget
 		exit 5
 	}
@@ -89,8 +89,9 @@ install_unit() {
 
 		[Service]
 		Type=oneshot
+		Environment=MESHCTL_SLOW=${MESHCTL_SLOW:-1}
 		ExecStart=/bin/sh /var/lib/meshctl/rollback/deadman rollback boot
-		TimeoutStartSec=30
+		TimeoutStartSec=$((30 * ${MESHCTL_SLOW:-1}))
 	END
 	chmod 644 "$U/$UNIT"
 	ln -sf "../$UNIT" "$U/sysinit.target.wants/$UNIT"
@@ -175,8 +176,8 @@ restore_kernel() {
 	if ! networkd_was_active; then
 		systemctl stop systemd-networkd.socket systemd-networkd.service
 	elif [ -s "$D/report.new" ]; then
-		timeout 10 networkctl reload || timeout 30 systemctl restart systemd-networkd.service
-		while read -r nic; do timeout 5 networkctl reconfigure "$nic" 2>/dev/null; done <"$K/names"
+		timeout $((10 * ${MESHCTL_SLOW:-1})) networkctl reload || timeout $((30 * ${MESHCTL_SLOW:-1})) systemctl restart systemd-networkd.service
+		while read -r nic; do timeout $((5 * ${MESHCTL_SLOW:-1})) networkctl reconfigure "$nic" 2>/dev/null; done <"$K/names"
 	fi
 	ifupdown down
 	remove_made
@@ -198,8 +199,8 @@ ifupdown() {
 	while read -r nic; do
 		[ "$(grep "^$nic=" "$K/ifstate")" != "$(grep "^$nic=" "$R/run/network/ifstate")" ] || continue
 		case $1 in
-		down) timeout 10 ifdown --force "$nic" </dev/null ;;
-		up) ! grep -q "^$nic=" "$K/ifstate" || timeout 30 ifup --force "$nic" </dev/null ;;
+		down) timeout $((10 * ${MESHCTL_SLOW:-1})) ifdown --force "$nic" </dev/null ;;
+		up) ! grep -q "^$nic=" "$K/ifstate" || timeout $((30 * ${MESHCTL_SLOW:-1})) ifup --force "$nic" </dev/null ;;
 		esac
 	done <"$K/names"
 } >/dev/null 2>&1
@@ -263,7 +264,7 @@ restore_routes() {
 
 # One at a time: the lock is the folder itself, and is not handed down to what runs below.
 exec 9<"$D"
-flock -w 60 9 || exit 6
+flock -w $((60 * ${MESHCTL_SLOW:-1})) 9 || exit 6
 command=$1
 shift
 case $command in

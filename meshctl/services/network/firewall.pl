@@ -137,7 +137,7 @@ my $ip = $six ? 'ip6' : 'ip';
 my $rule = "type filter hook prerouting priority -400; }; add rule $ip meshctl trace meta nftrace set 1";
 run "nft 'add table $ip meshctl; add chain $ip meshctl trace { $rule'";
 my $trace;
-my $tracer = open($trace, '-|', 'exec timeout 10 nft monitor trace 2>/dev/null');
+my $tracer = open($trace, '-|', 'exec timeout $((10 * ${MESHCTL_SLOW:-1})) nft monitor trace 2>/dev/null');
 my ($ears, $heard, $told) = ('', '', '');
 vec($ears, fileno $trace, 1) = 1;
 for (1 .. 20) {

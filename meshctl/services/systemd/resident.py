@@ -1,11 +1,8 @@
 """Install, update and remove the services that meshctl runs permanently on a host."""
 
 import asyncio
-from pathlib import Path
-from types import ModuleType
 
-from meshctl.host.base import Files, Host, text
-from meshctl.host.managed import HEADER
+from meshctl.host.base import Files, Host
 from meshctl.services.systemd.removal import erase, give_back, present, stop
 from meshctl.services.systemd.units import refuse_masked, reload_if_stale, start_units, units, unread
 
@@ -13,21 +10,6 @@ from meshctl.services.systemd.units import refuse_masked, reload_if_stale, start
 def unit_file(unit: str) -> str:
     """Return the path of a unit's file."""
     return f"/etc/systemd/system/{unit}"
-
-
-def program(package: ModuleType, folder: str, *shared: ModuleType) -> Files:
-    """Return the source files that install a Python program in the directory `folder` on a host.
-
-    The files include `package`, the packages in `shared` and the module `onhost`. The service runs the program with
-    `python3 -S -m …` in that directory.
-    """
-    sources = {
-        f"{each.__name__.replace('.', '/')}/{one.name}": one
-        for each in (package, *shared)
-        for one in sorted(Path(*each.__path__).glob("[a-z]*.py"))
-    }
-    sources["meshctl/services/onhost.py"] = Path(__file__).parents[1] / "onhost.py"
-    return {f"{folder}/{name}": text(f"# {HEADER}\n{one.read_text()}") for name, one in sources.items()}
 
 
 async def keep_running(host: Host, unit: str, files: Files) -> bool:

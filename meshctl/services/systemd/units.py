@@ -44,6 +44,11 @@ class Unit:
         return self.state == "active"
 
     @property
+    def installed(self) -> bool:
+        """Whether the host has the unit. A static unit counts only while it runs."""
+        return self.runs or self.enabled or self.disabled or self.masked
+
+    @property
     def runs(self) -> bool:
         """Whether the unit is running or starting."""
         return self.state in {"active", "activating"}

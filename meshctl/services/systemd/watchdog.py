@@ -16,7 +16,7 @@ _WATCH = (
 pid=$1 start=$2
 shift 2
 while lives "$pid" "$start"; do sleep 1; done
-until timeout 60 "$@"; do sleep 3; done
+until timeout $((60 * ${MESHCTL_SLOW:-1})) "$@"; do sleep 3; done
 """
 )
 
@@ -31,7 +31,8 @@ exit 1
 }
 if systemctl --quiet is-active "$unit"; then systemctl stop "$unit"; fi
 # In the arguments of a unit a dollar is written twice (systemd.service(5)), and `watch` has it so.
-exec systemd-run --quiet --collect --unit="$unit" -- sh -c "$watch" sh "$pid" "$start" "$@"
+exec systemd-run --quiet --collect --unit="$unit" --setenv=MESHCTL_SLOW="${MESHCTL_SLOW:-1}" \
+    -- sh -c "$watch" sh "$pid" "$start" "$@"
 """
 )
 

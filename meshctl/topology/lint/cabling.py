@@ -3,9 +3,10 @@
 from collections import Counter
 from collections.abc import Iterator
 
+from meshctl.topology.cabling import Cable
 from meshctl.topology.connectivity import parts, switch_failure, weak_points
 from meshctl.topology.lint.rules import Hit, Severity, rule
-from meshctl.topology.model import Cable, Node, Topology
+from meshctl.topology.model import Node, Topology
 from meshctl.topology.values import End
 
 GENEVE_OVERHEAD = {4: 58, 6: 78}

@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 from urllib.parse import quote
 
+from meshctl.agent import database
 from meshctl.contract.backup import SECONDS
 from meshctl.errors import ParseError
 from meshctl.host.base import Host
@@ -31,8 +32,6 @@ _FEATURES = {
 
 A project without the feature sees only the objects of the project `default`.
 """
-_SNAPSHOT_OWNERS = """SELECT DISTINCT p.name, v.name FROM storage_volumes_snapshots s
-JOIN storage_volumes v ON v.id = s.storage_volume_id JOIN projects p ON p.id = v.project_id"""
 _SUFFIXES = {"filesystem": "", "block": ".block", "iso": ".iso"}
 
 
@@ -136,7 +135,7 @@ async def list_objects(host: Host) -> list[Item]:
 
 async def with_snapshots(host: Host, items: Sequence[Item]) -> list[Item]:
     """Return the items, with `snapshots` added to the body of each item that has snapshots."""
-    owners = {tuple(row) for row in await select(host, _SNAPSHOT_OWNERS)}
+    owners = {tuple(row) for row in await select(host, database.SNAPSHOT_OWNERS)}
 
     async def completed(item: Item) -> Item:
         if item.kind not in {"instance", "volume"} or item.member or (item.project, item.name) not in owners:

@@ -6,6 +6,7 @@ from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from meshctl.agent import database
 from meshctl.contract.backup import Piece
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, HostsError, RefusedError
@@ -28,8 +29,6 @@ _NAME = "meshctl"
 _LONGEST = timedelta(days=1)
 """The time limit for an export. After this time, Incus also deletes an export that a killed run left behind."""
 _HOME = "/var/lib/incus"
-_HOLDERS = """SELECT i.fingerprint, n.name FROM images_nodes h JOIN images i ON i.id = h.image_id
-JOIN nodes n ON n.id = h.node_id"""
 _PACK_IMAGE = f'set -o pipefail; cd {_HOME}/images && tar -c "$1"* | gzip -1'
 _IMPORT_IMAGE = f"""set -e; d=$(mktemp -d {_HOME}/images/incus_build_XXXXXX); trap 'rm -rf "$d"' EXIT
 trap 'exit 143' HUP INT TERM
@@ -112,7 +111,11 @@ def _file(item: Item) -> str:
 async def images(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece | str]:
     """Save the images that were imported or published, from a member that has their files."""
     first = next(iter(cluster.hosts.values()))
-    holders = {image: cluster.hosts[name] for image, name in await select(first, _HOLDERS) if name in cluster.hosts}
+    holders = {
+        image: cluster.hosts[name]
+        for image, name in await select(first, database.IMAGE_HOLDERS)
+        if name in cluster.hosts
+    }
     for item in (one for one in await catalog.list_objects(first) if one.kind == "image"):
         if item.name not in holders:
             yield f"the {item} ({size(item.body['size'])}): no reachable host has its files"

@@ -3,6 +3,7 @@
 import json
 from collections.abc import AsyncIterator, Collection, Sequence
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services.ceph.usage import size, stored
@@ -17,9 +18,6 @@ from .sizes import LOCAL_DRIVERS, Volume, all_volumes, used_bytes
 from .volumes import OSD_POOL
 
 _NAMED = 5
-_OWN_IMAGES = """SELECT COUNT(*), COALESCE(SUM(size), 0) FROM images
-WHERE id NOT IN (SELECT image_id FROM images_source WHERE images.cached OR protocol != 0)"""
-"""The query for the number and size of images that cannot be downloaded again. Protocol 0 is an Incus server."""
 
 _OF_INCUS = ("container_", "virtual-machine_", "custom_", "image_", "zombie_", "incus_", "meshctl-")
 
@@ -45,7 +43,7 @@ async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
     lines += [
         line async for line in _unmanaged_data(host, cluster.topology, [one[OSD_POOL] for one in on_ceph.values()])
     ]
-    own_images = [] if IMAGES in included else await select(host, _OWN_IMAGES)
+    own_images = [] if IMAGES in included else await select(host, database.OWN_IMAGES)
     return lines + [
         f"Incus images that cannot be downloaded again ({n}, {size(total)})" for n, total in own_images if n
     ]

@@ -5,13 +5,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+from meshctl.agent.instances.marks import CREATION
 from meshctl.contract.backup import Lost, Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, RefusedError, UsageError
 from meshctl.host.base import Host
 from meshctl.services.backups import streams
 from meshctl.services.ceph.restore_marks import PREFIXES
-from meshctl.services.instances.marks import CREATION
 
 from . import catalog, layers, merging
 from .catalog import Item

@@ -1,4 +1,3 @@
-# ruff: noqa: S608  (values are in hexadecimal)
 """Restore Incus objects from an archive.
 
 The archived data is first written to temporary RBD images. Incus then creates each instance or volume with an empty
@@ -10,15 +9,15 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from meshctl.agent import database
 from meshctl.contract.backup import Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, HostsError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.backups import streams
-from meshctl.services.incus.database import while_busy
+from meshctl.services.incus.database import execute_secretly
 from meshctl.services.incus.virtualization import STATEFUL
-from meshctl.services.instances.marks import literal
 from meshctl.topology.instances import entries
 
 from . import snapshots
@@ -32,6 +31,8 @@ UNFINISHED = "user.meshctl.restoring"
 
 ADDRESSES = ".last_state.ip_addresses"
 """The suffix of the key that stores a NIC's last IP addresses. Incus reuses them at startup if they are still free."""
+ADDRESS_KEYS = (f"volatile.%{ADDRESSES}", "volatile.%.hwaddr")
+"""The SQL patterns of the keys with the IP and MAC addresses of an instance."""
 
 _IDENTITY = (
     "volatile.uuid",
@@ -44,8 +45,6 @@ _READ_ONLY_FIELDS = (
     *("used_by", "location", "locations", "status", "status_code", "expanded_config", "expanded_devices"),
     *("stateful", "snapshots"),
 )
-_CUSTOM = 2
-"""The type of custom volumes in Incus' database."""
 _REMOVE = 'if rbd info "$1" >/dev/null 2>&1; then { rbd snap purge "$1" && rbd rm --no-progress "$1"; } || exit; fi; '
 # Incus leaves a new block volume mapped where /sys doesn't list it, as in a lab.
 _REPLACE = f'rbd unmap "$1" 2>/dev/null; {_REMOVE}rbd rename "$2" "$1"'
@@ -143,7 +142,8 @@ async def _import_all(cluster: Cluster, chain: Sequence[Saved], items: Sequence[
     for item in (one for one in items if one not in refused):
         if item.kind == "image":
             await incusapi.change(cluster.leader, *_update(item), reason=f"restoring the properties of the {item}")
-            await _execute(cluster.leader, item, [_image_statement(item)])
+            statement = database.complete_image(item.project, item.name, item.body["created_at"], item.body["filename"])
+            await _execute(cluster.leader, item, [statement])
         elif item.kind == "instance":
             await _execute(cluster.leader, item, _instance_statements(item))
     return refused
@@ -197,14 +197,18 @@ async def _complete(host: Host, item: Item, disks: Sequence[Disk]) -> None:
     for disk in disks:
         argv = ["sh", "-c", _REPLACE, "sh", disk.final, disk.draft]
         await host.run(argv, reason="the restored data replaces the empty image", timeout=_REMOVING)
-    last = _instance_statements(item) if item.kind == "instance" else _volume_statements(item)
-    await _execute(host, item, [*snapshots.statements(item, object_id(item), saved), *last])
+    owner, created = object_id(item), item.body["created_at"]
+    first = [
+        one for each in saved for one in database.complete_snapshot(item.kind, owner, snapshots.name_of(each), each)
+    ]
+    last = (
+        _instance_statements(item) if item.kind == "instance" else database.complete_volume(owner, created, UNFINISHED)
+    )
+    await _execute(host, item, [*first, *last])
 
 
 async def _execute(host: Host, item: Item, statements: Sequence[str]) -> None:
-    """Run SQL statements on the global database, through standard input because they may contain secrets."""
-    argv, stdin = ["incus", "admin", "sql", "global", "-"], "; ".join(statements).encode()
-    await while_busy()(host.run, argv, stdin=stdin, reason=f"completing the restore of the {item}")
+    await execute_secretly(host, *statements, reason=f"completing the restore of the {item}")
 
 
 def _update(item: Item) -> tuple[str, str, dict[str, Any]]:
@@ -230,13 +234,7 @@ def _request(item: Item, members: Collection[str], *, with_data: bool) -> tuple[
 
 def object_id(item: Item) -> str:
     """Return the SQL that selects the id of an instance, or of a volume on Ceph."""
-    named = (
-        f"name = {literal(item.name)} AND project_id = (SELECT id FROM projects WHERE name = {literal(item.project)})"
-    )
-    if item.kind == "instance":
-        return f"(SELECT id FROM instances WHERE {named})"
-    pool = f"(SELECT id FROM storage_pools WHERE name = {literal(item.pool)})"
-    return f"(SELECT id FROM storage_volumes WHERE {named} AND type = {_CUSTOM} AND storage_pool_id = {pool})"
+    return database.object_id(item.project, item.name, "" if item.kind == "instance" else item.pool)
 
 
 def _instance_statements(item: Item) -> list[str]:
@@ -247,28 +245,6 @@ def _instance_statements(item: Item) -> list[str]:
     restored an address that another instance now uses.
     """
     instance, config, template = object_id(item), item.body["config"], "volatile.apply_template"
-    kept = [key for key in config if key in {*_IDENTITY, template} or key.endswith((ADDRESSES, ".hwaddr"))]
-    rows = ", ".join(f"({instance}, {literal(key)}, {literal(config[key])})" for key in kept)
-    surplus = (
-        f"key IN ('{UNFINISHED}', '{template}') OR key LIKE 'volatile.%{ADDRESSES}' OR key LIKE 'volatile.%.hwaddr'"
-    )
-    surplus += "" if _IDENTITY[0] in config else " OR key LIKE 'volatile.uuid%'"
-    names = ", ".join(map(literal, kept))
-    return [
-        f"UPDATE instances SET creation_date = {literal(item.body['created_at'])} WHERE id = {instance}",
-        *([f"INSERT OR REPLACE INTO instances_config (instance_id, key, value) VALUES {rows}"] if rows else []),
-        f"DELETE FROM instances_config WHERE instance_id = {instance} AND ({surplus}) AND key NOT IN ({names})",
-    ]
-
-
-def _image_statement(item: Item) -> str:
-    project = f"(SELECT id FROM projects WHERE name = {literal(item.project)})"
-    values = f"creation_date = {literal(item.body['created_at'])}, filename = {literal(item.body['filename'])}"
-    return f"UPDATE images SET {values} WHERE fingerprint = {literal(item.name)} AND project_id = {project}"
-
-
-def _volume_statements(item: Item) -> list[str]:
-    return [
-        f"UPDATE storage_volumes SET creation_date = {literal(item.body['created_at'])} WHERE id = {object_id(item)}",
-        f"DELETE FROM storage_volumes_config WHERE storage_volume_id = {object_id(item)} AND key = '{UNFINISHED}'",
-    ]
+    kept = {key: config[key] for key in config if key in {*_IDENTITY, template} or key.endswith((ADDRESSES, ".hwaddr"))}
+    surplus = [UNFINISHED, template, *ADDRESS_KEYS, *([] if _IDENTITY[0] in config else ["volatile.uuid%"])]
+    return [database.date_instance(instance, item.body["created_at"]), *database.replace_keys(instance, kept, surplus)]

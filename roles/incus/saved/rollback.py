@@ -1,4 +1,3 @@
-# ruff: noqa: S608  (values are in hexadecimal)
 """Set instances and their volumes aside under other names, so that a restore can take their places and addresses.
 
 An instance is renamed after its volumes, and gives up its addresses last, so that an interrupted run can be repeated.
@@ -9,18 +8,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
+from meshctl.agent import database
+from meshctl.agent.instances import marks, moving
 from meshctl.contract.backup import Lost, Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import RefusedError, UsageError
 from meshctl.host.base import Host
 from meshctl.services.incus.database import execute
-from meshctl.services.instances import marks, moving
-from meshctl.services.instances.marks import literal
 
 from . import restore_plan
 from .catalog import Item
 from .dependencies import attached_volumes
-from .restoring import ADDRESSES, object_id
+from .restoring import ADDRESS_KEYS, object_id
 
 SUFFIX = "-old"
 _SET_ASIDE = "user.meshctl.set-aside"
@@ -151,21 +150,11 @@ async def _rename(host: Host, plan: _Rollback) -> None:
 
 
 async def _free_identity(host: Host, instance: Item) -> None:
-    """Take the addresses and the UUID from an instance, and keep it from starting.
-
-    The keys are changed with SQL, because the API rejects them in a restricted project.
-    """
+    """Take the addresses and the UUID from an instance, and keep it from starting."""
     reason = f"the restored instance gets the addresses of {instance.name}"
     for name, device in instance.body["devices"].items():
         if device["type"] == "nic" and (fixed := [f"{key}=" for key in _FIXED if key in device]):
             await host.run(_command(instance, "config device set", name, *fixed), reason=reason, timeout=_SECONDS)
     number, new = object_id(instance), str(uuid.uuid4())
     values = {"volatile.uuid": new, "volatile.uuid.generation": new, "boot.autostart": "false"}
-    rows = ", ".join(f"({number}, {literal(key)}, {literal(value)})" for key, value in values.items())
-    surplus = f"key LIKE 'volatile.%.hwaddr' OR key LIKE 'volatile.%{ADDRESSES}' OR key = '{marks.ENTRY}'"
-    await execute(
-        host,
-        f"INSERT OR REPLACE INTO instances_config (instance_id, key, value) VALUES {rows}",
-        f"DELETE FROM instances_config WHERE instance_id = {number} AND ({surplus})",
-        reason=reason,
-    )
+    await execute(host, *database.replace_keys(number, values, [*ADDRESS_KEYS, marks.ENTRY]), reason=reason)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
+from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
@@ -23,11 +24,6 @@ _RESERVE = 0.1
 _POOLS = "/var/lib/incus/storage-pools"
 _TYPES = {0: "container", 2: "custom", 3: "virtual-machine"}
 """The types of volumes in Incus' database (internal/server/db/storage_volumes.go). 1 is an image."""
-_VOLUMES = """SELECT s.name, s.driver, COALESCE(n.name, ''), v.type, p.name, v.name,
-(SELECT COUNT(*) FROM storage_volumes_snapshots WHERE storage_volume_id = v.id),
-COALESCE((SELECT value FROM storage_volumes_config WHERE storage_volume_id = v.id AND key = 'size'), '10GiB')
-FROM storage_volumes v JOIN storage_pools s ON s.id = v.storage_pool_id JOIN projects p ON p.id = v.project_id
-LEFT JOIN nodes n ON n.id = v.node_id WHERE v.type != 1 ORDER BY s.name, p.name, v.name"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +43,7 @@ class Volume:
 
 async def all_volumes(host: Host) -> list[Volume]:
     """Return the volumes of all pools, including those of members that are offline."""
-    rows = await select(host, _VOLUMES)
+    rows = await select(host, database.VOLUME_SIZES)
     return [Volume(pool, driver, member, _TYPES[kind], *rest) for pool, driver, member, kind, *rest in rows]
 
 

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from meshctl.services.ceph import CONF, MGR_DUMP, STATUS
-from meshctl.services.templates import environment
+from meshctl.roles.ceph_config.role import ask_program
+from meshctl.services.ceph import MGR_DUMP, STATUS
 
 RADOS = """
 import json, os
@@ -52,9 +52,7 @@ def told(tmp_path: Path, monitors: list[socket.socket]) -> Any:
     """Runs the program; returns its answers and how often it opened a session."""
     (tmp_path / "rados.py").write_text(RADOS)
     program = tmp_path / "ceph-ask"
-    template = environment("meshctl.roles.ceph_config").get_template("ceph-ask.j2")
-    doors = [(name, *one.getsockname()) for name, one in zip("abc", monitors, strict=True)]
-    program.write_text(template.render(conf=CONF, monitors=doors))
+    program.write_text(ask_program({name: one.getsockname() for name, one in zip("abc", monitors, strict=True)}))
     seen = tmp_path / "seen"
 
     def run(*rounds: object, refuse: bool = False, given: str = "") -> tuple[list[dict[str, Any]], int]:

@@ -284,10 +284,10 @@ async def test_a_successor_is_readmitted_and_one_with_disks_from_before_is_not(
 ) -> None:
     await bootstrap(cluster)
     hosts[0].world.banned = {"10.50.1.3:0/0", "10.50.1.2:0/1234"}
-    hosts[2].on("rbd device list --format json", '[{"name": "container_web", "device": "/dev/rbd0"}]')
+    hosts[2].on("* open-disks *", "container_web\n")
     with pytest.raises(RefusedError, match="disks open that other hosts took over: container_web") as refused:
         await bootstrap(cluster)
     assert "Reboot it" in refused.value.advice
-    hosts[2].on("rbd device list --format json", "[]")
+    hosts[2].on("* open-disks *")
     await bootstrap(cluster)
     assert hosts[0].world.banned == {"10.50.1.2:0/1234"}, "a single client stays banned"

@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
+from meshctl.agent.instances.capacity import osd_memory_target
 from meshctl.errors import HostError, RefusedError
 from meshctl.roles.ceph_osd import disks, parse
 from meshctl.services.ceph.osdmap import Osd, osds_by_uuid
 from meshctl.services.disks import DiskFacts
 from meshctl.services.disks.facts import disks as disks_of
-from meshctl.services.instances.capacity import osd_memory_target
 from tests.fakes.ceph import UUID
 from tests.fakes.disk_facts import FINISHED, label, told, volume
 

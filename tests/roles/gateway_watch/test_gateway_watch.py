@@ -2,11 +2,12 @@
 
 import json
 
+from meshctl.agent.gateway import neighbours, witnesses
+from meshctl.agent.gateway.loop import changes, has_carrier
 from meshctl.condition.margin import collect_facts, may_fail
 from meshctl.contract.condition import State
 from meshctl.roles.gateway_watch import status
-from meshctl.roles.gateway_watch.watcher import neighbours, witnesses
-from meshctl.roles.gateway_watch.watcher.loop import changes, has_carrier
+from tests.fakes.system import SimulatedSystem
 from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
@@ -30,7 +31,7 @@ def test_only_routers_of_incus_without_an_expiry_get_one():
 
 
 def test_a_nic_that_was_unplugged_has_no_carrier():
-    assert not has_carrier("no-such-nic")
+    assert not has_carrier(SimulatedSystem(), "no-such-nic")
 
 
 def test_the_last_host_with_an_uplink_may_not_fail():

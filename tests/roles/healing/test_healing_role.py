@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
+from meshctl.agent.healing.facts import LOCKED
+from meshctl.agent.system import HEALING
 from meshctl.roles.healing import returning
-from meshctl.roles.healing.agent.facts import LOCKED
 from meshctl.roles.healing.role import UNIT, HealingRole
 from meshctl.roles.healing.status import condition
 from meshctl.services.ceph import ASK
-from meshctl.services.onhost import HEALING
 from meshctl.topology.settings import Incus
 from tests.clusters import cluster_of
 from tests.roles import golden

@@ -150,6 +150,8 @@ async def test_a_join_that_was_too_slow_for_the_leader_is_begun_anew(
 
 async def test_members_on_slow_hosts_may_be_silent_for_longer(hosts: dict[str, IncusHost], incus: World) -> None:
     slow = golden.slowed("triangle", 10)
+    for host in hosts.values():
+        host.on("systemctl daemon-reload")
     await bootstrap(slow, hosts)
     assert incus.config["cluster.offline_threshold"] == "120"
     incus.config["cluster.offline_threshold"] = "90"
@@ -308,7 +310,7 @@ async def test_a_newcomer_in_the_place_of_a_fenced_host_can_open_the_clusters_po
     incus.pools["remote"] = {"name": "remote", "driver": "ceph", "status": "Created", "locations": ["node1", "node2"]}
     incus.pools["remote"] |= {"config": {}, "used_by": []}
     incus.fenced = {"10.50.1.3:0/0", "10.50.1.3:0/1706362594"}
-    hosts["node3"].on("rbd device list*", "[]")
+    hosts["node3"].on("* open-disks *")
     await bootstrap(triangle, hosts)
     assert set(incus.members) == {"node1", "node2", "node3"}
     assert incus.fenced == {"10.50.1.3:0/1706362594"}

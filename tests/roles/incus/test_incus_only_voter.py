@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from meshctl.agent.database import RAFT_NODES
 from meshctl.roles.incus import recovery
 
 OWN, OTHER = "10.50.1.1:8443", "10.50.1.2:8443"
@@ -25,11 +26,11 @@ def host(tmp_path: Path) -> Path:
 
 def run(host: Path, *members: str) -> list[str]:
     with closing(sqlite3.connect(host / "incus/database/local.db")) as db, db:
-        db.execute("CREATE TABLE raft_nodes (address TEXT)")
-        db.executemany("INSERT INTO raft_nodes VALUES (?)", [(member,) for member in members])
+        db.execute("CREATE TABLE raft_nodes (address TEXT, role)")
+        db.executemany("INSERT INTO raft_nodes VALUES (?, 0)", [(member,) for member in members])
     script = recovery._ONLY_VOTER.replace("/var/lib/incus", f"{host}/incus")
     env = {"PATH": f"{host}/bin:/usr/bin:/bin"}
-    subprocess.run(["sh", "-c", script, "sh", OWN, f"{host}/copies"], check=True, env=env)
+    subprocess.run(["sh", "-c", script, "sh", OWN, f"{host}/copies", RAFT_NODES], check=True, env=env)
     return (host / "calls").read_text().splitlines()
 
 

@@ -52,12 +52,12 @@ async def test_a_successor_joins_with_the_values_of_its_predecessor(
     cluster, node = mesh(triangle, hosts), triangle.nodes[2]
     await IncusRole(triangle).foresee(cluster)
     assert hosts["node3"].queried[-1].endswith(" sh /x eth9")
-    for change in ("config-key rm", "blocklist"):
-        hosts["node1"].on(f"*ceph-ask *{change}*", '[{"status": 0, "output": "", "error": ""}]')
+    grown.tables.running.clear()
     hosts["node1"].slow = 0.01  # its database doesn't forget the member by itself
     await membership.remove_member(node, hosts["node3"], cluster)
     assert json.loads(grown.config[f"{member_config.RECORD}node3"]) == [row[1:] for row in rows("node3", "/x", "eth9")]
     del grown.status["node3"]
+    hosts["node3"].on("* open-disks *")
     role = IncusRole(triangle)
     await role.prepare(cluster)
     await role.apply(node, hosts["node3"], cluster)

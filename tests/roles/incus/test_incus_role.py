@@ -198,26 +198,21 @@ async def test_systemd_reads_the_changed_unit_also_after_a_run_that_was_killed(
         hosts["node2"].on("systemctl show *", unread)
     else:
         hosts["node2"].files.clear()
-    hosts["node2"].on("systemctl daemon-reload").on("systemctl restart meshctl-strays.service")
+    hosts["node2"].on("systemctl daemon-reload")
     await bootstrap(triangle, hosts)
     changes = [line for line in incusworld.changes(hosts) if line not in before]
-    assert (
-        changes == ["node2: systemctl daemon-reload", "node2: systemctl restart meshctl-strays.service"][: 2 - killed]
-    )
+    assert changes == ["node2: systemctl daemon-reload"]
     assert hosts["node2"].files.keys() >= DROP_INS.keys()
 
 
 async def test_systemd_reads_its_units_once_for_all_new_services(triangle, hosts):
     await bootstrap(triangle, hosts)
-    host = hosts["node2"].on("systemctl enable *").on("systemctl restart *")
+    host = hosts["node2"].on("systemctl enable *")
     host.files.clear()
     host.ran.clear()
     host.beside = "disabled"
     await bootstrap(triangle, hosts)
-    assert host.ran == [
-        "systemctl enable meshctl-strays.service meshctl-ceph-wait.service meshctl-incus-api.service",
-        "systemctl restart meshctl-strays.service",
-    ]
+    assert host.ran == ["systemctl enable meshctl-ceph-wait.service meshctl-incus-api.service"]
 
 
 def asleep(incus: World, name: str, host: IncusHost) -> None:

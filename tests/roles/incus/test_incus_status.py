@@ -22,7 +22,7 @@ MEMBERS = {
     )
     for name in NAMES
 }
-DAEMONS = {name: Daemon(Server(name, True, "f", {}), RAFT) for name in NAMES}
+DAEMONS = {name: Daemon(Server(name, True, "f", {}, "6.0.4"), RAFT) for name in NAMES}
 SHARED = Shared(dict.fromkeys(NAMES, MEMBERS), {"node1": 2, "node2": 1})
 OFF = Part(State.BROKEN, "host unreachable")
 STUCK = Part(State.BROKEN, "no answer in time")
@@ -44,6 +44,11 @@ def test_a_healthy_cluster() -> None:
     (quorum,) = found.quorums
     assert quorum.alive == set(NAMES)
     assert quorum.leader == "node2"
+
+
+def test_an_untested_version_is_reported() -> None:
+    newer = replace(DAEMONS["node2"], server=replace(DAEMONS["node2"].server, version="8.0.0"))
+    assert known_issues({**DAEMONS, "node2": newer}, {}, SHARED) == [("untested-incus", "node2")]
 
 
 def test_a_host_that_is_off_is_no_half_member() -> None:

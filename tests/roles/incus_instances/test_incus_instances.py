@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from meshctl.agent.database import INVENTORY
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.limits import INFRASTRUCTURE
 from meshctl.engine.plan import bootstrap_plan
@@ -19,7 +20,6 @@ from meshctl.roles.incus_instances.importing import importable_instances
 from meshctl.roles.incus_instances.role import IncusInstancesRole
 from meshctl.roles.incus_instances.status import condition
 from meshctl.roles.incus_instances.survey import Survey
-from meshctl.services.instances.inventory import STATEMENTS
 from meshctl.topology import load, loads
 from meshctl.topology.errors import TopologyError
 from tests.clusters import cluster_of
@@ -50,7 +50,7 @@ class Incus(FakeHost):
     def __init__(self, *instances):
         super().__init__("node1")
         self.bodies, self.notes, self.explanations = [], [], []
-        self.on("incus *").on("*/internal/sql", json.dumps({"Results": [{"rows": []}] * len(STATEMENTS)}))
+        self.on("incus *").on("*/internal/sql", json.dumps({"Results": [{"rows": []}] * len(INVENTORY)}))
         self.on("* /1.0/profiles?*", json.dumps([{"project": "default", "name": "default", "devices": PROFILE}]))
         self.on("* /1.0/instances?recursion*", json.dumps(instances))
         for one in instances:
@@ -200,7 +200,7 @@ async def test_a_restart_stops_nothing_if_a_copy_has_the_fixed_address():
     nic = {"eth0": {"type": "nic", "network": "overlay", "ipv4.address": "10.20.1.201"}}
     daemons.add("app", "node1", devices=nic)
     daemons.add("app-test", "node1", running=False, devices=nic)
-    host.on("*volatile.uuid*/internal/sql", daemons.internal_sql(json.dumps({"query": ";".join(STATEMENTS)})))
+    host.on("*volatile.uuid*/internal/sql", daemons.internal_sql(json.dumps({"query": ";".join(INVENTORY)})))
     cluster = host.cluster("app: {}")
     with pytest.raises(RefusedError, match="app cannot start, because app-test also has its fixed address") as raised:
         await restart_step(cluster.topology, configured_entry(cluster.topology, "app")).do(cluster)

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from meshctl.agent.instances import marks
 from meshctl.roles.incus_instances.role import IncusInstancesRole
-from meshctl.services.instances import marks
 from tests.roles.incus_instances.test_incus_instances import Incus, instance
 
 

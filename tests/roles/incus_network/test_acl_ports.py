@@ -2,8 +2,8 @@
 
 import pytest
 
+from meshctl.agent.instances.inventory import NIC, Device, Instance
 from meshctl.roles.incus_network import acl_ports, nb
-from meshctl.services.instances.inventory import NIC, Device, Instance
 
 UUID = "01234567-0123-0123-0123-0123456789ab"
 GROUPS = {"web": "incus_acl1", "ssh": "incus_acl2"}

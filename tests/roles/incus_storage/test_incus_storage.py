@@ -7,6 +7,7 @@ import pytest
 from meshctl.errors import CommandError, RefusedError
 from meshctl.roles.incus_storage.role import IncusStorageRole
 from meshctl.services import incus as incusapi
+from meshctl.services.incus import creation
 from meshctl.services.incus.storagepools import locks, parse
 from meshctl.topology import Topology
 from tests.fakes import incus as incusworld
@@ -198,8 +199,8 @@ async def test_a_users_root_disk_is_kept_and_told(
 
 async def test_one_host_makes_its_pool_at_once(triangle: Topology) -> None:
     hosts = incusworld.hosts(triangle, incusworld.world(triangle).found("node1"))
-    wanted = incusapi.Wanted("storage-pools", "p", "dir", {"a": "1"}, {"node1": {"source": "/x"}})
-    await incusapi.create_resource(hosts["node1"], wanted, None)
+    wanted = creation.Wanted("storage-pools", "p", "dir", {"a": "1"}, {"node1": {"source": "/x"}})
+    await creation.create_resource(hosts["node1"], wanted, None)
     (line,) = hosts["node1"].ran
     assert '"config": {"a": "1", "source": "/x"}' in line
 

@@ -6,15 +6,16 @@ from dataclasses import asdict, dataclass, replace
 
 import pytest
 
+from meshctl.agent import database, mover
+from meshctl.agent.instances import marks, moving
+from meshctl.agent.instances.capacity import GIB
 from meshctl.contract.maintenance import Action
 from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Result
 from meshctl.operations.shutdown import reachable_cluster
 from meshctl.roles.instances import maintenance, membership, service, shutdown
-from meshctl.roles.instances.guard import mover
 from meshctl.services.ceph import ASK
-from meshctl.services.instances import marks, moving
-from meshctl.services.instances.capacity import GIB
+from meshctl.services.systemd import agent
 from tests.clusters import cluster_of
 from tests.fakes.incus_daemons import IncusDaemons
 from tests.fakes.maintenance_host import MaintenanceHost
@@ -41,7 +42,7 @@ class Member(MaintenanceHost):
 
     def _output(self, words):
         if words[0] == "systemd-run":
-            action, number, *target = words[words.index(mover.__name__) + 2 :]
+            action, number, *target = words[words.index("move") + 2 :]
             self.ceph[number] = json.dumps(asdict(mover.handle(self.daemons, action, int(number), *target)))
         if words[0] == "incus":
             return (
@@ -76,7 +77,7 @@ class World(IncusDaemons):
                 daemons=self,
                 units={service.UNIT: "active", service.SHUTDOWN_UNIT: "active"},
                 ceph=dict(monitor),
-                files={**service.files(TRIANGLE, node), **service.shutdown_files(TRIANGLE, node)},
+                files={**agent.files(), **service.files(TRIANGLE, node), **service.shutdown_files(TRIANGLE, node)},
             )
             for node in TRIANGLE.nodes
         ]
@@ -90,7 +91,7 @@ class World(IncusDaemons):
 
     async def restore(self):
         """What the role incus does to the marks is included."""
-        self.sql(*marks.hand_over("node3"), *marks.claim("node3"))
+        self.sql(*database.hand_over("node3"), *database.claim("node3"))
         await maintenance.restore(NODE3, self.hosts[2], self.cluster)
         await maintenance.bring_back(NODE3, self.hosts[2], self.cluster)
 

@@ -4,17 +4,18 @@ from dataclasses import replace
 
 import pytest
 
+from meshctl.agent import database
+from meshctl.agent.instances import marks, moving, mtu
+from meshctl.agent.instances.capacity import GIB
+from meshctl.agent.instances.inventory import NIC, Device
 from meshctl.condition import planned_margin
 from meshctl.condition.margin import collect_facts, may_fail
 from meshctl.contract.condition import State
 from meshctl.contract.role import Problem
-from meshctl.roles.instances import live_default, presence, role, status
+from meshctl.roles.instances import presence, role, status
 from meshctl.roles.instances.role import HostFacts, InstancesRole
 from meshctl.services.incus import lost_ports, virtualization
 from meshctl.services.incus.virtualization import Support
-from meshctl.services.instances import marks, moving, mtu
-from meshctl.services.instances.capacity import GIB
-from meshctl.services.instances.inventory import NIC, Device
 from meshctl.services.systemd.units import Unit
 from meshctl.topology.settings import Incus
 from tests.fakes.incus_daemons import IncusDaemons
@@ -144,8 +145,8 @@ def test_an_instance_that_did_not_start_degrades_the_cluster(daemons):
 
 
 def test_existing_machines_and_their_snapshots_keep_their_setting(daemons):
-    daemons.sql("INSERT INTO instances_snapshots VALUES (7, 1), (8, 2)")
-    daemons.sql(*live_default._statements([one for one in moving.read_inventory(daemons).instances if one.id == 1]))
+    daemons.sql("INSERT INTO instances_snapshots (id, instance_id) VALUES (7, 1), (8, 2)")
+    daemons.sql(*database.default_key([1], "migration.stateful", "false"))
     daemons.sql("INSERT INTO profiles_config VALUES (1, 'migration.stateful', 'true')")
     assert {one.name: one.enabled("migration.stateful") for one in moving.read_inventory(daemons).instances} == {
         "db": False,
@@ -178,7 +179,7 @@ def test_why_a_host_has_no_kvm(words, reason):
 
 def test_the_guard_gets_the_reservation_of_its_host():
     unit = next(iter(InstancesRole(golden.topology("triangle")).render(TRIANGLE.nodes[0]).values())).content.decode()
-    assert f"guard.loop node1 1 {3 * GIB // 2} 1\n" in unit
+    assert f"guard 1 node1 {3 * GIB // 2} 1\n" in unit
 
 
 def test_an_instance_that_should_run_and_does_not_is_named(daemons):

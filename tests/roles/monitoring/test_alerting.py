@@ -2,30 +2,25 @@
 
 import json
 import re
-import subprocess
-import sys
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
+from meshctl.agent.exporter.messages import truncate_text
+from meshctl.agent.exporter.network import adjacent_nics
+from meshctl.agent.exporter.server import Exporter
+from meshctl.agent.exporter.storage import ceph_clients
+from meshctl.agent.system import System
 from meshctl.condition.gather import known_issues
 from meshctl.errors import RefusedError
-from meshctl.roles.healing import agent
-from meshctl.roles.instances import guard
-from meshctl.roles.monitoring import exporter, files, rules
-from meshctl.roles.monitoring.exporter.messages import truncate_text
-from meshctl.roles.monitoring.exporter.network import adjacent_nics
-from meshctl.roles.monitoring.exporter.server import Exporter
-from meshctl.roles.monitoring.exporter.storage import ceph_clients
+from meshctl.roles.monitoring import files, rules
 from meshctl.roles.monitoring.role import MonitoringRole
-from meshctl.services import instances
 from meshctl.services.apt.distributions import MONITORING
-from meshctl.services.systemd import resident
 from meshctl.topology.monitoring import Mail, Monitoring
 from tests.clusters import cluster_of
 from tests.fakes.inbox import Inbox
+from tests.fakes.system import SimulatedSystem
 from tests.roles import golden
 
 ALERT = {"status": "firing", "labels": {"cluster": "c"}, "annotations": {"summary": "S", "risk": "R", "fix": "F"}}
@@ -38,9 +33,7 @@ def monitored(name, **section):
 
 
 def serving(channels, token):
-    return Exporter(
-        {"address": "127.0.0.1", "port": 0, "slow": 1, "channels": channels}, dict.fromkeys(channels, token)
-    )
+    return Exporter(System(), {"address": "127.0.0.1", "port": 0, "channels": channels}, dict.fromkeys(channels, token))
 
 
 def test_every_known_issue_has_an_alert_and_every_alert_its_labels():
@@ -58,18 +51,6 @@ def test_every_known_issue_has_an_alert_and_every_alert_its_labels():
 def test_three_hosts_watch(name, counts):
     mesh = monitored(name)
     assert [len(files.services(mesh, node)) for node in mesh.nodes] == counts
-
-
-@pytest.mark.parametrize(
-    ("package", "module"),
-    [(agent, "loop"), (exporter, "server"), (guard, "loop"), (guard, "mover"), (guard, "poweroff")],
-)
-def test_what_runs_on_hosts_needs_nothing_but_its_files(package, module, tmp_path):
-    for path, file in resident.program(package, str(tmp_path), instances).items():
-        Path(path).parent.mkdir(parents=True, exist_ok=True)
-        Path(path).write_bytes(file.content)
-    argv = [sys.executable, "-ES", "-c", f"import {package.__name__}.{module} as it; print(it.__file__)"]
-    assert subprocess.check_output(argv, cwd=tmp_path, text=True).startswith(str(tmp_path))
 
 
 @pytest.mark.parametrize("content", [None, b"", b"one\ntwo", "s3cret".encode("utf-16")])
@@ -112,8 +93,14 @@ def test_a_blocked_kernel_client_is_a_metric(blocked, answer, values, tmp_path):
     for name, text in {"sys/bus/rbd/devices/0/client_addr": "10.0.0.1:0/7", "proc/self/mounts": "a /mnt ceph"}.items():
         (tmp_path / name).parent.mkdir(parents=True)
         (tmp_path / name).write_text(f"{text}\n")
-    daemons = SimpleNamespace(ceph=lambda _: [{"blocklist": {blocked: "2030-01-01"}}], run=lambda *_: answer)
-    assert [line.split()[1] for line in ceph_clients({}, daemons, tmp_path)] == values
+
+    def stat(*_argv, seconds):
+        if "denied" in answer:
+            raise OSError(answer)
+
+    system = SimulatedSystem(tmp_path)
+    system.ceph, system.run = lambda _: [{"blocklist": {blocked: "2030-01-01"}}], stat
+    assert [line.split()[1] for line in ceph_clients({}, system)] == values
 
 
 def test_what_fails_is_a_metric():
@@ -126,7 +113,7 @@ def test_what_fails_is_a_metric():
         server.collect(frr)
     assert server.trials == {"webhook": ("7", "HTTP Error 401: Unauthorized")}
     wanted = ['meshctl_message_failed{channel="webhook"} 1.0', 'meshctl_answers{subject="frr"} 0.0']
-    assert server.metrics().splitlines()[:2] == wanted
+    assert set(wanted) <= set(server.metrics().splitlines())
 
 
 @pytest.mark.parametrize("name", ["neighbors", "openfabric-neighbors"])

@@ -49,7 +49,7 @@ def clocks(*, chrony: str = "active", timer: str = "inactive", stale: str = "no"
 def stock() -> FakeHost:
     """All packages, nothing configured; remembers what it is told."""
     host = FakeHost("node1", files={"/etc/os-release": text(DEBIAN), "/etc/hosts": text(STOCK_HOSTS)})
-    host.on("cat /proc/sys/kernel/hostname", "debian\n").on("timeout 5 hostname -f", "debian.example.org\n")
+    host.on("cat /proc/sys/kernel/hostname", "debian\n").on("timeout * hostname -f", "debian.example.org\n")
     host.on("test -d *", status=1)
     host.on("dpkg-query *", listing()).on("apt-get -s *", status=100)
     host.on("grep -sH *", kernel(net_ipv4_ip_forward=0))

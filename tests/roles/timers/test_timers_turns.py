@@ -6,12 +6,12 @@ from datetime import datetime, timedelta
 
 import pytest
 
+from meshctl.agent.system import System
+from meshctl.operations.scheduled.jobs import BusyError, Jobs
+from meshctl.operations.scheduled.runner import arm, attempt_job
 from meshctl.roles.timers import files
-from meshctl.roles.timers.jobs import BusyError, Jobs
 from meshctl.roles.timers.record import records
-from meshctl.roles.timers.runner import arm, attempt_job
 from meshctl.roles.timers.status import findings
-from meshctl.services.onhost import Daemons
 from meshctl.topology.timers import BackupTimer, RebootTimer
 from tests.roles import golden
 
@@ -21,7 +21,7 @@ WEEKLY = replace(golden.topology("triangle"), reboot=RebootTimer(window="23:30-0
 FAILED = {"ok": False, "problems": [{"host": "node2", "what": "no"}], "remaining": ["node2", "node3"]}
 
 
-class World(Daemons):
+class World(System):
     def __init__(self, topology=WEEKLY, **answers):
         super().__init__(1)
         self.topology, self.answers = topology, answers
@@ -31,11 +31,12 @@ class World(Daemons):
         self.keys |= {command["key"]: command["val"]} if "val" in command else {}
         return [self.keys]
 
-    def sql(self, _statement):
-        return [self.evacuated]
+    def incus(self, _method, _path, seconds):
+        return [{"server_name": name, "status": "Evacuated"} for name in self.evacuated]
 
-    def command(self, name, *words):
-        self.asked += [word.removeprefix("--nodes=") for word in words if word.startswith(("--nodes", "--out"))]
+    def command(self, job):
+        name = job.command
+        self.asked += [",".join(node.name for node in job.operation.operation.nodes)] if name == "reboot" else []
         return self.answers.get(name, {"ok": True, "remaining": []})
 
     def jobs(self, host):
@@ -66,7 +67,7 @@ def test_a_timer_that_never_ran_is_missed():
 
 def test_a_host_that_its_owner_has_evacuated_stays_so():
     world = World()
-    world.evacuated = [["node3"]]
+    world.evacuated = ["node3"]
     assert "node3 is evacuated" in world.turns(SUNDAY, 1)[0]
     assert not world.asked
     world.evacuated = []

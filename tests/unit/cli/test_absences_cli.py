@@ -6,9 +6,9 @@ import pytest
 
 from meshctl.cli.main import run
 from meshctl.cli.options import node_named, select_nodes
-from meshctl.cli.view.report import not_started
 from meshctl.errors import UsageError
 from meshctl.operations.reboot import RebootHosts
+from meshctl.operations.report import not_started
 from tests.roles import golden
 from tests.unit.cli.schemas import check
 

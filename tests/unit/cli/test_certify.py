@@ -11,8 +11,8 @@ from meshctl.certify.page import page
 from meshctl.certify.verdicts import evaluate_measurements
 from meshctl.cli.commands.certify import _write
 from meshctl.cli.main import run
-from meshctl.cli.view.runlog import RunLog
 from meshctl.errors import UsageError
+from meshctl.operations.run_log import RunLog
 from tests.unit.certify.measurements import healthy
 from tests.unit.cli.recorded import UNREACHABLE
 

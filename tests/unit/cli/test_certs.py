@@ -4,10 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from meshctl.cli.commands.certs import _show, entries, job
+from meshctl.cli.commands.certs import _show, job
 from meshctl.cli.main import run
 from meshctl.cli.options import Options
 from meshctl.errors import SecretsError
+from meshctl.operations.certificate_list import entries
 from meshctl.pki.ca import Authority
 from meshctl.state import StateFolder
 from tests.roles import golden

@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from meshctl.cli import reach
 from meshctl.cli.main import run
 from meshctl.engine.plan import bootstrap_plan
 from meshctl.errors import SecretsError
 from meshctl.host.fake import FakeHost
+from meshctl.operations import connection
 from meshctl.operations.bootstrap import Bootstrap
 from meshctl.roles.pki.role import Pki
 from meshctl.secrets import Seal
@@ -55,8 +55,8 @@ def test_other_commands_report_a_missing_identity_before_they_ask(line, tmp_path
     async def connect(*_arguments, **_options):
         yield new_hosts()
 
-    monkeypatch.setattr(reach, "connect_all_hosts", connect)
-    monkeypatch.setattr(reach, "connect_for_job", connect)
+    monkeypatch.setattr(connection, "connect_all_hosts", connect)
+    monkeypatch.setattr(connection, "connect_for_job", connect)
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     file = tmp_path / "my.yaml"
     file.write_text(f"{TRIANGLE.source.read_text()}secrets: {{age_recipients: [{RECIPIENT}]}}\n")

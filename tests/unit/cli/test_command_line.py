@@ -195,7 +195,8 @@ def test_common_options_work_in_every_place(command: list[str], words: list[str]
 
 
 def test_common_options_add_up() -> None:
-    assert _options(["-v", "--lab=a", "lab", "-o", "json", "up", "-v", TRIANGLE, "--lab=b"]) == Options("b", "json", 2)
+    words = ["-v", "--lab=a", "lab", "-o", "json", "up", "-v", TRIANGLE, "--lab=b"]
+    assert _options(words) == Options(lab="b", output="json", verbose=2)
 
 
 def test_every_command_has_the_common_options_and_none_of_their_names() -> None:

@@ -3,8 +3,8 @@
 import json
 
 from meshctl.cli.commands.destroy import _show
-from meshctl.cli.view.report import as_json
 from meshctl.operations.operation import Steps
+from meshctl.operations.report import as_json
 from tests.roles import golden
 from tests.unit.cli.recorded import finished
 from tests.unit.cli.schemas import check

@@ -6,9 +6,9 @@ import pytest
 
 from meshctl.cli.commands.disk import show
 from meshctl.cli.main import run
-from meshctl.cli.view.report import as_json
 from meshctl.contract.replacement import Place
 from meshctl.operations.disk import ReplaceDisk
+from meshctl.operations.report import as_json
 from tests.roles import golden
 from tests.unit.cli.recorded import finished
 from tests.unit.cli.schemas import check

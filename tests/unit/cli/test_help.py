@@ -51,7 +51,7 @@ def test_commands_are_grouped_by_task_with_one_line_each(capsys, monkeypatch):
 
 
 def test_the_manual_is_reproducible(capsys, monkeypatch):
-    page = manual_page()
+    page = manual_page(root)
     monkeypatch.setenv("COLUMNS", "40")
     assert run(["man"]) == 0
     assert capsys.readouterr().out == page
@@ -60,7 +60,7 @@ def test_the_manual_is_reproducible(capsys, monkeypatch):
 
 
 def test_the_manual_has_every_command_option_and_example():
-    page = manual_page().replace(r"\-", "-").replace(r"\(ti", "~")
+    page = manual_page(root).replace(r"\-", "-").replace(r"\(ti", "~")
     for (path, command), section in zip(COMMANDS.items(), page.split("\n.SS "), strict=True):
         assert path in section
         assert all(f"\n{line}\n" in section for line in examples_of(command))
@@ -71,6 +71,6 @@ def test_the_manual_has_every_command_option_and_example():
 
 def test_groff_formats_the_manual_without_warnings():
     argv = ["groff", "-man", "-ww", "-Tutf8", "-P-cbou"]
-    done = subprocess.run(argv, input=manual_page(), capture_output=True, text=True, check=True, timeout=60)
+    done = subprocess.run(argv, input=manual_page(root), capture_output=True, text=True, check=True, timeout=60)
     assert done.stderr == ""
     assert "meshctl init --example triangle\n" in done.stdout

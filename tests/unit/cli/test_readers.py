@@ -15,12 +15,12 @@ from meshctl.cli.view.drawing import ASCII, UNICODE, draw, icons_for
 from meshctl.cli.view.live import LiveView
 from meshctl.cli.view.output import emit_json
 from meshctl.cli.view.plain import PlainLines
-from meshctl.cli.view.report import as_json
-from meshctl.cli.view.runlog import RunLog
 from meshctl.cli.view.summary import EFFECTS, summarize
 from meshctl.contract.role import Problem, problem_of
 from meshctl.engine.events import Kind, RunFinished, State, Step, StepFinished, StepResult
 from meshctl.errors import LostLockError, UsageError, WaitError
+from meshctl.operations.report import as_json
+from meshctl.operations.run_log import RunLog
 from tests.unit.cli import recorded
 from tests.unit.cli.schemas import check
 

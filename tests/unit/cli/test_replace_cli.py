@@ -6,10 +6,10 @@ import pytest
 
 from meshctl.cli.commands.replace import host_key_check, show
 from meshctl.cli.main import run
-from meshctl.cli.view.report import as_json
 from meshctl.operations.add import AddHost
 from meshctl.operations.remove import RemoveHost
 from meshctl.operations.replace import ReplaceHost
+from meshctl.operations.report import as_json
 from tests.roles import golden
 from tests.unit.cli.recorded import finished
 from tests.unit.cli.schemas import check

@@ -6,10 +6,10 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from meshctl.cli import history
 from meshctl.cli.commands.state import StoredState, as_json, lines, store
 from meshctl.errors import SecretsError
 from meshctl.host.holder import Holder
+from meshctl.operations import history
 from meshctl.pki.ca import CA_FILE, Authority
 from meshctl.roles.handover import history as kept_history
 from meshctl.roles.handover.bundle import Bundle

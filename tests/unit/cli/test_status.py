@@ -130,7 +130,7 @@ def test_a_doctor_s_report() -> None:
         "  node1 may not fail:",
         "    OVN's northbound database: 1 of 3 voters would be left, 2 are needed",
         "  node2 may not fail:",
-        "    OVN's northbound database: 1 of 3 voters would be left, 2 are needed",
+        "    late replies: fault tolerance is unknown, because node1 answered too slowly",
         "  cable node1:eth1 <-> node2:eth2 may not fail:",
         "    the mesh: it would be partitioned: node1 | node2",
         "",

@@ -8,8 +8,8 @@ import pytest
 
 from meshctl.cli.commands.upgrade import show
 from meshctl.cli.main import run
-from meshctl.cli.view.report import not_started
 from meshctl.engine.discovery import roles_of
+from meshctl.operations.report import not_started
 from meshctl.operations.upgrade import UpgradeCluster, as_json, runbook
 from meshctl.services.apt import offer
 from tests.roles import golden

@@ -9,6 +9,7 @@ ON_FAKES_ALONE = {
     "failing-disk",  # the lab's disks have no SMART
     "mixed-cpu-vendors",  # the lab's hosts share one CPU
     "weak-cpu",  # the lab's hosts share one CPU
+    "untested-incus",  # Debian has only the tested versions
     "nic-hangs",  # the lab has no Intel NIC
     "blocked-ceph-client",  # the lab's containers do not use the kernel's clients
     "fenced-host",  # needs a host whose disks stay open although its agent has killed the instances

@@ -10,9 +10,8 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from meshctl.cli.commands.backup import VERDICTS, as_json, envelope_of, lines, new_archive_path, passphrase_in
+from meshctl.cli.commands.backup import VERDICTS, as_json, envelope_of, lines, passphrase_in
 from meshctl.cli.options import Options
-from meshctl.cli.view.report import as_json as report_json
 from meshctl.contract import backup as contract
 from meshctl.contract.backup import CHUNK, Piece, files, large, output, piece
 from meshctl.contract.role import Role
@@ -23,7 +22,9 @@ from meshctl.errors import HostError, MeshctlError, SecretsError, UsageError
 from meshctl.host.fake import FakeHost
 from meshctl.operations.archive import MANIFEST, Archive, Contents, inspect
 from meshctl.operations.backup import BackupCluster
+from meshctl.operations.backup_target import new_archive_path
 from meshctl.operations.envelope import DamagedError, Envelope
+from meshctl.operations.report import as_json as report_json
 from meshctl.secrets import PLAIN, Seal
 from tests.clusters import cluster_of
 from tests.roles import golden

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from meshctl.agent import database
 from meshctl.cli.commands.recover import forget_keys, show, verdicts
 from meshctl.cli.options import Options
-from meshctl.cli.view.report import as_json
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.membership import Membership
 from meshctl.contract.recovery import QuorumState, QuorumStatus, Recovery
@@ -23,6 +23,7 @@ from meshctl.host.fake import FakeHost
 from meshctl.operations.backup import BackupCluster
 from meshctl.operations.envelope import Envelope
 from meshctl.operations.recover import RecoverCluster, RecoveryState, remove_lost_member_action, steps, survey
+from meshctl.operations.report import as_json
 from meshctl.roles.ceph_health.role import CephHealthRole
 from meshctl.roles.ceph_pool.role import CephPoolRole
 from meshctl.secrets import PLAIN
@@ -315,7 +316,7 @@ async def test_incus_goes_on_with_one_voter(roles: list[Role]) -> None:
 
     host.on("sh -c # Makes this host*", then=done)
     await incus.recover(NODE1, host, cluster)
-    assert host.ran[0].endswith("sh 10.50.1.1:8443 /var/lib/meshctl/before-recover")
+    assert host.ran[0].endswith(f"sh 10.50.1.1:8443 /var/lib/meshctl/before-recover {database.RAFT_NODES}")
     await incus.recover(NODE1, host, cluster)
     assert len(host.ran) == 1
 

@@ -76,6 +76,21 @@ def test_a_host_is_behind_only_if_another_one_already_runs_the_newer_incus() -> 
     assert not upgrade.has_missed_upgrade(ROLES, {"node1": NEWER, "node2": NEWER})
 
 
+async def test_an_untested_incus_is_refused_unless_it_is_allowed_or_already_installed(monkeypatch) -> None:
+    untested = replace(NEWER, changes={"incus": replace(NEWER.changes["incus"], new="8.0.0-1")})
+    offers = {"node1": untested, "node2": untested}
+
+    async def offered(*_):
+        return offers
+
+    monkeypatch.setattr(upgrade, "survey", offered)
+    with pytest.raises(UpgradeRefusedError, match=r"incus 8\.0\.0: .* --allow-untested"):
+        await upgrade.UpgradeCluster().ask(ROLES, None)
+    assert await upgrade.UpgradeCluster(allow_untested=True).ask(ROLES, None) == offers
+    offers["node1"] = replace(NOTHING, packages={"incus": replace(NEWER.packages["incus"], version="8.0.0-1")})
+    assert await upgrade.UpgradeCluster().ask(ROLES, None) == offers
+
+
 def test_a_host_that_is_behind_gets_its_packages_without_waiting_for_the_others() -> None:
     plan = Plan(upgrade.package_steps(ROLES, TRIANGLE.nodes, {}, at_once=True))
     assert not plan.ancestors("packages@node3")

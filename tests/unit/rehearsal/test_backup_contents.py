@@ -5,6 +5,7 @@ import gzip
 import pyrage
 import pytest
 
+from meshctl.agent.instances.capacity import GIB, MIB
 from meshctl.contract.backup import piece
 from meshctl.errors import UsageError
 from meshctl.operations.archive import Archive, Contents
@@ -18,7 +19,6 @@ from meshctl.operations.rehearsal.backup_contents import (
 )
 from meshctl.roles.incus.saved import catalog
 from meshctl.secrets import Seal
-from meshctl.services.instances.capacity import GIB, MIB
 from tests.roles import golden
 
 FREE = Resources(8 * GIB, 20 * GIB)

@@ -2,9 +2,9 @@
 
 import pytest
 
+from meshctl.agent.system import System
 from meshctl.errors import CommandError
 from meshctl.host.fake import FakeHost
-from meshctl.services import onhost
 from meshctl.services.incus import database
 
 BUSY = "Error: Failed to exec query: database is locked"
@@ -26,7 +26,7 @@ async def test_the_controller_does_not_repeat_after_another_error():
 
 def failing(*errors, slow=1):
     """Return daemons whose Incus raises these errors and then answers."""
-    daemons, left = onhost.Daemons(slow), list(errors)
+    daemons, left = System(slow), list(errors)
 
     def incus(*_):
         if left:

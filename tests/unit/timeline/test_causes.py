@@ -7,11 +7,11 @@ from datetime import timedelta
 
 import pytest
 
+from meshctl.agent.guard.events import journal_line
 from meshctl.cli.view.timeline import timeline_lines
 from meshctl.condition.page import page
 from meshctl.condition.timeline.logs import HostLog, align_clocks
 from meshctl.roles.handover.history import Run
-from meshctl.roles.instances.guard.lifecycle import journal_line
 from tests.lab.incidents import FIRST_CAUSES
 from tests.roles import golden
 from tests.unit.cli.test_status import HEALTHY

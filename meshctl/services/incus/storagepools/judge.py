@@ -3,7 +3,8 @@
 from collections.abc import Mapping
 
 from meshctl.contract.role import Problem
-from meshctl.services.incus import Resource, Wanted, wrong_settings
+from meshctl.services.incus import Resource
+from meshctl.services.incus.creation import Wanted, wrong_settings
 
 from . import wanted
 

@@ -4,7 +4,8 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Resource, Wanted
+from meshctl.services.incus import Resource, creation
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.parsing import parse_output
 
 from . import access, locks, moved, parse, wanted
@@ -39,7 +40,7 @@ async def _create_pool(host: Host, cluster: Cluster, pool: Wanted, seen: Resourc
         except CommandError as error:
             if not incusapi.RBD_TIMED_OUT.search(error.stderr) or not attempts_left:
                 raise
-            seen = await incusapi.find_resource(host, pool)
+            seen = await creation.find_resource(host, pool)
         else:
             return
 
@@ -48,7 +49,7 @@ async def _attempt(host: Host, cluster: Cluster, pool: Wanted, seen: Resource | 
     if incusapi.MARK in pool.once and wanted.place(pool):
         await access.allow(host, pool.kind, wanted.place(pool))
     await cluster.each(lambda _node, member: _clear_leftovers(member, pool, seen, asked=member.name == host.name))
-    await incusapi.create_resource(host, pool, seen)
+    await creation.create_resource(host, pool, seen)
 
 
 async def _clear_leftovers(member: Host, pool: Wanted, seen: Resource | None, *, asked: bool) -> None:
@@ -62,9 +63,9 @@ async def _clear_leftovers(member: Host, pool: Wanted, seen: Resource | None, *,
         return
     if asked and pool.kind == "ceph":
         await _remove_placeholder(member, wanted.place(pool))
-    await incusapi.clear_folder(member, pool.name)
+    await creation.clear_folder(member, pool.name)
     if pool.kind == "dir":
-        await incusapi.make_folder(member, pool.name, pool.per_member[member.name].get("source", ""))
+        await creation.make_folder(member, pool.name, pool.per_member[member.name].get("source", ""))
 
 
 async def _remove_placeholder(host: Host, osd_pool: str) -> None:

@@ -3,7 +3,8 @@
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostsError, RefusedError
 from meshctl.host.base import Host
-from meshctl.services.incus import Resource, Wanted
+from meshctl.services.incus import Resource
+from meshctl.services.incus.creation import Wanted
 
 from . import judge, sources, wanted
 

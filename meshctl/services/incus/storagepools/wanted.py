@@ -1,7 +1,8 @@
 """Derive the desired Incus storage pools from the topology."""
 
 from meshctl.services.ceph.gateway_hosts import runs_gateway, shared_name
-from meshctl.services.incus import MARK, Wanted
+from meshctl.services.incus import MARK
+from meshctl.services.incus.creation import Wanted
 from meshctl.services.tls import CA
 from meshctl.topology import Topology
 from meshctl.topology.storage import GatewaySection

@@ -1,0 +1,40 @@
+"""Run one program of the agent: `python3 ARCHIVE PROGRAM SLOW ARGUMENT…`, where SLOW is `timeouts.slow`."""
+
+import importlib
+import logging
+import math
+import os
+import sys
+
+from .system import System
+
+PROGRAMS = {
+    "heal": "healing.loop.main",
+    "guard": "guard.loop.main",
+    "watch-gateway": "gateway.loop.main",
+    "export": "exporter.server.main",
+    "watch-strays": "strays.main",
+    "move": "mover.main",
+    "poweroff": "poweroff.main",
+    "fence": "fencing.fence_for_good",
+    "release": "release.main",
+    "open-disks": "release.list_open_disks",
+    "rescue": "rescue.main",
+    "forget-backups": "rescue.forget_backups",
+}
+"""The function of each program. It takes the system and the arguments, and may return lines to print."""
+
+
+def main() -> None:
+    """Run the program that the command line names. A failure ends the process with a message and the status 1."""
+    logging.basicConfig(format="%(message)s")
+    if len(sys.argv) < 3 or sys.argv[1] not in PROGRAMS:  # noqa: PLR2004  (the archive, PROGRAM and SLOW)
+        sys.exit(f"usage: python3 {sys.argv[0]} {{{','.join(PROGRAMS)}}} SLOW [ARGUMENT...]")
+    program, slow, *arguments = sys.argv[1:]
+    os.environ["MESHCTL_SLOW"] = str(math.ceil(float(slow)))  # Scripts read it, as they do over SSH.
+    module, _, function = PROGRAMS[program].rpartition(".")
+    run = getattr(importlib.import_module(f"meshctl.agent.{module}"), function)
+    try:
+        sys.stdout.writelines(f"{line}\n" for line in run(System(float(slow)), *arguments) or ())
+    except OSError as error:
+        sys.exit(str(error))

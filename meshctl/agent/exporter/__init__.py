@@ -1,0 +1,1 @@
+"""`meshctl-exporter.service` serves the metrics of a host and delivers notifications."""

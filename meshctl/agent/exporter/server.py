@@ -1,0 +1,132 @@
+"""The exporter's HTTP server. Each collector runs in its own thread, so that a hung daemon blocks no other metrics.
+
+GET  /metrics       the most recently collected metrics
+GET  /incus         the metrics that Incus reports for this host's instances
+POST /send/CHANNEL  delivers a notification from Alertmanager
+GET  /trials        the result of the last test notification on each channel
+"""
+
+import json
+import logging
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from http import HTTPStatus
+from http.client import HTTPException
+from http.server import BaseHTTPRequestHandler
+from socketserver import ThreadingTCPServer
+from typing import Any
+
+from meshctl.agent.system import System
+
+from . import host, messages, network, storage
+from .sample import Settings, sample
+
+Subject = Callable[[Settings, System], Iterator[str]]
+
+EVERY: dict[Subject, int] = {
+    **dict.fromkeys((network.links, network.frr, network.ovn, storage.ceph, host.incus), 20),
+    host.instances: 20,
+    host.start_needs: 60,
+    host.ups: 10,
+    host.names: 60,
+    host.certificates: 600,
+    storage.ceph_clients: 60,
+    storage.smart: 600,
+}
+"""The interval in seconds at which each collector runs."""
+AGAIN = 5
+"""The delay in seconds before a failed collector runs again."""
+
+_log = logging.getLogger(__name__)
+
+
+class Exporter(ThreadingTCPServer):
+    """The HTTP server that listens on the host's mesh loopback address. `secrets` is keyed by notification channel."""
+
+    allow_reuse_address = daemon_threads = True
+
+    def __init__(self, system: System, settings: Settings, secrets: Settings) -> None:
+        self.address_family = socket.AF_INET6 if ":" in settings["address"] else socket.AF_INET
+        super().__init__((settings["address"], settings["port"]), _Request)
+        self.settings, self._secrets, self.system = settings, secrets, system
+        self._seen = {"start": sample("start_timestamp_seconds", system.date())}
+        self._failures: dict[str, str] = {}
+        self.trials: dict[str, tuple[str, str]] = {}
+
+    def collect(self, subject: Subject) -> bool:
+        """Run a collector, replace its previous metrics, and return whether it succeeded."""
+        name, lines, failure = subject.__name__, "", ""
+        try:
+            lines = "".join(subject(self.settings, self.system))
+        except Exception as error:  # noqa: BLE001  (any error must raise an alert and not kill the thread)
+            failure = repr(error)
+        if failure != self._failures.get(name, ""):
+            _log.warning("%s: %s", name, failure or "responding again")
+        self._seen[name], self._failures[name] = lines + sample("answers", not failure, subject=name), failure
+        return not failure
+
+    def collect_forever(self, subject: Subject) -> None:
+        """Run a collector periodically until the process exits."""
+        while True:
+            self.system.sleep(EVERY[subject] if self.collect(subject) else AGAIN)
+
+    def metrics(self) -> str:
+        """Return the latest metrics of all collectors."""
+        self.collect(host.own)
+        return "".join(self._seen.copy().values())
+
+    def send(self, kind: str, notification: dict[str, Any]) -> str:
+        """Send a notification and return the error text, or "" on success. Alertmanager retries after an error."""
+        try:
+            channel = {"url": self._secrets.get(f"{kind}.url"), **self.settings["channels"][kind]}
+            messages.send(kind, channel, self._secrets.get(kind, ""), notification)
+            failure = ""
+        except (OSError, HTTPException) as error:
+            _log.warning("could not send a notification through %s: %s", kind, failure := str(error) or repr(error))
+        self._seen[kind] = sample("message_failed", bool(failure), channel=kind)
+        if trial := notification["commonLabels"].get("trial"):
+            self.trials[kind] = (trial, failure)
+        return failure
+
+
+class _Request(BaseHTTPRequestHandler):
+    server: Exporter
+    timeout = 30
+
+    def do_GET(self) -> None:
+        if self.path == "/metrics":
+            self._answer(HTTPStatus.OK, self.server.metrics())
+        elif self.path == "/trials":
+            self._answer(HTTPStatus.OK, json.dumps(self.server.trials))
+        elif self.path == "/incus":
+            try:
+                self._answer(HTTPStatus.OK, self.server.system.request("GET", "/1.0/metrics", seconds=20).decode())
+            except OSError as error:
+                self._answer(HTTPStatus.BAD_GATEWAY, str(error))
+        else:
+            self.send_error(HTTPStatus.NOT_FOUND)
+
+    def do_POST(self) -> None:
+        kind = self.path.removeprefix("/send/")
+        if kind not in self.server.settings["channels"] or self.client_address[0] != self.server.settings["address"]:
+            self.send_error(HTTPStatus.NOT_FOUND)
+            return
+        notification = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        trial = "trial" in notification["commonLabels"]
+        failure = "" if trial and notification["status"] == "resolved" else self.server.send(kind, notification)
+        self._answer(HTTPStatus.BAD_GATEWAY if failure and not trial else HTTPStatus.OK, failure)
+
+    def _answer(self, status: HTTPStatus, text: str) -> None:
+        self.send_response_only(status)  # Unlike send_response, this does not log the request.
+        self.send_header("Content-Type", "text/plain; version=0.0.4")
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+
+def main(system: System, settings: str, secrets: str) -> None:
+    """Run the exporter with the settings and the secrets in two files."""
+    exporter = Exporter(system, *(json.loads(system.path(path).read_text()) for path in (settings, secrets)))
+    for subject in EVERY:
+        threading.Thread(target=exporter.collect_forever, args=(subject,), daemon=True).start()
+    exporter.serve_forever(poll_interval=3600)

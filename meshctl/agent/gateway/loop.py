@@ -1,0 +1,91 @@
+"""Give this host the lowest gateway priority in OVN while its uplink has no carrier.
+
+OVN chooses the gateway by the state of the tunnels between the hosts and ignores the uplink.
+"""
+
+import json
+import logging
+from collections.abc import Collection, Iterator
+
+from meshctl.agent.instances.tunnels import SAVED_PRIORITY
+from meshctl.agent.system import System
+
+from . import neighbours, witnesses
+
+DOWN = frozenset({"down", "lowerlayerdown", "notpresent"})
+"""The operational states of a NIC without a carrier."""
+
+SETTLED = {False: 2, True: 30}
+"""Seconds that the carrier must stay down (False) or up (True) before the gateway moves.
+
+Each move interrupts connections.
+"""
+RECHECK = 5
+"""Seconds between checks of the gateway priority while the uplink has no carrier.
+
+The check is repeated because Incus resets the priority whenever Incus starts or a network is created.
+"""
+
+_NBCTL = ("ovn-nbctl", "--no-leader-only")
+
+_log = logging.getLogger(__name__)
+
+
+def has_carrier(system: System, nic: str) -> bool:
+    """Return whether the NIC exists and has a link."""
+    try:
+        return system.path(f"/sys/class/net/{nic}/operstate").read_text().strip() not in DOWN
+    except FileNotFoundError:
+        return False
+
+
+def changes(listing: str, *, carrier: bool) -> Iterator[str]:
+    """Yield the ovn-nbctl arguments that update the gateway priorities in `listing`.
+
+    Without a carrier, each priority is saved and set to 0. With a carrier, the saved priority is restored.
+    """
+    for (_, uuid), priority, (_, ids) in json.loads(listing)["data"]:
+        saved = dict(ids).get(SAVED_PRIORITY)
+        if carrier and saved:
+            yield from ("--", "set", "HA_Chassis", uuid, f"priority={saved}")
+            yield from ("--", "remove", "HA_Chassis", uuid, "external_ids", SAVED_PRIORITY)
+        elif priority and not carrier:
+            yield from ("--", "set", "HA_Chassis", uuid, "priority=0", f'external_ids:{SAVED_PRIORITY}="{priority}"')
+
+
+def adjust(system: System, name: str, *, carrier: bool) -> None:
+    """Lower or restore this host's gateway priority in all OVN networks. Raises OSError if ovn-nbctl fails."""
+    find = ("--format=json", "--columns=_uuid,priority,external_ids", "find", "HA_Chassis", f'chassis_name="{name}"')
+    if words := list(changes(system.run(*_NBCTL, *find), carrier=carrier)):
+        system.run(*_NBCTL, *words)
+        _log.warning(
+            "the uplink is back" if carrier else "the uplink has no carrier, so another host becomes the gateway"
+        )
+
+
+def complete_networks(system: System, witness_names: Collection[str]) -> None:
+    """Add the settings that Incus does not give its networks. Raises OSError if ovn-nbctl fails."""
+    words = [
+        *neighbours.changes(system.run(*_NBCTL, *neighbours.LIST)),
+        *witnesses.changes(system.run(*_NBCTL, *witnesses.LIST), witness_names),
+    ]
+    if words:
+        system.run(*_NBCTL, *words)
+
+
+def main(system: System, name: str, nic: str, *witness_names: str) -> None:
+    """Watch the uplink `nic` of the host `name` until the service is stopped. Each new error is logged once."""
+    carrier, due, last = None, 0.0, ""
+    while True:
+        if (now := has_carrier(system, nic)) != carrier:
+            carrier, due = now, system.monotonic() + SETTLED[now]
+        if system.monotonic() >= due:
+            due = system.monotonic() + RECHECK
+            try:
+                adjust(system, name, carrier=now)
+                complete_networks(system, witness_names)
+                due, last = system.monotonic() + neighbours.EVERY if now else due, ""
+            except OSError as error:
+                if str(error) != last:
+                    _log.warning("%s", last := str(error))
+        system.sleep(1)

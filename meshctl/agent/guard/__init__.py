@@ -1,0 +1,1 @@
+"""`meshctl-instances.service`, the guard, protects live migrations and publishes the capacity of its host."""

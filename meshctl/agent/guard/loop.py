@@ -1,0 +1,41 @@
+"""The main loop of the guard."""
+
+import logging
+import threading
+
+from meshctl.agent.instances.capacity import Reservation
+from meshctl.agent.system import System
+
+from . import publishing, volumes
+from .events import Events
+from .migrations import Migrations
+
+EVERY = 0.5
+"""The interval between checks of the virtual machines' configuration volumes, in seconds."""
+PUBLISH = 30
+"""The interval between measurements of the host's capacity, in seconds."""
+RETRY = 2
+
+_log = logging.getLogger(__name__)
+
+
+def main(system: System, name: str, fixed: str, osds: str) -> None:
+    """Run until the service is stopped, and log each new error once.
+
+    The arguments are the member's name, the fixed amount of reserved memory in bytes, and the number of OSDs whose
+    memory is sized automatically.
+    """
+    migrations, events, due, alerted, last = Migrations(name, system), Events(system), 0.0, True, ""
+    threading.Thread(target=events.listen, daemon=True).start()
+    while True:
+        try:
+            migrations.check_volumes(volumes.mounted(system), alerted=alerted)
+            alerted = False
+            if system.monotonic() >= due:
+                due = system.monotonic() + RETRY
+                publishing.publish(system, name, Reservation(int(fixed), int(osds)))
+                due, last = system.monotonic() + PUBLISH, ""
+        except OSError as error:
+            if str(error) != last:
+                _log.warning("%s", last := str(error))
+        alerted = events.wait_for_migration(EVERY) or alerted

@@ -1,0 +1,43 @@
+"""Publish this host's memory capacity in the Incus database, and keep the value up to date."""
+
+import re
+from pathlib import Path
+
+from meshctl.agent import database
+from meshctl.agent.instances import capacity
+from meshctl.agent.instances.capacity import Capacity, Reservation
+from meshctl.agent.system import System
+
+_STEP = 64 * capacity.MIB
+"""The unit to which memory usage is rounded up, so that small changes do not cause database writes."""
+
+
+def measure_capacity(system: System, reservation: Reservation, *, runs_vms: bool) -> Capacity:
+    """Return this host's current memory, memory usage, CPU and support for virtual machines."""
+    total = int(system.path("/proc/meminfo").read_text().split()[1]) * 1024
+    vendor = re.search(
+        r"^(?:vendor_id|CPU implementer)\s*: *(\S+)", system.path("/proc/cpuinfo").read_text(), re.MULTILINE
+    )
+    used, threads = container_memory(system.path("/sys/fs/cgroup")), len(list(system.path("/").glob(capacity.THREADS)))
+    return Capacity(total, reservation.of(total), runs_vms, vendor[1] if vendor else "", used, threads)
+
+
+def container_memory(cgroups: Path) -> dict[str, int]:
+    """Return the amount of unreclaimable memory that each running container uses, in bytes."""
+    used = {}
+    for file in cgroups.glob("lxc.payload.*/memory.stat"):
+        values = dict(line.split() for line in file.read_text().splitlines())
+        size = sum(int(values.get(key, 0)) for key in ("anon", "shmem", "slab_unreclaimable"))
+        used[file.parent.name.removeprefix("lxc.payload.")] = -(-size // _STEP) * _STEP
+    return used
+
+
+def publish(system: System, name: str, reservation: Reservation) -> None:
+    """Write the capacity of the member `name` to the Incus database if it has changed."""
+    drivers = system.incus("GET", "/1.0", seconds=60)["environment"]["driver"]
+    now = str(measure_capacity(system, reservation, runs_vms="qemu" in drivers))
+    stored, started = system.sql(database.member_keys(capacity.KEY), database.OBSOLETE_FAILURES)
+    if not any((member, value) == (name, now) for member, value, _ in stored):
+        system.sql(database.set_member_key(name, capacity.KEY, now))
+    if started:
+        system.sql(database.FORGET_FAILURES)

@@ -1,0 +1,139 @@
+"""The main loop of the healing agent. While all members are in service, each check is one query to Incus."""
+
+import logging
+from collections.abc import Mapping, Sequence
+
+from meshctl.agent import fencing
+from meshctl.agent.system import HEALING, System
+
+from . import facts
+from .comeback import Comeback
+from .facts import LOCKED, Member, Storage
+from .failover import Failover
+from .takeover import Takeover
+from .watch import Watch
+
+EVERY = 3
+ALONE = 20
+"""The number of seconds without contact to any other host after which this host stops its instances on Ceph.
+
+The actual delay is longer, because the agent's queries must first time out.
+"""
+
+_log = logging.getLogger(__name__)
+
+
+class Agent:
+    """The healing agent of one Incus member.
+
+    `name` and `address` are the member's name and loopback address. `ovn` lists the ports of the OVN databases.
+    """
+
+    def __init__(self, system: System, name: str, address: str, *ovn: str) -> None:
+        self._name, self._address, self._system, self._watch = name, address, system, Watch(system)
+        self._takeover, self._comeback = Takeover(system, self._watch), Comeback(system, self._watch, address)
+        self._failover = Failover(system, ovn)
+        self._peers: list[str] = []
+        self.state = ("starting", "")
+
+    def check_cluster(self) -> bool:
+        """Check the cluster once, take the next step, and return whether to check again immediately.
+
+        Raises OSError if a step fails.
+        """
+        self._watch.next_check()
+        members = self._members()
+        serving = [one.name for one in members.values() if one.serves]
+        if self._system.operated() or (members and all(one.online for one in members.values())):
+            self._avoid([])
+        if (
+            self._name in serving
+            and self.state[0] == "watching"
+            and (len(serving) == len(members) or self._system.operated())
+        ):
+            return False
+        try:
+            storage = facts.storage(self._system)
+        except OSError:
+            if not members:
+                self._without_quorum()
+            raise
+        self._update_own_host(members.get(self._name), storage)
+        if members and not self._system.operated():
+            self._avoid([one.address for one in members.values() if self._down(one, storage)])
+        if serving[:1] != [self._name] or self._system.operated() or self._watch.stale():
+            return False
+        return any(self._takeover.step(one, storage) for one in members.values() if not one.serves)
+
+    def _down(self, member: Member, storage: Storage) -> bool:
+        """Return whether a member appears to be down. This test succeeds a few seconds before a takeover can begin."""
+        signs = member.online or self._system.date() - storage.last_alive(member.name) < member.threshold
+        return not (signs or member.name == self._name or any(osd["up"] for osd in storage.osds(member.address)))
+
+    def _avoid(self, addresses: Sequence[str]) -> None:
+        """Block OVN connections to the given addresses.
+
+        If the connections cannot be blocked, the error is only logged, because instances may be able to start anyway.
+        """
+        try:
+            self._failover.avoid(addresses)
+        except OSError as error:
+            _log.warning("could not block OVN connections to a failed host, so Incus may hang: %s", error)
+
+    def _members(self) -> Mapping[str, Member]:
+        """Return the Incus members by name, or an empty mapping if Incus does not respond."""
+        try:
+            members = facts.members(self._system)
+        except OSError as error:
+            if self.state[0] == "starting":
+                self.state = ("starting", str(error))
+            return {}
+        self._peers = [one.address.strip("[]") for one in members.values() if one.name != self._name]
+        self._takeover.met |= {one.name for one in members.values() if one.online}
+        return members
+
+    def _without_quorum(self) -> None:
+        """Stop this host's instances on Ceph if the host has been isolated for long enough.
+
+        In a two-host cluster the instances keep running. The other host has no quorum either, so it cannot start a
+        second copy of them.
+        """
+        if not self._peers[1:] or self._system.operated() or any(map(self._system.reaches, self._peers)):
+            return
+        if self._watch.lasted("alone", ALONE) and self.state[0] != "alone":
+            self.state = ("alone", "the host cannot reach any other host, and has stopped its instances on Ceph")
+            self._comeback.release()
+
+    def _update_own_host(self, member: Member | None, storage: Storage) -> None:
+        out = storage.record(self._name).out
+        if not (member and member.online):
+            self._system.ceph({**fencing.record("set", f"{self._name}/alive"), "val": str(self._system.date())})
+        if out and storage.fenced(self._address):
+            self.state = ("fenced", "other hosts have taken over this host's instances")
+            self._comeback.unfence(self._name)
+            self.state = ("returning", "Incus is starting")
+        elif self._comeback.releasing:
+            if not self._system.operated():  # `recover` may be changing Incus
+                self._comeback.release()
+        elif member and not out:
+            self.state = ("watching", "")
+        elif member and self._system.operated():
+            self.state = ("returning", LOCKED)
+        elif member:
+            self.state = self._comeback.restore(member, storage)
+
+
+def main(system: System, name: str, address: str, *ovn: str) -> None:
+    """Run the agent until the service is stopped, and publish each change of its state."""
+    agent, last = Agent(system, name, address, *ovn), ""
+    while True:
+        try:
+            busy, failure = agent.check_cluster(), ""
+        except OSError as error:
+            busy, failure = False, str(error)
+        status = f"{agent.state[0]} {failure or agent.state[1]}".strip()
+        if status != last:
+            _log.warning("%s", last := status)
+            system.path(f"{HEALING}.new").write_text(f"{status}\n")
+            system.path(f"{HEALING}.new").replace(system.path(HEALING))
+        system.sleep(0 if busy else EVERY)  # polling is needed because a lost host sends no event

@@ -1,0 +1,1 @@
+"""List Incus instances, choose hosts for them, and migrate them."""

@@ -1,0 +1,43 @@
+"""Decide which hosts have a CPU on which a virtual machine can start, or to which it can migrate live."""
+
+import re
+
+from .capacity import MOST_HOTPLUG_CPUS
+from .inventory import Instance, Inventory
+from .marks import BOOT_STATE
+
+
+def has_enough_threads(one: Instance, found: Inventory, member: str) -> bool:
+    """Return whether a host has the CPUs that an instance needs. Incus gives a container fewer if necessary."""
+    capacity = found.members[member].capacity
+    return not (one.is_vm and capacity and capacity.threads) or _threads_needed(one) <= capacity.threads
+
+
+def migration_obstacle(one: Instance, found: Inventory, target: str) -> str:
+    """Return why the target's CPU would crash a virtual machine in a live migration, or "" if no reason is known."""
+    here, there = found.members[one.member].capacity, found.members[target].capacity
+    if not (one.is_vm and here and there):
+        return ""
+    if here.vendor != there.vendor:
+        return f"{target} has a CPU from a different vendor"
+    if _slots_follow_host(one) and len({min(host.threads, MOST_HOTPLUG_CPUS) for host in (here, there)} - {0}) > 1:
+        return f"the number of CPU threads is {here.threads} on {one.member} and {there.threads} on {target}"
+    return ""
+
+
+def _is_pinned(one: Instance) -> bool:
+    return not (one.config.get("limits.cpu") or "1").isdigit()
+
+
+def _threads_needed(one: Instance) -> int:
+    highest = max(map(int, re.findall(r"\d+", one.config.get("limits.cpu", ""))), default=1)
+    return highest + 1 if _is_pinned(one) else min(highest, MOST_HOTPLUG_CPUS)
+
+
+def _slots_follow_host(one: Instance) -> bool:
+    """Return whether Incus gives the virtual machine one CPU hotplug slot for each thread of its current host.
+
+    QEMU cannot load the state of a machine with a different number of slots. Since version 7.0.2, Incus records the
+    number when it starts a machine, and keeps it in a migration. A machine with pinned CPUs has no such slots.
+    """
+    return not _is_pinned(one) and '"max_cpus"' not in one.config.get(BOOT_STATE, "")

@@ -1,0 +1,195 @@
+"""Kill instances whose disks another host may have taken over, and close those disks.
+
+An orderly stop would tell Incus that the instance has stopped, and take its network away on the host where it runs now.
+"""
+
+import json
+import logging
+import re
+import signal
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple, TypeVar
+
+from .system import ANSWER, System
+
+T = TypeVar("T")
+
+_CGROUPS = "/sys/fs/cgroup"
+_MONITOR = r"^\[lxc monitor\] /var/lib/incus/containers "
+_QEMU = "^[^ ]*qemu-system[^ ]* .*/run/incus/"
+_IMAGE = re.compile("(zombie_)?(container|virtual-machine|custom|image)_")
+"""The pattern of the names that Incus gives to RBD images."""
+
+_log = logging.getLogger(__name__)
+
+
+class Mount(NamedTuple):
+    """A line of /proc/mounts."""
+
+    device: str
+    place: str
+    kind: str
+
+
+def main(system: System) -> None:
+    """Kill all instances that use Ceph, and close their disks. Raises OSError while a disk is still open.
+
+    The kernel closes a disk only when Ceph has answered its pending requests. Incus is frozen meanwhile, because it may
+    be starting instances. It is then killed, because it counts their mounts, and without a quorum does not stop.
+    """
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Incus must not stay frozen.
+    try:
+        system.kill_incus("STOP")
+        close_disks(system)
+    finally:
+        system.kill_incus()
+    if left := list_open_disks(system):
+        raise OSError(f"disks on Ceph are still open: {', '.join(left)}")
+
+
+def close_disks(system: System) -> None:
+    """Kill all processes that use a volume on Ceph, and unmount and unmap the volumes."""
+    containers = [name for name in running_containers(system) if _uses_ceph(system, name)]
+    for name in containers:
+        sys.stdout.write(f"{name} is stopped: it has disks on Ceph\n")
+    _try_each(system.kill, _machines(system))
+    _try_each(lambda name: kill_container(system, name), containers)
+    volumes = [one for one in reversed(mounts(system)) if _is_ceph_volume(one)]
+    _try_each(system.kill, _holders(system, volumes))
+    _try_each(lambda one: unmount(system, one), volumes)
+    _try_each(lambda device: unmap(system, device), _mapped(system))
+    unplug(system)
+    _try_each(_remove_group, system.path(_CGROUPS).glob("lxc.payload.*"))
+
+
+def list_open_disks(system: System) -> list[str]:
+    """Return everything through which this host could still write to the disk of an instance on Ceph."""
+    # A CephFS that was unmounted lazily keeps its client, with the writes that it has buffered, until they are aborted.
+    clients = list(system.path("/sys/class/bdi").glob("ceph-*"))
+    mounted = {line.split()[2] for line in _read(system.path("/proc/1/mountinfo")).splitlines() if " - ceph " in line}
+    machines = (f"the virtual machine with the process ID {pid}" for pid in _machines(system))
+    return [*_mapped(system).values(), *machines, *["CephFS"] * (len(clients) > len(mounted))]
+
+
+def running_containers(system: System) -> set[str]:
+    """Return the directory names of the containers of Incus that have processes. LXC and LXD name cgroups alike."""
+    groups = system.path(_CGROUPS).glob("lxc.payload.*")
+    populated = {group.name.removeprefix("lxc.payload.") for group in groups if _is_populated(group)}
+    monitors = system.run("pgrep", "-af", _MONITOR, check=False).splitlines() if populated else ()
+    return populated & {line.split()[4] for line in monitors}
+
+
+def kill_container(system: System, name: str) -> None:
+    """Kill a container, beginning with its monitor. Its cgroups are removed, or the next start would get other ones."""
+    for group in (system.path(f"{_CGROUPS}/lxc.{kind}.{name}") for kind in ("monitor", "payload")):
+        with suppress(FileNotFoundError):
+            (group / "cgroup.kill").write_text("1")
+        deadline = system.monotonic() + system.stretched(10)
+        while _is_populated(group) and system.monotonic() < deadline:
+            system.sleep(0.1)
+        _try_each(_remove_group, [group])
+
+
+def mounts(system: System) -> list[Mount]:
+    return [Mount(*line.split()[:3]) for line in system.path("/proc/self/mounts").read_text().splitlines()]
+
+
+def unmount(system: System, mount: Mount) -> None:
+    """Detach a volume without waiting for Ceph."""
+    force = ["--force"] if mount.kind == "ceph" else []
+    system.run("umount", "--lazy", *force, "--no-canonicalize", mount.place, seconds=ANSWER)
+
+
+def unmap(system: System, device: str) -> None:
+    system.run("rbd", "device", "unmap", "-o", "force", device, seconds=20)
+
+
+def unplug(system: System) -> None:
+    """Delete the ports of killed instances from Open vSwitch. A failure is only logged."""
+    try:
+        listing = system.run("ovs-vsctl", "--format=json", "--columns=name,error", "list", "Interface", seconds=ANSWER)
+        for name in (name for name, error in json.loads(listing)["data"] if "No such device" in str(error)):
+            system.run("ovs-vsctl", "--if-exists", "del-port", name, seconds=ANSWER)
+    except OSError as error:
+        _log.warning("the ports of stopped instances could not be deleted: %s", error)
+
+
+def _try_each(action: Callable[[T], None], items: Iterable[T]) -> None:
+    """Run an action on all items at once, and only log failures. `list_open_disks` judges the result."""
+
+    def attempt(item: T) -> None:
+        try:
+            action(item)
+        except OSError as error:
+            _log.warning("%s: %s", item, error)
+
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(attempt, items))
+
+
+def _read(file: Path) -> str:
+    """Return the content of a file in /proc or /sys, or "" if its process or cgroup has disappeared."""
+    try:
+        return file.read_text(errors="replace")
+    except OSError:
+        return ""
+
+
+def _is_populated(group: Path) -> bool:
+    return "populated 1" in _read(group / "cgroup.events")
+
+
+def _remove_group(group: Path) -> None:
+    if "populated 0" in _read(group / "cgroup.events"):
+        for directory in sorted(group.glob("**/"), reverse=True):
+            directory.rmdir()
+
+
+def _is_ceph_volume(mount: Mount) -> bool:
+    return mount.place.startswith("/var/lib/incus/") and (mount.device.startswith("/dev/rbd") or mount.kind == "ceph")
+
+
+def _uses_ceph(system: System, container: str) -> bool:
+    lists = system.path(f"{_CGROUPS}/lxc.payload.{container}").rglob("cgroup.procs")
+    tables = (_read(system.path(f"/proc/{pid}/mountinfo")) for file in lists for pid in _read(file).split())
+    return bool(re.search(r" - (\S+ /dev/rbd|ceph )", next(filter(None, tables), "")))
+
+
+def _machines(system: System) -> list[int]:
+    """Return the process IDs of the virtual machines whose QEMU is itself a client of Ceph."""
+    pids = system.run("pgrep", "-f", _QEMU, check=False).split()
+    threads = {pid: system.path(f"/proc/{pid}/task").glob("*/comm") for pid in pids}
+    return [int(pid) for pid, names in threads.items() if "msgr-worker-0\n" in map(_read, names)]
+
+
+def _mapped(system: System) -> dict[str, str]:
+    """Return the names of the RBD images that Incus has mapped, by device. A new machine may not have `rbd` yet."""
+    try:
+        devices = json.loads(system.run("rbd", "device", "list", "--format", "json"))
+    except FileNotFoundError:
+        return {}
+    return {one["device"]: one["name"] for one in devices if _IMAGE.match(one["name"])}
+
+
+def _holders(system: System, volumes: Iterable[Mount]) -> set[int]:
+    """Return the processes other than Incus that have a file or their directory on one of the volumes.
+
+    swtpm outlives its QEMU, for example. It would keep the kernel's client, which Ceph has banned, and every later
+    mapping would fail.
+    """
+    places = tuple(f"{one.place}/" for one in volumes)
+    processes = system.path("/proc").glob("[0-9]*")
+    pids = {int(one.name) for one in processes if any(f"{file}/".startswith(places) for file in _open_files(one))}
+    return pids - {int(system.run("systemctl", "show", "-P", "MainPID", "incus.service"))}
+
+
+def _open_files(process: Path) -> Iterator[Path]:
+    """Yield the directory and the files of a process. Only the links are read, because a volume may hang."""
+    with suppress(OSError):  # The process has ended.
+        for link in (process / "cwd", *(process / "fd").iterdir()):
+            with suppress(OSError):  # The file was closed.
+                yield link.readlink()

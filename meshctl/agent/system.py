@@ -1,0 +1,228 @@
+"""The interface through which the agent has all its effects on a host. All failures raise OSError.
+
+`tests/fakes/system.py` has the simulated implementation.
+"""
+
+import ctypes
+import http.client
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any, TypeVar
+
+from . import database
+
+T = TypeVar("T")
+
+INCUS = "/var/lib/incus/unix.socket"
+CEPH = "/usr/local/lib/meshctl/ceph-ask"
+HOLDER = "/run/meshctl/holder"
+PASSIVE = "/run/meshctl/passive"
+"""The marker file that shows that the meshctl run holding the cluster lock is not changing anything at present.
+
+That run creates the marker by copying the file `HOLDER`, which identifies the owner of the lock
+(meshctl/services/passive.py). The marker is valid only if both files have the same content.
+"""
+HEALING = "/run/meshctl-healing/state"
+"""The file in which the healing agent records the state of its host as one word, followed by the reason."""
+TIMERS = "meshctl/timers/"
+"""The prefix of the Ceph config-keys that hold the records of meshctl's scheduled jobs (roles/timers/record.py)."""
+
+ANSWER = 5
+"""The timeout for a query, in seconds."""
+OPERATION = 1800
+"""The timeout for moving or starting instances, in seconds."""
+
+
+class System:
+    """The clock, files, commands and daemons of the local host. Every timeout is multiplied by `slow`."""
+
+    def __init__(self, slow: float = 1, root: Path = Path("/")) -> None:
+        self._slow, self._root = slow, root
+
+    def stretched(self, seconds: float) -> float:
+        """Return a timeout multiplied by the factor for slow hosts."""
+        return seconds * self._slow
+
+    def monotonic(self) -> float:
+        return time.monotonic()
+
+    def date(self) -> float:
+        """Return the wall-clock time in seconds, which is comparable between hosts."""
+        return time.time()
+
+    def sleep(self, seconds: float) -> None:
+        time.sleep(seconds)
+
+    def retry(self, action: Callable[[], T], seconds: float, passing: Callable[[str], bool] = bool) -> T:
+        """Repeat an idempotent action for up to `seconds`, as long as `passing` accepts the text of its error."""
+        deadline = self.monotonic() + self.stretched(seconds)
+        while True:
+            try:
+                return action()
+            except OSError as error:
+                if not passing(str(error)) or self.monotonic() > deadline:
+                    raise
+            self.sleep(0.2)
+
+    def path(self, name: str) -> Path:
+        """Return the file with an absolute name. All access to files begins here."""
+        return self._root / name.lstrip("/")
+
+    def flush(self, mount_point: str) -> None:
+        """Write the pending changes of a file system to its disk."""
+        directory = os.open(self.path(mount_point), os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            if ctypes.CDLL(None, use_errno=True).syncfs(directory):
+                raise OSError(ctypes.get_errno(), f"syncfs {mount_point}: {os.strerror(ctypes.get_errno())}")
+        finally:
+            os.close(directory)
+
+    def kill(self, pid: int) -> None:
+        os.kill(pid, signal.SIGKILL)
+
+    def run(self, *argv: str, seconds: float = 60, check: bool = True) -> str:
+        """Run a command and return its standard output. Without `check`, any exit status is accepted."""
+        process = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, errors="replace")
+        try:
+            output, errors = process.communicate(timeout=self.stretched(seconds))
+        except subprocess.TimeoutExpired as error:
+            process.kill()
+            # A process that waits for Ceph in the kernel can outlive the signal for any time.
+            threading.Thread(target=process.communicate, daemon=True).start()
+            raise TimeoutError(f"{argv[0]} did not finish within {error.timeout:g} s") from error
+        if check and process.returncode:
+            raise OSError(errors.strip().rpartition("\n")[2] or f"{argv[0]} exited with {process.returncode}")
+        return output
+
+    def run_program(self, program: str, seconds: float) -> str:
+        """Run another program of the agent in a process of its own, and return its standard output."""
+        return self.run(sys.executable, "-BS", sys.argv[0], program, str(self._slow), seconds=seconds)
+
+    def follow(self, *argv: str) -> Iterator[str]:
+        """Yield the lines of a command's standard output until it exits."""
+        with subprocess.Popen(argv, stdout=subprocess.PIPE, encoding="utf-8") as process:
+            try:
+                yield from process.stdout or ()
+            finally:
+                process.kill()
+
+    def reaches(self, *target: str) -> bool:
+        """Return whether the target responds to a ping."""
+        try:
+            self.run("ping", "-nqc1", "-i0.5", f"-w{round(self.stretched(2))}", *target)
+        except OSError:
+            return False
+        return True
+
+    def kill_incus(self, signal_name: str = "KILL") -> None:
+        """Send a signal to the Incus daemon, if it runs, but not to its instances. systemd restarts a killed daemon."""
+        self.run("systemctl", "kill", "--kill-who=main", f"--signal={signal_name}", "incus.service", check=False)
+
+    def operated(self) -> bool:
+        """Return whether a meshctl run is changing the cluster. Healing and new alerts pause during such a run."""
+        try:
+            return self.lock_is_held() and self.path(PASSIVE).read_bytes() != self.path(HOLDER).read_bytes()
+        except FileNotFoundError:
+            return self.lock_is_held()
+
+    def lock_is_held(self) -> bool:
+        """Return whether a run of meshctl holds this host's lock (meshctl/host/lockscripts.py)."""
+        try:
+            _, pid, start = self.path(HOLDER).read_text().split()[:3]
+            return self.path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[19] == start
+        except (FileNotFoundError, ProcessLookupError):
+            return False
+
+    def request(self, method: str, path: str, body: object = None, seconds: float = ANSWER) -> bytes:
+        """Send a request to Incus and return the raw response.
+
+        Raises OSError if incus.service is stopped, because socket activation would otherwise start it again.
+        """
+        if not self.path("/run/systemd/units/invocation:incus.service").is_symlink():
+            raise OSError("incus.service is not running")
+        with closing(http.client.HTTPConnection("incus")) as link:
+            link.sock = socket.socket(socket.AF_UNIX)
+            link.sock.settimeout(self.stretched(seconds))
+            link.sock.connect(INCUS)
+            try:
+                link.request(method, path, None if body is None else json.dumps(body))
+                return link.getresponse().read()
+            except (http.client.HTTPException, OSError) as error:
+                raise OSError(f"Incus, {path}: {error}") from error
+
+    def incus(self, method: str, path: str, body: object = None, seconds: float = OPERATION) -> Any:
+        """Send a request to Incus, wait for any operation that it starts, and return the response's metadata."""
+        response = json.loads(self.request(method, path, body, seconds))
+        failed = response.get("error")
+        if response["type"] == "async":
+            failed = self.incus("GET", f"/1.0/operations/{response['metadata']['id']}/wait", seconds=seconds)["err"]
+        if failed:
+            raise OSError(f"Incus: {failed}")
+        return response["metadata"]
+
+    def begin(self, method: str, path: str, body: object, seconds: float) -> str:
+        """Send a request that starts an operation, and return the operation's id."""
+        response = json.loads(self.request(method, path, body, seconds))
+        if response.get("error"):
+            raise OSError(f"Incus: {response['error']}")
+        return str(response["metadata"]["id"])
+
+    def wait(self, operation: str, seconds: int) -> Any:
+        """Wait up to `seconds` for an operation and return it. Its status is Running if it has not finished."""
+        path = f"/1.0/operations/{operation}"
+        self.request("GET", f"{path}/wait?timeout={seconds}", seconds=seconds + 60)  # 6.0 reports a timeout as an error
+        seen = self.incus("GET", path, seconds=60)
+        if seen["err"]:
+            raise OSError(f"Incus: {seen['err']}")
+        return seen
+
+    def sql(self, *statements: str) -> list[list[Any]]:
+        """Run statements of `database.py` on the global database of Incus, and return the rows of each."""
+        body = {"database": "global", "query": ";".join(database.with_checks(statements))}
+        try:
+            answer = self.retry(
+                lambda: self.incus("POST", "/internal/sql", body, ANSWER), database.LOCKED, database.is_busy
+            )
+        except OSError as error:
+            raise OSError(database.explained(str(error))) from error
+        return [one["rows"] or [] for one in answer["Results"][-len(statements) :]]
+
+    def ceph(self, *commands: dict[str, Any]) -> list[Any]:
+        """Send commands to the Ceph monitors in one session and return the responses.
+
+        If a command that modifies Ceph fails, the remaining commands are not sent.
+        """
+        seconds = str(round(self.stretched(ANSWER)))
+        answers = json.loads(self.run(CEPH, seconds, *map(json.dumps, commands)))
+        for command, answer in zip(commands, answers, strict=False):
+            if answer["status"]:
+                raise OSError(f"ceph {command['prefix']}: {answer['error']}")
+        return [json.loads(answer["output"] or "null") for answer in answers]
+
+    def frr(self, daemon: str, *commands: str) -> list[str]:
+        """Send commands to an FRR daemon's vty socket and return the responses.
+
+        This avoids vtysh, which takes 0.1 s to start. Each response ends with three NUL bytes and a status byte.
+        """
+        answers = []
+        with socket.socket(socket.AF_UNIX) as link:
+            link.settimeout(self.stretched(ANSWER))
+            link.connect(f"/run/frr/{daemon}.vty")
+            for command in commands:
+                link.sendall(f"{command}\0".encode())
+                response = b""
+                while response[-4:-1] != b"\0\0\0":
+                    if not (more := link.recv(1 << 16)):
+                        raise OSError(f"{daemon} closed the connection")
+                    response += more
+                answers.append(response[:-4].decode())
+        return answers

@@ -1,0 +1,1 @@
+"""The jobs that `meshctl-timers.service` runs on the hosts. The role `timers` installs them."""

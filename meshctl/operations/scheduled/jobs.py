@@ -1,0 +1,180 @@
+"""The scheduled jobs. They run the ordinary operations, with the same safety checks as for an operator."""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from meshctl.agent.system import System
+from meshctl.contract.maintenance import Move, refuse_what_does_not_fit
+from meshctl.errors import LockedError, MeshctlError, single
+from meshctl.operations.backup import BackupCluster
+from meshctl.operations.backup_target import new_archive
+from meshctl.operations.bootstrap import Verify
+from meshctl.operations.certificate_list import list_certificates
+from meshctl.operations.certificates import renewal_steps
+from meshctl.operations.envelope import Envelope
+from meshctl.operations.forecast import Announced
+from meshctl.operations.job import Job, run_job
+from meshctl.operations.operation import Operation, Steps
+from meshctl.operations.operator import Operator
+from meshctl.operations.reboot import RebootHosts
+from meshctl.operations.report import as_json, not_started
+from meshctl.operations.window import Window
+from meshctl.roles.timers.files import KEY, SSH_CONFIG, STATE
+from meshctl.secrets import Seal
+from meshctl.services import tls
+from meshctl.services.backups import series
+from meshctl.services.backups.offsite import Location, location
+from meshctl.topology import Topology
+from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
+
+RENEW = 90
+"""The number of days before expiry at which certificates are renewed.
+
+Renewal must happen while more than 60 days remain. After that, the `pki` health check fails and blocks every reboot.
+"""
+LONGEST = 23 * 3600
+"""The timeout for one operation, in seconds."""
+
+_OPERATOR = Operator(state_dir=Path(STATE), ssh_config=Path(SSH_CONFIG))
+_INSIDE = ("ceph", "fuse.ceph", "tmpfs", "/dev/rbd")
+
+
+class BusyError(Exception):
+    """The job did not start, because another run holds the cluster lock."""
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """The result of one attempt to run a job."""
+
+    over: bool
+    """Whether no retry follows in this time window, because the job finished or failed after changing something."""
+    failure: str = ""
+    done: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()
+    """The data that a backup does not hold."""
+
+
+def run_operation(job: Job) -> dict[str, Any]:
+    """Run a job and return its report, as the command would print it. Raises BusyError if another run has the lock."""
+    try:
+        report = as_json(asyncio.run(asyncio.wait_for(run_job(job), LONGEST))[0])
+    except MeshctlError as error:
+        if error.exit_code == LockedError.exit_code:
+            raise BusyError from error
+        report = not_started(single(error))
+    return {**report, **job.operation.as_json()}
+
+
+@dataclass(frozen=True)
+class Jobs:
+    """The scheduled jobs of one host. A job raises OSError if it cannot start."""
+
+    topology: Topology
+    host: str
+    daemons: System
+    runner: Callable[[Job], dict[str, Any]] = run_operation
+    busy: Callable[[], bool] = System().lock_is_held
+
+    def run(self, timer: Timer, done: tuple[str, ...]) -> Outcome | None:
+        """Run the timer's job, or return None if a different host must do the remaining work.
+
+        `done` lists the hosts that earlier attempts in this window have handled.
+        """
+        try:
+            if isinstance(timer, RebootTimer):
+                return self._reboot(timer, done)
+            return self._backup(timer) if isinstance(timer, BackupTimer) else self._renewal()
+        except MeshctlError as error:
+            raise OSError(error.message) from error
+
+    def _operate(self, command: str, operation: Operation, *, some: bool = False) -> dict[str, Any]:
+        return self.runner(Job(command, self.topology, _OPERATOR, operation, some=some))
+
+    async def _check_room(self, moves: Sequence[Move]) -> None:
+        refuse_what_does_not_fit(moves, self.topology)
+
+    def _reboot(self, timer: RebootTimer, done: tuple[str, ...]) -> Outcome | None:
+        """Reboot the hosts that are not in `done`, except the host that runs this job.
+
+        The job refuses to run if any host is evacuated. Such a host may be under maintenance or unstable, and `meshctl
+        reboot` would put it back into service.
+        """
+        left = [node.name for node in self.topology.nodes if node.name not in {*done, self.host}]
+        if not left:
+            return None
+        members = self.daemons.incus("GET", "/1.0/cluster/members?recursion=1", seconds=60)
+        for name in (
+            one["server_name"] for one in members if one["status"] in {"Evacuated", "Evacuating", "Restoring"}
+        ):
+            raise OSError(f"{name} is evacuated; run `meshctl restore` to return it to service")
+        # Verify first, because `reboot` would wait for failing gates while its lock silences alerts.
+        if failure := _failure(self._operate("verify", Verify(self.daemons.stretched(10)))):
+            raise OSError(failure)
+        reboot = RebootHosts(list(map(self.topology.node, left)), Window.parse(timer.window), if_needed=timer.if_needed)
+        report = self._operate("reboot", Announced(reboot, reboot.foresee, self._check_room))
+        remaining, failure = report.get("remaining", left), _failure(report)
+        untouched = {f"{step}@{name}" for step in ("leftovers", "survives") for name in left}
+        begun = any(
+            entry["changed"] and entry["id"].partition("@")[2] in remaining and entry["id"] not in untouched
+            for entry in report.get("steps", ())
+        )
+        over = begun if failure else self.host in done and not remaining
+        return Outcome(over, failure, tuple(name for name in left if name not in remaining))
+
+    def _backup(self, timer: BackupTimer) -> Outcome:
+        """Write a backup, and prune old archives only if the new archive is complete.
+
+        The name of the backup directory includes the Ceph fsid. A rebuilt cluster with the same name therefore uses a
+        new directory and never prunes the archives of its predecessor.
+        """
+        if not timer.remote:
+            self._check_outside(timer.to)
+        (ceph,) = self.daemons.ceph({"prefix": "fsid", "format": "json"})
+        return self._write(timer, location(timer.to) / f"meshctl-{self.topology.cluster}-{ceph['fsid'][:8]}")
+
+    def _write(self, timer: BackupTimer, directory: Location) -> Outcome:
+        directory.mkdir(mode=0o700, exist_ok=True)
+        drafts: list[Location] = list(directory.glob(".*.tar.age.*"))
+        envelope = Envelope(Seal(tuple(self.topology.secrets.age_recipients), None))
+        file, entry = new_archive(directory, self.topology, envelope, volumes=timer.volumes)
+        without = tuple(timer.without) if timer.volumes else ()
+        report = self._operate("backup", BackupCluster(file, envelope, False, entry, without), some=True)
+        if not report.get("complete"):
+            return Outcome(bool(report.get("steps")), "; ".join(report.get("missing", ())) or _failure(report))
+        for file in drafts:
+            file.unlink(missing_ok=True)
+        series.prune(directory, self.topology.cluster, timer.keep)
+        return Outcome(over=True, left_out=tuple(report.get("left_out", ())))
+
+    def _check_outside(self, directory: str) -> None:
+        """Raise OSError unless the directory is on a mounted file system outside the cluster.
+
+        If a share is not mounted, backups would fill the system disk, which stops the Ceph monitor.
+        """
+        if Path(directory).is_dir():
+            mount = self.daemons.run("sh", "-c", 'cd "$1" && findmnt -rno FSTYPE,SOURCE -T .', "sh", directory).split()
+            local = {Path(path).stat().st_dev for path in ("/", "/var/lib")}
+            if Path(directory).stat().st_dev not in local and not any(word.startswith(_INSIDE) for word in mount[-2:]):
+                return
+        raise OSError(f"no external storage is mounted at {directory}; mount the backup storage on all hosts")
+
+    def _renewal(self) -> Outcome:
+        found = asyncio.run(list_certificates(self.topology, _OPERATOR))
+        leaves = [one for one in found if one.path == tls.CERTIFICATE]
+        if {one.facts.issuer for one in leaves} != {one.facts.subject for one in found if not one.node}:
+            raise OSError("the hosts lack the key of their CA; run `meshctl bootstrap` on the machine that has the key")
+        if all(one.days_left >= RENEW for one in leaves):
+            return Outcome(over=True)
+        steps = Steps(renewal_steps(self.topology, self.topology.nodes))
+        report = self.runner(Job("certs renew", self.topology, replace(_OPERATOR, age_identity=Path(KEY)), steps))
+        return Outcome(bool(report.get("changed")), _failure(report))
+
+
+def _failure(report: dict[str, Any]) -> str:
+    for problem in report.get("problems", ()):
+        return f"{problem['host']}: {problem['what']}".removeprefix(": ")
+    return "" if report["ok"] else "the run was interrupted"

@@ -1,0 +1,1 @@
+"""The role that installs the archive with the programs that meshctl runs on the hosts."""

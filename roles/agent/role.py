@@ -1,0 +1,44 @@
+"""Install the agent's archive, and run the service that kills containers which another host has taken over."""
+
+from typing import ClassVar
+
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.role import Problem, Role
+from meshctl.host.base import Files, Host, text
+from meshctl.services.systemd import agent
+from meshctl.services.systemd.resident import unit_file
+from meshctl.services.systemd.units import units
+from meshctl.services.templates import environment
+from meshctl.topology import Node
+
+UNIT = "meshctl-strays.service"
+
+
+class AgentRole(Role):
+    """The role on which all roles depend that run a service of the agent."""
+
+    name: ClassVar[str] = "agent"
+    summary: ClassVar[str] = "meshctl's programs are on every host; containers that run elsewhere now are killed"
+    needs: ClassVar[frozenset[str]] = frozenset({"incus"})
+    carries: ClassVar[bool] = False
+
+    def render(self, node: Node) -> Files:
+        """Return the unit. The archive is not text, and does not depend on the topology."""
+        command = agent.command(self.topology, "watch-strays", node.name)
+        unit = environment(__package__).get_template("strays.service.j2").render(command=command)
+        return {unit_file(UNIT): text(unit)}
+
+    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        """Write the archive and start the service."""
+        cluster.harmless()
+        await agent.run_service(host, UNIT, {**agent.files(), **self.render(node)})
+
+    async def verify(self, cluster: Cluster) -> list[Problem]:
+        """Check that the service runs. It is not installed if version 0.1.0 has built the cluster."""
+        states = await cluster.each(lambda _node, host: units(host, UNIT, files=False))
+        what, advice = "containers that another host takes over would keep running", "Run bootstrap to start the unit."
+        return [
+            Problem(name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice)
+            for name, seen in states.items()
+            if (unit := seen[UNIT]).installed and not unit.active
+        ]

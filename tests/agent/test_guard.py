@@ -1,0 +1,201 @@
+"""The guard's decisions about live migrations, and what a host publishes about itself."""
+
+from dataclasses import dataclass, field
+
+import pytest
+
+from meshctl.agent.guard import publishing, volumes
+from meshctl.agent.guard.migrations import PROGRESS, STALLED, Migrations
+from meshctl.agent.instances import capacity, marks, moving
+from meshctl.agent.instances.capacity import GIB, MIB, Reservation
+from tests.fakes.incus_daemons import IncusDaemons
+
+CANCEL = "systemctl kill --kill-who=main --signal=KILL incus.service"
+
+
+@dataclass(eq=False)
+class Volume:
+    """Records what is done to it."""
+
+    name: str
+    world: object
+    steps: list = field(default_factory=list)
+    state: str = ""
+
+    def qemu(self):
+        return 4711
+
+    def bytes_sent(self, _qemu):
+        return self.world.sent
+
+    def flush(self):
+        self.steps += ["flush"] * (self.steps[-1:] != ["flush"])
+
+    def publish(self, state):
+        self.state = state.strip()
+
+    def __getattr__(self, name):
+        return lambda: self.steps.append(name)
+
+
+class World(IncusDaemons):
+    def __init__(self):
+        super().__init__()
+        self.now, self.sent, self.operations, self.volumes = 0.0, 0, [], [Volume("vm", self), Volume("other", self)]
+        for volume in self.volumes:
+            self.add(volume.name, "node1", vm=True)
+        self.guard = Migrations("node1", self)
+        self.passes(1)
+        self.volumes[0].steps.clear()
+
+    def incus(self, method, path, body=None, seconds=0):
+        self.does("operations", change=False)
+        return {"running": self.operations}
+
+    def run(self, *argv, **_options):
+        self.done += [" ".join(argv)] * (argv[0] == "systemctl")
+        return '{"data": []}'
+
+    def operation(self, name, description, location, err=""):
+        status, resources = "Failure" if err else "Running", {"instances": [f"/1.0/instances/{name}"]}
+        number = f"{name} {description} {self.now}"
+        named = {"id": number, "description": description, "location": location}
+        self.operations.append({**named, "status": status, "err": err, "resources": resources})
+
+    def migrate(self, name):
+        self.operation(name, moving.MIGRATING, "node1")
+        self.guard.check_volumes(self.volumes, alerted=True)
+
+    def passes(self, seconds, *, sending=0):
+        for _ in range(seconds):
+            self.now, self.sent = self.now + 1, self.sent + sending
+            self.guard.check_volumes(self.volumes, alerted=False)
+
+
+@pytest.fixture
+def world():
+    return World()
+
+
+def test_idle_volumes_are_flushed_without_a_question_to_incus(world):
+    world.failing = {"operations", "sql"}
+    world.passes(10)
+    assert (world.volumes[0].steps, world.volumes[0].state) == (["flush"], "ready")
+
+
+def test_the_volume_is_flushed_and_copied_when_a_migration_begins_and_then_left_alone(world):
+    world.migrate("vm")
+    world.passes(10 * STALLED, sending=PROGRESS // 10)
+    assert world.volumes[0].steps == ["flush", "prevent_writes", "divert_tpm", "hold_variables", "flush", "keep_copy"]
+    assert (world.volumes[0].state, world.done) == ("moving", [])
+
+
+def test_a_migration_whose_target_failed_is_cancelled_and_undone_before_anything_is_written(world):
+    world.migrate("vm")
+    world.operation(
+        "vm", "Creating instance", "node2", "Failed to run: /usr/libexec/incus/incusd forklimits -S: no memory"
+    )
+    world.passes(3)
+    assert world.done == [CANCEL]
+    world.operations.clear()
+    world.volumes[0].steps.clear()
+    world.passes(1)
+    assert world.volumes[0].steps == [
+        "restore_copy",
+        "restore_tpm",
+        "release_variables",
+        "prevent_writes",
+        "empty_journal",
+    ]
+    assert world.volumes[0].state == "ready node2: no memory"
+
+
+def test_the_records_that_the_target_has_cleared_are_restored_for_a_guest_outside_of_ovn(world):
+    world.configure("vm", {"volatile.eth0.host_name": "tap1"})
+    world.guard = Migrations("node1", world)
+    world.passes(1)
+    world.migrate("vm")
+    world.configure("vm", {"volatile.eth0.host_name": "", marks.POWER: "STOPPED"})
+    world.operations.clear()
+    world.passes(1)
+    (guest,) = (one for one in moving.read_inventory(world).instances if one.name == "vm")
+    assert (guest.running, guest.config["volatile.eth0.host_name"]) == (True, "tap1")
+
+
+def test_the_failure_of_an_earlier_attempt_cancels_nothing(world):
+    world.operation("vm", "Creating instance", "node2", "no memory")
+    world.migrate("vm")
+    world.passes(STALLED - 1)
+    assert world.done == []
+
+
+def test_a_migration_that_stalls_is_cancelled(world):
+    world.migrate("vm")
+    world.passes(STALLED - 1, sending=1000)
+    assert world.done == []
+    world.passes(1)
+    assert world.done == [CANCEL]
+
+
+def test_a_healthy_move_is_not_interrupted_to_cancel_another(world):
+    world.migrate("vm")
+    world.migrate("other")
+    world.operation("vm", "Creating instance", "node2", "no memory")
+    world.passes(100, sending=PROGRESS)
+    assert world.done == []
+    del world.operations[1]
+    world.passes(1)
+    assert world.done == [CANCEL]
+
+
+def test_a_guard_that_starts_during_a_migration_does_not_trust_a_copy(world):
+    world.guard = Migrations("node1", world)
+    world.migrate("vm")
+    world.operations.clear()
+    world.passes(1)
+    assert not {"keep_copy", "restore_copy"} & set(world.volumes[0].steps)
+    assert "needs fsck" in world.volumes[0].state
+
+
+def test_only_memory_that_cannot_be_reclaimed_counts_for_a_container(tmp_path):
+    for name, anonymous in (("shop_db", 300 * MIB), ("idle", MIB)):
+        (tmp_path / f"lxc.payload.{name}").mkdir()
+        (tmp_path / f"lxc.payload.{name}/memory.stat").write_text(f"anon {anonymous}\nfile {9 * GIB}\nshmem 4096\n")
+    assert publishing.container_memory(tmp_path) == {"shop_db": 320 * MIB, "idle": 64 * MIB}
+
+
+def test_what_a_host_publishes_is_read_back(tmp_path):
+    for name, text in {"meminfo": "MemTotal: 4000000 kB", "cpuinfo": "vendor_id : AuthenticAMD"}.items():
+        (tmp_path / "proc").mkdir(exist_ok=True)
+        (tmp_path / "proc" / name).write_text(text)
+    daemons = IncusDaemons(tmp_path)
+    daemons.incus = lambda *_, **__: {"environment": {"driver": "lxc"}}
+    publishing.publish(daemons, "node2", Reservation(GIB))
+    published = moving.read_inventory(daemons).members["node2"].capacity
+    assert (published.reserved, published.runs_vms, published.vendor) == (GIB, False, "AuthenticAMD")
+
+
+@pytest.mark.parametrize(
+    ("limit", "size"),
+    [("2GiB", 2 * GIB), ("500MB", 500 * 10**6), ("25%", 4 * GIB), ("4096", 4096), ("", 0), ("1kB", 1000)],
+)
+def test_limits_are_read_as_incus_reads_them(limit, size):
+    assert capacity.limit_in_bytes(limit, 16 * GIB) == size
+
+
+@pytest.mark.parametrize("mirrored", [True, False], ids=["incus7", "incus6"])
+def test_the_working_copy_of_the_uefi_variables_is_a_link_during_a_migration(tmp_path, mirrored):
+    (tmp_path / "run/incus/vm").mkdir(parents=True)
+    (tmp_path / "qemu.nvram").symlink_to("OVMF_VARS.fd")
+    volume, file = (
+        volumes.Volume("/dev/rbd0", "/", "vm", IncusDaemons(tmp_path)),
+        tmp_path / "run/incus/vm/OVMF_VARS.fd",
+    )
+    with (file if mirrored else tmp_path / "OVMF_VARS.fd").open("w") as qemu:
+        volume.hold_variables()
+        volume.hold_variables()
+        assert file.is_symlink() == mirrored
+        qemu.write("written meanwhile")
+    volume.release_variables()
+    left = [(one.name, one.is_symlink(), one.read_text()) for one in file.parent.iterdir()]
+    assert left == [("OVMF_VARS.fd", False, "written meanwhile")] * mirrored

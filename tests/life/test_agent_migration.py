@@ -1,0 +1,64 @@
+"""A cluster that release 0.2.0 has built gets today's agent while its guests write."""
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.lab.conftest import ROOT
+from tests.lab.test_takeover import source_of
+from tests.life import failures
+from tests.life.life import Life
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+RELEASE = "a4910f72"
+PROGRAMS = "/usr/local/lib/meshctl"
+
+
+def isolate_and_heal(cluster, host):
+    others = cluster.others(host)
+    assert cluster.guests_on(host)
+    failures.lose_host(cluster, host, lambda: [cluster.hardware("cut", host, other) for other in others])
+    for other in others:
+        cluster.hardware("heal", host, other)
+    failures.wait_for_return(cluster, failures.WITHOUT_CHECK)
+    cluster.checker.check_guests()
+
+
+@dataclass(frozen=True)
+class Migration(Life):
+    released: Path = ROOT
+
+    def _live(self, cluster):
+        owner = cluster.owner
+        owner.source = self.released
+        cluster.build()
+        cluster.checker.check_guests()
+
+        owner.source = ROOT
+        owner.operate("bootstrap", "--node=node1")
+        cluster.checker.check_guests()
+        assert [note["host"] for note in owner.diagnosis()["notes"] if note["issue"] == "agent-differs"] == ["node1"]
+        isolate_and_heal(cluster, "node2")  # The new agent fences, and an old one closes its disks.
+        isolate_and_heal(cluster, "node1")  # An old agent fences, and the new one closes its disks.
+
+        owner.operate("bootstrap")
+        cluster.check()
+        for host in cluster.hosts:
+            left = cluster.lab.ssh(host, f"cd {PROGRAMS} && ls -d * agent/*").split()
+            assert not {"healing", "instances", "gateway-watch", "strays"} & set(left), left
+            assert sum(name.endswith(".pyz") for name in left) == 1, left
+
+        owner.source = self.released
+        owner.operate("bootstrap", "--node=node3")
+        owner.source = ROOT
+        owner.operate("destroy", "--yes", "life")
+        for host in cluster.hosts:
+            cluster.lab.ssh(host, f"! ls -d {PROGRAMS} && ! ls /etc/systemd/system/meshctl* && ! pgrep -x python3")
+
+
+def test_no_guest_restarts_and_mixed_agents_heal_each_other(tmp_path):
+    name, directory = f"agent{os.getpid()}", ROOT / "build/agent-migration"
+    Migration(name, directory, "triangle", 1, [], all_features=False, released=source_of(RELEASE, tmp_path)).run()
