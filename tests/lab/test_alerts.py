@@ -16,7 +16,7 @@ from tests.fakes.inbox import Inbox
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import launch_containers
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.lab.test_healing import NODES, populate, restored, taken_over, without_power
+from tests.lab.test_healing import NODES, restored, taken_over, without_power
 from tests.lab.test_reboot import reboot
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -79,7 +79,8 @@ def lab(tmp_path_factory):
 @pytest.fixture(scope="module")
 def inbox(lab):
     with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25))) as made:
-        populate(lab)
+        assert lab.bootstrap()["ok"]
+        launch_containers(lab, **{f"on-{node}": f"--target {node}" for node in NODES})
         yield made
 
 

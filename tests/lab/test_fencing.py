@@ -2,31 +2,31 @@
 
 import os
 import time
-from collections.abc import Iterator
 
 import pytest
 
 from tests.lab.conftest import ROOT, Lab, running_lab
+from tests.life.checker import Checker
+from tests.life.workload import running_workload
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 IMAGE = (ROOT / "roles/smoke/image.sh").read_text()
 CABLES = (("node1", "node2"), ("node2", "node3"))
 DISK = "incus/container_writer"
-LOOP = "while :; do echo old >>/root/log; sync /root/log; done"
 CLIENT = "/run/rbd/incus%container_writer/daemon"
 """The process that stands for the kernel's client (meshctl/lab/image/rbd.sh)."""
 FSCK = f"set -e; disk=$(rbd --id incus map {DISK}); fsck.ext4 -fn $disk; rbd unmap $disk"
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
+def workload(tmp_path_factory):
     for lab in running_lab(f"fence{os.getpid()}"):
         assert lab.bootstrap()["ok"]
         for node in ("node1", "node2", "node3"):  # the locks alone, and Incus' own healing
             lab.ssh(node, "systemctl kill --signal=STOP meshctl-healing")
-        lab.ssh("node1", "sh -s default writer writer", given=IMAGE)
-        yield lab
+        with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
+            yield workload
 
 
 def until(lab: Lab, node: str, command: str, seconds: float) -> None:
@@ -37,16 +37,16 @@ def until(lab: Lab, node: str, command: str, seconds: float) -> None:
         time.sleep(1)
 
 
-def test_late_writes_are_refused_and_the_old_copy_ends(lab: Lab) -> None:
+def test_late_writes_are_refused_and_the_old_copy_ends(workload):
+    lab, checker = workload.lab, Checker(workload)
     lab.ssh("node1", "incus config set cluster.offline_threshold=11 cluster.healing_threshold=20")
-    lab.ssh("node1", "incus launch -q writer writer -s remote --target node2 </dev/null")
-    lab.ssh("node2", f"(timeout 900 incus exec -T writer -- sh -c '{LOOP}' >/dev/null 2>&1 &)")
-    until(lab, "node2", "incus exec -T writer -- cat /root/log | grep -q old", 30)
+    workload.launch("writer", "--target node2")
+    checker.check_guests()
     lab.ssh("node2", f"kill -STOP $(cat {CLIENT})")  # with writes on their way
     for ends in CABLES:
         lab.ok("lab", "cut", lab.topology, *ends)
     until(lab, "node1", "incus list -f csv -c sL writer | grep -E 'RUNNING,node[13]'", 400)
-    lab.ssh("node1", "incus exec -T writer -- sh -c 'echo new >/root/log; sync /root/log'")
+    checker.check_guests(may_restart=["writer"], down=["node2"])
 
     for ends in CABLES:
         lab.ok("lab", "heal", lab.topology, *ends)
@@ -54,7 +54,7 @@ def test_late_writes_are_refused_and_the_old_copy_ends(lab: Lab) -> None:
     until(lab, "node2", "! grep -s 'populated 1' /sys/fs/cgroup/lxc.payload.writer/cgroup.events", 120)
     until(lab, "node2", "! rbd showmapped | grep writer", 60)
     assert lab.ssh("node1", f"rbd --id incus status {DISK}").count("watcher=") == 1
-    assert lab.ssh("node1", "incus exec -T writer -- cat /root/log") == "new\n"
+    checker.check_guests()
 
     lab.ok("restore", lab.topology, "node2", "--yes")
     lab.ssh("node1", "incus stop -f writer")

@@ -5,48 +5,39 @@ MESHCTL_TRIALS is the number of times for each way; the hosts take turns.
 
 import os
 import time
-from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
 
 from meshctl.lab.hosts.cgroups import host_cgroup
-from tests.lab.conftest import Lab, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.lab.test_fencing import IMAGE, until
+from tests.lab.test_fencing import until
+from tests.life.checker import Checker
+from tests.life.workload import running_workload
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NODES = ("node1", "node2", "node3")
 TRIALS = int(os.environ.get("MESHCTL_TRIALS", "1"))
-WRITER = """#!/bin/sh
-trap 'exit' PWR
-me=$(cat /proc/sys/kernel/random/uuid)
-while :; do echo $me >>/root/log; sync /root/log; sleep 0.5; done
-"""
-"""Each start has a name of its own: with two writers, names alternate."""
 RUNNING = "grep -qs 'populated 1' /sys/fs/cgroup/lxc.payload.{}/cgroup.events"
 STATE = "cat /run/meshctl-healing/state"
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
+def workload(tmp_path_factory):
     for lab in running_lab(f"heal{os.getpid()}"):
-        populate(lab)
-        yield lab
+        assert lab.bootstrap()["ok"]
+        with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
+            for node in NODES:
+                workload.launch(f"on-{node}", f"--target {node}")
+            yield workload
 
 
-def populate(lab):
-    assert lab.bootstrap()["ok"]
-    lab.ssh("node1", "sh -s default writer writer", given=IMAGE)
-    for node in NODES:
-        create(lab, f"on-{node}", node, "-s remote")
-
-
-def create(lab, name, node, options):
-    lab.ssh(node, f"incus create -q writer {name} --target {node} {options} </dev/null")
-    lab.ssh(node, f"incus file push -q - {name}/sbin/init --mode 755 && incus start {name}", given=WRITER)
+@pytest.fixture(scope="module")
+def lab(workload):
+    return workload.lab
 
 
 def others(node):
@@ -110,15 +101,11 @@ def restored(lab, node):
     assert [one for one in NODES if runs(lab, one, f"on-{node}")] == [node]
 
 
-def whole(lab, node):
-    """The starts that wrote to the disk, which needs no repair."""
+def check_file_system(lab, node):
     disk = f"incus/container_on-{node}"
-    starts = lab.ssh(node, f"incus exec -T on-{node} -- cat /root/log | uniq").split()
-    assert len(starts) == len(set(starts))
     lab.ssh(node, f"incus stop on-{node}")
     lab.ssh(node, f"set -e; disk=$(rbd --id incus map {disk}); fsck.ext4 -fn $disk; rbd unmap $disk")
     lab.ssh(node, f"incus start on-{node}")
-    return starts
 
 
 WAYS = (without_power, hung, cut_off)
@@ -126,7 +113,9 @@ WAYS = (without_power, hung, cut_off)
 
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("trial", range(TRIALS))
-def test_instances_run_elsewhere_and_return(lab, way, trial):
+def test_instances_run_elsewhere_and_return(lab, workload, way, trial):
+    checker = Checker(workload)
+    checker.check_guests()
     node = NODES[(trial + WAYS.index(way)) % len(NODES)]
     lab.ssh(node, f"ceph config-key rm meshctl/healing/{node}")  # or it flaps
     for other in others(node):
@@ -135,18 +124,19 @@ def test_instances_run_elsewhere_and_return(lab, way, trial):
             lab.ssh(other, "systemctl restart incus && ss -Htnp dst 10.50.1.1:6641 | grep incusd")
     with way(lab, node):
         away = taken_over(lab, node)
-        assert f"10.50.1.{node[-1]}:0/0" in lab.ssh(others(node)[0], "ceph osd blocklist ls")
+        checker.check_fenced(node)
+        checker.check_guests(may_restart=[f"on-{node}"], down=[node])
     began = time.monotonic()
     restored(lab, node)
     print(f"{way.__name__} {node}: runs again after {away:.0f} s, back after {time.monotonic() - began:.0f} s")
-    assert len(whole(lab, node)) >= 3
+    check_file_system(lab, node)
     assert "meshctl-healing" not in lab.ssh(others(node)[0], "nft list tables")
-    wait_until_healthy(lab, 120)
+    checker.check(may_restart=[f"on-{node}"])
 
 
-def test_a_host_that_flaps_stays_out_until_it_is_restored(lab):
-    create(lab, "local", "node3", "-s local")
-    create(lab, "pinned", "node3", "-s remote -c cluster.evacuate=stop")
+def test_a_host_that_flaps_stays_out_until_it_is_restored(lab, workload):
+    workload.launch("local", "--target node3 -s local")
+    workload.launch("pinned", "--target node3 -c cluster.evacuate=stop")
     earlier = f'{{"losses": [{time.time() - 7200}, {time.time() - 3600}]}}'
     lab.ssh("node1", "ceph config-key set meshctl/healing/node3 -i -", given=earlier)
     with without_power(lab, "node3"):
@@ -157,6 +147,7 @@ def test_a_host_that_flaps_stays_out_until_it_is_restored(lab):
     lab.ok("restore", lab.topology, "node3", "--yes")
     assert all(runs(lab, "node3", name) for name in ("on-node3", "local", "pinned"))
     until(lab, "node3", f"{STATE} | grep watching", 30)
+    Checker(workload).check_guests(may_restart=["on-node3"])
 
 
 def test_a_host_whose_daemons_hang_keeps_its_instances(lab):
@@ -172,8 +163,8 @@ def test_a_host_whose_daemons_hang_keeps_its_instances(lab):
     wait_until_healthy(lab, 180)
 
 
-def test_after_a_loss_of_all_power_instances_start_where_they_were_in_their_order(lab):
-    create(lab, "z-first", "node1", "-s remote -c boot.autostart.priority=9")
+def test_after_a_loss_of_all_power_instances_start_where_they_were_in_their_order(lab, workload):
+    workload.launch("z-first", "--target node1 -c boot.autostart.priority=9")
     for change in ("power-off", "power-on"):
         for node in NODES:
             lab.ok("lab", change, lab.topology, node)
@@ -181,7 +172,7 @@ def test_after_a_loss_of_all_power_instances_start_where_they_were_in_their_orde
     assert runs(lab, "node1", "z-first")
     for node in NODES:
         until(lab, node, RUNNING.format(f"on-{node}"), 300)
-    wait_until_healthy(lab, 180)
+    Checker(workload).check(may_restart=workload.guests)
 
 
 def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab):
@@ -199,5 +190,5 @@ def test_it_can_be_switched_off(lab, tmp_path):
     off = tmp_path / "off.yaml"
     off.write_text(f"{Path(lab.topology).read_text()}\nincus: {{healing: off}}\n")
     lab.ok("bootstrap", str(off), "--yes")
-    lab.ssh("node2", "! systemctl is-active meshctl-healing && ! test -e /usr/local/lib/meshctl/healing")
+    lab.ssh("node2", "! systemctl is-active meshctl-healing && ! test -e /etc/systemd/system/meshctl-healing.service")
     assert lab.report("bootstrap", str(off), "--yes")["changed"] == 0

@@ -7,9 +7,11 @@ from pathlib import Path
 import pytest
 
 from tests.lab.conftest import running_lab
-from tests.lab.test_fencing import IMAGE, until
+from tests.lab.test_fencing import until
 from tests.lab.test_replace import fingerprint
-from tests.lab.test_witness import ceph, gateways, no_write_lost, start_writer, wait_for_write
+from tests.lab.test_witness import ceph, gateways
+from tests.life.checker import Checker
+from tests.life.workload import running_workload
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -38,6 +40,12 @@ def lab(tmp_path_factory):
     yield from running_lab(f"vote{os.getpid()}", topology=str(path))
 
 
+@pytest.fixture(scope="module")
+def workload(lab, tmp_path_factory):
+    with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
+        yield workload
+
+
 def assert_voters(lab, voters, nodes=NODES):
     """Check the members of all three quorums, and that no other host runs their daemons."""
     names = voters.split(", ")
@@ -51,12 +59,11 @@ def assert_voters(lab, voters, nodes=NODES):
         assert running == (expected if node in names else set()), node
 
 
-def test_only_the_voters_run_the_databases(lab):
+def test_only_the_voters_run_the_databases(lab, workload):
     assert lab.bootstrap()["ok"]
     assert_voters(lab, VOTERS)
     assert gateways(lab, "node2") == {"node1", "node3", "node4"}
-    lab.ssh("node1", "sh -s default writer writer", given=IMAGE)
-    start_writer(lab, "writer", "node1", "remote")
+    workload.launch("writer", "--target node1")
     assert lab.bootstrap()["changed"] == 0
     assert lab.report("doctor", lab.topology, "--timeout", "60")["margin"]["hosts"] == 1
 
@@ -71,17 +78,17 @@ def test_a_non_voter_without_an_uplink_stops_being_the_gateway(lab):
 
 
 @pytest.mark.parametrize("voters", ["node1, node2, node3", VOTERS], ids=["forth", "back"])
-def test_the_voters_change(lab, voters):
+def test_the_voters_change(lab, workload, voters):
     Path(lab.topology).write_text(TOPOLOGY.replace(VOTERS, voters))
-    with no_write_lost(lab, "writer"):
-        assert lab.bootstrap()["ok"]
+    assert lab.bootstrap()["ok"]
+    Checker(workload).check_guests()
     assert_voters(lab, voters)
 
 
-def test_a_lost_non_voter_is_healed_and_replaced(lab):
-    with no_write_lost(lab, "writer"):
-        lab.ok("lab", "power-off", lab.topology, "node1")
-        wait_for_write(lab, "writer", ["node3"])
+def test_a_lost_non_voter_is_healed_and_replaced(lab, workload):
+    lab.ok("lab", "power-off", lab.topology, "node1")
+    Checker(workload).check_guests(may_restart=["writer"], down=["node1"])
+    assert lab.ssh("node3", "incus list -f csv -c L writer").strip() == "node3"
     lab.ok("lab", "renew", lab.topology, "node1")
     report = lab.report("replace", lab.topology, "node1", "--yes", "node1", "--host-key", fingerprint(lab, "node1"))
     assert report["forgotten"]["ovn"] == ["chassis node1 of OVN"]

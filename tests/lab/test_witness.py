@@ -3,22 +3,18 @@
 import json
 import os
 import subprocess
-import time
 from collections import Counter
-from contextlib import contextmanager
-from itertools import pairwise
 from pathlib import Path
-from tempfile import TemporaryFile
 
 import pytest
 
-from meshctl.lab.login import ssh_argv
 from meshctl.lab.names import lab_namespace
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import wait_for
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.lab.test_fencing import IMAGE, until
 from tests.lab.test_healing import runs, without_power
+from tests.life.checker import Checker
+from tests.life.workload import running_workload
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -28,14 +24,6 @@ WITNESSED = (ROOT / "topologies/witness.yaml").read_text() + (
     "incus: {virtual_machines: false, storage: {two: {ceph: two}}}\n"
 )
 FULL = WITNESSED.replace("witness: true", "disks: [/dev/sdb]")
-WRITER = """#!/bin/sh
-trap 'exit' PWR
-while :; do
-    record="$(cat /proc/sys/kernel/random/uuid) $(date +%s)"
-    echo $record >>/root/log && sync /root/log && echo $record >>/dev/acknowledged
-    sleep 0.3
-done
-"""
 
 
 @pytest.fixture(scope="module")
@@ -45,6 +33,12 @@ def lab(tmp_path_factory):
     for lab in running_lab(f"wit{os.getpid()}", topology=str(path)):
         path.write_text(WITNESSED)
         yield lab
+
+
+@pytest.fixture(scope="module")
+def workload(lab, tmp_path_factory):
+    with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
+        yield workload
 
 
 def ceph(lab, command, node="node1"):
@@ -62,51 +56,6 @@ def copies_per_host(lab, pool):
     homes = {osd: one["name"] for one in ceph(lab, "osd tree")["nodes"] for osd in one.get("children", ())}
     groups = ceph(lab, f"pg ls-by-pool {pool}")["pg_stats"]
     return {tuple(Counter(homes[osd] for osd in group["acting"]).values()) for group in groups}
-
-
-def start_writer(lab, name, node, pool):
-    lab.ssh(node, f"incus create -q writer {name} --target {node} -s {pool} </dev/null")
-    lab.ssh(node, f"incus file push -q - {name}/sbin/init --mode 755 && incus start {name}", given=WRITER)
-
-
-def host_of(lab, name):
-    (node,) = (node for node in ("node1", "node2", "node3", "node4") if runs(lab, node, name))
-    return node
-
-
-def wait_for_write(lab, name, nodes):
-    """Wait until the instance, on one of the nodes, has a write acknowledged that began after this call."""
-    began = time.time()
-    while not any(runs(lab, node, name) for node in nodes):
-        assert time.time() - began < 300, lab.ssh(nodes[0], "journalctl -u meshctl-healing -n 20")
-        time.sleep(1)
-    last = f"timeout 20 incus exec -T {name} -- busybox tail -n 1 /dev/acknowledged | cut -d' ' -f2"
-    until(lab, host_of(lab, name), f'[ "$({last})" -gt {int(began)} ]', 200)
-
-
-@contextmanager
-def no_write_lost(lab, name):
-    """Copy the instance's acknowledgements to the controller as they appear, and then look for them on its disk."""
-    follow = f"tail -n +1 -f /proc/$(incus list -f csv -c p '^{name}$')/root/dev/acknowledged"
-    with TemporaryFile("a+") as copy:
-        argv = ssh_argv(lab.name, host_of(lab, name), [follow])
-        with subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=copy) as follower:
-            try:
-                while not os.fstat(copy.fileno()).st_size:
-                    assert follower.poll() is None
-                    time.sleep(0.2)
-                began = time.time()
-                yield
-            finally:
-                follower.kill()
-        copy.seek(0)
-        acknowledged = set(copy.read().splitlines())
-    read = f"dd iflag=direct bs=1M if=/proc/$(incus list -f csv -c p '^{name}$')/root/root/log"
-    stored = lab.ssh(host_of(lab, name), read).replace("\0", "").splitlines()
-    assert acknowledged <= set(stored)
-    times = [int(line.split()[1]) for line in stored]
-    pause = max(after - before for before, after in pairwise(times) if after >= began)
-    print(f"{name}: {len(acknowledged)} acknowledged writes are stored; the longest pause was {pause} s")
 
 
 def gateway_is_on_a_server(lab, *, without):
@@ -128,10 +77,9 @@ def test_the_witness_only_votes(lab):
     assert lab.report("doctor", lab.topology, "--timeout", "60")["margin"]["hosts"] == 1
 
 
-def test_the_witness_takes_no_instances(lab):
-    lab.ssh("node1", "sh -s default writer writer", given=IMAGE)
-    start_writer(lab, "four", "node1", "remote")
-    start_writer(lab, "two", "node2", "two")
+def test_the_witness_takes_no_instances(lab, workload):
+    workload.launch("four", "--target node1 -s remote")
+    workload.launch("two", "--target node2 -s two")
     lab.ssh("node3", "incus create -q --empty idle")
     assert lab.ssh("node3", "incus list -f csv -c L idle").strip() in {"node1", "node2"}
     for command in ("create --empty refused", "move idle"):
@@ -140,23 +88,24 @@ def test_the_witness_takes_no_instances(lab):
 
 
 @pytest.mark.parametrize("node", ["node2", "node1", "node3"])
-def test_writes_continue_without(lab, node):
-    with no_write_lost(lab, "four"), no_write_lost(lab, "two"), without_power(lab, node):
-        for name in ("four", "two"):
-            wait_for_write(lab, name, [other for other in ("node1", "node2") if other != node])
+def test_writes_continue_without(lab, workload, node):
+    checker = Checker(workload)
+    checker.check_guests()
+    lost = [name for name in workload.guests if runs(lab, node, name)]
+    with without_power(lab, node):
+        checker.check_guests(may_restart=lost, down=[node])
         wait_for("a server to be the gateway", lambda: gateway_is_on_a_server(lab, without=node), 90)
     wait_until_healthy(lab, 400)
     assert gateways(lab) == {"node1", "node2"}
 
 
-def test_the_witness_becomes_a_full_host(lab):
+def test_the_witness_becomes_a_full_host(lab, workload):
     Path(lab.topology).write_text(FULL)
-    with no_write_lost(lab, "four"):
-        assert lab.bootstrap()["ok"]
+    assert lab.bootstrap()["ok"]
     assert copies_per_host(lab, "incus") == {(1, 1, 1)}
     assert gateways(lab) == {"node1", "node2", "node3"}
-    start_writer(lab, "third", "node3", "remote")
-    wait_for_write(lab, "third", ["node3"])
+    workload.launch("third", "--target node3")
+    Checker(workload).check_guests()
     assert lab.bootstrap()["changed"] == 0
 
 
