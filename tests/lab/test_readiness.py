@@ -54,16 +54,19 @@ def workload(tmp_path_factory):
 
 
 def named_problem(lab, words):
-    """Wait until `doctor` names the problem on node2, and check that it no longer lets node1 fail."""
+    """Wait until `doctor` names the problem on node2, and no longer lets node1 fail.
+
+    Just after a restart of its Incus, node2 can be offline, and no instance would then move to it.
+    """
 
     def naming_report():
         report = doctor(lab, 60)
-        return report if any(words in one["what"] for one in report["problems"]) else None
+        named = any(words in one["what"] for one in report["problems"])
+        return report if named and "might move to node2" in str(report["margin"]["nodes"]["node1"]) else None
 
-    report = wait_for(f"the problem '{words}'", naming_report, 120)
+    report = wait_for(f"the problem '{words}', and its effect on the margin", naming_report, 120)
     (problem,) = (one for one in report["problems"] if words in one["what"])
     assert (report["state"], problem["host"]) == ("degraded", "node2")
-    assert "might move to node2" in str(report["margin"]["nodes"]["node1"]["reasons"])
     return problem
 
 
