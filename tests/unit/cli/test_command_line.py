@@ -11,7 +11,7 @@ import click
 import pytest
 import yaml
 from click.shell_completion import BashComplete
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 from jsonschema import Draft202012Validator
 
@@ -273,6 +273,7 @@ WORDS += ["render", "--", "-", "", "é", "\udcff", "\x1b[31m", "-vvvx", "--=", "
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.lists(st.sampled_from(WORDS), max_size=5))
 def test_no_traceback_on_nonsense(capsys: Captured, words: list[str]) -> None:
+    assume(not {"status", TRIANGLE} <= set(words))  # This would connect to the example's addresses.
     assert run(words) in {0, 1, 3}
     said = capsys.readouterr().err
     assert "Traceback" not in said
