@@ -10,6 +10,7 @@ from .system import System
 
 PROGRAMS = {
     "heal": "healing.loop.main",
+    "watch-routes": "failover.loop.main",
     "guard": "guard.loop.main",
     "watch-gateway": "gateway.loop.main",
     "export": "exporter.server.main",

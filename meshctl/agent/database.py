@@ -15,7 +15,8 @@ TESTED = ("6.0", "7.0")
 """The release series of Incus against whose schemas the statements are tested."""
 
 COLUMNS = {
-    "nodes": "id, name, state",
+    "config": "key, value",
+    "nodes": "id, name, state, heartbeat",
     "nodes_config": "node_id, key, value",
     "projects": "id, name",
     "images": "fingerprint, project_id, filename, creation_date",
@@ -247,6 +248,15 @@ def trust_member(name: str, fingerprint: str, pem: str) -> str:
 
 def mark_evacuated(member: int) -> str:
     return f"UPDATE nodes SET state = {EVACUATED} WHERE id = {member:d}"
+
+
+def expire_heartbeat(name: str, seconds: float) -> str:
+    """Return the statement that makes a member offline at once, with a heartbeat that is at least `seconds` old.
+
+    The API can only lower `cluster.offline_threshold`, which would also make busy members offline.
+    """
+    age = f"MAX({seconds:.0f}, {_THRESHOLD}) + 1"
+    return f"UPDATE nodes SET heartbeat = datetime({_NOW} - ({age}), 'unixepoch') WHERE name = {literal(name)}"
 
 
 def set_key(instance: int, key: str, value: str) -> str:

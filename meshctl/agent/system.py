@@ -4,6 +4,7 @@
 """
 
 import ctypes
+import functools
 import http.client
 import json
 import os
@@ -14,7 +15,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -40,6 +41,16 @@ ANSWER = 5
 """The timeout for a query, in seconds."""
 OPERATION = 1800
 """The timeout for moving or starting instances, in seconds."""
+_MOST_DATAGRAMS = 1000
+
+
+@functools.cache
+def _listener(port: int) -> socket.socket:
+    listener = socket.socket(socket.AF_INET6 if socket.has_dualstack_ipv6() else socket.AF_INET, socket.SOCK_DGRAM)
+    if listener.family == socket.AF_INET6:
+        listener.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    listener.bind(("", port))
+    return listener
 
 
 class System:
@@ -123,6 +134,26 @@ class System:
             return False
         return True
 
+    def send_datagram(self, address: str, port: int, text: str) -> None:
+        """Send text to a neighbour. A link-local address names its NIC after "%". Nothing is sent on a dead link."""
+        with suppress(OSError):
+            family, kind, _, _, target = socket.getaddrinfo(address, port, type=socket.SOCK_DGRAM)[0]
+            with socket.socket(family, kind) as sender:
+                sender.sendto(text.encode(), socket.MSG_DONTROUTE | socket.MSG_DONTWAIT, target)
+
+    def datagrams(self, port: int) -> list[str]:
+        """Return the texts that have arrived on a UDP port since the previous call."""
+        texts: list[str] = []
+        with suppress(BlockingIOError):
+            while len(texts) < _MOST_DATAGRAMS:
+                texts.append(_listener(port).recv(256, socket.MSG_DONTWAIT).decode(errors="replace"))
+        return texts
+
+    def source_for(self, address: str) -> str:
+        """Return the source address of the route to an address, or "" without a route. No packet is sent."""
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            return "" if probe.connect_ex((address, 9)) else str(probe.getsockname()[0])
+
     def kill_incus(self, signal_name: str = "KILL") -> None:
         """Send a signal to the Incus daemon, if it runs, but not to its instances. systemd restarts a killed daemon."""
         self.run("systemctl", "kill", "--kill-who=main", f"--signal={signal_name}", "incus.service", check=False)
@@ -197,7 +228,7 @@ class System:
         return [one["rows"] or [] for one in answer["Results"][-len(statements) :]]
 
     def ceph(self, *commands: dict[str, Any]) -> list[Any]:
-        """Send commands to the Ceph monitors in one session and return the responses.
+        """Send commands to the Ceph monitors in one session, and return the responses to those that have a `format`.
 
         If a command that modifies Ceph fails, the remaining commands are not sent.
         """
@@ -206,7 +237,8 @@ class System:
         for command, answer in zip(commands, answers, strict=False):
             if answer["status"]:
                 raise OSError(f"ceph {command['prefix']}: {answer['error']}")
-        return [json.loads(answer["output"] or "null") for answer in answers]
+        outputs = (answer["output"] * ("format" in one) for one, answer in zip(commands, answers, strict=False))
+        return [json.loads(output or "null") for output in outputs]
 
     def frr(self, daemon: str, *commands: str) -> list[str]:
         """Send commands to an FRR daemon's vty socket and return the responses.

@@ -92,7 +92,8 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "Ceph": _refused("pool", "Add a pool, and move the instances.")
     | _kept("pools filesystems", _DATA, noted=False)
     | _applied("gateway", "If the key is deleted, the gateways stop and the objects are kept.")
-    | _applied("classes osd_memory_target scrub")
+    | _applied("classes osd_memory_target scrub fast_failover")
+    | _restart("local_reads", "An instance reads in the new way from its next start or move.")
     | _kept("replicas", "To reduce the number of replicas, configure the number explicitly.")
     | _restart("encryption", "Run `meshctl reboot` to restart the Ceph daemons."),
     "CephPoolSection": _POOL,
@@ -116,7 +117,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "ImageSection": _applied("image server protocol certificate type auto_update file rootfs")
     | _kept("projects", "The image stays in the project.", noted=False),
     "Incus": _refused("port", _REBUILD)
-    | _applied("api healing virtual_machines reserved_memory zone_transfers config")
+    | _applied("api healing healing_delay virtual_machines reserved_memory zone_transfers config")
     | _applied("authorization oidc users")
     | _applied("keep_apart", "Running instances are not migrated. `status` lists the migrations that are needed.")
     | _applied("certificates", "A deleted certificate loses its access.")

@@ -287,6 +287,11 @@ class Topology(Settings):
         return quorum and len(self.instance_hosts) > 1 and self.replicas > 1 and not self.vm_disks
 
     @property
+    def fails_over_fast(self) -> bool:
+        """Whether the hosts tell Ceph of a lost host. The monitors and the data must survive that loss."""
+        return self.ceph.fast_failover and len(self.voters) > 2 and self.replicas > 1  # noqa: PLR2004  (a majority)
+
+    @property
     def heals(self) -> bool:
         """Whether the instances of a failed host are restarted on the other hosts."""
         return self.can_heal and self.incus.healing is not False

@@ -105,6 +105,7 @@ DIRECTIONS = (
             Use(protocol="IP 89, to 224.0.0.5 and 224.0.0.6 or ff02::5 and ff02::6", purpose="OSPF, OSPFv3"),
             Use(protocol="Ethernet, IS-IS frames", purpose="OpenFabric, if selected in `routing.protocol`"),
             Use(protocol="UDP, TTL 255", port="3784", purpose="BFD, unless `bfd.profile` is `none`", closed="all"),
+            Use(protocol="UDP", port="3790", purpose="The beacons of `ceph.fast_failover`", closed="all"),
             Use(
                 protocol="UDP", port="4784", purpose="Multihop BFD (unused, but FRR listens on the port)", closed="all"
             ),

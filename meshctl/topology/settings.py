@@ -161,6 +161,13 @@ class Incus(Section):
         "enabled with three or more hosts, unless the data has only one replica or OSDs run in virtual machines. "
         "See docs/explanation/healing.md.",
     )
+    healing_delay: int = Field(
+        10,
+        ge=10,
+        le=3600,
+        description="The seconds for which a host must be silent before its instances are restarted on other hosts. "
+        "Without `ceph.fast_failover`, and after an orderly shutdown, the wait is at least 30.",
+    )
     virtual_machines: bool = Field(
         True,
         description="Whether the cluster supports virtual machines. If true, meshctl installs their packages, "

@@ -213,6 +213,16 @@ class Ceph(Section):
         description="Whether all traffic between Ceph daemons and clients is encrypted. By default it is only "
         "checksummed.",
     )
+    fast_failover: bool = Field(
+        True,
+        description="Whether a lost host's OSDs are marked down as soon as routing has lost the host. `false` restores "
+        "Ceph's own timers, with which all instances wait about 30 s. See docs/explanation/healing.md.",
+    )
+    local_reads: bool = Field(
+        False,
+        description="Whether instances read from the copy on their own host instead of from the primary OSD. "
+        "See docs/how-to/storage.md.",
+    )
     scrub: Hours | None = Field(
         None,
         description="The hours during which Ceph scrubs (compares replicas), such as `22:00-06:00`. Default: any time.",

@@ -5,7 +5,7 @@ This role works before the network between the hosts is up.
 
 import asyncio
 import base64
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
@@ -199,7 +199,12 @@ class CephConfigRole(Role):
     def _conf(self, node: Node, fsid: str) -> str:
         template = environment(__package__).get_template("ceph.conf.j2")
         return template.render(
-            node=node, nodes=self.topology.voters, fsid=fsid, timers=slow_hosts.timers(self.topology)
+            node=node,
+            nodes=self.topology.voters,
+            fsid=fsid,
+            timers=slow_hosts.timers(self.topology),
+            local_reads=self.topology.ceph.local_reads,
+            map_options=_map_options(self.topology, node),
         )
 
     def _keyring(self, identity: Identity, *wanted: str) -> str:
@@ -238,6 +243,15 @@ class CephConfigRole(Role):
         for node in self.topology.voters:
             options += ["--addv", node.name, f"[v2:{endpoint(node.loopback, 3300)}]"]
         return options
+
+
+def _map_options(topology: Topology, node: Node) -> Iterator[str]:
+    """Yield the options of the kernel's RBD client."""
+    yield "ms_mode=prefer-crc"
+    if topology.fails_over_fast:
+        yield "osdkeepalive=1"  # The client asks for a new OSD map only when a request is this old.
+    if topology.ceph.local_reads:
+        yield f"read_from_replica=localize,crush_location=host:{node.name}"
 
 
 def _store(node: Node) -> str:

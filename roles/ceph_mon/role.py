@@ -28,7 +28,7 @@ from meshctl.services.ceph import (
 from meshctl.services.systemd.units import Unit, UnitFailure, units
 from meshctl.topology import Node, Topology, endpoint
 
-from . import demotion, parse, silence
+from . import demotion, parse, silence, timers
 from .settings import FOUNDING, permanent_changes, reset_deleted_settings
 
 _DUPLICATE_UNIT = "ceph-mon.service"
@@ -169,7 +169,7 @@ class CephMonRole(Role):
             await cluster.leader.until("the other monitors", silent, timeout=self.patience, every=0.05)
 
     async def _settings(self, host: Host, dump: Answer, osds: Answer, cluster: Cluster) -> None:
-        present = dump.read(parse.settings)
+        present, before = dump.read(parse.settings), await timers.read_all(cluster)
         first: list[Command] = []
         changes = permanent_changes(self.topology, present) + reset_deleted_settings(
             self.topology, cluster.earlier, present
@@ -181,6 +181,7 @@ class CephMonRole(Role):
             changes += wanted
         if changes:
             await tell(host, first, changes, reason="Ceph's configuration database differs from the required settings")
+        await timers.equalize(cluster, before, present, changes)
 
     async def _readmit(self, host: Host, osds: Answer, cluster: Cluster) -> None:
         """Remove replacement hosts from Ceph's blocklist before Ceph clients start on those hosts.

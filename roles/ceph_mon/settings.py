@@ -32,6 +32,20 @@ FOUNDING = (
 )
 """Temporary settings that speed up cluster creation. The `ceph_health` role removes them once Ceph is healthy."""
 
+_FAILOVER = (
+    # An election without the lost monitor lasts until this timeout. Two seconds suffice for a store that takes a second
+    # to sync. The lost monitor's lease must have ended by then, counted from the loss.
+    Setting("mon", "mon_election_timeout", "2.000000"),
+    Setting("mon", "mon_lease", "3.000000"),
+    # Ceph would otherwise wait longer for an OSD each time that it was marked down and came back.
+    Setting("mon", "mon_osd_adjust_heartbeat_grace", "false"),
+    # The successor of a lost OSD waits for the read lease, which is this share of `osd_heartbeat_grace`: 3 s, not 16.
+    Setting("osd", "osd_pool_default_read_lease_ratio", "0.150000"),
+    # A client asks for a new OSD map only when a request is this old.
+    Setting("client", "objecter_timeout", "1.000000"),
+)
+"""The settings of `ceph.fast_failover`, as Ceph prints them. The database gives all monitors a new value together."""
+
 _DEFAULT_SIZE = 3
 
 _SINGLE = (
@@ -56,7 +70,7 @@ request. Monitors need no option here, because they prefer encryption by default
 
 MANAGED = frozenset(
     {
-        *(setting.name for setting in (*_PERMANENT, *FOUNDING, *_SINGLE, _REPORTERS)),
+        *(setting.name for setting in (*_PERMANENT, *FOUNDING, *_FAILOVER, *_SINGLE, _REPORTERS)),
         *(*MODES, "osd_scrub_begin_hour", "osd_scrub_end_hour", "osd_pool_default_size", "osd_memory_target"),
     }
 )
@@ -78,7 +92,7 @@ def permanent_changes(topology: Topology, present: Present) -> list[Command]:
         if present.get((setting.who, setting.name)) != setting.value
     ]
     changes = [setting.set for setting in (*missing, *configured)]
-    return [*changes, *_copies(topology, present), *_reporters(topology, present)]
+    return [*changes, *_copies(topology, present), *_reporters(topology, present), *_failover(topology, present)]
 
 
 def reset_deleted_settings(topology: Topology, earlier: Iterable[Topology], present: Present) -> list[Command]:
@@ -116,6 +130,16 @@ def _copies(topology: Topology, present: Present) -> Iterator[Command]:
         if topology.replicas == 1 and not is_set:
             yield setting.set
         elif topology.replicas > 1 and is_set and seen == "1":
+            yield setting.remove
+
+
+def _failover(topology: Topology, present: Present) -> Iterator[Command]:
+    """Yield the commands that set or remove the short timers. A value of the owner, in any section, is left alone."""
+    names = {name for _, name in present}
+    for setting in _FAILOVER:
+        if topology.fails_over_fast and setting.name not in names:
+            yield setting.set
+        elif not topology.fails_over_fast and present.get((setting.who, setting.name)) == setting.value:
             yield setting.remove
 
 

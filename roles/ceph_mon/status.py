@@ -16,6 +16,7 @@ from meshctl.contract.condition import (
     late_hosts,
     no_answer,
     split,
+    worst,
 )
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError
@@ -23,7 +24,7 @@ from meshctl.host.base import Host
 from meshctl.services.ceph import Command, ask, ask_monitor, mon_socket
 from meshctl.topology import Node, Topology
 
-from . import parse, silence, space
+from . import parse, silence, space, timers
 
 NAME = "Ceph's monitors"
 
@@ -32,8 +33,10 @@ async def condition(cluster: Cluster) -> Condition:
     """Return the condition of the monitors, from each monitor's status and the free space for its store."""
     voters = cluster.topology.voters
     space_checks = cluster.each(lambda node, host: answer_or_error(_check_space(node, host)), voters)
-    answers, low_space = await asyncio.gather(
-        cluster.each(lambda node, host: answer_or_error(_read_status(node, host)), voters), space_checks
+    answers, low_space, running = await asyncio.gather(
+        cluster.each(lambda node, host: answer_or_error(_read_status(node, host)), voters),
+        space_checks,
+        timers.read_all(cluster),
     )
     statuses, silent = split(answers)
     problems = [problem for some in low_space.values() if not isinstance(some, HostError) for problem in some]
@@ -48,7 +51,8 @@ async def condition(cluster: Cluster) -> Condition:
         if not isinstance(failure, HostError)
     ]
     found = quorum_condition(cluster.topology, statuses, silent) if statuses else no_answer(silent)
-    return replace(found, problems=tuple(problems))
+    unequal = tuple(timers.problems(cluster.topology, running))
+    return replace(found, state=worst(found.state, *[State.DEGRADED] * bool(unequal)), problems=(*problems, *unequal))
 
 
 async def _read_status(node: Node, host: Host) -> parse.MonStatus | None:

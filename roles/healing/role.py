@@ -40,7 +40,8 @@ class HealingRole(Role):
         if not self.topology.heals:
             return {}
         ports = self.topology.ovn.northbound_port, self.topology.ovn.southbound_port
-        command = agent.command(self.topology, "heal", node.name, bracketed(node.loopback), *ports)
+        delay = self.topology.incus.healing_delay
+        command = agent.command(self.topology, "heal", node.name, bracketed(node.loopback), delay, *ports)
         unit = environment(__package__).get_template("healing.service.j2").render(command=command)
         return {resident.unit_file(UNIT): text(unit)}
 

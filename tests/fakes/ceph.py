@@ -328,6 +328,8 @@ class CephHost(FakeHost):
     """What smartctl says of all disks."""
     mon: dict[str, Any] | None = None
     """What the monitor's admin socket says; None when it doesn't run."""
+    overrides: dict[str, str] = field(default_factory=dict)
+    """The options that were set through the monitor's admin socket."""
 
     def __post_init__(self) -> None:
         self.enabled.add("ceph-osd.target")
@@ -363,11 +365,18 @@ class CephHost(FakeHost):
                 if command.get("data"):
                     command["val"] = self.stdins[-1].decode()
                 if command.get("to", "mon").startswith("/"):
-                    status, output = (0, json.dumps(self.mon)) if self.mon else (-2, "")
+                    status, output = (0, json.dumps(self._by_socket(command))) if self.mon else (-2, "")
                 else:
                     status, output = self.world.answer(command)
                 answers.append({"status": status, "output": output, "error": "no such thing" if status else ""})
         return answers
+
+    def _by_socket(self, command):
+        if command["prefix"] == "config set":
+            self.overrides[command["var"]] = command["val"][0]
+        if (name := command.get("var")) in {"mon_lease", "mon_election_timeout"}:
+            return {name: self.overrides.get(name) or self.world.config.get(("mon", name), "5.000000")}
+        return self.mon
 
     def _systemctl(self, words: Sequence[str], units: Sequence[str]) -> Answer:
         if "show" in words:

@@ -16,7 +16,7 @@ class World(IncusDaemons):
 
     def agent(self, number, daemons=None):
         """Return a new agent for a host. It reaches this world directly, or through `daemons`."""
-        return Agent(daemons or self, f"node{number}", f"10.50.1.{number}", "6641")
+        return Agent(daemons or self, f"node{number}", f"10.50.1.{number}", 10, "6641")
 
     def passes(self, seconds, *agents):
         failures = set()

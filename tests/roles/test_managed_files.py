@@ -14,7 +14,7 @@ from .golden import topology
 
 FIRST = re.compile(f"(#!.*\n)?[#!] {re.escape(HEADER)}\n")
 ROLES = discover()
-BARE = {"/etc/hostname", "/etc/openvswitch/system-id.conf"}
+BARE = {"/etc/hostname", "/etc/openvswitch/system-id.conf", "/usr/local/lib/meshctl/ceph-failover.json"}
 """Files whose format has no comments."""
 
 

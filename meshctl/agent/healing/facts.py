@@ -55,6 +55,12 @@ class Record:
     starting: tuple[int, ...] = ()
     """The IDs of the instances that have yet to start on a different host."""
 
+    @classmethod
+    def of(cls, name: str, keys: dict[str, str]) -> "Record":
+        """Return a host's record from the entries of the config-key store."""
+        kept = json.loads(keys.get(f"{KEYS}{name}", "{}"))
+        return cls(kept.get("out", False), tuple(kept.get("losses", ())), tuple(kept.get("starting", ())))
+
     @property
     def flaps(self) -> bool:
         """Whether the host was lost too often to be restored automatically."""
@@ -74,8 +80,7 @@ class Storage:
 
     def record(self, name: str) -> Record:
         """Return the healing record of a host, or an empty record if none is stored."""
-        kept = json.loads(self.keys.get(f"{KEYS}{name}", "{}"))
-        return Record(kept.get("out", False), tuple(kept.get("losses", ())), tuple(kept.get("starting", ())))
+        return Record.of(name, self.keys)
 
     def last_alive(self, name: str) -> float:
         """Return the time at which a host's agent last recorded in Ceph that the host is alive.

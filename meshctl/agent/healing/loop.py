@@ -4,6 +4,7 @@ import logging
 from collections.abc import Mapping, Sequence
 
 from meshctl.agent import fencing
+from meshctl.agent.failover import verdict
 from meshctl.agent.system import HEALING, System
 
 from . import facts
@@ -26,13 +27,14 @@ _log = logging.getLogger(__name__)
 class Agent:
     """The healing agent of one Incus member.
 
-    `name` and `address` are the member's name and loopback address. `ovn` lists the ports of the OVN databases.
+    `name` and `address` are the member's name and loopback address. `delay` is `incus.healing_delay`, and `ovn` lists
+    the ports of the OVN databases.
     """
 
-    def __init__(self, system: System, name: str, address: str, *ovn: str) -> None:
+    def __init__(self, system: System, name: str, address: str, delay: float, *ovn: str) -> None:
         self._name, self._address, self._system, self._watch = name, address, system, Watch(system)
-        self._takeover, self._comeback = Takeover(system, self._watch), Comeback(system, self._watch, address)
-        self._failover = Failover(system, ovn)
+        self._takeover, self._comeback = Takeover(system, self._watch, delay), Comeback(system, self._watch, address)
+        self._failover, self._alone = Failover(system, ovn), max(ALONE, delay)
         self._peers: list[str] = []
         self.state = ("starting", "")
 
@@ -100,7 +102,7 @@ class Agent:
         """
         if not self._peers[1:] or self._system.operated() or any(map(self._system.reaches, self._peers)):
             return
-        if self._watch.lasted("alone", ALONE) and self.state[0] != "alone":
+        if self._watch.lasted("alone", self._alone) and self.state[0] != "alone":
             self.state = ("alone", "the host cannot reach any other host, and has stopped its instances on Ceph")
             self._comeback.release()
 
@@ -123,9 +125,9 @@ class Agent:
             self.state = self._comeback.restore(member, storage)
 
 
-def main(system: System, name: str, address: str, *ovn: str) -> None:
+def main(system: System, name: str, address: str, delay: str, *ovn: str) -> None:
     """Run the agent until the service is stopped, and publish each change of its state."""
-    agent, last = Agent(system, name, address, *ovn), ""
+    agent, last = Agent(system, name, address, float(delay), *ovn), ""
     while True:
         try:
             busy, failure = agent.check_cluster(), ""
@@ -136,4 +138,4 @@ def main(system: System, name: str, address: str, *ovn: str) -> None:
             _log.warning("%s", last := status)
             system.path(f"{HEALING}.new").write_text(f"{status}\n")
             system.path(f"{HEALING}.new").replace(system.path(HEALING))
-        system.sleep(0 if busy else EVERY)  # polling is needed because a lost host sends no event
+        verdict.sleep_until_next(system, 0 if busy else EVERY)

@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from meshctl.agent import database, fencing, rescue
 from meshctl.agent.database import EVACUATED, NORMAL
+from meshctl.agent.failover import verdict
 from meshctl.agent.instances import mobility, moving, placement
 from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.agent.system import System
@@ -19,7 +20,7 @@ from .watch import Watch
 SILENCE = 30
 """The number of seconds without an Incus heartbeat or an agent report after which a host can be declared failed."""
 CONFIRMED = 3
-"""Seconds for which consecutive checks must agree that a host is lost."""
+"""Seconds for which consecutive checks must agree that a host is lost, unless the route watch has confirmed it."""
 BOOTING = 180
 """The number of seconds to wait before a host is declared failed if this agent has never seen it online.
 
@@ -34,8 +35,8 @@ _log = logging.getLogger(__name__)
 class Takeover:
     """The steps with which the agent takes over the instances of lost hosts."""
 
-    def __init__(self, system: System, watch: Watch) -> None:
-        self._system, self._watch = system, watch
+    def __init__(self, system: System, watch: Watch, delay: float) -> None:
+        self._system, self._watch, self._silence = system, watch, max(SILENCE, delay)
         self.met: set[str] = set()
         """The members that this agent has seen online at least once."""
         self._not_before: dict[int, float] = {}
@@ -66,9 +67,11 @@ class Takeover:
         """
         silence = min(member.silence, self._system.date() - storage.last_alive(member.name))
         stores = any(osd["up"] for osd in storage.osds(member.address))
-        if member.online or stores or silence < self._system.stretched(SILENCE):
+        if member.online or stores or silence < self._system.stretched(self._silence):
             return False
-        return self._watch.lasted(f"{member.name} lost", CONFIRMED if member.name in self.met else BOOTING)
+        met = member.name in self.met
+        confirmed = self._watch.lasted(f"{member.name} lost", CONFIRMED if met else BOOTING)
+        return confirmed or (met and verdict.names(self._system, member.name))
 
     @staticmethod
     def _is_out(member: Member, storage: Storage) -> bool:

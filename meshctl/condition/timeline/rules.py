@@ -59,7 +59,7 @@ _LIFECYCLE = ", ".join(
     rf'"{key}": "(?:[^"\\\x00-\x1f]|\\["\\bfnrt]|\\u[0-9a-f]{{4}})*"'
     for key in ("action", "project", "name", "location", "user", "protocol", "timestamp")
 )
-_HEALING = "meshctl-healing"
+_HEALING, _FAILOVER = "meshctl-healing", "meshctl-ceph-failover"
 
 # fmt: off
 _LINKS = (
@@ -118,6 +118,12 @@ _CEPH = (
          "Ceph marked {osd} on {host} as down", "{osd}", "{osd} host:{host} disk:{host} run", "{osd} *ceph"),
     Rule(CEPH, _OSD + r"\[?v\d:\[?(?P<address>[\w.:]+?)\]?:\d+/\S+ boot", "recovery", "Ceph marked {osd} as up",
          "{osd}"),
+    Rule(_FAILOVER, r"^marked (?P<osds>.+) of (?P<host>\S+) down: (?P<evidence>.*)", "detail",
+         "meshctl marked {osds} on {host} as down, because {evidence}", depends="host:{host}"),
+    Rule(_FAILOVER, r"^(?P<host>\S+) is lost, but its OSDs are left to Ceph, because (?P<reason>.*)", "detail",
+         "meshctl did not mark the OSDs on {host} as down, because {reason}", depends="host:{host}"),
+    Rule(_FAILOVER, r"^(?P<host>\S+) is flapping", "detail",
+         "meshctl kept the OSDs on {host} down, because the host was lost repeatedly", depends="host:{host}"),
     Rule(CEPH, rf"Marking{_OSD}out", "detail", "Ceph marked {osd} as out", depends="{osd}"),
     Rule(CEPH, r"is new leader, mons (?P<members>\S+) in quorum", "quorum"),
     # The rules above report these checks with the names of the daemons.

@@ -92,9 +92,9 @@ async def run_service(host: Host, unit: str, unit_files: Files) -> bool:
     return enabled
 
 
-async def remove_service(host: Host, unit: str, *, reason: str) -> None:
+async def remove_service(host: Host, unit: str, *paths: str, reason: str) -> None:
     """Stop and remove a service of the agent."""
-    await retire(host, unit, reason=reason)
+    await retire(host, unit, *paths, reason=reason)
     await delete_obsolete(host)
 
 

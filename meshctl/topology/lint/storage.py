@@ -49,6 +49,17 @@ def copies_without_place(topology: Topology) -> Iterator[Hit]:
 
 
 @rule(Severity.WARNING)
+def local_reads(topology: Topology) -> Iterator[Hit]:
+    """Warn that `ceph.local_reads` lets one bad sector crash an OSD.
+
+    A primary OSD repairs an object that it cannot read. Any other copy crashes in Ceph 18.2.7, and again when the
+    client repeats the read (Ceph's issue 76957). No release that meshctl supports has the fix.
+    """
+    if topology.ceph.local_reads:
+        yield ("ceph", "local_reads"), "with Debian's Ceph, a read from a copy with a bad sector crashes its OSD"
+
+
+@rule(Severity.WARNING)
 def mixed_pools(topology: Topology) -> Iterator[Hit]:
     """Check that either all pools or no pools have a device class.
 

@@ -205,4 +205,4 @@ def test_instances_can_map_their_disks_although_no_monitor_speaks_the_first_prot
     options = configparser.ConfigParser()
     options.read_string(conf)
     assert options["global"]["ms_bind_msgr1"] == "false"
-    assert options["client"]["rbd_default_map_options"] == "ms_mode=prefer-crc"
+    assert options["client"]["rbd_default_map_options"] == "ms_mode=prefer-crc,osdkeepalive=1"

@@ -20,7 +20,9 @@ from tests.fakes.ceph import CephHost, World, changes
 from tests.roles import golden
 
 DATA = Path(__file__).parent / "data"
-LASTING = {("mgr", "mgr_disabled_modules"), ("mon", "mon_osd_blocklist_default_expire")}
+FAILOVER = {("mon", "mon_election_timeout"), ("mon", "mon_lease"), ("mon", "mon_osd_adjust_heartbeat_grace")}
+FAILOVER |= {("osd", "osd_pool_default_read_lease_ratio"), ("client", "objecter_timeout")}
+LASTING = {("mgr", "mgr_disabled_modules"), ("mon", "mon_osd_blocklist_default_expire"), *FAILOVER}
 LEADER: dict[str, Any] = json.loads((DATA / "leader.json").read_text())
 
 
@@ -124,7 +126,8 @@ async def test_what_an_operator_has_set_stays(cluster: Cluster, hosts: list[MonH
 )
 def test_fewer_copies_need_settings_of_their_own(mesh: Topology, replicas: int, names: set[str]) -> None:
     fewer = replace(mesh, ceph=mesh.ceph.model_copy(update={"replicas": replicas}))
-    assert {command["name"] for command in permanent_changes(fewer, {})} == {name for _, name in LASTING} | names
+    lasting = {name for _, name in (LASTING if replicas > 1 else LASTING - FAILOVER)}
+    assert {command["name"] for command in permanent_changes(fewer, {})} == lasting | names
 
 
 def test_encryption_and_scrub_hours_are_what_the_topology_says(mesh: Topology) -> None:

@@ -149,6 +149,7 @@ CASES = {
     "class-without-disks": TRIANGLE + "ceph: {pools: {incus: {class: nvme}}}\n",
     "min-size-of-pool": TRIANGLE + "ceph: {pools: {more: {replicas: 2, min_size: 3}}}\n",
     "copies-without-place": TRIANGLE + "ceph: {pools: {more: {replicas: 4, failure_domain: osd}}}\n",
+    "local-reads": TRIANGLE + "ceph: {local_reads: true}\n",
     "mixed-pools": TRIANGLE + "ceph: {pools: {more: {class: hdd}}}\n",
     "uplink-addresses": UPLINK.replace("203.0.113.2,", "203.0.113.9,"),
     "uplink-addresses6": uplink6.text().replace("2001:db8:7::10/124", "2001:db8:9::10/124"),

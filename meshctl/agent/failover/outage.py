@@ -1,0 +1,111 @@
+"""The steps that follow when this host loses its route to another host."""
+
+import logging
+from collections.abc import Collection
+from typing import Protocol
+
+from meshctl.agent import database
+from meshctl.agent.healing.takeover import SILENCE
+from meshctl.agent.system import System
+
+from . import marking, monitor, verdict
+from .beacons import Beacons
+from .peer import Peer
+
+PATIENCE = 30
+"""The seconds for which a step is repeated. By then, Ceph and Incus have noticed the loss by themselves."""
+_RETURN = 1
+"""The seconds that the first beacon may need after an interruption has ended."""
+
+_log = logging.getLogger(__name__)
+
+
+class Network(Protocol):
+    """What this host sees of the other hosts at present."""
+
+    beacons: Beacons
+
+    def routed(self) -> set[str]: ...
+
+
+class Outage:
+    """One absence of a peer, from the loss of its route until its return.
+
+    After `delay` seconds of silence the peer is reported to Incus too, unless `delay` is 0.
+    """
+
+    def __init__(self, system: System, own_name: str, peer: Peer, delay: float, network: Network) -> None:
+        self._system, self._own_name, self._peer, self._network = system, own_name, peer, network
+        self._delay = system.stretched(delay)
+        self._began = system.monotonic()
+        self._began_at = system.date()
+        self._voted = False
+        self._steps = [self._hurry_monitors, self._await_election, self._mark, *[self._report_to_incus] * bool(delay)]
+
+    def advance(self) -> None:
+        """Take the steps that are due. A step returns whether it is complete, and is repeated if it raises OSError."""
+        if not self._steps or self._system.monotonic() - self._began > self._delay + self._system.stretched(PATIENCE):
+            return
+        if not self._network.beacons.is_silent(self._peer):
+            self.withdraw()
+            return
+        while self._steps and self._others() and self._steps[0]():
+            del self._steps[:1]
+
+    def withdraw(self) -> None:
+        """Take back this host's vote, because the peer can be reached."""
+        if self._voted:
+            self._voted = False
+            marking.withdraw(self._system, self._peer.name, self._own_name)
+
+    def _others(self) -> Collection[str]:
+        """Return the other hosts that must agree. There are none if the peer is back, or if this host is alone."""
+        routed = self._network.routed()
+        return routed if self._peer.name not in routed and self._network.beacons.is_silent(self._peer) else ()
+
+    def _agreement(self) -> marking.Ballot | None:
+        """Vote, and return the ballot if no host that this one reaches can reach the peer."""
+        self._voted = True
+        ballot = marking.vote(self._system, self._peer.name, self._own_name)
+        others = self._others()
+        return ballot if others and ballot.is_unanimous(self._system, [self._own_name, *others]) else None
+
+    def _hurry_monitors(self) -> bool:
+        monitor.call_election(self._system, self._own_name, self._peer.name)
+        self._peer.disconnect(self._system, monitor.PORT)
+        return True
+
+    def _await_election(self) -> bool:
+        """Wait, because a client that is rejected during the election pauses for up to 1.6 s before it tries again."""
+        return not monitor.is_electing(self._system, self._own_name)
+
+    def _mark(self) -> bool:
+        if not (ballot := self._agreement()):
+            return False
+        osds, name = ", ".join(f"osd.{number}" for number in ballot.running_osds()), self._peer.name
+        if osds and (obstacle := ballot.obstacle()):
+            _log.warning("%s is lost, but its OSDs are left to Ceph, because %s", name, obstacle)
+        elif osds:
+            voters = ", ".join(sorted([self._own_name, *self._others()]))
+            record = marking.mark_down(self._system, ballot)
+            _log.warning("marked %s of %s down: %s have no route to it, and hear no beacon", osds, name, voters)
+            if record.held:
+                _log.warning("%s is flapping, so its OSDs stay down until its routes are stable", name)
+            marking.replace_metadata_server(self._system, name)
+        self._peer.disconnect(self._system)
+        return True
+
+    def _report_to_incus(self) -> bool:
+        """Let the peer's heartbeat expire, so that healing begins.
+
+        A host whose OSDs needed no marking has shut down in order, and gets the usual time to return.
+        """
+        silence = min(self._network.beacons.silence(self._peer), self._system.monotonic() - self._began + _RETURN)
+        if silence < self._delay + _RETURN or not (ballot := self._agreement()):
+            return False
+        marked = max(ballot.record.markings, default=0) >= self._began_at
+        if marked and not ballot.running_osds() and not self._system.operated():
+            self._system.sql(database.expire_heartbeat(self._peer.name, self._system.stretched(SILENCE)))
+            verdict.publish(self._system, self._peer.name)
+            _log.warning("%s has been silent for %g s, and counts as offline in Incus", self._peer.name, self._delay)
+        return True

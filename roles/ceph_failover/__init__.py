@@ -1,0 +1,1 @@
+"""Tell Ceph of a lost host as soon as routing knows of it."""
