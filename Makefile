@@ -19,7 +19,7 @@ PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 n
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
 TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso
 
-.PHONY: help setup packages images demo test test-long test-life fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-drain bench-failover bench-soak bench-status lock clean \
+.PHONY: help setup packages images demo test test-long test-life fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
 	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
 
 help: ## Show this list
@@ -186,6 +186,10 @@ bench: setup ## Compare bootstrap and status with earlier releases, and update t
 
 bench-failover: setup ## Measure how long traffic stops for each kind of cable failure (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/failover.py
+
+bench-host-loss: setup ## Compare the loss of a host with Ceph's own timers and with meshctl's (root)
+	$(BIN)/python -m tests.bench.host_loss
+	$(BIN)/python -m tests.bench.local_reads
 
 bench-drain: setup ## Compare draining a host by meshctl and by Incus (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/drain.py

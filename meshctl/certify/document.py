@@ -6,7 +6,7 @@ from typing import Any
 
 from meshctl.services.disks import figures
 
-from .facts import Cut, LinkFacts, Measured, MeasuredDisk, MeasuredPool, MeasuredPools, Plugged, Way
+from .facts import Cut, HostLoss, LinkFacts, Measured, MeasuredDisk, MeasuredPool, MeasuredPools, Plugged, Way
 from .failover import Pair
 from .probes import Loss, percentile
 from .verdicts import Check, Verdict, cable_checks, worst
@@ -26,6 +26,7 @@ def as_json(measured: Measured, checks: Sequence[Check]) -> dict[str, Any]:
         "failover": None if measured.cuts is None else [_cut(measured, cut) for cut in measured.cuts],
         "disks": None if measured.disks is None else [_disk(disk) for disk in measured.disks],
         "pools": None if measured.pools is None else [_pool(measured.pools, pool) for pool in measured.pools.pools],
+        "host_losses": None if measured.host_losses is None else [_host_loss(one) for one in measured.host_losses],
         "checks": [_check(measured, check) for check in checks],
     }
 
@@ -118,7 +119,12 @@ def _pool(found: MeasuredPools, pool: MeasuredPool) -> dict[str, Any]:
         "cable_allows": round(found.link) or None,
         "slowest": pool.slowest.id if pool.slowest else None,
         "osds": osds,
+        "reads": dict(zip(("primary", "nearest"), map(round, pool.reads), strict=True)) if pool.reads else None,
     }
+
+
+def _host_loss(loss: HostLoss) -> dict[str, Any]:
+    return {**asdict(loss), "stall": round(loss.stall, 1), "restart": loss.restart and round(loss.restart, 1)}
 
 
 def _losses(losses: Mapping[Pair, Loss] | None) -> list[dict[str, Any]] | None:

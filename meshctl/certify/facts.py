@@ -166,6 +166,8 @@ class MeasuredPool:
     copies: int
     speed: Speed
     osds: tuple[MeasuredOsd, ...]
+    reads: tuple[float, float] | None = None
+    """The rates of large reads from the primary OSDs and from the nearest copies, in bytes per second."""
 
     @property
     def slowest(self) -> MeasuredOsd | None:
@@ -191,6 +193,21 @@ class MeasuredPools:
 
 
 @dataclass(frozen=True, slots=True)
+class HostLoss:
+    """What the test instances felt while one host was cut off. Times are in seconds."""
+
+    node: str
+    stall: float
+    """The longest time between two writes of an instance on another host."""
+    restart: float | None
+    """The time until the host's instance wrote on another host. It is None if there was no such write."""
+    acknowledged: int
+    lost: int = 0
+    failed: str = ""
+    """What had not happened when the time ran out, or ""."""
+
+
+@dataclass(frozen=True, slots=True)
 class Measured:
     """All measurements of a certify run. `cuts` and `disks` are None if these tests were not requested."""
 
@@ -201,3 +218,4 @@ class Measured:
     disks: tuple[MeasuredDisk, ...] | None = None
     pools: MeasuredPools | None = None
     """The pool measurements, if disk tests were requested and Ceph is set up."""
+    host_losses: tuple[HostLoss, ...] | None = None

@@ -7,7 +7,7 @@ from typing import Any
 from meshctl.services.pages import Picture, environment, picture
 
 from .facts import LinkFacts, Measured
-from .text import disk_lines, figures, nics, outcome, pool_lines, title
+from .text import disk_lines, figures, loss_lines, nics, outcome, pool_lines, title
 from .verdicts import Check, Verdict, cable_checks, worst
 
 
@@ -27,6 +27,7 @@ def page(measured: Measured, checks: Sequence[Check], when: datetime) -> str:
         "disk_lines": disk_lines,
         "pools": [(pool.name, pool_lines(pool, measured.pools.link)) for pool in measured.pools.pools]
                  if measured.pools else [],
+        "losses": [(loss.node, loss_lines(loss)) for loss in measured.host_losses or ()],
         "wrong": [check for check in checks if check.verdict is not Verdict.PASS],
         "checks": checks,
         "figures": figures,

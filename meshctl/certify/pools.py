@@ -1,7 +1,9 @@
-"""Measure the write performance of Ceph pools, and the limits that disks and cables impose on it."""
+"""Measure the performance of Ceph pools, and the limits that disks and cables impose on it."""
 
 import json
+import re
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +24,7 @@ from .measure import Say
 from .probes import percentile
 
 _PROGRAM = Path(__file__).with_name("poolwrites.py").read_bytes()
+_READS, _READ_DEADLINE = Path(__file__).with_name("reads.sh").read_bytes(), 300
 _SECONDS = 3
 _DEADLINE = 60.0
 """The seconds allowed for reading counters and removing test objects, in addition to the measurement time."""
@@ -58,10 +61,22 @@ async def _measure(cluster: Cluster, host: Host, say: Say) -> MeasuredPools:
     found = parse_output(host.name, argv, json.loads, result.stdout)
     where = homes(cluster.topology.nodes, dump.read(addresses), tree.read(buckets))
     classes = tree.read(places).classes
-    return MeasuredPools(
-        tuple(_pool(cluster, pool, found, where, classes) for pool in pools),
-        link=await link_rate(cluster.topology.nodes[0], host),
-    )
+    written = [_pool(cluster, pool, found, where, classes) for pool in pools]
+    measured = [replace(one, reads=await _reads(host, one.name)) if one.copies > 1 else one for one in written]
+    return MeasuredPools(tuple(measured), link=await link_rate(cluster.topology.nodes[0], host))
+
+
+async def _reads(host: Host, pool: str) -> tuple[float, float]:
+    argv = ["sh", "-s", pool, host.name]
+    result = await host.run(argv, stdin=_READS, reason="certify reads a test image", timeout=_READ_DEADLINE)
+    return parse_output(host.name, argv, read_rates, result.stdout)
+
+
+@parser
+def read_rates(output: str) -> tuple[float, float]:
+    """Return the two rates that `reads.sh` has measured with requests of 4 MiB, in bytes per second."""
+    primary, nearest = (float(rate) * (4 << 20) for rate in re.findall(r"ops/sec: +([\d.]+)", output))
+    return primary, nearest
 
 
 def _pool(

@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterator, Sequence
 
 from meshctl.services.disks import meaning
 
-from .facts import Cut, LinkFacts, Measured, MeasuredDisk, MeasuredPool, MeasuredPools, Way
+from .facts import Cut, HostLoss, LinkFacts, Measured, MeasuredDisk, MeasuredPool, MeasuredPools, Way
 from .probes import percentile
-from .verdicts import Check, Verdict, cable_checks, worst
+from .verdicts import LOST_WRITES, Check, Verdict, cable_checks, worst
 
 Style = Callable[[str, str], str]
 
@@ -30,6 +30,8 @@ def lines(measured: Measured, checks: Sequence[Check], style: Style) -> Iterator
         yield from (f"  {line}" for line in disk_lines(disk))
     if measured.pools:
         yield from _pools(measured.pools)
+    for loss in measured.host_losses or ():
+        yield from ("", f"without {loss.node}", *(f"  {line}" for line in loss_lines(loss)))
     wrong = [check for check in checks if check.verdict is not Verdict.PASS]
     if wrong:
         yield ""
@@ -49,7 +51,8 @@ def title(checks: Sequence[Check]) -> str:
     if worst(checks) is Verdict.FAIL:
         return f"not certified: {bad} of {links} links failed" if bad else "not certified"
     rest = {Verdict.UNMEASURED: ", except for what was not measured", Verdict.WARN: ", with warnings"}
-    return f"{f'{links} links' if links else 'disks'} certified{rest.get(worst(checks), '')}"
+    subject = "host losses" if any(check.what == LOST_WRITES for check in checks) else "disks"
+    return f"{f'{links} links' if links else subject} certified{rest.get(worst(checks), '')}"
 
 
 def nics(link: LinkFacts) -> str:
@@ -85,6 +88,17 @@ def pool_lines(pool: MeasuredPool, link: float) -> Iterator[str]:
         yield f"slowest disk: {slowest}, {slowest.commit:.2g} ms for a write, {slowest.sequential / 1e6:.0f} MB/s"
     cable = f", one cable allows {link / 1e6:.0f} MB/s" if link else ""
     yield f"disks allow {pool.disks_allow / 1e6:.0f} MB/s with {pool.copies} copies{cable}"
+    if pool.reads:
+        primary, nearest = (rate / 1e6 for rate in pool.reads)
+        yield f"large reads: {primary:.0f} MB/s from the primary, {nearest:.0f} MB/s with ceph.local_reads"
+
+
+def loss_lines(loss: HostLoss) -> Iterator[str]:
+    """Yield the report lines for the loss of one host."""
+    yield f"instances on the other hosts waited {loss.stall:.1f} s for a write"
+    if loss.restart is not None:
+        yield f"the host's own instance wrote on another host after {loss.restart:.0f} s"
+    yield f"{loss.lost} of {loss.acknowledged} acknowledged writes were lost"
 
 
 def disk_lines(disk: MeasuredDisk) -> tuple[str, ...]:

@@ -7,7 +7,19 @@ from enum import StrEnum
 from meshctl.services import disks
 from meshctl.topology import Cable, Topology
 
-from .facts import Clock, Cut, LinkFacts, Measured, MeasuredDisk, MeasuredPool, MeasuredPools, Nic, Plugged, Way
+from .facts import (
+    Clock,
+    Cut,
+    HostLoss,
+    LinkFacts,
+    Measured,
+    MeasuredDisk,
+    MeasuredPool,
+    MeasuredPools,
+    Nic,
+    Plugged,
+    Way,
+)
 from .probes import Loss, percentile
 
 CARRIED = 0.7
@@ -19,7 +31,11 @@ NOTICED = 100.0
 LAGS = 3.0
 """A disk is reported if it is this many times slower than the other disks of its device class."""
 
+STALL, STOCK_STALL = 10, 60
+"""The seconds of a stall above which the drill warns, with and without `ceph.fast_failover`."""
+
 UNPLANNED, PLANNED = "cut", "planned cut"
+LOST_WRITES = "lost writes"
 
 
 class Verdict(StrEnum):
@@ -69,6 +85,7 @@ def evaluate_measurements(measured: Measured) -> tuple[Check, ...]:
         *(check for cut in measured.cuts or () for check in _cut(topology, cut)),
         *(check for disk in measured.disks or () for check in _disk(topology, disk)),
         *(_pools(topology, measured.pools) if measured.pools else ()),
+        *(check for loss in measured.host_losses or () for check in _host_loss(topology, loss)),
     )
 
 
@@ -266,3 +283,13 @@ def _laggard(pool: MeasuredPool) -> Check:
     return Check(None, f"pool {pool.name}", "a disk that holds up the others", "none", "; ".join(late) or "none",
                  Verdict.WARN if late else Verdict.PASS,
                  "Check the disk with `smartctl -a`, and use `meshctl disk replace` if it is failing.")  # fmt: skip
+
+
+def _host_loss(topology: Topology, loss: HostLoss) -> Iterator[Check]:
+    where, why = f"without {loss.node}", f"Run `meshctl why {topology.source}` to see what happened."
+    yield Check(None, where, "all instances write", "yes", loss.failed or "yes", _verdict(not loss.failed), why)
+    yield Check(None, where, LOST_WRITES, "0", f"{loss.lost} of {loss.acknowledged}", _verdict(not loss.lost),
+                "Keep no data on this cluster until the cause is known. Save `meshctl support`.")  # fmt: skip
+    most = topology.timeouts.stretched(STALL if topology.fails_over_fast else STOCK_STALL)
+    verdict = Verdict.PASS if loss.stall <= most else Verdict.WARN
+    yield Check(None, where, "longest write", f"at most {most:g} s", f"{loss.stall:.1f} s", verdict, why)

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 PORT = 5140
-_REPORT = re.compile(r"record: ([0-9a-f:]{17}) (\S+) ([0-9a-f]{8}) (\S+) (\d+) (\d+)$")
+_REPORT = re.compile(r"record: ([0-9a-f:]{17}) (\S+) ([0-9a-f]{8}) (\S+) (\d+) (\d+)(?: [\d.]+)?$")
 _RECORD = re.compile(r"^(\d+) ([0-9a-f]{8})$", re.MULTILINE)
 
 

@@ -7,9 +7,10 @@ import tarfile
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from meshctl import certify
 from meshctl.lab.image import guest
 
-PROGRAM = Path(__file__).with_name("workload.sh")
+PROGRAM = Path(certify.__file__).with_name("workload.sh")
 BUSYBOX = "/bin/busybox"
 
 # Linux unpacks concatenated archives in turn, so the appended files replace those of the lab's guest.

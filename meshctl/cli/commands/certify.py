@@ -1,10 +1,11 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
-"""The `certify` command, which measures links, failover times or disks."""
+"""The `certify` command, which measures links, failover times, disks or the loss of a host."""
 
 import sys
-from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -21,7 +22,7 @@ from meshctl.cli.view.wrapping import echo, echo_lines
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from meshctl.certify.facts import Cut, LinkFacts, Measured
+    from meshctl.certify.facts import Measured
     from meshctl.certify.measure import Say
     from meshctl.certify.verdicts import Check
     from meshctl.contract.cluster import Cluster
@@ -29,9 +30,12 @@ if TYPE_CHECKING:
     from meshctl.operations.run_log import RunLog
     from meshctl.topology import Topology
 
+Lock = Callable[[], AbstractAsyncContextManager[None]]
+Measure = Callable[["Cluster", Lock], Awaitable["Measured"]]
+
 
 @click.command(
-    short_help="Measure links, failover times or disks.",
+    short_help="Measure links, disks or the loss of a host.",
     epilog=examples("certify", "certify --failover --html report.html"),
 )
 @topology_argument
@@ -41,12 +45,13 @@ if TYPE_CHECKING:
     is_flag=True,
     help="Measure disks instead of links. Writes test data to empty disks and then erases that data.",
 )
-@click.option("--yes", is_flag=True, help="Do not ask for confirmation before taking cables down.")
+@click.option("--host-loss", is_flag=True, help="Cut each host off in turn, and measure what instances feel.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation before taking cables or hosts down.")
 @click.option(
     "--html", type=click.Path(path_type=Path, dir_okay=False), help="Also write the report to this HTML file."
 )
 @click.pass_obj
-def certify(options: Options, topology: Path, *, failover: bool, disks: bool, yes: bool, html: Path | None) -> int:
+def certify(options: Options, /, topology: Path, *, yes: bool, html: Path | None, **tests: bool) -> int:
     """Measure the MTU, errors, throughput and latency of every link in both directions, and compare the clocks.
 
     With --failover, each cable is taken down in turn, once as a sudden failure and once as planned maintenance. Packets
@@ -56,82 +61,101 @@ def certify(options: Options, topology: Path, *, failover: bool, disks: bool, ye
     With --disks, the command instead reports whether the topology's disks are suitable for Ceph, before or after
     bootstrap. Only empty disks are written to. On a running cluster, the Ceph pools are measured as well.
 
+    With --host-loss, each host of a healthy cluster is cut off in turn, after its instances have moved away. Test
+    instances show how long writes stall, how soon a lost instance runs again, and whether a write was lost.
+
     Exits with 4 if a threshold in the topology is not met.
     """
     from meshctl.certify.verdicts import Verdict, worst
     from meshctl.errors import UsageError
     from meshctl.topology import load
 
-    if failover and disks:
-        raise UsageError("--failover and --disks cannot be used together", advice="Run one after the other.")
+    chosen = [f"--{name.replace('_', '-')}" for name in ("failover", "disks", "host_loss") if tests[name]]
+    if len(chosen) > 1:
+        raise UsageError(f"{' and '.join(chosen)} cannot be used together", advice="Run one after the other.")
 
     loaded = load(topology)
-    if failover and not yes:
+    if tests["failover"] and not yes:
         ask(options, loaded, "Test failover by briefly disabling one link at a time in")
-    measured, checks = _measure_and_log(loaded, options, failover=failover, disks=disks)
+    if tests["host_loss"]:
+        measure = _drill(loaded, options, yes=yes)
+    else:
+        measure = partial(_measure, failover=tests["failover"], disks=tests["disks"])
+    measured, checks = _measure_and_log(loaded, options, measure)
     if html:
         _write(html, measured, checks)
     _show(measured, checks, options)
     return UNHEALTHY if worst(checks) is Verdict.FAIL else 0
 
 
-def _measure_and_log(
-    topology: "Topology", options: Options, *, failover: bool, disks: bool
-) -> "tuple[Measured, tuple[Check, ...]]":
+def _measure_and_log(topology: "Topology", options: Options, measure: Measure) -> "tuple[Measured, tuple[Check, ...]]":
     """Take and evaluate the measurements, and record progress and results in the run log."""
     import asyncio
 
     from meshctl.certify.document import as_json
     from meshctl.certify.verdicts import evaluate_measurements
-    from meshctl.operations.run_log import RunLog
-
-    state = options.state(topology)
-    state.ensure()
-    with RunLog.of("certify", state.runs, options.log_file) as log:
-        measured = asyncio.run(_measure(topology, options, log, failover=failover, disks=disks))
-        checks = evaluate_measurements(measured)
-        log.note("run_finished", **as_json(measured, checks))
-    return measured, checks
-
-
-async def _measure(topology: "Topology", options: Options, log: "RunLog", *, failover: bool, disks: bool) -> "Measured":
-    from meshctl.certify.disks import measure_disks
-    from meshctl.certify.facts import Measured
-    from meshctl.certify.measure import Links, clocks
-    from meshctl.certify.pools import measure_pools
     from meshctl.contract.cluster import Cluster
     from meshctl.operations.connection import connect_all_hosts
+    from meshctl.operations.run_log import RunLog
 
     def say(text: str) -> None:
         echo(text, err=True)
         log.note("noted", text=text)
 
+    async def connect_and_measure() -> "Measured":
+        async with connect_all_hosts(topology, options, state, accept_new=False) as hosts:
+            return await measure(Cluster(topology, hosts, state, note=say), partial(_cluster_lock, hosts, log, say))
+
     state = options.state(topology)
-    async with connect_all_hosts(topology, options, state, accept_new=False) as hosts:
-        cluster = Cluster(topology, hosts, state)
-        if disks:
-            async with _cluster_lock(hosts, log, say):
-                found = await measure_disks(cluster, say)
-                return Measured(topology, disks=found, pools=await measure_pools(cluster, say))
-        links = await Links(cluster, say).measure()
-        offsets = await clocks(cluster)
-        cuts = await _rehearse(cluster, hosts, links, log, say) if failover else None
+    state.ensure()
+    with RunLog.of("certify", state.runs, options.log_file) as log:
+        measured = asyncio.run(connect_and_measure())
+        checks = evaluate_measurements(measured)
+        log.note("run_finished", **as_json(measured, checks))
+    return measured, checks
+
+
+async def _measure(cluster: "Cluster", lock: Lock, *, failover: bool, disks: bool) -> "Measured":
+    from meshctl.certify.disks import measure_disks
+    from meshctl.certify.facts import Measured
+    from meshctl.certify.measure import Links, clocks
+    from meshctl.certify.pools import measure_pools
+    from meshctl.certify.rehearse import rehearse
+
+    topology, say = cluster.topology, cluster.note
+    if disks:
+        async with lock():
+            return Measured(topology, disks=await measure_disks(cluster, say), pools=await measure_pools(cluster, say))
+    links, offsets = await Links(cluster, say).measure(), await clocks(cluster)
+    if not failover:
+        return Measured(topology, links, offsets)
+    async with lock():
+        cuts = await rehearse(cluster, {link.cable for link in links if not link.answers}, say)
     return Measured(topology, links, offsets, cuts)
 
 
-async def _rehearse(
-    cluster: "Cluster", hosts: "Mapping[str, SshHost]", links: "Sequence[LinkFacts]", log: "RunLog", say: "Say"
-) -> "tuple[Cut, ...]":
-    from meshctl.certify.rehearse import rehearse
+def _drill(topology: "Topology", options: Options, *, yes: bool) -> Measure:
+    """Return the measurement of --host-loss, which first says what the owner's instances will feel, and asks."""
+    from meshctl.certify import host_loss
+    from meshctl.certify.facts import Measured
+    from meshctl.cli.prompt.moves import AND_BACK, announcement
 
-    dead = {link.cable for link in links if not link.answers}
-    async with _cluster_lock(hosts, log, say):
-        return await rehearse(cluster, dead, say)
+    announce = announcement(options, topology, "Cut each host off in turn in", yes=yes, remark=AND_BACK)
+    stall = "about five seconds" if topology.fails_over_fast else "about half a minute"
+
+    async def measure(cluster: "Cluster", lock: Lock) -> "Measured":
+        moves = await host_loss.forecast(cluster)
+        echo(f"For each host, the disks and the network of all instances will pause for {stall}.", err=True)
+        await announce(moves)
+        async with lock():
+            return Measured(topology, host_losses=await host_loss.drill(cluster, cluster.note))
+
+    return measure
 
 
 @asynccontextmanager
 async def _cluster_lock(hosts: "Mapping[str, SshHost]", log: "RunLog", say: "Say") -> AsyncIterator[None]:
-    """Hold the cluster lock, so that no other run changes the hosts during a failover or disk test."""
+    """Hold the cluster lock, so that no other run changes the hosts during a test."""
     from meshctl.host.clusterlock import locked
     from meshctl.host.holder import Holder
 

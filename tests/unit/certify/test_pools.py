@@ -129,6 +129,7 @@ async def test_pools_are_measured_through_the_first_host(hosts: list[CephHost]) 
     pool = {"took": [0.003] * 99 + [0.1], "large": 2e8, "commits": {"0": 0.001, "1": 0.001, "2": 0.0025}}
     answer = {"pools": {"incus": pool}, "osds": {"0": 1.5e8, "1": 1.5e8, "2": None}}
     hosts[0].on("python3 - 3 0,1,2 incus", json.dumps(answer))
+    hosts[0].on("sh -s incus node1", "elapsed: 4   ops: 256   ops/sec: 64   bytes/sec: 256 MiB/s\n" * 2)
     found = await measure_pools(cluster_of(TRIANGLE, hosts), lambda _text: None)
     assert found
     (measured,) = found.pools

@@ -1,11 +1,13 @@
 #!/bin/sh
 # The first process of a test guest, which is a container or a virtual machine with only busybox.
 #
-# One writer for each disk appends the record "NUMBER BOOT" once a second and syncs it. BOOT identifies this start of
+# One writer for each disk appends the record "NUMBER BOOT" and syncs it. BOOT identifies this start of
 # the guest, and the numbers continue those on the disk. The disks are the root disk and all volumes under /mnt.
-# After each sync, the writer sends "MAC ADDRESS BOOT DISK FIRST LAST" by UDP to the address in /etc/history.
+# After each sync, the writer reports "MAC ADDRESS BOOT DISK FIRST LAST UPTIME".
 #
-# On the ports 80 and 81, /cgi-bin/state prints "MAC ADDRESS BOOT", and /cgi-bin/records?DISK prints a disk's records.
+# The life test puts an address into /etc/history. The guest then writes once a second, and sends its reports there by
+# UDP. On the ports 80 and 81, /cgi-bin/state prints "MAC ADDRESS BOOT", and /cgi-bin/records?DISK a disk's records.
+# For `certify --host-loss`, it writes ten times a second, appends the reports to /run/reports, and opens no port.
 PATH=/bin
 
 prepare_virtual_machine() {
@@ -42,9 +44,10 @@ write_records() {
     echo >>"$file" && sync "$file" "$1" || return
     while echo "$number $boot" >>"$file" && sync "$file"; do
         [ ! -s /run/address ] || read -r address </run/address
-        echo "$mac $address $boot ${1##*/} $first $number"
+        read -r uptime _ </proc/uptime
+        echo "$mac $address $boot ${1##*/} $first $number $uptime"
         number=$((number + 1))
-        sleep 1
+        sleep "$2"
     done
 }
 
@@ -54,10 +57,14 @@ mount -t tmpfs run /run
 cut -c 1-8 /proc/sys/kernel/random/uuid >/run/boot
 read -r boot </run/boot
 read -r mac </sys/class/net/eth0/address
-serve
-syslogd -R "$(cat /etc/history)"
-until [ -S /dev/log ]; do sleep 0.1; done
-for disk in /mnt/*; do write_records "$disk" | logger -t record & done
+if [ -e /etc/history ]; then
+    serve
+    syslogd -R "$(cat /etc/history)"
+    until [ -S /dev/log ]; do sleep 0.1; done
+    for disk in /mnt/*; do write_records "$disk" 1 | logger -t record & done
+else
+    write_records /mnt/root 0.1 >>/run/reports &
+fi
 while :; do
     sleep 3600 &
     wait $!

@@ -1,0 +1,72 @@
+"""Lose a host with Ceph's own timers and with meshctl's, in turns, and compare what guests feel.
+
+python -m tests.bench.host_loss [ROUNDS]
+"""
+
+import itertools
+import json
+import statistics
+import sys
+import time
+from collections import defaultdict
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from tests.lab import stalls
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.test_bootstrap import wait_until_healthy
+
+SETTLE = 20
+"""The seconds after which a read lease of the previous length has ended."""
+
+
+def topology_text(**ceph):
+    return f"{(ROOT / TRIANGLE).read_text()}ceph: {json.dumps(ceph)}\nincus: {{virtual_machines: false}}\n"
+
+
+def configure(lab, *, fast):
+    Path(lab.topology).write_text(topology_text(fast_failover=fast))
+    lab.bootstrap()
+    time.sleep(SETTLE)
+
+
+def lose(lab, failure, node):
+    """Return the stall, and the time until the host's container writes again. Only a power loss measures that."""
+    survivors, heals = stalls.others(node), failure is stalls.power_loss
+    with stalls.writing(lab, stalls.NODES if heals else survivors):
+        macs = [one.mac for one in stalls.reports(lab, node, "1")]
+        with failure(lab, node):
+            began = time.monotonic()
+            restart = [stalls.seconds_until_restart(lab, node, mac, began) for mac in macs]
+            time.sleep(max(0, began + 15 - time.monotonic()))
+            stall = stalls.stall_so_far(lab, survivors)
+        wait_until_healthy(lab, 600)
+        stall = max(stall, stalls.stall_so_far(lab, survivors)) if failure is stalls.reboot else stall
+    lab.ssh("node1", f"for kind in healing failover; do ceph config-key rm meshctl/$kind/{node}; done")
+    return stall, restart
+
+
+def measure(lab, rounds):
+    results = defaultdict(lambda: {False: [], True: []})
+    for number, fast in itertools.product(range(rounds), (False, True)):
+        configure(lab, fast=fast)
+        for index, failure in enumerate(stalls.FAILURES):
+            node = stalls.NODES[(number + index) % len(stalls.NODES)]
+            stall, restart = lose(lab, failure, node)
+            print(f"{failure.__name__} of {node}, fast {fast}: stall {stall:.1f} s, restart {restart}", flush=True)
+            results[f"longest write, {failure.__name__}"][fast].append(stall)
+            results["restart"][fast] += restart
+    for what, seconds in results.items():
+        ours, stock = (statistics.median(seconds[fast]) for fast in (True, False))
+        print(f"{what}: {ours:.1f} s ({min(seconds[True]):.1f} to {max(seconds[True]):.1f}) / {stock:.1f} s", end="")
+        print(f" = {ours / stock:.2f}")
+
+
+if __name__ == "__main__":
+    with TemporaryDirectory() as directory:
+        topology = Path(directory, "triangle.yaml")
+        topology.write_text(topology_text())
+        for made in running_lab("hostloss", topology=str(topology)):
+            made.bootstrap()
+            stalls.create_image(made)
+            measure(made, int(sys.argv[1]) if sys.argv[1:] else 5)
