@@ -76,9 +76,9 @@ class CephMonRole(Role):
         A monitor that joins late triggers an election, and a command that is sent during an election can be lost.
         """
         for last in (False, True):
-            config, osds = await self._wait_for_quorum(node, host, cluster)
+            (config, osds), running = await self._wait_for_quorum(node, host, cluster)
             try:
-                await self._settings(host, config, osds, cluster)
+                await self._settings(host, config, osds, running, cluster)
                 break
             except CommandError as error:
                 if last or error.status != errno.ETIMEDOUT:
@@ -129,15 +129,19 @@ class CephMonRole(Role):
             )
         return f"Loopback addresses cannot be changed. Check the address of {name} in {self.topology.source}."
 
-    async def _wait_for_quorum(self, node: Node, host: Host, cluster: Cluster) -> list[Answer]:
-        """Wait for a quorum, and return the responses to `config dump` and `osd dump`.
+    async def _wait_for_quorum(self, node: Node, host: Host, cluster: Cluster) -> tuple[list[Answer], timers.Running]:
+        """Wait for a quorum, and return the responses to `config dump` and `osd dump`, and the monitors' timers.
 
         Raises WaitError with the state of each monitor, or the reason why it does not respond.
         """
         what, answers = "a quorum of monitors", list[Answer]()
+        running: timers.Running = {}
 
         async def lacking() -> str:
-            return await _no_quorum(node, host) or await _query_quorum(host, answers)
+            nonlocal running
+            if not (reason := await _no_quorum(node, host)):
+                reason, running = await asyncio.gather(_query_quorum(host, answers), timers.read_all(cluster))
+            return reason
 
         try:
             await host.until(what, lacking, timeout=self.quorum_timeout, every=0.1)
@@ -154,7 +158,7 @@ class CephMonRole(Role):
             raised = WaitError(what, error.seconds, advice=advice)
             raised.seen = seen  # one line for each monitor is too much for the message
             raise raised from None
-        return answers
+        return answers, running
 
     async def _wait_for_peers(self, cluster: Cluster) -> None:
         """Wait until the other monitors accept connections. Give up after a short time, in case one is broken."""
@@ -168,8 +172,8 @@ class CephMonRole(Role):
         with suppress(WaitError):
             await cluster.leader.until("the other monitors", silent, timeout=self.patience, every=0.05)
 
-    async def _settings(self, host: Host, dump: Answer, osds: Answer, cluster: Cluster) -> None:
-        present, before = dump.read(parse.settings), await timers.read_all(cluster)
+    async def _settings(self, host: Host, dump: Answer, osds: Answer, before: timers.Running, cluster: Cluster) -> None:
+        present = dump.read(parse.settings)
         first: list[Command] = []
         changes = permanent_changes(self.topology, present) + reset_deleted_settings(
             self.topology, cluster.earlier, present
