@@ -3,6 +3,7 @@
 The archive is named by its content and never overwritten, because a running Python reads it again for a late import.
 """
 
+import asyncio
 import functools
 import hashlib
 import io
@@ -87,8 +88,9 @@ async def run_service(host: Host, unit: str, unit_files: Files) -> bool:
 
     The last service that leaves an earlier version deletes it.
     """
-    enabled = await keep_running(host, unit, unit_files)
-    await delete_obsolete(host)
+    enabled, before = await asyncio.gather(keep_running(host, unit, unit_files), survey(host))
+    if before.obsolete or before.used - {archive()[0]}:
+        await delete_obsolete(host)
     return enabled
 
 
