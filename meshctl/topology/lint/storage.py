@@ -50,7 +50,7 @@ def copies_without_place(topology: Topology) -> Iterator[Hit]:
 
 @rule(Severity.WARNING)
 def local_reads(topology: Topology) -> Iterator[Hit]:
-    """Warn that `ceph.local_reads` lets one bad sector crash an OSD.
+    """Check that `ceph.local_reads` is off, because it lets one bad sector crash an OSD.
 
     A primary OSD repairs an object that it cannot read. Any other copy crashes in Ceph 18.2.7, and again when the
     client repeats the read (Ceph's issue 76957). No release that meshctl supports has the fix.
