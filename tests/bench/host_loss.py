@@ -12,6 +12,7 @@ from collections import defaultdict
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from meshctl.certify.host_loss import OBSERVED
 from tests.lab import stalls
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.test_bootstrap import wait_until_healthy
@@ -38,7 +39,7 @@ def lose(lab, failure, node):
         with failure(lab, node):
             began = time.monotonic()
             restart = [stalls.seconds_until_restart(lab, node, mac, began) for mac in macs]
-            time.sleep(max(0, began + 15 - time.monotonic()))
+            time.sleep(max(0, began + OBSERVED - time.monotonic()))
             stall = stalls.stall_so_far(lab, survivors)
         wait_until_healthy(lab, 600)
         stall = max(stall, stalls.stall_so_far(lab, survivors)) if failure is stalls.reboot else stall

@@ -17,6 +17,8 @@ from tests.lab.test_bootstrap import wait_until_healthy
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+BEYOND_DELAY = 15
+"""The seconds within which a wrong marking or takeover would begin. Their absence has no event to wait for."""
 ONE_ELECTION = 4
 """The epochs that one election may take, if two monitors call it."""
 INTERRUPT_PEERING = r"""
@@ -85,14 +87,14 @@ def test_the_host_reconnects_itself_if_meshctl_is_killed(lab):
 
 def cut_cable(lab, *options):
     lab.ok("lab", "cut", lab.topology, "node1", "node3", *options)
-    time.sleep(15)
+    time.sleep(BEYOND_DELAY)
     lab.ok("lab", "heal", lab.topology, "node1", "node3")
 
 
 def restart_frr(lab):
     for node in stalls.NODES:
         lab.ssh(node, "systemctl restart frr")
-        time.sleep(15)
+        time.sleep(BEYOND_DELAY)
 
 
 def stall_daemons(lab):
@@ -108,7 +110,7 @@ def occupy_all_cores(lab):
         for _ in range(4 * os.cpu_count()):
             spinner = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
             stack.callback(spinner.kill)
-        time.sleep(600)
+        time.sleep(600)  # The load itself is the fault.
 
 
 def recover_at_full_speed(lab):
@@ -144,7 +146,7 @@ def test_an_interruption_of_nine_seconds_restarts_no_guest(lab, writers):
     boots = history(lab)[1]
     lab.ssh("node3", "python3 -", given=INTERRUPT_PEERING)
     lab.ssh("node1", "ceph osd pool application enable peering rbd")
-    time.sleep(30)
+    time.sleep(2 * BEYOND_DELAY)
     wait_until_healthy(lab, 300)
     assert history(lab)[1] == boots
 

@@ -21,7 +21,7 @@ _log = logging.getLogger(__name__)
 
 
 class Network(Protocol):
-    """What this host sees of the other hosts at present."""
+    """The current routes to the other hosts, and their beacons."""
 
     beacons: Beacons
 
