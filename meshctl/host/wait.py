@@ -27,6 +27,10 @@ class Remaining(str):  # noqa: SLOT000  (a subclass of str cannot have slots)
         answer.amount = amount
         return answer
 
+    def __reduce__(self) -> tuple[type[Self], tuple[str, float]]:
+        """Let `copy` rebuild the answer. `dataclasses.asdict` copies the fields of a problem that contains one."""
+        return type(self), (str(self), self.amount)
+
 
 def listed(items: Iterable[str], separator: str = ", ") -> Remaining:
     """Return the answer of a probe that waits until none of the items is left."""

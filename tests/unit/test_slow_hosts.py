@@ -17,6 +17,7 @@ from meshctl.host import overload, quoting
 from meshctl.host.base import text
 from meshctl.host.wait import Remaining, until
 from meshctl.operations.rehearsal.result import Issue, Phase, Result, local_overload
+from meshctl.operations.run_log import RunLog
 from meshctl.topology.settings import Ssh, Timeouts
 from tests.clusters import cluster_of
 from tests.roles import golden
@@ -81,3 +82,15 @@ def test_a_rehearsal_that_ran_out_of_time_on_an_overloaded_machine_has_not_faile
     (tmp_path / "cpu").write_text(pressure)
     late = Issue("", "waited 240 s for the twin to be healthy", advice=local_overload(tmp_path / "cpu"))
     assert Result("mesh", phases=[Phase("upgrade", problems=[late])]).verdict == verdict
+
+
+async def test_a_health_check_that_counts_its_remaining_work_is_logged(tmp_path):
+    answers = iter([[Problem("node1", "Ceph is not clean", "", Remaining("3 peering", 3))], []])
+
+    async def check(_cluster):
+        return next(answers)
+
+    with RunLog([tmp_path / "log"]) as log:
+        report = await Executor(Plan([gate("ceph", check, Patience(lambda: 5))]), cluster_of(MESH), log.take).run()
+    assert report.ok
+    assert '"seen": "3 peering"' in (tmp_path / "log").read_text()
