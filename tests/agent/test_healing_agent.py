@@ -58,6 +58,16 @@ def test_a_host_is_left_alone(world, reason):
     assert world.done == []
 
 
+def test_a_silent_host_that_answers_pings_gets_three_times_as_long(world):
+    world.neighbours = True
+    world.sql("UPDATE nodes SET heartbeat = datetime('now', '-60 seconds') WHERE id = 3")
+    world.passes(60, *world.others)
+    assert world.done == []
+    world.sql("UPDATE nodes SET heartbeat = datetime('now', '-95 seconds') WHERE id = 3")
+    world.passes(60, *world.others)
+    assert world.done == TAKEN
+
+
 def test_every_host_avoids_ovn_on_one_that_is_down_until_an_operator_works(world):
     world.passes(60, agent := world.agent(2))
     refusing, ending = world.ran

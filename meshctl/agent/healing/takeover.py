@@ -19,6 +19,8 @@ from .watch import Watch
 
 SILENCE = 30
 """The number of seconds without an Incus heartbeat or an agent report after which a host can be declared failed."""
+BUSY = 3
+"""The factor by which that time grows for a host that answers pings, because its agent may merely be slow to report."""
 CONFIRMED = 3
 """Seconds for which consecutive checks must agree that a host is lost, unless the route watch has confirmed it."""
 BOOTING = 180
@@ -67,11 +69,15 @@ class Takeover:
         """
         silence = min(member.silence, self._system.date() - storage.last_alive(member.name))
         stores = any(osd["up"] for osd in storage.osds(member.address))
-        if member.online or stores or silence < self._system.stretched(self._silence):
+        limit = self._system.stretched(self._silence)
+        if member.online or stores or silence < limit:
             return False
         met = member.name in self.met
         confirmed = self._watch.lasted(f"{member.name} lost", CONFIRMED if met else BOOTING)
-        return confirmed or (met and verdict.names(self._system, member.name))
+        if met and verdict.names(self._system, member.name):
+            return True
+        patient = silence < BUSY * limit and not storage.record(member.name).out
+        return confirmed and not (patient and self._system.reaches(member.address.strip("[]")))
 
     @staticmethod
     def _is_out(member: Member, storage: Storage) -> bool:
