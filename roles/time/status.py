@@ -68,21 +68,28 @@ def derive_condition(
 
 
 def _skews(topology: Topology, clocks: Mapping[str, Clock | None]) -> Iterator[Finding]:
-    names = {str(node.loopback): node.name for node in topology.nodes}
-    for host, clock in clocks.items():
-        if clock and clock.tracking.synchronised and abs(clock.tracking.offset) >= LIMIT:
-            yield _skew(host, f"chronyd estimates that {host}'s clock is off by {clock.tracking.offset:+.3f} s")
-        for address, source in clock.sources.items() if clock else ():
+    """Yield the hosts that know their clock to be wrong, and the differences between the clocks of the other hosts."""
+    known = {host: clock for host, clock in clocks.items() if clock}
+    wrong = {
+        host for host, clock in known.items() if clock.tracking.synchronised and abs(clock.tracking.offset) >= LIMIT
+    }
+    names = {str(node.loopback): node.name for node in topology.nodes if node.name not in wrong}
+    for host, clock in known.items():
+        if host in wrong:
+            yield _skew(host, f"chronyd estimates that {host}'s clock is off by {clock.tracking.offset:+.3f} s", host)
+            continue
+        for address, source in clock.sources.items():
             if address in names and source.fresh and abs(source.offset) >= LIMIT:
-                yield _skew(host, f"the clocks of {host} and {names[address]} differ by {source.offset:+.3f} s")
+                evidence = f"the clocks of {host} and {names[address]} differ by {source.offset:+.3f} s"
+                yield _skew(host, evidence, "the host with the wrong time")
 
 
-def _skew(host: str, evidence: str) -> Finding:
+def _skew(host: str, evidence: str, culprit: str) -> Finding:
     return Finding(
         CLOCK_SKEW.name,
         host,
         f"{evidence}; Ceph warns at a skew of {LIMIT:g} s",
-        "Run `chronyc makestep` on the host with the wrong time. If the skew returns, check `chronyc -n sources -v`.",
+        f"Run `chronyc makestep` on {culprit}. If the skew returns, check `chronyc -n sources -v`.",
         "chronyc -n tracking; chronyc -n sources",
     )
 

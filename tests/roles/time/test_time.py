@@ -138,3 +138,16 @@ async def test_a_time_server_that_does_not_answer_is_told(
 def test_a_source_in_another_form_is_an_error() -> None:
     with pytest.raises(ValueError, match="unpack"):
         sources("=,*,10.50.1.1,10,0,377\n")
+
+
+async def test_a_host_that_knows_its_clock_to_be_wrong_is_the_only_one_named(mesh, hosts):
+    hosts["node3"].on(TRACKING, data("tracking-follower").replace("0.000000643", "-120.0"))
+    hosts["node2"].on(SOURCES, data("sources-node2").replace("0.000000136", "120.0"))
+    (found,) = (await condition(cluster_of(mesh, hosts))).findings
+    assert (found.host, "`chronyc makestep` on node3." in found.fix) == ("node3", True)
+
+
+async def test_a_difference_between_two_clocks_is_reported_if_neither_host_knows_better(mesh, hosts):
+    hosts["node2"].on(SOURCES, data("sources-node2").replace("0.000000136", "120.0"))
+    (found,) = (await condition(cluster_of(mesh, hosts))).findings
+    assert "the clocks of node2 and node3 differ by +120.000 s" in found.evidence
