@@ -8,12 +8,19 @@ import time
 import traceback
 from pathlib import Path
 
-from tests.kernel import building, fencing
+from tests.kernel import building, fencing, hardware
 from tests.kernel.cluster import lab_in, resumed_cluster
 from tests.lab.conftest import ROOT
 from tests.vagrant.results import Results
 
-STAGES = {stage.__name__: stage for stage in (building.bootstrap, building.guests, fencing.cut)}
+STAGES = {
+    stage.__name__: stage
+    for stage in (
+        *(building.bootstrap, building.guests),
+        *(fencing.cut, fencing.pause),
+        *(hardware.partition_label, hardware.apparmor, hardware.clock),
+    )
+}
 
 
 def parse_arguments(words):

@@ -5,20 +5,22 @@ import time
 from contextlib import contextmanager
 from pathlib import Path
 
+import yaml
+
 from meshctl.lab.names import paths
+from tests.lab.advice import doctor
 from tests.lab.conftest import Lab
 from tests.life.checker import Checker, wait_until_none
 from tests.life.workload import running_workload
 
-HARDWARE = Path(__file__).with_name("topology.yaml")
-ENCRYPTED_DISK = ", disks: [{path: /dev/sdb, encrypted: true}]"
-"""The disk that the host with its own kernel has in the lab, but not in the cluster. An OSD would overload it."""
+TOPOLOGY = Path(__file__).with_name("topology.yaml")
 
 KERNEL = "node4"
 NEIGHBOURS = ("node1", "node3")
 CONTAINERS = ("node1", "node2", "node3")
 WRITER = "writer"
 PATIENCE = 900
+STATUS_SECONDS = 300
 LONG = 3600
 """The timeout for a command of meshctl, in seconds."""
 
@@ -29,17 +31,21 @@ def lab_in(folder):
         for name in ("topology.yaml", "workload.pickle", "history"):
             (folder / name).unlink(missing_ok=True)
     if not Path(lab.topology).exists():
-        Path(lab.topology).write_text(HARDWARE.read_text().replace(ENCRYPTED_DISK, ""))
+        Path(lab.topology).write_text(TOPOLOGY.read_text())
     return lab
 
 
 def boot_hosts(lab):
-    lab.ok("lab", "up", str(HARDWARE), "--kernel", KERNEL, timeout=LONG)
+    """Boot the hosts that are off. The lab has a disk that only some stages use."""
+    hardware, file = yaml.safe_load(TOPOLOGY.read_text()), Path(lab.topology).with_name("hardware.yaml")
+    hardware["nodes"][KERNEL]["disks"] = ["/dev/sdb"]
+    file.write_text(yaml.safe_dump(hardware, sort_keys=False))
+    lab.ok("lab", "up", str(file), "--kernel", KERNEL, timeout=LONG)
 
 
 class Cluster:
     def __init__(self, workload):
-        self.workload, self.lab, self.checker = workload, workload.lab, Checker(workload, PATIENCE)
+        self.workload, self.lab, self.checker = workload, workload.lab, Checker(workload, PATIENCE, STATUS_SECONDS)
         self.daemons = self.checker.daemons
 
     def say(self, text):
@@ -49,9 +55,32 @@ class Cluster:
         self.say(" ".join(("meshctl", command, *arguments)))
         return self.lab.ok(command, self.lab.topology, *arguments, timeout=LONG)
 
+    def diagnosis(self, name):
+        """Return what `doctor` says about an issue, which it must report for the emulated host alone."""
+        self.say("meshctl doctor")
+        found = [one for one in doctor(self.lab, STATUS_SECONDS)["issues"] if one["issue"] == name]
+        assert [one["host"] for one in found] == [KERNEL], f"doctor reports {name} as {found}"
+        self.say(f"{found[0]['evidence']}: {found[0]['fix']}")
+        return found[0]
+
     def hardware(self, command, *arguments):
         self.say(" ".join(("meshctl lab", command, *arguments)))
         self.lab.ok("lab", command, self.lab.topology, *arguments, timeout=PATIENCE)
+
+    @contextmanager
+    def edited_topology(self):
+        topology = self.daemons.topology
+        yield topology
+        Path(self.lab.topology).write_text(yaml.safe_dump(topology, sort_keys=False))
+
+    @contextmanager
+    def temporary_topology(self):
+        """Undo the block's edits of the topology file."""
+        before = Path(self.lab.topology).read_text()
+        try:
+            yield
+        finally:
+            Path(self.lab.topology).write_text(before)
 
     def on_kernel(self, command, given=b""):
         return self.lab.ssh(KERNEL, command, given=given)
@@ -84,8 +113,10 @@ class Cluster:
         """Let the writer run on the host with its own kernel, and check that it uses that kernel's clients."""
         if self.location() != KERNEL:
             self.wait_until_healthy()
-            self.say(f"moving the writer to {KERNEL}")
-            self.on_container(f"incus stop {WRITER} && incus move {WRITER} --target {KERNEL} && incus start {WRITER}")
+            self.on_container(f"incus stop {WRITER}")
+            # Incus refuses a target that has just missed two heartbeats, which happens to an emulated host.
+            self.wait_for(CONTAINERS[0], f"the move to {KERNEL}", f"incus move {WRITER} --target {KERNEL}")
+            self.on_kernel(f"incus start {WRITER}")
         self.check_writer(restarted=True)
         images, mounts = self.on_kernel("cat /sys/bus/rbd/devices/*/name; echo @; cat /proc/mounts").split("@\n", 1)
         assert {f"container_{WRITER}", f"custom_default_{WRITER}_data"} <= set(images.split()), images

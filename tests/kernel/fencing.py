@@ -1,11 +1,12 @@
-"""The stage in which Ceph blocks the kernel's RBD and CephFS clients."""
+"""The stages in which the kernel's RBD and CephFS clients lose their host's place in the cluster."""
 
 import time
 from contextlib import contextmanager
 
+from meshctl.lab.hosts.cgroups import host_cgroup
 from tests.kernel.cluster import KERNEL, NEIGHBOURS, WRITER
 
-_REJECTED = "result -108"
+REJECTED = "result -108"
 """The end of the RBD driver's message about a request that Ceph has rejected because of the blocklist."""
 
 
@@ -21,24 +22,58 @@ def cut_off(cluster):
             cluster.hardware("heal", KERNEL, other)
 
 
+@contextmanager
+def paused(cluster):
+    """Stop the emulated CPU. The kernel keeps its mappings and its requests, and continues without a warning."""
+    freezer = host_cgroup(cluster.lab.name, KERNEL) / "cgroup.freeze"
+    cluster.say(f"pausing {KERNEL}")
+    freezer.write_text("1")
+    try:
+        yield
+    finally:
+        freezer.write_text("0")
+
+
 def cut(cluster):
     """The host is cut off and healed. No write of the old copy arrives, and the host returns by itself."""
+    return _lose_and_return(cluster, cut_off)
+
+
+def pause(cluster):
+    """The host is paused and healed. No write of the old copy arrives, and the host returns by itself."""
+    return _lose_and_return(cluster, paused)
+
+
+def _lose_and_return(cluster, failure):
     prepare_loss(cluster)
     boot = cluster.on_kernel("dmesg --clear; cat /proc/sys/kernel/random/boot_id")
     old_copy = cluster.workload.guests[WRITER].boot
-    with cut_off(cluster):
+    with failure(cluster):
         away = wait_for_takeover(cluster)
-        acknowledged = _last_records(cluster, old_copy)
+        acknowledged = last_records(cluster, old_copy)
     back = wait_for_return(cluster)
-    rejected = [line for line in cluster.on_kernel("dmesg").splitlines() if line.endswith(_REJECTED)]
+    rejected = rejected_requests(cluster)
     assert any(" write " in line for line in rejected), f"the old copy had no write for Ceph to reject: {rejected}"
     assert cluster.on_kernel("cat /proc/sys/kernel/random/boot_id") == boot
     cluster.check()
-    assert _last_records(cluster, old_copy) == acknowledged, "the old copy has acknowledged a record after the takeover"
+    check_silenced(cluster, old_copy, acknowledged)
     return f"taken over after {away:.0f} s, back after {back:.0f} s; Ceph rejected {len(rejected)} requests"
 
 
-def _last_records(cluster, boot):
+def rejected_requests(cluster):
+    return [line for line in cluster.on_kernel("dmesg").splitlines() if line.endswith(REJECTED)]
+
+
+def check_silenced(cluster, boot, acknowledged):
+    """Check that an old copy has written nothing since the takeover.
+
+    A paused host may still report one record that Ceph stored before the pause. The checker finds it on the disk.
+    """
+    now = last_records(cluster, boot)
+    assert all(now[disk] - last <= 1 for disk, last in acknowledged.items()), f"{acknowledged} became {now}"
+
+
+def last_records(cluster, boot):
     return {one.disk: one.last for one in cluster.workload.history.snapshot().values() if one.boot == boot}
 
 

@@ -5,7 +5,7 @@ nodes:
   node1: {address: 172.31.0.11, disks: [/dev/sdb]}
   node2: {address: 172.31.0.12, disks: [/dev/sdb]}
   node3: {address: 172.31.0.13, disks: [/dev/sdb]}
-  node4: {address: 172.31.0.14, disks: [{path: /dev/sdb, encrypted: true}]}
+  node4: {address: 172.31.0.14}
 voters: [node1, node2, node3]
 
 cables:

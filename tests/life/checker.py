@@ -27,7 +27,8 @@ def wait_until_none(find_faults, seconds, pause=2):
 class Checker:
     """`patience` is the number of seconds in which the cluster must reach each expected state."""
 
-    def __init__(self, workload, patience=400):
+    def __init__(self, workload, patience=400, status_seconds=30):
+        self._status_seconds = status_seconds
         self._workload, self._lab, self._patience = workload, workload.lab, patience
         self.daemons = Daemons(workload.lab)
 
@@ -105,7 +106,14 @@ class Checker:
         assert self.daemons.is_fenced(host, asked), f"the guests of {host} run elsewhere, but Ceph does not block it"
 
     def _status(self):
-        done = self._lab.call("-o", "json", "status", self._lab.topology, "--timeout=30", timeout=120)
+        done = self._lab.call(
+            "-o",
+            "json",
+            "status",
+            self._lab.topology,
+            f"--timeout={self._status_seconds}",
+            timeout=4 * self._status_seconds,
+        )
         assert done.returncode in {0, 4}, f"status exited with {done.returncode}: {done.stdout}{done.stderr}"
         report = json.loads(done.stdout)
         assert (report["state"] == "healthy") == (done.returncode == 0), (

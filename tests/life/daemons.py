@@ -17,7 +17,7 @@ pgrep -af '^[^ ]*qemu-system' | sed -nE 's|.* -readconfig /run/incus/([^/]*)/.*|
 _NETWORK = """set -e
 vtysh -c 'show ip ospf neighbor'
 ovn-appctl -T5 -t ovn-controller connection-status
-[ -e /var/lib/ovn/ovnnb_db.db ] || exit 0
+ovsdb-tool db-is-clustered /var/lib/ovn/ovnnb_db.db || exit 0
 ovs-appctl -T5 -t /run/ovn/ovnnb_db.ctl cluster/status OVN_Northbound
 ovs-appctl -T5 -t /run/ovn/ovnsb_db.ctl cluster/status OVN_Southbound
 """
