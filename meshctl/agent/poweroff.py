@@ -5,15 +5,18 @@ coordinate through a key in the Incus database.
 """
 
 import logging
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from functools import partial
+from typing import TypeVar
 
-from meshctl.agent import database
+from meshctl.agent import cephfs, database
 from meshctl.agent.instances import moving, stop_order
 from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.agent.system import System
+
+T = TypeVar("T")
 
 KEY = "user.meshctl.shutdown"
 """The member configuration key that holds the shutdown state (STOPPING or DONE) and a timestamp."""
@@ -103,6 +106,10 @@ class Shutdown:
         self._system.retry(partial(self._system.sql, *database.hand_over(self._name)), ELECTION)
         return all(stopped) and len(guests) == len(running)
 
+    def close_cephfs(self) -> None:
+        """Flush and unmount CephFS while the other hosts keep Ceph running."""
+        self._run_announced([partial(cephfs.close, self._system)])
+
     def await_others(self) -> Others:
         """Delay the shutdown while other hosts still need the Ceph, OVN and Incus daemons on this host."""
         logged: Collection[str] = ()
@@ -117,8 +124,12 @@ class Shutdown:
             self._system.sleep(0.5)
 
     def _stop_all(self, batch: Sequence[Instance]) -> list[bool]:
+        return self._run_announced([partial(self._stop, one) for one in batch])
+
+    def _run_announced(self, actions: Sequence[Callable[[], T]]) -> list[T]:
+        """Run the actions at the same time, and keep telling the other hosts that this one needs Ceph."""
         with ThreadPoolExecutor(AT_ONCE) as pool:
-            jobs = [pool.submit(self._stop, one) for one in batch]
+            jobs = [pool.submit(action) for action in actions]
             while wait(jobs, timeout=5).not_done:
                 self._announce(STOPPING)
         self._announce(STOPPING)
@@ -157,11 +168,14 @@ def shut_down(system: System, name: str) -> None:
     shutdown, stopped = Shutdown(system, name), False
     try:
         stopped = shutdown.stop_instances()
+        shutdown.close_cephfs()
         last = not shutdown.await_others().staying
     except OSError as error:
         _log.warning("the Incus database does not respond: %s", error)
+        cephfs.close(system)
         last = True
     if stopped and last:
+        cephfs.abort(system)
         stop_incus(system)
 
 

@@ -56,14 +56,14 @@ def close_disks(system: System) -> None:
     containers = [name for name in running_containers(system) if _uses_ceph(system, name)]
     for name in containers:
         sys.stdout.write(f"{name} is stopped: it has disks on Ceph\n")
-    _try_each(system.kill, _machines(system))
-    _try_each(lambda name: kill_container(system, name), containers)
-    volumes = [one for one in reversed(mounts(system)) if _is_ceph_volume(one)]
-    _try_each(system.kill, _holders(system, volumes))
-    _try_each(lambda one: unmount(system, one), volumes)
-    _try_each(lambda device: unmap(system, device), _mapped(system))
+    try_each(system.kill, _machines(system))
+    try_each(lambda name: kill_container(system, name), containers)
+    volumes = [one for one in reversed(mounts(system)) if is_ceph_volume(one)]
+    try_each(system.kill, _holders(system, volumes))
+    try_each(lambda one: unmount(system, one), volumes)
+    try_each(lambda device: unmap(system, device), _mapped(system))
     unplug(system)
-    _try_each(_remove_group, system.path(_CGROUPS).glob("lxc.payload.*"))
+    try_each(_remove_group, system.path(_CGROUPS).glob("lxc.payload.*"))
 
 
 def list_open_disks(system: System) -> list[str]:
@@ -91,7 +91,7 @@ def kill_container(system: System, name: str) -> None:
         deadline = system.monotonic() + system.stretched(10)
         while _is_populated(group) and system.monotonic() < deadline:
             system.sleep(0.1)
-        _try_each(_remove_group, [group])
+        try_each(_remove_group, [group])
 
 
 def mounts(system: System) -> list[Mount]:
@@ -118,7 +118,7 @@ def unplug(system: System) -> None:
         _log.warning("the ports of stopped instances could not be deleted: %s", error)
 
 
-def _try_each(action: Callable[[T], None], items: Iterable[T]) -> None:
+def try_each(action: Callable[[T], None], items: Iterable[T]) -> None:
     """Run an action on all items at once, and only log failures. `list_open_disks` judges the result."""
 
     def attempt(item: T) -> None:
@@ -149,7 +149,7 @@ def _remove_group(group: Path) -> None:
             directory.rmdir()
 
 
-def _is_ceph_volume(mount: Mount) -> bool:
+def is_ceph_volume(mount: Mount) -> bool:
     return mount.place.startswith("/var/lib/incus/") and (mount.device.startswith("/dev/rbd") or mount.kind == "ceph")
 
 

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from meshctl.agent import database
+from meshctl.agent import database, poweroff
 from meshctl.agent.instances import conflicts, expected, moving, stop_order
 from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.cluster import Cluster
@@ -39,7 +39,10 @@ async def shut_down(cluster: Cluster) -> None:
     await wait_for_earlier_runs(cluster)
     host, inventory = await _survey(cluster)
     await Movers(cluster).shut_down(_guests(cluster, inventory))
-    statements = (statement for name in cluster.hosts for statement in database.hand_over(name))
+    statements = [statement for name in cluster.hosts for statement in database.hand_over(name)]
+    # Each host then keeps Ceph running until the slowest one has flushed its CephFS.
+    serving = (name for name, member in inventory.members.items() if name in cluster.hosts and member.online)
+    statements += [database.set_member_key(name, poweroff.KEY, poweroff.STOPPING, dated=True) for name in serving]
     await execute(host, *statements, reason="mark the stopped instances to start when their hosts boot")
 
 

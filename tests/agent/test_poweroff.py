@@ -114,3 +114,42 @@ def test_a_start_is_repeated_if_another_volume_was_being_unmapped():
     moving.stop(daemons, guest)
     moving.start(daemons, guest)
     assert daemons.done == ["stop db", "start db"]
+
+
+POOL = "/var/lib/incus/storage-pools/shared"
+
+
+class Mounting(IncusDaemons):
+    """Its host has mounted CephFS twice. Each command is listed with the state that the other hosts see."""
+
+    def __init__(self, root):
+        super().__init__(root)
+        self.places = [POOL, "/srv/own"]
+        self.path("/proc/self").mkdir(parents=True)
+        self._write_mounts()
+
+    def _write_mounts(self):
+        self.path("/proc/self/mounts").write_text("".join(f":/ {place} ceph rw\n" for place in self.places))
+
+    def run(self, *argv, **_options):
+        state = "stopping" if poweroff.read_other_members(self, "node1").stopping else "done"
+        self.does(f"{state}: {argv[0]} {'--force ' * ('--force' in argv[:-1])}{argv[-1]}")
+        if argv[0] == "umount":
+            self.places.remove(argv[-1])
+            self._write_mounts()
+
+
+def test_cephfs_is_flushed_before_the_other_hosts_may_stop_ceph(tmp_path):
+    host = Mounting(tmp_path)
+    poweroff.shut_down(host, "node3")
+    assert host.done[2:] == ["stopping: sync /srv/own", f"stopping: sync {POOL}", f"stopping: umount {POOL}"]
+
+
+@pytest.mark.parametrize(("others", "left"), [((), [POOL, "/srv/own"]), (("node1", "node2"), ["/srv/own"])])
+def test_cephfs_that_cannot_be_flushed_is_given_up_only_if_all_hosts_stop(tmp_path, others, left):
+    host = Mounting(tmp_path)
+    host.failing.add(f"stopping: sync {POOL}")
+    for other in others:
+        announce(host, other, "done")
+    poweroff.shut_down(host, "node3")
+    assert host.places == left

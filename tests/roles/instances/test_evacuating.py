@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass, replace
 
 import pytest
 
-from meshctl.agent import database, mover
+from meshctl.agent import database, mover, poweroff
 from meshctl.agent.instances import marks, moving
 from meshctl.agent.instances.capacity import GIB
 from meshctl.contract.maintenance import Action
@@ -389,6 +389,11 @@ async def test_a_shutdown_stops_the_instances_of_all_hosts_in_one_order(world):
     await shutdown.shut_down(world.cluster)
     assert (world.done, world.marked()) == (["stop db", "stop proxy", "stop web"], [])
     assert {one.name for one in moving.read_inventory(world).instances if one.running} == {"db", "proxy", "web"}
+
+
+async def test_the_hosts_wait_for_each_other_after_a_shutdown_has_stopped_all_instances(world):
+    await shutdown.shut_down(world.cluster)
+    assert list(poweroff.read_other_members(world, "node1").awaited(1000)) == ["node2", "node3"]
 
 
 async def test_a_shutdown_is_refused_while_a_host_that_cannot_be_reached_runs_instances(world):
