@@ -19,7 +19,7 @@ PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 n
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
 TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso
 
-.PHONY: help setup packages images demo test test-long test-life fuzz test-unit test-lab test-failures test-matrix lint typecheck format docs bench bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
+.PHONY: help setup packages images demo test test-long test-life fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
 	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
 
 help: ## Show this list
@@ -98,9 +98,9 @@ test: setup test-packages ## Run the linters, the unit tests, the short lab test
 	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB) --durations=10
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=20 tests/lab tests/life
 
-test-long: setup ## Run the lab tests that take hours or need an idle machine (root)
-	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) rclone"
-	$(BIN)/pytest -m "lab and long" tests/lab tests/life
+test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" or LONG="healing witness" (root)
+	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) rclone chromium libnss3-tools"
+	$(BIN)/python -m tests.long $(LONG)
 
 test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)
 	@$(MAKE) packages PACKAGES="mtools qemu-utils rclone"
@@ -114,9 +114,6 @@ fuzz: $(READY) ## Fuzz 40 times as long as test-unit, with new inputs; FUZZ=nigh
 
 test-lab: setup test-packages ## Run only the short lab tests (root)
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" tests/lab
-
-test-failures: setup ## Test failures and hanging daemons, including the slow cases (root)
-	MESHCTL_LONG=1 $(BIN)/pytest -m lab tests/lab/test_failures.py tests/lab/test_hangs.py
 
 test-matrix: setup ## Run or resume the kill matrix, which takes hours; MATRIX="--only=power --seed=1 --minutes=60" (root)
 	$(BIN)/python -m tests.matrix $(MATRIX)

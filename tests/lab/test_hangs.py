@@ -1,6 +1,5 @@
 """Daemons that neither answer nor go away: every command ends by its deadlines, and says who is silent."""
 
-import os
 import re
 import time
 
@@ -16,16 +15,14 @@ LONGEST = 400
 
 MAIN_PROCESS = ("systemctl", "show", "--property=MainPID", "--value", "incus")
 
-long = pytest.mark.skipif("MESHCTL_LONG" not in os.environ, reason="takes minutes: make test-failures")
-
 
 @pytest.mark.parametrize(
     ("daemon", "nodes", "gate"),
     [
         ("ceph-mon", ("node2", "node3"), "ceph_mon"),
         ("ovsdb-server", ("node2", "node3"), "ovn"),
-        pytest.param("incusd", ("node1", "node2"), "incus", marks=long),
-        pytest.param("zebra", ("node2", "node3"), "frr", marks=long),
+        ("incusd", ("node1", "node2"), "incus"),
+        ("zebra", ("node2", "node3"), "frr"),
     ],
 )
 def test_looking_ends_and_names_who_is_silent(cluster: Lab, daemon: str, nodes: tuple[str, ...], gate: str) -> None:
@@ -39,7 +36,6 @@ def test_looking_ends_and_names_who_is_silent(cluster: Lab, daemon: str, nodes: 
     assert "defect" not in verified.stderr + planned.stderr
 
 
-@long
 def test_bootstrap_without_a_quorum_ends_and_names_the_silent(cluster: Lab) -> None:
     with stopped(cluster, ("node2", "node3"), "ceph-mon"):
         failed = failing(cluster)

@@ -28,11 +28,11 @@ class Results:
 
     def table(self, stages: list[str]) -> str:
         """For people, and for docs/development/vagrant.md."""
-        rows = []
+        rows, width = [], max(map(len, stages))
         for stage in stages:
             line = self.last.get(stage)
             said = "not run" if line is None else "passed" if line["ok"] else "FAILED"
             rows.append(
-                f"{stage:<12} {said:<8} {line['seconds'] if line else 0:>7.0f} s  {line['found'] if line else ''}"
+                f"{stage:<{width}} {said:<8} {line['seconds'] if line else 0:>7.0f} s  {line['found'] if line else ''}"
             )
         return "\n".join(rows)
