@@ -1,4 +1,4 @@
-"""What version 0.1.0 offered still works: commands, options, exit codes, keys of JSON and of topology files."""
+"""What the released versions offered still works: commands, options, exit codes, keys of JSON and of topology files."""
 
 import json
 from pathlib import Path
@@ -12,33 +12,41 @@ from meshctl.topology import load
 from tests.released import interface
 
 HERE = Path(__file__).parent
-RELEASED = json.loads((HERE / "0.1.0.json").read_text())
+RELEASES = {path.stem: json.loads(path.read_text()) for path in sorted(HERE.glob("*.json"))}
 SCHEMAS = {
     path.name: json.loads(path.read_text())
     for path in (*Path("meshctl/cli/view/schemas").glob("*.json"), Path("topologies/topology.schema.json"))
 }
 
 
-@pytest.mark.parametrize("command", RELEASED["options"])
-def test_commands_take_the_options_they_took(command: str) -> None:
-    assert set(RELEASED["options"][command]) <= set(interface.options(root).get(command, ()))
-
-
-def test_errors_end_with_the_code_they_had() -> None:
-    codes = {name: getattr(errors, name).exit_code for name in RELEASED["exit_codes"]}
-    assert codes == RELEASED["exit_codes"]
-
-
 WRITTEN_BY_PEOPLE = "topology.schema.json"
 
 
-@pytest.mark.parametrize("schema", sorted(RELEASED["keys"].keys() - {WRITTEN_BY_PEOPLE}))
-def test_documents_have_the_keys_they_had(schema: str) -> None:
-    assert set(RELEASED["keys"][schema]) <= set(interface.keys(SCHEMAS[schema], SCHEMAS))
+@pytest.fixture(params=RELEASES)
+def released(request):
+    return RELEASES[request.param]
 
 
-def test_topology_files_may_have_the_keys_they_had_and_need_no_others() -> None:
-    then, now = RELEASED["keys"][WRITTEN_BY_PEOPLE], interface.keys(SCHEMAS[WRITTEN_BY_PEOPLE], SCHEMAS)
+def _missing(then, now):
+    return {name: lost for name, words in then.items() if (lost := set(words) - set(now.get(name, ())))}
+
+
+def test_commands_take_the_options_they_took(released) -> None:
+    assert _missing(released["options"], interface.options(root)) == {}
+
+
+def test_errors_end_with_the_code_they_had(released) -> None:
+    codes = {name: getattr(errors, name).exit_code for name in released["exit_codes"]}
+    assert codes == released["exit_codes"]
+
+
+def test_documents_have_the_keys_they_had(released) -> None:
+    then = {name: keys for name, keys in released["keys"].items() if name != WRITTEN_BY_PEOPLE}
+    assert _missing(then, {name: interface.keys(schema, SCHEMAS) for name, schema in SCHEMAS.items()}) == {}
+
+
+def test_topology_files_may_have_the_keys_they_had_and_need_no_others(released) -> None:
+    then, now = released["keys"][WRITTEN_BY_PEOPLE], interface.keys(SCHEMAS[WRITTEN_BY_PEOPLE], SCHEMAS)
     known = {key.removesuffix("!") for key in then}
     assert known <= {key.removesuffix("!") for key in now}
     assert {key for key in now if key.endswith("!") and key.removesuffix("!") in known} <= set(then)
