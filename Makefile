@@ -94,8 +94,7 @@ images: setup ## Build the missing images of the lab's hosts (root)
 	        (("full", "trixie"), ("bare", "trixie"), ("full", "bookworm"))]'
 
 test: setup test-packages ## Run the linters, the unit tests, the short lab tests and a short life (root)
-	@$(MAKE) -j -Otarget lint typecheck site images
-	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB) --durations=10
+	@$(MAKE) -j -Otarget lint typecheck site images test-unit
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=20 tests/lab tests/life
 
 test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" or LONG="healing witness" (root)
@@ -107,7 +106,7 @@ test-life: setup ## Take one cluster through random events, for an hour or more;
 	$(BIN)/python -m tests.life $(LIFE)
 
 test-unit: $(READY) test-packages ## Run the tests that need no lab
-	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB)
+	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB) --durations=10
 
 fuzz: $(READY) ## Fuzz 40 times as long as test-unit, with new inputs; FUZZ=night: 400 times
 	MESHCTL_FUZZ=$(FUZZ) $(BIN)/pytest tests/fuzz
@@ -136,7 +135,7 @@ test-ordinary: images ## Run `make demo` on Debian's kernels, emulated, for up t
 	@$(MAKE) packages PACKAGES="qemu-system-x86 qemu-utils"
 	$(BIN)/python -m tests.ordinary $(ORDINARY)
 
-test-kernel: setup ## Run or resume the tests with one host on Debian's kernel, for an hour; KERNEL="--list" (root)
+test-kernel: setup ## Run or resume the tests with one host on Debian's kernel, for three hours; KERNEL="--list" (root)
 	@$(MAKE) packages PACKAGES="e2fsprogs"
 	$(BIN)/python -m tests.kernel $(KERNEL)
 

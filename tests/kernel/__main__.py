@@ -8,17 +8,20 @@ import time
 import traceback
 from pathlib import Path
 
-from tests.kernel import building, fencing, hardware
+from tests.kernel import building, fencing, hardware, power, replacing
 from tests.kernel.cluster import lab_in, resumed_cluster
 from tests.lab.conftest import ROOT
+from tests.life.daemons import NoAnswerError
 from tests.vagrant.results import Results
 
 STAGES = {
     stage.__name__: stage
     for stage in (
         *(building.bootstrap, building.guests),
-        *(fencing.cut, fencing.pause),
-        *(hardware.partition_label, hardware.apparmor, hardware.clock),
+        *(fencing.cut, fencing.pause, fencing.without_healing),
+        *(hardware.partition_label, hardware.apparmor, hardware.clock, hardware.vlan),
+        *(power.stall, power.shutdown, power.panic),
+        *(hardware.encrypted_osd, replacing.moved_disk, replacing.running_machine),
     )
 }
 
@@ -38,7 +41,7 @@ def run_stage(cluster, results, name):
     began = time.monotonic()
     try:
         found, passed = STAGES[name](cluster), True
-    except (AssertionError, subprocess.SubprocessError) as error:
+    except (AssertionError, NoAnswerError, subprocess.SubprocessError) as error:
         traceback.print_exc()
         found, passed = str(error).partition("\n")[0], False
     results.add(name, ok=passed, seconds=time.monotonic() - began, found=found)

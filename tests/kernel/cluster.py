@@ -2,6 +2,7 @@
 
 import pickle
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -18,6 +19,9 @@ TOPOLOGY = Path(__file__).with_name("topology.yaml")
 KERNEL = "node4"
 NEIGHBOURS = ("node1", "node3")
 CONTAINERS = ("node1", "node2", "node3")
+SPARE = "spare"
+"""A container that is no part of the topology. It serves as a router, and as the new machine for `replace`."""
+SPARE_ADDRESS = "172.31.0.15"
 WRITER = "writer"
 PATIENCE = 900
 STATUS_SECONDS = 300
@@ -36,9 +40,12 @@ def lab_in(folder):
 
 
 def boot_hosts(lab):
-    """Boot the hosts that are off. The lab has a disk that only some stages use."""
+    """Boot the hosts that are off. The lab has a disk and a machine that only some stages use."""
     hardware, file = yaml.safe_load(TOPOLOGY.read_text()), Path(lab.topology).with_name("hardware.yaml")
-    hardware["nodes"][KERNEL]["disks"] = ["/dev/sdb"]
+    # The lab prepares a container for the tunnels of its loopback address, so the spare gets that of the host.
+    hardware["nodes"][KERNEL] |= {"disks": ["/dev/sdb"], "loopback": "10.50.1.5"}
+    hardware["nodes"][SPARE] = {"address": SPARE_ADDRESS, "loopback": "10.50.1.4"}
+    hardware["cables"] += [f"{SPARE}:eth1 <-> node2:eth4", f"{SPARE}:eth2 <-> node2:eth5"]
     file.write_text(yaml.safe_dump(hardware, sort_keys=False))
     lab.ok("lab", "up", str(file), "--kernel", KERNEL, timeout=LONG)
 
@@ -93,8 +100,13 @@ class Cluster:
         self.say(f"waiting for {what}")
         wait_until_none(lambda: [f"no {what}"] if self.lab.there(host, command).returncode else [], PATIENCE, pause=5)
 
+    def switch_on(self, *hosts):
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda host: self.hardware("power-on", host), hosts))
+
     def location(self):
-        return self.daemons.incus(CONTAINERS[0], f"instances/{WRITER}")["location"]
+        """Return the writer's host. The list of all instances also answers while that host is too busy."""
+        return next(one["location"] for one in self.daemons.instances(CONTAINERS[0]) if one["name"] == WRITER)
 
     def wait_until_healthy(self):
         self.say("waiting for a healthy cluster")

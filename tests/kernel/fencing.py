@@ -4,7 +4,8 @@ import time
 from contextlib import contextmanager
 
 from meshctl.lab.hosts.cgroups import host_cgroup
-from tests.kernel.cluster import KERNEL, NEIGHBOURS, WRITER
+from tests.kernel.cluster import CONTAINERS, KERNEL, NEIGHBOURS, WRITER
+from tests.lab.advice import follow
 
 REJECTED = "result -108"
 """The end of the RBD driver's message about a request that Ceph has rejected because of the blocklist."""
@@ -42,6 +43,42 @@ def cut(cluster):
 def pause(cluster):
     """The host is paused and healed. No write of the old copy arrives, and the host returns by itself."""
     return _lose_and_return(cluster, paused)
+
+
+def without_healing(cluster):
+    """The owner restarts the container of a host that is cut off. `doctor` then finds the host's blocked clients."""
+    prepare_loss(cluster)
+    boot = cluster.on_kernel("dmesg --clear; cat /proc/sys/kernel/random/boot_id")
+    old_copy = cluster.workload.guests[WRITER].boot
+    with _healing_stopped(cluster):
+        with cut_off(cluster):
+            offline = f"incus cluster show {KERNEL} | grep -x 'status: Offline'"
+            cluster.wait_for(CONTAINERS[0], "Incus to notice", offline)
+            cluster.on_container(f"incus move {WRITER} --target {CONTAINERS[0]} && incus start {WRITER}")
+            cluster.check_writer(restarted=True, down=[KERNEL])
+            acknowledged = last_records(cluster, old_copy)
+        cluster.wait_for(KERNEL, "a rejected write", f"dmesg | grep ' write .*{REJECTED}'")
+        cluster.wait_until_healthy()
+        found = cluster.diagnosis("blocked-ceph-client")
+        follow(cluster.lab, KERNEL, found["fix"])
+        cluster.wait_for(KERNEL, "the reboot", f"! grep {boot.strip()} /proc/sys/kernel/random/boot_id")
+        cluster.wait_until_healthy()
+    check_silenced(cluster, old_copy, acknowledged)
+    cluster.write_through_kernel()
+    return found["evidence"]
+
+
+@contextmanager
+def _healing_stopped(cluster):
+    """Stop the agent that `incus.healing: false` removes. Two bootstraps would take ten minutes."""
+    hosts = (*CONTAINERS, KERNEL)
+    try:
+        for host in hosts:
+            cluster.lab.ssh(host, "systemctl disable --now meshctl-healing")
+        yield
+    finally:
+        for host in hosts:
+            cluster.lab.ssh(host, "systemctl enable --now meshctl-healing")
 
 
 def _lose_and_return(cluster, failure):

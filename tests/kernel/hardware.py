@@ -1,10 +1,14 @@
-"""The stages that need udev, AppArmor or a clock of the host's own."""
+"""The stages that need udev, AppArmor, VLANs, the device mapper or a clock of the host's own."""
 
 import json
+import subprocess
 import time
 
-from tests.kernel.cluster import KERNEL, LONG
+from meshctl.lab.names import paths
+from meshctl.topology.lans import patch_port
+from tests.kernel.cluster import CONTAINERS, KERNEL, LONG, PATIENCE, SPARE, WRITER
 from tests.lab.advice import follow
+from tests.life.checker import wait_until_none
 
 _LABEL = "/dev/disk/by-partlabel/meshctl-ceph"
 _PARTITION = "parted --script {} mklabel gpt mkpart meshctl-ceph 1MiB 60MiB && udevadm settle"
@@ -20,6 +24,12 @@ _DEFINITION = {
     "devices": {"root": {"type": "disk", "path": "/", "pool": "remote", "size": "1GiB"}},
 }
 """A guest with KVM crashes the QEMU that emulates its host, so this one is emulated too, and uses the faster BIOS."""
+
+_TAGGING = """systemctl start openvswitch-switch
+ovs-vsctl --may-exist add-br trunk -- set bridge trunk datapath_type=netdev -- --may-exist add-port trunk eth0 \\
+    -- --may-exist add-port trunk {0} tag=20 -- set interface {0} type=internal"""
+"""The lab's machine may lack VLAN interfaces, so Open vSwitch tags the frames of the containers in userspace."""
+_MARKER = "a text that an encrypted disk must not show"
 
 
 def partition_label(cluster):
@@ -79,3 +89,65 @@ def clock(cluster):
     assert before - 1 < there < after + 1, f"the clock is still {there - after:.0f} s wrong"
     cluster.check()
     return found["evidence"]
+
+
+def vlan(cluster):
+    """A container in a `lan` network with a VLAN reaches a router in that VLAN, and no router in another one."""
+    cluster.write_through_kernel()
+    for host in (SPARE, *CONTAINERS):
+        cluster.lab.ssh(host, _TAGGING.format("router" if host == SPARE else patch_port("tagged")))
+    cluster.lab.ssh(SPARE, "ip address replace 192.0.2.1/24 dev router && ip link set router up")
+    with cluster.temporary_topology():
+        with cluster.edited_topology() as topology:
+            network = {"type": "lan", "nic": "eth0", "vlan": 20, "gateway": "192.0.2.1/24"}
+            topology["incus"] = topology.get("incus", {}) | {"networks": {"tagged": network}}
+        _apply_only(cluster, "incus_network", "lan")
+        cluster.on_kernel(f"incus network attach tagged {WRITER} tagged tagged")
+    inside = f"nsenter --net --target $(incus list -f csv -c p {WRITER})"
+    cluster.on_kernel(f"{inside} sh -c 'ip address replace 192.0.2.2/24 dev tagged && ip link set tagged up'")
+    cluster.wait_for(SPARE, "the container's answer", "ping -c1 -W5 192.0.2.2")
+    cluster.lab.ssh(SPARE, "ovs-vsctl set port router tag=21 && sleep 2 && ! ping -c3 -W5 192.0.2.2")
+    cluster.on_kernel(f"incus config device remove {WRITER} tagged")
+    for host in CONTAINERS:
+        cluster.lab.ssh(host, "ovs-vsctl del-br trunk")
+    _apply_only(cluster, "lan")
+    cluster.on_container("incus network delete tagged")
+    cluster.hardware("renew", SPARE)
+    cluster.check()
+    return "the container answered in VLAN 20, and not in VLAN 21"
+
+
+def _apply_only(cluster, *roles):
+    """Apply some roles. Such a run checks all lower layers once and together, which can overload the emulated CPU."""
+
+    def overloaded():
+        cluster.say(f"meshctl bootstrap --only {' '.join(roles)}")
+        done = cluster.lab.call("bootstrap", cluster.lab.topology, "--yes", "--only", *roles, timeout=LONG)
+        assert not done.returncode or f"CPUs are overloaded: {KERNEL}." in done.stdout, done.stdout + done.stderr
+        return [done.stdout] if done.returncode else []
+
+    wait_until_none(overloaded, PATIENCE)
+
+
+def encrypted_osd(cluster):
+    """An encrypted OSD stores data that its disk does not show, and `status` and `plan` accept the host."""
+    with cluster.edited_topology() as topology:
+        topology["nodes"][KERNEL]["disks"] = [{"path": "/dev/sdb", "encrypted": True}]
+    cluster.meshctl("bootstrap", "--yes")
+    cluster.wait_until_healthy()
+    store = f"for n in $(seq 20); do yes '{_MARKER}' | head -c 64K | rados -p incus put marker$n -; done"
+    cluster.on_container(store)
+    osd = cluster.on_container(f"ceph osd ls-tree {KERNEL}").strip()
+    placed = "for n in $(seq 20); do ceph -f json osd map incus marker$n; echo; done"
+    stored = sum(int(osd) in json.loads(line)["acting"] for line in cluster.on_container(placed).split("\n") if line)
+    assert stored, f"osd.{osd} has none of the objects"
+    assert (_shows_marker(cluster, "node1"), _shows_marker(cluster, KERNEL)) == (True, False)
+    cluster.say("checking status and plan")
+    cluster.checker.check_reported_healthy()
+    cluster.check_writer()
+    return f"osd.{osd} has {stored} of 20 objects, and its disk shows none"
+
+
+def _shows_marker(cluster, host):
+    disk = paths(cluster.lab.name).host(host).disks / "disk0.img"
+    return not subprocess.run(["grep", "-qaFz", _MARKER, disk], check=False, timeout=LONG).returncode

@@ -1,0 +1,65 @@
+"""The stages that replace the host with its own kernel."""
+
+import shutil
+
+from meshctl.lab.names import paths
+from tests.kernel.cluster import KERNEL, LONG, SPARE, SPARE_ADDRESS, WRITER
+from tests.kernel.fencing import REJECTED, check_silenced, last_records, paused, prepare_loss, rejected_requests
+
+_FINGERPRINT = "ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub | cut -d ' ' -f 2"
+_PLUGS = {"node3:eth1": "eth2", "node1:eth2": "eth1"}
+"""The ports of the neighbours, and the NICs of the host to which they lead."""
+
+
+def moved_disk(cluster):
+    """`replace` starts the encrypted OSD on a disk that was moved into the new machine."""
+    prepare_loss(cluster)
+    before, disk = _osds(cluster), paths(cluster.lab.name).host(KERNEL).disks / "disk0.img"
+    cluster.hardware("power-off", KERNEL)
+    pulled = shutil.move(disk, paths(cluster.lab.name).base / "pulled.img")
+    cluster.hardware("renew", KERNEL)
+    cluster.hardware("power-off", KERNEL)
+    shutil.move(pulled, disk)
+    cluster.switch_on(KERNEL)
+    cluster.meshctl("replace", *_replace_options(cluster, KERNEL))
+    cluster.wait_until_healthy()
+    assert _osds(cluster) == before
+    cluster.check_writer(restarted=True)
+    return f"all {len(before)} OSDs have kept their IDs and UUIDs"
+
+
+def _osds(cluster):
+    return {osd["osd"]: osd["uuid"] for osd in cluster.daemons.ceph("node1", "osd dump")["osds"]}
+
+
+def _replace_options(cluster, machine):
+    return KERNEL, "--yes", KERNEL, f"--host-key={cluster.lab.ssh(machine, _FINGERPRINT).strip()}"
+
+
+def running_machine(cluster):
+    """`replace` refuses while the old machine is in the mesh. Once it is replaced, none of its writes arrives."""
+    prepare_loss(cluster)
+    cluster.on_kernel("dmesg --clear")
+    old_copy = cluster.workload.guests[WRITER].boot
+    with cluster.edited_topology() as topology:
+        topology["nodes"][KERNEL] = {"address": SPARE_ADDRESS}
+    refused = cluster.lab.call("replace", cluster.lab.topology, *_replace_options(cluster, SPARE), timeout=LONG)
+    assert (refused.returncode, "still running" in refused.stderr + refused.stdout) == (6, True), refused
+    cluster.check_writer()
+    with paused(cluster):  # A host that notices its isolation would kill the old copy itself.
+        _move_cables(cluster, SPARE)
+        cluster.meshctl("replace", *_replace_options(cluster, SPARE))
+        cluster.check_writer(restarted=True, down=[KERNEL])
+        acknowledged = last_records(cluster, old_copy)
+        cluster.hardware("power-off", SPARE)
+        _move_cables(cluster, KERNEL)
+    cluster.wait_for(KERNEL, "a rejected write", f"dmesg | grep ' write .*{REJECTED}'")
+    assert not cluster.daemons.is_fenced(KERNEL, "node1"), "the fence of the address hides those of the old clients"
+    cluster.check_writer(down=[KERNEL])
+    check_silenced(cluster, old_copy, acknowledged)
+    return f"Ceph rejected {len(rejected_requests(cluster))} requests of the old machine"
+
+
+def _move_cables(cluster, machine):
+    for port, nic in _PLUGS.items():
+        cluster.hardware("replug", port, f"{machine}:{nic}")
