@@ -41,9 +41,6 @@ The join is then incomplete. The leader counts the host as a database node, but 
 PROMOTIONS = 4
 """The maximum number of join attempts. On busy emulated hosts, half of the attempts may time out."""
 
-ELECTING = ("RAFT cluster is unavailable", incusapi.NO_LEADER)
-"""The errors that a member returns until it has found the database leader, for example just after joining."""
-
 LEADERLESS = "Cluster database initialization failed"
 """The error that cluster creation returns if the new database does not respond within ten seconds.
 
@@ -208,7 +205,7 @@ async def why_not_joined(seed: Host, host: Host, name: str) -> str:
             for view in {seed.name: seed, host.name: host}.values()
         ]
     except CommandError as error:
-        if any(words in error.stderr for words in ELECTING):
+        if incusapi.NO_LEADER.search(error.stderr):
             return error.stderr.strip()
         raise
     for members in views:

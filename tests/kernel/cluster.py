@@ -121,15 +121,18 @@ class Cluster:
         self.say("checking the writer and its records")
         self.checker.check_guests(may_restart=[WRITER] if restarted else (), down=down)
 
+    def move_writer(self, host):
+        if (source := self.location()) != host:
+            self.wait_until_healthy()
+            self.lab.ssh(source, f"incus stop {WRITER}")
+            # Incus refuses a host that has just missed two heartbeats, which happens to an emulated one.
+            self.wait_for(CONTAINERS[0], f"the move to {host}", f"incus move {WRITER} --target {host}")
+            self.lab.ssh(host, f"incus start {WRITER}")
+        self.check_writer(restarted=True)
+
     def write_through_kernel(self):
         """Let the writer run on the host with its own kernel, and check that it uses that kernel's clients."""
-        if self.location() != KERNEL:
-            self.wait_until_healthy()
-            self.on_container(f"incus stop {WRITER}")
-            # Incus refuses a target that has just missed two heartbeats, which happens to an emulated host.
-            self.wait_for(CONTAINERS[0], f"the move to {KERNEL}", f"incus move {WRITER} --target {KERNEL}")
-            self.on_kernel(f"incus start {WRITER}")
-        self.check_writer(restarted=True)
+        self.move_writer(KERNEL)
         images, mounts = self.on_kernel("cat /sys/bus/rbd/devices/*/name; echo @; cat /proc/mounts").split("@\n", 1)
         assert {f"container_{WRITER}", f"custom_default_{WRITER}_data"} <= set(images.split()), images
         assert " /var/lib/incus/storage-pools/shared ceph " in mounts, mounts

@@ -6,9 +6,8 @@ import time
 
 from meshctl.lab.names import paths
 from meshctl.topology.lans import patch_port
-from tests.kernel.cluster import CONTAINERS, KERNEL, LONG, PATIENCE, SPARE, WRITER
+from tests.kernel.cluster import CONTAINERS, KERNEL, LONG, SPARE, WRITER
 from tests.lab.advice import follow
-from tests.life.checker import wait_until_none
 
 _LABEL = "/dev/disk/by-partlabel/meshctl-ceph"
 _PARTITION = "parted --script {} mklabel gpt mkpart meshctl-ceph 1MiB 60MiB && udevadm settle"
@@ -101,7 +100,7 @@ def vlan(cluster):
         with cluster.edited_topology() as topology:
             network = {"type": "lan", "nic": "eth0", "vlan": 20, "gateway": "192.0.2.1/24"}
             topology["incus"] = topology.get("incus", {}) | {"networks": {"tagged": network}}
-        _apply_only(cluster, "incus_network", "lan")
+        cluster.meshctl("bootstrap", "--yes", "--only", "incus_network", "lan")
         cluster.on_kernel(f"incus network attach tagged {WRITER} tagged tagged")
     inside = f"nsenter --net --target $(incus list -f csv -c p {WRITER})"
     cluster.on_kernel(f"{inside} sh -c 'ip address replace 192.0.2.2/24 dev tagged && ip link set tagged up'")
@@ -110,27 +109,16 @@ def vlan(cluster):
     cluster.on_kernel(f"incus config device remove {WRITER} tagged")
     for host in CONTAINERS:
         cluster.lab.ssh(host, "ovs-vsctl del-br trunk")
-    _apply_only(cluster, "lan")
+    cluster.meshctl("bootstrap", "--yes", "--only", "lan")
     cluster.on_container("incus network delete tagged")
     cluster.hardware("renew", SPARE)
     cluster.check()
     return "the container answered in VLAN 20, and not in VLAN 21"
 
 
-def _apply_only(cluster, *roles):
-    """Apply some roles. Such a run checks all lower layers once and together, which can overload the emulated CPU."""
-
-    def overloaded():
-        cluster.say(f"meshctl bootstrap --only {' '.join(roles)}")
-        done = cluster.lab.call("bootstrap", cluster.lab.topology, "--yes", "--only", *roles, timeout=LONG)
-        assert not done.returncode or f"CPUs are overloaded: {KERNEL}." in done.stdout, done.stdout + done.stderr
-        return [done.stdout] if done.returncode else []
-
-    wait_until_none(overloaded, PATIENCE)
-
-
 def encrypted_osd(cluster):
     """An encrypted OSD stores data that its disk does not show, and `status` and `plan` accept the host."""
+    cluster.move_writer(CONTAINERS[0])  # The emulated CPU cannot serve both the writer and a new OSD.
     with cluster.edited_topology() as topology:
         topology["nodes"][KERNEL]["disks"] = [{"path": "/dev/sdb", "encrypted": True}]
     cluster.meshctl("bootstrap", "--yes")

@@ -13,7 +13,6 @@ _PLUGS = {"node3:eth1": "eth2", "node1:eth2": "eth1"}
 
 def moved_disk(cluster):
     """`replace` starts the encrypted OSD on a disk that was moved into the new machine."""
-    prepare_loss(cluster)
     before, disk = _osds(cluster), paths(cluster.lab.name).host(KERNEL).disks / "disk0.img"
     cluster.hardware("power-off", KERNEL)
     pulled = shutil.move(disk, paths(cluster.lab.name).base / "pulled.img")
@@ -24,7 +23,7 @@ def moved_disk(cluster):
     cluster.meshctl("replace", *_replace_options(cluster, KERNEL))
     cluster.wait_until_healthy()
     assert _osds(cluster) == before
-    cluster.check_writer(restarted=True)
+    cluster.check_writer()
     return f"all {len(before)} OSDs have kept their IDs and UUIDs"
 
 

@@ -49,8 +49,8 @@ CREATED = "Created"
 RBD_TIMED_OUT = re.compile(r"signal: killed|Failed to run: rbd .*: context deadline exceeded")
 """Matches the two errors that Incus reports when `rbd info` exceeds its 10 s limit (`hasVolume`) on a busy host."""
 
-NO_LEADER = "no available cowsql leader server found"
-"""The error that Incus reports after waiting 10 s for a database leader. That time cannot be configured."""
+NO_LEADER = re.compile("no available cowsql leader server found|RAFT cluster is unavailable")
+"""Matches the errors of a member that has not found the database leader in time. That time cannot be configured."""
 
 MARK = marks.MANAGED
 """The configuration key that meshctl sets on every Incus resource that it creates.
@@ -110,7 +110,7 @@ async def read(host: Host, path: str, parse: Callable[[Any], T], *, timeout: flo
     """
     argv = query(path)
     during_elections = AsyncRetrying(
-        retry=retry_if_exception(lambda error: isinstance(error, CommandError) and NO_LEADER in error.stderr),
+        retry=retry_if_exception(lambda one: isinstance(one, CommandError) and bool(NO_LEADER.search(one.stderr))),
         stop=stop_after_attempt(int(host.patience(1))),
         reraise=True,
     )

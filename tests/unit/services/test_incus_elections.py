@@ -18,7 +18,8 @@ def host_that_says(error, slow):
 
 
 @pytest.mark.parametrize(
-    ("error", "slow", "attempts"), [(ELECTING, 1, 1), (ELECTING, 5, 5), ("Error: Not found", 5, 1)]
+    ("error", "slow", "attempts"),
+    [(ELECTING, 1, 1), (ELECTING, 5, 5), ("Error: RAFT cluster is unavailable", 3, 3), ("Error: Not found", 5, 1)],
 )
 async def test_only_slow_hosts_are_asked_again_and_only_during_an_election(error, slow, attempts):
     host = host_that_says(error, slow)
