@@ -1,11 +1,12 @@
 """Live migrations that the owner starts: many in a row, with a TPM, and ones that fail or stall."""
 
+import json
 import os
 import time
 
 import pytest
 
-from tests.lab.conftest import running_lab
+from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import SMALL, Guest, sabotaged, wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -54,3 +55,16 @@ def test_a_move_that_fails_is_cancelled_and_the_guest_answers(lab, guest, action
     lab.ssh("node1", "timeout 120 incus move -q vm --target node2")
     guest.assert_kept_running(before)
     guest.assert_clean_volume()
+
+
+def test_the_manual_s_option_raises_the_bandwidth_on_every_host(lab):
+    option = (ROOT / "docs/how-to/virtual-machines.md").read_text().partition('raw.qemu="')[2].partition('"')[0]
+    monitor = "-qmp tcp:127.0.0.1:4444,server=on,wait=off"
+    guest = Guest.launch(lab, "vm", f"{SMALL} --target node1 -c raw.qemu='{option} {monitor}'")
+    before = guest.state()
+    lab.ssh("node1", "timeout 120 incus move -q vm --target node2")
+    questions = '{"execute": "qmp_capabilities"}\n{"execute": "query-migrate-parameters"}\n'
+    answers = lab.ssh("node2", "bash -c 'exec 3<>/dev/tcp/127.0.0.1/4444; cat >&3; head -n 3 <&3'", given=questions)
+    guest.assert_kept_running(before)
+    guest.delete()
+    assert json.loads(answers.splitlines()[2])["return"]["max-bandwidth"] == 600 << 20
