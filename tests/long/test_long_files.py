@@ -16,6 +16,7 @@ from tests.long.files import long_files, run_file
     ],
 )
 def test_the_result_names_what_has_not_passed(tmp_path, second, ending):
+    """`second` is the body of a test in the sample file, so its skip is an input and skips nothing here."""
     file = tmp_path / "test_sample.py"
     file.write_text(f"import pytest\ndef test_first(): pass\ndef test_second(): {second}\n")
     result = run_file(file, tmp_path / "sample")
