@@ -59,7 +59,7 @@ async def converge(node: Node, host: Host, cluster: Cluster) -> None:
     kept = await _keeper(host, nic)
     _refuse(host, now, nic, bridge, kept)
     files = _files(nic, bridge, now[nic], kept)
-    async with deadman.guarded(host, files, {nic, bridge}, deadline=max(DEADLINE, deadman.deadline(cluster.topology))):
+    async with deadman.guarded(host, files, {nic, bridge}, deadline=deadman.deadline(cluster.topology, DEADLINE)):
         await host.put(files)
         reason = f"instances also use {nic}, so the NIC and its addresses move to the bridge {bridge}"
         if kept.program == "networkd":

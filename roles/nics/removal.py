@@ -40,7 +40,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         if await deadman.unconfirmed(host):
             await deadman.take_back(host)
         before, paths = (await lan.read_devices(host)).get(bridge), await present(host, *_PATHS)
-        deadline = max(lan.DEADLINE, deadman.deadline(cluster.topology))
+        deadline = deadman.deadline(cluster.topology, lan.DEADLINE)
         async with deadman.guarded(host, paths, {nic, bridge}, deadline=deadline):
             argv = ["sh", "-c", _UNDO, "undo", bridge, nic, *paths]
             await host.run(argv, reason=f"{nic} gets its addresses back from the bridge {bridge}", ok=None)

@@ -62,12 +62,13 @@ The earlier change comes from another role or from a killed meshctl run, and has
 _UNREACHABLE = (TimeoutError, ConnectError, ConnectionLost, CommandTimeout)
 
 
-def deadline(topology: Topology) -> float:
+def deadline(topology: Topology, seconds: float = DEADLINE) -> float:
     """Return the number of seconds after which a host rolls back an unconfirmed network change.
 
     The result is never less than the SSH connect timeout, which may be long for slow hosts such as emulated machines.
     """
-    return max(DEADLINE, topology.timeouts.unless_set(topology.ssh, "connect_timeout"))
+    timeouts = topology.timeouts
+    return max(timeouts.stretched(seconds), timeouts.unless_set(topology.ssh, "connect_timeout"))
 
 
 @asynccontextmanager
@@ -163,7 +164,7 @@ def _explain(host: Host, error: Exception, restored: Sequence[str], deadline: fl
             "connection from this machine. Look for a subnet that covers the address of this machine or of the host, "
             "or for a change to the NIC that SSH uses. "
             "Correct the topology (`meshctl plan` shows the files), then run bootstrap again. "
-            "If the host was only overloaded, run bootstrap again without an edit."
+            "If the host was only overloaded, run bootstrap again. If that happens often, raise `timeouts.slow`."
         )
     else:
         why = error.message if isinstance(error, HostError | WaitError) else str(error)

@@ -62,6 +62,8 @@ async def test_hosts_whose_login_may_take_longer_have_that_long(mesh: Topology, 
     assert " 120 " in kernels["node1"].host.safeguards[0]
     hasty = replace(mesh, ssh=mesh.ssh.model_copy(update={"connect_timeout": 3}))
     assert deadman.deadline(hasty) == deadman.DEADLINE
+    overloaded = replace(hasty, timeouts=mesh.timeouts.model_copy(update={"slow": 3}))
+    assert deadman.deadline(overloaded) == 3 * deadman.DEADLINE
 
 
 async def test_confirmed_only_when_networkd_has_read_the_files(mesh: Topology, kernels: dict[str, Kernel]) -> None:
