@@ -26,7 +26,7 @@ uplink:
 ceph:
   filesystems: {shared: {}}
 
-ssh: {connect_timeout: 60}
+ssh: {connect_timeout: 180}
 ospf: {hello: 5, dead: 40}
 bfd: {interval: 2000, multiplier: 5}
 timeouts: {command: 600, gate: 600, slow: 3}

@@ -30,13 +30,18 @@ _CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+cx16,+aes,+pclmulqdq,+svm,+npt"
 # interrupt fails if this machine is busy.
 _COMMAND_LINE = "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off norandmaps no_timer_check"
 _COMMAND_LINE += " tsc=reliable quiet"
+# Each of these features costs an emulated CPU much time. A huge page makes QEMU flush its whole TLB instead of a page.
+_COMMAND_LINE += " transparent_hugepage=never init_on_alloc=0 randomize_kstack_offset=off nokaslr audit=0 psi=0"
+_COMMAND_LINE += " nowatchdog cryptomgr.notests systemd.gpt_auto=0 systemd.ssh_auto=no systemd.getty_auto=no"
+_COMMAND_LINE += " systemd.mask=modprobe@drm.service"
 
 # One thread of QEMU does the work of a whole host, and competes with every daemon of the containers. If the kernel
 # schedules each session as a group (sched(7), "The autogroup feature"), only the group's priority counts.
 _PREFERRED = '[ ! -e /proc/self/autogroup ] || echo -10 >/proc/self/autogroup; exec nice --adjustment=-10 "$@"'
 # Incus kills its own `rbd info` after 10 s, which is too short for an emulated CPU that has other work. The healing
-# agent must keep up with Incus, or the other hosts take a busy host for a lost one.
-_PRIORITIES = {"incus.service": -15, "meshctl-healing.service": -10}
+# agent must keep up with Incus, or the other hosts take a busy host for a lost one. Incus enables the CPU controller,
+# under which a nice value counts only within a unit. The default weight is 100, also for the slice of SSH sessions.
+_CPU_WEIGHTS = {"incus.service": 2000, "meshctl-healing.service": 800, "frr.service": 800, "system.slice": 300}
 
 _INSTALL = 'mount -t overlay mesh -o "$1" "$2" && mkfs.ext4 -q -F -d "$2" "$3" "$4"'
 _ENTER = 'echo $$ >"$1/cgroup.procs" && shift && exec "$@"'
@@ -63,8 +68,9 @@ async def install(lab: LabPlan, host: HostPlan) -> None:
     root = RootFiles(at.upper)
     root.write("etc/lab/nics", "".join(f"{nic.mac} {nic.name}\n" for nic in host.nics))
     root.write("etc/tmpfiles.d/50-lab-disks.conf", disks.tmpfiles(disk_devices(host)))
-    for unit, nice in _PRIORITIES.items():
-        root.write(f"etc/systemd/system/{unit}.d/52-lab.conf", f"[Service]\nNice={nice}\n")
+    for unit, weight in _CPU_WEIGHTS.items():
+        section = unit.rpartition(".")[2].title()
+        root.write(f"etc/systemd/system/{unit}.d/52-lab.conf", f"[{section}]\nCPUWeight={weight}\n")
     root.folder("srv")
     await asyncio.to_thread(shutil.copyfile, guest.path(), at.upper / guest.ON_HOSTS.lstrip("/"))
     disks.create_files(at.disks, host)
