@@ -34,8 +34,9 @@ _COMMAND_LINE += " tsc=reliable quiet"
 _COMMAND_LINE += " transparent_hugepage=never init_on_alloc=0 randomize_kstack_offset=off nokaslr audit=0 psi=0"
 _COMMAND_LINE += " nowatchdog cryptomgr.notests systemd.gpt_auto=0 systemd.ssh_auto=no systemd.getty_auto=no"
 _COMMAND_LINE += " systemd.mask=modprobe@drm.service"
+_COMMAND_LINE += " modules_load=kvm_amd"  # Incus looks for KVM only when it starts, and a slow udev can be later.
 
-# One thread of QEMU does the work of a whole host, and competes with every daemon of the containers. If the kernel
+# Two threads of QEMU do the work of a whole host, and compete with every daemon of the containers. If the kernel
 # schedules each session as a group (sched(7), "The autogroup feature"), only the group's priority counts.
 _PREFERRED = '[ ! -e /proc/self/autogroup ] || echo -10 >/proc/self/autogroup; exec nice --adjustment=-10 "$@"'
 # Incus kills its own `rbd info` after 10 s, which is too short for an emulated CPU that has other work. The healing
@@ -95,8 +96,7 @@ def boot_argv(lab: LabPlan, host: HostPlan, cgroup: Path) -> list[str]:
 
 def _options(host: HostPlan) -> Iterator[tuple[str, ...]]:
     yield "-nodefaults", "-display", "none", "-qmp", "stdio"
-    # On a busy machine, several emulated CPUs would spend most of their time waiting for each other.
-    yield "-machine", "q35,sata=off", "-accel", "tcg,tb-size=1024", "-cpu", _CPU, "-smp", "1", "-m", "4G"
+    yield "-machine", "q35,sata=off", "-accel", "tcg,tb-size=1024", "-cpu", _CPU, "-smp", "2", "-m", "4G"
     yield "-kernel", "/vmlinuz", "-initrd", "/initrd.img", "-append", _COMMAND_LINE
     yield "-chardev", f"file,id=console,append=on,path={_FILES}/console.log", "-serial", "chardev:console"
     yield "-device", "virtio-rng-pci"
