@@ -2,7 +2,6 @@
 
 import pickle
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -100,10 +99,6 @@ class Cluster:
         self.say(f"waiting for {what}")
         wait_until_none(lambda: [f"no {what}"] if self.lab.there(host, command).returncode else [], PATIENCE, pause=5)
 
-    def switch_on(self, *hosts):
-        with ThreadPoolExecutor() as pool:
-            list(pool.map(lambda host: self.hardware("power-on", host), hosts))
-
     def location(self):
         """Return the writer's host. The list of all instances also answers while that host is too busy."""
         return next(one["location"] for one in self.daemons.instances(CONTAINERS[0]) if one["name"] == WRITER)
@@ -122,8 +117,8 @@ class Cluster:
         self.checker.check_guests(may_restart=[WRITER] if restarted else (), down=down)
 
     def move_writer(self, host):
+        self.wait_until_healthy()
         if (source := self.location()) != host:
-            self.wait_until_healthy()
             self.lab.ssh(source, f"incus stop {WRITER}")
             # Incus refuses a host that has just missed two heartbeats, which happens to an emulated one.
             self.wait_for(CONTAINERS[0], f"the move to {host}", f"incus move {WRITER} --target {host}")

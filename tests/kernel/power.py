@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from meshctl.lab.hosts.machines import supervisor
 from meshctl.lab.names import paths
 from tests.kernel.building import POOL
-from tests.kernel.cluster import CONTAINERS, KERNEL, PATIENCE, WRITER
+from tests.kernel.cluster import CONTAINERS, KERNEL, PATIENCE, WRITER, boot_hosts
 from tests.kernel.fencing import prepare_loss, wait_for_return, wait_for_takeover
 from tests.life.checker import wait_until_none
 
@@ -28,7 +28,7 @@ def stall(cluster):
         cluster.wait_for("node1", "the OSD to be down", "ceph osd dump | grep '^osd.* down '")
         cluster.check_writer(down=["node2"])
         lost, began = _stalls(cluster, began), time.time()
-        cluster.switch_on("node2")
+        cluster.hardware("power-on", "node2")
         cluster.check()
         return f"the loss stalled {lost}; the return stalled {_stalls(cluster, began)}"
 
@@ -71,7 +71,7 @@ def shutdown(cluster):
     hosts, began = (*CONTAINERS, KERNEL), time.monotonic()
     wait_until_none(lambda: (f"{one} is on" for one in hosts if supervisor(cluster.lab.name, one)), _POWER_OFF_SECONDS)
     seconds = time.monotonic() - began
-    cluster.switch_on(KERNEL, *CONTAINERS)
+    boot_hosts(cluster.lab)
     cluster.wait_until_healthy()
     cluster.check_writer(restarted=True)
     assert cluster.on_container(f"sha256sum <{_UNSYNCED}") == written, cluster.on_container(f"ls -l {_UNSYNCED}")
@@ -87,7 +87,7 @@ def panic(cluster):
     wait_until_none(lambda: ["no panic"] if console.read_bytes().count(b"Kernel panic") == before else [], PATIENCE)
     away = wait_for_takeover(cluster)
     cluster.hardware("power-off", KERNEL)
-    cluster.switch_on(KERNEL)
+    cluster.hardware("power-on", KERNEL)
     back = wait_for_return(cluster)
     cluster.check()
     return f"taken over after {away:.0f} s, and back {back:.0f} s after the boot"
