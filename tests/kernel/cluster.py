@@ -130,7 +130,8 @@ class Cluster:
         self.move_writer(KERNEL)
         images, mounts = self.on_kernel("cat /sys/bus/rbd/devices/*/name; echo @; cat /proc/mounts").split("@\n", 1)
         assert {f"container_{WRITER}", f"custom_default_{WRITER}_data"} <= set(images.split()), images
-        assert " /var/lib/incus/storage-pools/shared ceph " in mounts, mounts
+        if "files" in self.workload.guests[WRITER].disks:
+            assert " /var/lib/incus/storage-pools/shared ceph " in mounts, mounts
 
 
 @contextmanager
