@@ -135,7 +135,7 @@ test-ordinary: images ## Run `make demo` on Debian's kernels, emulated, for up t
 	@$(MAKE) packages PACKAGES="qemu-system-x86 qemu-utils"
 	$(BIN)/python -m tests.ordinary $(ORDINARY)
 
-test-kernel: setup ## Run or resume the tests with one host on Debian's kernel, for three hours; KERNEL="--list" (root)
+test-kernel: setup ## Run or resume the tests with one host on Debian's kernel, for two hours; KERNEL="--list" (root)
 	@$(MAKE) packages PACKAGES="e2fsprogs"
 	$(BIN)/python -m tests.kernel $(KERNEL)
 
