@@ -30,7 +30,7 @@ _CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+cx16,+aes,+pclmulqdq,+svm,+npt"
 # interrupt fails if this machine is busy.
 _COMMAND_LINE = "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off norandmaps no_timer_check"
 _COMMAND_LINE += " tsc=reliable quiet"
-# Each of these features costs an emulated CPU much time. A huge page makes QEMU flush its whole TLB instead of a page.
+# The lab needs none of these features, and they take time on an emulated CPU.
 _COMMAND_LINE += " transparent_hugepage=never init_on_alloc=0 randomize_kstack_offset=off nokaslr audit=0 psi=0"
 _COMMAND_LINE += " nowatchdog cryptomgr.notests systemd.gpt_auto=0 systemd.ssh_auto=no systemd.getty_auto=no"
 _COMMAND_LINE += " systemd.mask=modprobe@drm.service"
@@ -40,8 +40,8 @@ _COMMAND_LINE += " modules_load=kvm_amd"  # Incus looks for KVM only when it sta
 # schedules each session as a group (sched(7), "The autogroup feature"), only the group's priority counts.
 _PREFERRED = '[ ! -e /proc/self/autogroup ] || echo -10 >/proc/self/autogroup; exec nice --adjustment=-10 "$@"'
 # Incus kills its own `rbd info` after 10 s, which is too short for an emulated CPU that has other work. The healing
-# agent must keep up with Incus, or the other hosts take a busy host for a lost one. Incus enables the CPU controller,
-# under which a nice value counts only within a unit. The default weight is 100, also for the slice of SSH sessions.
+# agent must keep up with Incus, or the other hosts take a busy host for a lost one. The CPU controller is enabled,
+# so a nice value counts only within a unit. The default weight is 100, also for the slice of SSH sessions.
 _CPU_WEIGHTS = {"incus.service": 2000, "meshctl-healing.service": 800, "frr.service": 800, "system.slice": 300}
 
 _INSTALL = 'mount -t overlay mesh -o "$1" "$2" && mkfs.ext4 -q -F -d "$2" "$3" "$4"'
