@@ -43,6 +43,7 @@ def guests(cluster):
         _create_cephfs_pool(cluster)
     if WRITER not in cluster.workload.guests:
         cluster.workload.launch(WRITER, f"--target {KERNEL} {_LIMITED}", volumes={"data": "remote", "files": "shared"})
+    assert "files" in cluster.workload.guests[WRITER].disks, "the later stages would not check CephFS"
     cluster.write_through_kernel()
     return f"{cluster.workload.history.acknowledged()} records"
 
