@@ -8,8 +8,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from meshctl.lab.image.guest import ON_HOSTS
-from tests.lab.conftest import Lab
+from tests.lab.conftest import ROOT, Lab
 
+IMAGE = (ROOT / "roles/smoke/image.sh").read_text()
 SMALL = "-c limits.memory=256MiB"
 _ROUTED = "198.51.100.128/25"
 _GET = "import sys, http.client as h; c = h.HTTPConnection(sys.argv[1], timeout=3); c.request('GET', sys.argv[2]); "
@@ -31,6 +32,14 @@ def wait_for(what, check, seconds):
         assert time.monotonic() < deadline, f"waited {seconds} s for {what}"
         time.sleep(0.5)
     return found
+
+
+def until(lab, node, command, seconds):
+    """Wait until a command on a host succeeds."""
+    deadline = time.monotonic() + seconds
+    while (done := lab.there(node, command)).returncode:
+        assert time.monotonic() < deadline, f"{command}: {done.stdout}{done.stderr}"
+        time.sleep(1)
 
 
 def instances(lab, node="node1"):

@@ -4,7 +4,7 @@ import json
 import time
 from contextlib import contextmanager
 
-from tests.lab.test_fencing import IMAGE, until
+from tests.lab.guests import IMAGE, until
 from tests.lab.test_healing import STATE, runs
 
 NODES = ("node1", "node2", "node3")

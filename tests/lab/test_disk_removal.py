@@ -7,9 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.guests import launch_containers
+from tests.lab.guests import launch_containers, until
 from tests.lab.load import NODES, Load
-from tests.lab.test_fencing import until
 from tests.lab.test_healing import restored, taken_over, without_power
 from tests.lab.test_reboot import process
 from tests.unit.cli.schemas import check

@@ -12,8 +12,8 @@ import pytest
 
 from meshctl.lab.hosts.cgroups import host_cgroup
 from tests.lab.conftest import running_lab
+from tests.lab.guests import until
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.lab.test_fencing import until
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
 

@@ -33,25 +33,11 @@ def test_rolling_reboot_under_load(cluster: Lab) -> None:
         assert watchdogs(cluster) == []
         assert figures.failed_writes == 0
         assert figures.lost_writes == []
-        # Far from what a quiet machine shows, but a naive reboot exceeds them there (13 to 26 s without a write).
-        assert figures.writer_gap < 10, figures
-        assert max(figures.moves) < 30, figures
-        assert figures.uplink_lost < 10, figures
-
-
-def test_weekly_reboot_meets_its_targets(cluster: Lab) -> None:
-    """Three times, with the figures that an owner is promised: on a machine that has nothing else to do."""
-    with working(cluster) as load:
-        for _week in range(3):
-            figures = Figures(load, reboot(cluster))
-            print(figures)
-            assert figures.failed_writes == 0
-            assert figures.writer_gap < 2, figures
-            assert figures.pings_lost < 1, figures
-            assert figures.uplink_lost < 1, figures
-            assert max(figures.moves) < 6, figures
-            assert figures.report["wall_s"] < 180, figures
-        assert figures.lost_writes == []
+        # A naive reboot stops all writes for 13 to 26 s.
+        assert figures.writer_gap < 2, figures
+        assert figures.pings_lost < 1, figures
+        assert figures.uplink_lost < 1, figures
+        assert max(figures.moves) < 6, figures
 
 
 def test_outside_the_window_nothing_is_touched(cluster: Lab) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from meshctl.lab.names import paths
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.test_fencing import IMAGE, until
+from tests.lab.guests import IMAGE, until
 from tests.lab.test_reboot import process
 from tests.unit.cli.schemas import check
 

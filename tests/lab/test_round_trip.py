@@ -13,8 +13,7 @@ import pytest
 from meshctl.roles.incus.saved import restore_plan
 from tests.lab import filled
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.guests import wait_for
-from tests.lab.test_fencing import IMAGE
+from tests.lab.guests import IMAGE, wait_for
 from tests.unit.cli.schemas import check
 
 pytestmark = [

@@ -17,9 +17,9 @@ from meshctl.secrets import Seal
 from meshctl.state import StateFolder
 from tests.fakes.inbox import Inbox
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import until
 from tests.lab.test_alerts import awaited
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.lab.test_fencing import until
 from tests.lab.test_healing import without_power
 from tests.lab.test_reboot import boot
 

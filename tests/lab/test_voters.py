@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.conftest import running_lab
-from tests.lab.test_fencing import until
+from tests.lab.guests import until
 from tests.lab.test_replace import fingerprint
 from tests.lab.test_witness import ceph, gateways
 from tests.life.checker import Checker

@@ -13,8 +13,8 @@ import pytest
 from meshctl.lab.names import paths
 from tests.lab import incidents
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import until
 from tests.lab.needles import needles
-from tests.lab.test_fencing import until
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 

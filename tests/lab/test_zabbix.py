@@ -12,7 +12,7 @@ import yaml
 
 from meshctl.lab.image import mirror
 from tests.lab.conftest import ROOT, running_lab
-from tests.lab.test_fencing import until
+from tests.lab.guests import until
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
