@@ -43,16 +43,15 @@ def test_bare_host_that_is_cut_off_comes_back_as_it_was(lab: Lab, breaking: str)
     assert state(lab, "node2") == before
     assert lab.ssh("node2", "systemctl list-timers 'meshctl-rollback*' --no-legend") == ""
 
-    assert DEADLINE <= seconds_until_rollback(lab, "node2") < DEADLINE + 6
+    assert DEADLINE <= seconds_until_rolled_back(lab, "node2") < DEADLINE + 6
 
 
-def seconds_until_rollback(lab: Lab, node: str) -> float:
-    """By the host's own journal: from the timer's start until it fires. The rollback's own time depends on the load."""
+def seconds_until_rolled_back(lab: Lab, node: str) -> float:
+    """By the host's own journal: from the timer's start until all is back."""
     lines = lab.ssh(node, "journalctl -b -o short-unix -u 'meshctl-rollback-*'").splitlines()
     began = next(line for line in lines if "Started meshctl-rollback" in line and ".timer" in line)
-    fired = next(line for line in lines if re.search(r"Started meshctl-rollback\S*\.service", line))
-    assert any(".service: Deactivated successfully" in line for line in lines), lines
-    return float(fired.split()[0]) - float(began.split()[0])
+    ended = next(line for line in lines if ".service: Deactivated successfully" in line)
+    return float(ended.split()[0]) - float(began.split()[0])
 
 
 def check_message(said: str, line: str) -> None:
