@@ -5,12 +5,12 @@ downloads wheels for the hosts' Python.
 """
 
 import asyncio
+import fcntl
 import hashlib
 import io
 import os
 import subprocess
 import sys
-import threading
 import zipfile
 from dataclasses import dataclass
 from functools import cache
@@ -49,7 +49,6 @@ rm -rf "$1/version" "$1"
 mv "$1.new" "$1"
 echo "$2" >"$1/version"
 """
-_fetching = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,9 +112,10 @@ def wheels(platform: Platform) -> list[Path]:
     base = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "meshctl/wheels")
     directory = base / f"{platform}-{platform.glibc}-{_digest(_libraries())}"
     try:
-        with _fetching:
+        base.mkdir(parents=True, exist_ok=True)
+        with (base / "lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # Other threads and the runs of other clusters share the cache.
             if not directory.is_dir():
-                base.mkdir(parents=True, exist_ok=True)
                 with TemporaryDirectory(dir=base) as scratch:
                     _download(platform, Path(scratch)).rename(directory)
     except (OSError, subprocess.TimeoutExpired) as error:
