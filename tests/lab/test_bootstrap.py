@@ -95,6 +95,7 @@ def test_second_run_changes_nothing(cluster: Lab) -> None:
     assert {step["state"] for step in report["steps"]} == {"ok"}
 
 
+@pytest.mark.long
 def test_all_hosts_lose_power_and_come_back_by_themselves(cluster: Lab) -> None:
     """With an instance whose disk is on Ceph; the devices of a host that is off are free again."""
     cluster.ssh("node1", "sh -s default kept kept", given=IMAGE_SCRIPT)

@@ -128,7 +128,9 @@ def test_a_look_at_everything_takes_three_round_trips_per_host(cluster: Lab) -> 
     assert max(round_trips.values()) <= 3
 
 
-@pytest.mark.parametrize("drifts", [CONFIGURATION, SERVICES], ids=["configuration", "services"])
+@pytest.mark.parametrize(
+    "drifts", [CONFIGURATION, pytest.param(SERVICES, marks=pytest.mark.long)], ids=["configuration", "services"]
+)
 def test_every_drift_is_found_and_repaired_and_nothing_else(cluster: Lab, drifts: dict[str, Drift]) -> None:
     for drift in drifts.values():
         cluster.ssh(drift.node, drift.command)

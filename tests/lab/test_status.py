@@ -105,6 +105,7 @@ def test_watching(cluster: Lab) -> None:
         watch.communicate()
 
 
+@pytest.mark.long
 def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
     until(cluster, healthy)
     cluster.ok("lab", "power-off", cluster.topology, "node3")
