@@ -29,6 +29,8 @@ Incus does not reconnect until the next heartbeat.
 CRASHED = "the VM stopped during the migration and was started again"
 """The end of the error after a live migration that failed so late that the source had already ended its QEMU."""
 _NOT_CONNECTED = ("Server isn't ready yet", "Missing event connection")
+_STARTED_MEANWHILE = "The instance is already running"
+"""The answer of an Incus that has just booted, and has started the instance itself while the request was waiting."""
 
 
 @dataclass
@@ -58,7 +60,12 @@ class Mover:
     def start(self) -> None:
         """Start the instance on its current host."""
         moving.forget_origin_at_home(self._system, self._instance)
-        moving.start_or_mark(self._system, self._instance)
+        try:
+            moving.start_or_mark(self._system, self._instance)
+        except OSError as error:
+            if _STARTED_MEANWHILE not in str(error):
+                raise
+            moving.start(self._system, self._instance)  # This only records that the instance runs.
 
     def restart(self, target: str) -> None:
         """Stop the instance, move it to `target`, and start it if it was running.

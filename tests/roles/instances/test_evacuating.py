@@ -323,6 +323,23 @@ def test_an_instance_that_has_started_is_not_moved_back_when_the_database_fails(
     assert (len(daemons.on("node1")), daemons.running) == (1, {"web", "db"})
 
 
+def test_an_instance_that_a_booting_incus_starts_first_is_no_failure():
+    daemons = IncusDaemons()
+    assert mover.handle(daemons, "stop", 1).error == ""
+    real = daemons.incus
+
+    def incus(method, path, body=None, seconds=0):
+        answer = real(method, path, body, seconds)
+        if method == "PUT":
+            raise OSError("Incus: The instance is already running")
+        return answer
+
+    daemons.incus = incus
+    assert mover.handle(daemons, "start", 1).error == ""
+    assert daemons.running == {"web", "db"}
+    assert not any(marks.START in one.config for one in moving.read_inventory(daemons).instances)
+
+
 async def test_an_instance_that_does_not_start_again_blocks_no_restoration(world):
     for name in ("broken", "sound"):
         world.add(name, "node3", devices=HOST_DIRECTORY)
