@@ -8,8 +8,7 @@ from tests.roles import golden
 
 def command(topology) -> str:
     (unit,) = ceph_wait.files(topology).values()
-    (line,) = (line for line in unit.content.decode().splitlines() if line.startswith("ExecStart="))
-    return line
+    return "\n".join(line for line in unit.content.decode().splitlines() if line.startswith("ExecStart"))
 
 
 def test_it_waits_for_the_image_that_incus_looks_for() -> None:
