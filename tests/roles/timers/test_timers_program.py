@@ -10,7 +10,7 @@ def test_runs_that_start_together_download_the_wheels_once(tmp_path, monkeypatch
     def download(platform, scratch):
         with (tmp_path / "downloads").open("a") as downloads:
             downloads.write(f"{platform}\n")
-        time.sleep(0.5)
+        time.sleep(0.5)  # Without a lock, the other run finds the cache empty during this time.
         (scratch / "wheels").mkdir()
         (scratch / "wheels/library.whl").touch()
         return scratch / "wheels"
