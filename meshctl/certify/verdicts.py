@@ -289,7 +289,8 @@ def _host_loss(topology: Topology, loss: HostLoss) -> Iterator[Check]:
     where, why = f"without {loss.node}", f"Run `meshctl why {topology.source}` to see what happened."
     yield Check(None, where, "all instances write", "yes", loss.failed or "yes", _verdict(not loss.failed), why)
     yield Check(None, where, LOST_WRITES, "0", f"{loss.lost} of {loss.acknowledged}", _verdict(not loss.lost),
-                "Keep no data on this cluster until the cause is known. Save `meshctl support`.")  # fmt: skip
+                "Keep no data on this cluster until the cause is known. "
+                f"Save its logs with `meshctl support {topology.source}`.")  # fmt: skip
     most = topology.timeouts.stretched(STALL if topology.fails_over_fast else STOCK_STALL)
     verdict = Verdict.PASS if loss.stall <= most else Verdict.WARN
     yield Check(None, where, "longest write", f"at most {most:g} s", f"{loss.stall:.1f} s", verdict, why)

@@ -58,3 +58,8 @@ def test_all_outputs_have_the_three_results():
     for output in (text, page(measured, checks, datetime.now(UTC))):
         assert all(part in output for part in ("host losses certified", "waited 4.3 s", "after 20 s", "0 of 500"))
     check(json.dumps({"schema": "meshctl/certify/1", **as_json(measured, checks)}), "meshctl/certify/1")
+
+
+def test_a_report_that_measured_no_cable_does_not_draw_the_hosts_as_unconnected():
+    measured = Measured(TRIANGLE, host_losses=(HostLoss("node1", 4, 20, 500),))
+    assert "<svg" not in page(measured, evaluate_measurements(measured), datetime.now(UTC))
