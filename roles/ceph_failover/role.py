@@ -51,6 +51,7 @@ class CephFailoverRole(Role):
                 "name": peer.name,
                 "address": str(peer.loopback),
                 "links": [port.peer_ip or f"ff02::1%{port.nic}" for port in node.ports if port.peer == peer.name],
+                "incus_port": self.topology.incus.port,
             }
             for peer in self.topology.nodes
             if peer != node

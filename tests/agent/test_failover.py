@@ -31,7 +31,7 @@ class World:
         for directory in ("run/ceph", "run/meshctl-ceph-failover"):
             (root / directory).mkdir(parents=True, exist_ok=True)
         (root / f"run/ceph/ceph-mon.{name}.asok").touch()
-        peers = [Peer(other, ADDRESSES[other], (other,)) for other in NAMES if other != name]
+        peers = [Peer(other, ADDRESSES[other], (other,), 8443) for other in NAMES if other != name]
         return RouteWatch(HostSystem(self, name, root), name, ADDRESSES[name], delay, peers)
 
     def passes(self, seconds):
@@ -183,7 +183,7 @@ def test_incus_is_left_alone(tmp_path, reason):
 
 def test_a_restart_of_frr_has_no_effect(world):
     world.lose("node3", links=False)
-    world.passes(5)
+    world.passes(10)
     assert (world.effects, world.keys) == ([], {})
 
 
@@ -229,11 +229,14 @@ def test_a_wrong_clock_prevents_the_marking(world):
     assert not world.did("down")
 
 
-def test_hosts_that_all_lose_each_other_do_nothing(world):
+def test_hosts_that_all_lose_each_other_only_close_the_connections_of_incus(world):
     for name in NAMES:
         world.lose(name)
-    world.passes(60)
+    world.passes(4)
     assert world.effects == []
+    world.passes(60)
+    closed = [f"ss {ADDRESSES[peer]}:8443 on {name}" for name in NAMES for peer in NAMES if peer != name]
+    assert sorted(world.effects) == sorted(closed)
 
 
 @pytest.mark.parametrize(

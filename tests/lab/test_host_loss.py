@@ -151,6 +151,23 @@ def test_an_interruption_of_nine_seconds_restarts_no_guest(lab, writers):
     assert history(lab)[1] == boots
 
 
+def test_incus_commands_end_on_a_host_that_was_cut_off(lab):
+    """The filter keeps the old connections silent, as TCP's backoff does if a packet was under way at the cut."""
+    sockets = lab.ssh("node1", "ss -tnH dport = :8443 and not dst 10.50.1.1").splitlines()
+    ports = ", ".join(line.split()[3].rpartition(":")[2] for line in sockets)
+    chain = f"chain out {{ type filter hook output priority 0; tcp sport {{ {ports} }} drop; }}"
+    lab.ssh("node1", "nft -f -", given=f"table inet backoff {{ {chain}; }}\n")
+    try:
+        with stalls.silent_cables(lab, "node1"):
+            time.sleep(8)  # The duration of the fault.
+        wait_until_healthy(lab, 60)
+        for node in stalls.others("node1"):
+            lab.ssh("node1", f"timeout 30 incus create -q --empty probe --target {node} </dev/null")
+            lab.ssh("node1", "timeout 30 incus delete probe")
+    finally:
+        lab.ssh("node1", "nft delete table inet backoff")
+
+
 def test_unequal_timers_are_reported_and_the_advice_repairs_them(lab):
     lab.ssh("node1", "ceph config set mon.node2 mon_election_timeout 5")
     (problem,) = wait_for("the problem", lambda: doctor(lab, 60)["problems"], 60)

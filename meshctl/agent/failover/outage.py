@@ -16,6 +16,8 @@ PATIENCE = 30
 """The seconds for which a step is repeated. By then, Ceph and Incus have noticed the loss by themselves."""
 _RETURN = 1
 """The seconds that the first beacon may need after an interruption has ended."""
+_ALONE = 5
+"""The seconds after which a host without any route assumes that the others have closed their connections to it."""
 
 _log = logging.getLogger(__name__)
 
@@ -39,7 +41,7 @@ class Outage:
         self._delay = system.stretched(delay)
         self._began = system.monotonic()
         self._began_at = system.date()
-        self._voted = False
+        self._voted = self._incus_disconnected = False
         self._steps = [self._hurry_monitors, self._await_election, self._mark, *[self._report_to_incus] * bool(delay)]
 
     def advance(self) -> None:
@@ -49,6 +51,8 @@ class Outage:
         if not self._network.beacons.is_silent(self._peer):
             self.withdraw()
             return
+        if not self._network.routed():
+            self._disconnect_incus()
         while self._steps and self._others() and self._steps[0]():
             del self._steps[:1]
 
@@ -57,6 +61,16 @@ class Outage:
         if self._voted:
             self._voted = False
             marking.withdraw(self._system, self._peer.name, self._own_name)
+
+    def _disconnect_incus(self) -> None:
+        """Close Incus' connections to the peer once, because the peer's reset cannot reach this host.
+
+        TCP can take as long again as the outage to find that out. Until then Incus misses the peer's events, and an
+        `incus` command waits forever for an operation that has ended there.
+        """
+        if not self._incus_disconnected and self._system.monotonic() - self._began > self._system.stretched(_ALONE):
+            self._peer.disconnect(self._system, self._peer.incus_port)
+            self._incus_disconnected = True
 
     def _others(self) -> Collection[str]:
         """Return the other hosts that must agree. There are none if the peer is back, or if this host is alone."""

@@ -12,6 +12,7 @@ class Peer:
     name: str
     address: str
     links: tuple[str, ...]
+    incus_port: int
 
     def disconnect(self, system: System, port: int | None = None) -> None:
         """Close the local TCP connections to the host, so that their programs turn to another host at once.
