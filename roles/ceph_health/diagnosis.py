@@ -71,6 +71,9 @@ def _flags(ceph: CephState) -> Iterator[Finding]:
         if flag in _PAUSES:
             continue
         unset = f"ceph osd unset {flag}" if where == "the cluster" else f"ceph osd unset-group {flag} {where}"
+        if flag == "noup" and where in ceph.osds.hosts.values():
+            yield _held_down(where, unset)
+            continue
         yield Finding(
             FLAG_LEFT.name,
             ceph.host,
@@ -79,6 +82,18 @@ def _flags(ceph: CephState) -> Iterator[Finding]:
             "ceph osd dump | grep -i flags; ceph health detail",
             leftover=True,
         )
+
+
+def _held_down(host: str, unset: str) -> Finding:
+    return Finding(
+        FLAG_LEFT.name,
+        host,
+        f"noup is set on {host}, which keeps its OSDs down",
+        "meshctl sets this flag for a host that is lost three times in five minutes, and removes it once the host's "
+        f"routes have been stable for two minutes. Check the host's cables. If the flag remains, run `{unset}`",
+        "ceph health detail",
+        leftover=True,
+    )
 
 
 def _strays(ceph: CephState) -> Iterator[Finding]:

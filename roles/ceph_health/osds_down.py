@@ -27,7 +27,10 @@ OSD_DOWN_CHECKS = frozenset({"OSD_DOWN", "OSD_HOST_DOWN", "OSD_ROOT_DOWN", "PG_D
 
 
 async def down_osds(cluster: Cluster, ceph: CephState) -> tuple[Finding, ...]:
-    """Return a diagnosis for each OSD that is down although its host is reachable."""
+    """Return a diagnosis for each OSD that is down although its host is reachable.
+
+    An OSD on a host with the flag `noup` is down even while it runs, so it does not count as stopped.
+    """
     down = {node.name: _down_uuids(node, ceph) for node in cluster.topology.nodes}
     nodes = [node for node in cluster.topology.nodes if down[node.name]]
     seen = await asyncio.gather(*(answer_or_error(_disks(node, cluster.host(node))) for node in nodes))
@@ -36,6 +39,7 @@ async def down_osds(cluster: Cluster, ceph: CephState) -> tuple[Finding, ...]:
         for node, found in zip(nodes, seen, strict=True)
         if not isinstance(found, HostError)
         for finding in diagnose_osds(node, down[node.name], found, str(cluster.topology.source))
+        if finding.issue != STOPPED_OSD.name or ("noup", node.name) not in ceph.osds.flags
     )
 
 

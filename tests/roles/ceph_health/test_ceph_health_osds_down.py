@@ -1,11 +1,18 @@
 """OSDs that are down: a dead disk, an empty one in its place, or only a daemon that doesn't run."""
 
+from dataclasses import replace
+
 import pytest
 
 from meshctl.contract.condition import Finding
+from meshctl.host.fake import FakeHost
+from meshctl.roles.ceph_health import osds_down
+from meshctl.roles.ceph_health.diagnosis import diagnose
 from meshctl.roles.ceph_health.osds_down import diagnose_osds
 from meshctl.services.disks import DiskFacts, Label
+from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.roles.ceph_health.test_ceph_health_status import MESH, healthy
 
 NODE = golden.topology("triangle").nodes[1]
 THERE = DiskFacts("/dev/sdb", "/dev/sdb", "block", 8 * 10**9, readable=True)
@@ -72,3 +79,19 @@ def test_a_disk_whose_line_was_deleted() -> None:
     finding = found()
     assert finding.evidence.endswith("the topology lists no disks")
     assert "ceph osd purge 1" in finding.fix
+
+
+@pytest.mark.parametrize(
+    ("flagged", "issues"), [("node2", ["flag-left-behind"]), ("node3", ["flag-left-behind", "stopped-osd"])]
+)
+async def test_an_osd_that_is_held_down_is_not_called_stopped(monkeypatch, flagged, issues):
+    async def read_disks(_host, _paths):
+        return {"/dev/sdb": replace(THERE, osds=(Label("u", "f"),))}
+
+    monkeypatch.setattr(osds_down, "read_disks", read_disks)
+    changes = {"hosts": {1: "node2", 2: "node3"}, "up": {2}, "uuids": {1: "u"}, "flags": (("noup", flagged),)}
+    ceph = replace(healthy(), osds=replace(healthy().osds, **changes))
+    cluster = cluster_of(MESH, [FakeHost(node.name) for node in MESH.nodes])
+    findings = [*diagnose(ceph), *await osds_down.down_osds(cluster, ceph)]
+    assert [one.issue for one in findings] == issues
+    assert (findings[0].host, "stable for two minutes" in findings[0].fix) == (flagged, True)
