@@ -229,6 +229,13 @@ def test_a_wrong_clock_prevents_the_marking(world):
     assert not world.did("down")
 
 
+def test_a_host_that_can_receive_but_not_send_closes_the_connections_of_incus(world):
+    world.lose("node3", links=False)
+    world.links -= {("node3", "node1"), ("node3", "node2")}
+    world.passes(6)
+    assert sorted(one for one in world.did("ss") if ":8443" in one) == [f"ss 10.50.1.{n}:8443 on node3" for n in (1, 2)]
+
+
 def test_hosts_that_all_lose_each_other_only_close_the_connections_of_incus(world):
     for name in NAMES:
         world.lose(name)

@@ -151,15 +151,21 @@ def test_an_interruption_of_nine_seconds_restarts_no_guest(lab, writers):
     assert history(lab)[1] == boots
 
 
+def incus_source_ports(lab):
+    sockets = lab.ssh("node1", "ss -tnH dport = :8443 and not dst 10.50.1.1").splitlines()
+    return {line.split()[3].rpartition(":")[2] for line in sockets}
+
+
 def test_incus_commands_end_on_a_host_that_was_cut_off(lab):
     """The filter keeps the old connections silent, as TCP's backoff does if a packet was under way at the cut."""
-    sockets = lab.ssh("node1", "ss -tnH dport = :8443 and not dst 10.50.1.1").splitlines()
-    ports = ", ".join(line.split()[3].rpartition(":")[2] for line in sockets)
+    old = incus_source_ports(lab)
+    ports = ", ".join(old)
     chain = f"chain out {{ type filter hook output priority 0; tcp sport {{ {ports} }} drop; }}"
     lab.ssh("node1", "nft -f -", given=f"table inet backoff {{ {chain}; }}\n")
     try:
         with stalls.silent_cables(lab, "node1"):
             time.sleep(8)  # The duration of the fault.
+        assert not old & incus_source_ports(lab)
         wait_until_healthy(lab, 60)
         for node in stalls.others("node1"):
             lab.ssh("node1", f"timeout 30 incus create -q --empty probe --target {node} </dev/null")

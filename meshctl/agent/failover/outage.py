@@ -48,11 +48,11 @@ class Outage:
         """Take the steps that are due. A step returns whether it is complete, and is repeated if it raises OSError."""
         if not self._steps or self._system.monotonic() - self._began > self._delay + self._system.stretched(PATIENCE):
             return
+        if not self._network.routed() and self._network.beacons.is_interrupted(self._peer):
+            self._disconnect_incus()
         if not self._network.beacons.is_silent(self._peer):
             self.withdraw()
             return
-        if not self._network.routed():
-            self._disconnect_incus()
         while self._steps and self._others() and self._steps[0]():
             del self._steps[:1]
 
