@@ -164,7 +164,7 @@ def test_incus_commands_end_on_a_host_that_was_cut_off(lab):
     lab.ssh("node1", "nft -f -", given=f"table inet backoff {{ {chain}; }}\n")
     try:
         with stalls.silent_cables(lab, "node1"):
-            time.sleep(8)  # The duration of the fault.
+            time.sleep(8)  # node1 closes its connections after 5 s, and healing would begin after 10 s.
         assert not old & incus_source_ports(lab)
         wait_until_healthy(lab, 60)
         for node in stalls.others("node1"):
