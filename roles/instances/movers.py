@@ -158,7 +158,7 @@ class Movers:
             outcomes.append(parse_output(host.name, argv, outcome, result.stdout) if result.ok else crashed)
             return ""
 
-        await host.until(reason, active, timeout=LONGEST, every=0.1)
+        await host.until(f"the operation ({reason})", active, timeout=LONGEST, every=0.1)
         return outcomes[0]
 
 
