@@ -161,10 +161,15 @@ UPLINK_CLAIMS = " UNION ALL ".join(
 """The query for the project, kind and name of each object that may use uplink addresses, with a key and its value."""
 
 
-def containers_elsewhere(member: str) -> str:
-    """Return the query for the directory names of other members' containers. A standalone daemon has none."""
+def instances_elsewhere(member: str) -> str:
+    """Return the query for the directory names of other members' instances. A standalone daemon has none."""
     return f"""SELECT CASE p.name WHEN 'default' THEN '' ELSE p.name || '_' END || i.name
-FROM instances i JOIN projects p ON p.id = i.project_id WHERE i.type = 0 AND i.node_id != {_id("nodes", member)}"""
+FROM instances i JOIN projects p ON p.id = i.project_id WHERE i.node_id != {_id("nodes", member)}"""
+
+
+def pool_settings(pool: str) -> str:
+    """Return the query for the keys and values of a storage pool."""
+    return f"SELECT key, value FROM storage_pools_config WHERE storage_pool_id = {_id('storage_pools', pool)}"
 
 
 # The API cannot read the member-specific settings or the local volumes of an offline member.

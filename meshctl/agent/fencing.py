@@ -15,6 +15,8 @@ import logging
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from . import database
+from .instances.inventory import Instance
 from .system import System
 
 KEYS = "meshctl/healing/"
@@ -25,6 +27,8 @@ ELECTION = 60
 """The seconds for which the monitors may not respond, because the fenced host's monitor leaves or joins the quorum."""
 _LISTING = 8
 """The timeout for a metadata server to list its clients, in seconds."""
+_STATUS = 30
+"""The timeout for an OSD to list the clients of an image, in seconds."""
 
 _log = logging.getLogger(__name__)
 
@@ -56,6 +60,20 @@ def fence_for_good(system: System, name: str, address: str) -> None:
     """Fence a host that an operator removes. Its healing record is deleted first, or it would lift the fence itself."""
     system.retry(lambda: system.ceph(record("rm", name)), ELECTION)
     system.retry(lambda: fence(system, address), ELECTION)
+
+
+def require_closed(system: System, machine: Instance, address: str) -> None:
+    """Raise OSError while a virtual machine's volume is open on another host than the fenced one at `address`.
+
+    The target of a live migration may already run the guest, and is not fenced. The locks of the images do not help,
+    because two live clients pass a lock back and forth. The target closes the volume by itself (`strays.py`).
+    """
+    pool = dict(system.sql(database.pool_settings(machine.root_pool))[0])
+    client = ("--cluster", pool.get("ceph.cluster_name", "ceph"), "--id", pool["ceph.user.name"])
+    image = f"{pool['ceph.osd.pool_name']}/virtual-machine_{machine.directory}"
+    watchers = json.loads(system.run("rbd", "status", "--format=json", *client, image, seconds=_STATUS))["watchers"]
+    if others := sorted({one["address"].rpartition(":")[0] for one in watchers} - {address}):
+        raise OSError(f"its volume {image} is still open on the host with the address {others[0]}")
 
 
 def _cephfs_clients(system: System, address: str) -> Iterator[str]:

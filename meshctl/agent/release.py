@@ -94,6 +94,17 @@ def kill_container(system: System, name: str) -> None:
         try_each(_remove_group, [group])
 
 
+def close_machine(system: System, name: str) -> None:
+    """Kill a virtual machine and its helpers, and unmount and unmap its root disk. `name` is its directory's name."""
+    places = re.compile(rf"/var/lib/incus/(storage-pools/[^/]+/virtual-machines|devices)/{re.escape(name)}(/|$)")
+    volumes = [one for one in reversed(mounts(system)) if places.match(one.place)]
+    try_each(system.kill, map(int, system.run("pgrep", "-f", f"{_QEMU}{name}/", check=False).split()))
+    try_each(system.kill, _holders(system, volumes))
+    try_each(lambda one: unmount(system, one), volumes)
+    images = {f"virtual-machine_{name}", f"virtual-machine_{name}.block"}
+    try_each(lambda one: unmap(system, one), [device for device, image in _mapped(system).items() if image in images])
+
+
 def mounts(system: System) -> list[Mount]:
     return [Mount(*line.split()[:3]) for line in system.path("/proc/self/mounts").read_text().splitlines()]
 

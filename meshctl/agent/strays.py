@@ -1,14 +1,19 @@
-"""`meshctl-strays.service` kills containers that keep running here although Incus has moved them to another host.
+"""`meshctl-strays.service` kills instances that keep running here although Incus has recorded another host for them.
 
-This happens when the host was cut off or hung, and other hosts took its disks on Ceph.
+This happens when the host was cut off or hung, and other hosts took its disks on Ceph. It also happens when the source
+of a live migration fails, because only the source records the new host.
 """
 
 import logging
 
 from . import database, release
+from .guard import volumes
+from .instances import moving
 from .system import OPERATION, System
 
 EVERY = 10
+ABANDONED = 20
+"""The seconds for which a virtual machine must be a stray. The guard ends an aborted migration earlier."""
 
 _log = logging.getLogger(__name__)
 
@@ -37,7 +42,7 @@ class Strays:
         if not (here := release.running_containers(self._system)):
             return set()
         try:
-            return here & {name for (name,) in self._system.sql(database.containers_elsewhere(self._name))[0]}
+            return here & {name for (name,) in self._system.sql(database.instances_elsewhere(self._name))[0]}
         except OSError:
             return set()
 
@@ -54,9 +59,49 @@ class Strays:
         release.unplug(self._system)
 
 
+class StrayMachines:
+    """The search for the stray virtual machines of one member."""
+
+    def __init__(self, system: System, name: str) -> None:
+        self._system, self._name = system, name
+        self._since: dict[str, float] = {}
+
+    def check(self) -> None:
+        """Kill the virtual machines that all checks have found for `ABANDONED` seconds, and close their disks."""
+        now = self._system.monotonic()
+        self._since = {name: self._since.get(name, now) for name in self._find()}
+        if due := [name for name, since in self._since.items() if now - since >= self._system.stretched(ABANDONED)]:
+            # Incus would otherwise record that the instance has stopped, and healing would not start it.
+            self._system.kill_incus()
+        for name in due:
+            _log.warning("%s belongs to another host and is not migrating, so its copy on this host is killed", name)
+            del self._since[name]
+            try:
+                release.close_machine(self._system, name)
+            except OSError as error:
+                _log.warning("the disks of %s could not be closed: %s", name, error)
+
+    def _find(self) -> set[str]:
+        """Return the virtual machines of other members whose volume is mounted here, unless they are migrating."""
+        if not (here := {volume.name for volume in volumes.mounted(self._system)}):
+            return set()
+        try:
+            foreign = here & {name for (name,) in self._system.sql(database.instances_elsewhere(self._name))[0]}
+            return foreign and foreign - self._migrating()
+        except OSError:
+            return set()
+
+    def _migrating(self) -> set[str]:
+        """Return the instances of all members that are the source of a migration."""
+        running = (one for one in moving.operations(self._system) if one["status"] == "Running")
+        sources = {one["location"] for one in running if one["description"] == moving.MIGRATING}
+        return {one.directory for one in moving.read_inventory(self._system).instances if one.member in sources}
+
+
 def main(system: System, name: str) -> None:
-    """Look for stray containers on the member `name` until the service is stopped."""
-    strays = Strays(system, name)
+    """Look for stray instances on the member `name` until the service is stopped."""
+    containers, machines = Strays(system, name), StrayMachines(system, name)
     while True:
-        strays.check()
+        containers.check()
+        machines.check()
         system.sleep(EVERY)

@@ -22,7 +22,8 @@ SQL = re.compile(r"\b(SELECT \S.*\bFROM|SELECT \w+[,.(]|INSERT (OR \w+ )?INTO|UP
 INSTANCE, VOLUME = database.object_id("default", "web"), database.object_id("default", "data", "remote")
 SNAPSHOT = {"created_at": "2026", "stateful": True, "config": {"a": "b"}, "devices": {"root": {"type": "disk"}}}
 CALLS = {
-    "containers_elsewhere": [("node1",)],
+    "instances_elsewhere": [("node1",)],
+    "pool_settings": [("remote",)],
     "heard_members": [(0.75,)],
     "trust_member": [("node1", "5f29", "pem")],
     "mark_evacuated": [(1,)],

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from meshctl.agent.guard import publishing, volumes
-from meshctl.agent.guard.migrations import PROGRESS, STALLED, Migrations
+from meshctl.agent.guard.migrations import ABANDONED, PROGRESS, STALLED, Migrations
 from meshctl.agent.instances import capacity, marks, moving
 from meshctl.agent.instances.capacity import GIB, MIB, Reservation
 from tests.fakes.incus_daemons import IncusDaemons
@@ -155,6 +155,20 @@ def test_a_guard_that_starts_during_a_migration_does_not_trust_a_copy(world):
     world.passes(1)
     assert not {"keep_copy", "restore_copy"} & set(world.volumes[0].steps)
     assert "needs fsck" in world.volumes[0].state
+
+
+@pytest.mark.parametrize("alive", [True, False])
+def test_a_waiting_qemu_is_killed_only_if_the_source_can_correct_the_records(world, alive):
+    killed = []
+    world.kill, world.reaches = killed.append, lambda address: alive and address == "10.50.1.2"
+    world.sql("UPDATE instances SET node_id = 2 WHERE name = 'vm'")
+    world.guard = Migrations("node1", world)
+    world.operation("vm", "Creating instance", "node1")
+    world.operation("vm", moving.MIGRATING, "node2")
+    world.passes(60)
+    del world.operations[1]
+    world.passes(ABANDONED + 1)
+    assert killed == [4711] * alive
 
 
 def test_only_memory_that_cannot_be_reclaimed_counts_for_a_container(tmp_path):

@@ -137,6 +137,17 @@ def test_a_host_that_cannot_map_an_image_gets_no_instances(returned):
     assert (own.state, returned.done[2:]) == (("returning", why), [])
 
 
+def test_a_virtual_machine_waits_while_the_target_of_its_migration_has_it_open(world, caplog):
+    world.add("vm", "node3", vm=True, running=False, config={"volatile.last_state.power": "RUNNING"})
+    world.watchers = ("10.50.1.3", "10.50.1.2")
+    world.passes(600, *world.others)
+    assert world.done == TAKEN
+    assert "incus/virtual-machine_vm is still open on the host with the address 10.50.1.2" in caplog.text
+    world.watchers = ("10.50.1.3",)
+    world.passes(35, *world.others)
+    assert world.done[-1] == "start vm"
+
+
 def test_only_what_moves_live_returns_and_what_had_to_stay_starts(world):
     world.add("vm", "node3", vm=True, running=False, config={"volatile.last_state.power": "RUNNING"})
     world.add(

@@ -5,7 +5,7 @@ import signal
 import pytest
 
 from meshctl.agent import release
-from meshctl.agent.strays import Strays
+from meshctl.agent.strays import ABANDONED, StrayMachines, Strays
 from tests.fakes.kernel import INCUSD, POOL, Kernel
 
 QEMU = "/usr/bin/qemu-system-x86_64 -S -readconfig /run/incus/{}/qemu.conf"
@@ -87,3 +87,48 @@ def test_a_container_keeps_running_without_proof(host, reason):
     strays.check()
     assert 201 in host.processes
     assert RESTART not in host.commands
+
+
+@pytest.fixture
+def target(host):
+    """Return node1 as the target of a migration of `vm` from node3, with `vm2` as a guest of its own."""
+    for pid, name, member in ((500, "vm", "node3"), (600, "vm2", "node1")):
+        host.add(name, member, vm=True)
+        host.volume(f"virtual-machines/{name}", f"virtual-machine_{name}")
+        host.devices[f"/dev/rbd{len(host.devices)}"] = f"virtual-machine_{name}.block"
+        host.process(pid, QEMU.format(name))
+        host.process(pid + 1, "swtpm", files=[f"{POOL}/virtual-machines/{name}/tpm/state"])
+    host.operations = [{"status": "Running", "description": "Creating instance", "location": "node1"}]
+    host.incus = lambda *_, **__: {"running": host.operations}
+    return host
+
+
+def check_twice(target, between=lambda: None):
+    machines = StrayMachines(target, "node1")
+    machines.check()
+    target.sleep(ABANDONED - 1)
+    machines.check()
+    assert 500 in target.processes
+    between()
+    target.sleep(1)
+    machines.check()
+
+
+def test_the_target_of_a_migration_without_a_source_kills_its_copy(target):
+    check_twice(target)
+    assert {500, 501, 600, 601} & set(target.processes) == {600, 601}
+    assert list(target.devices.values()) == ["container_web", "virtual-machine_vm2", "virtual-machine_vm2.block"]
+    assert [one.name for one in target.path(f"/unmounted{POOL}/virtual-machines").iterdir()] == ["vm"]
+    assert target.commands[0].endswith("--signal=KILL incus.service")
+
+
+@pytest.mark.parametrize("reason", ["it is migrating", "it has arrived", "Incus does not answer"])
+def test_a_virtual_machine_keeps_running_without_proof(target, reason):
+    migration = {"status": "Running", "description": "Migrating instance", "location": "node3"}
+    changes = {
+        "it is migrating": lambda: target.operations.append(migration),
+        "it has arrived": lambda: target.sql("UPDATE instances SET node_id = 1"),
+        "Incus does not answer": lambda: target.failing.add("sql"),
+    }
+    check_twice(target, changes[reason])
+    assert (500 in target.processes, target.commands) == (True, [])

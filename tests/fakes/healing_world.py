@@ -56,11 +56,14 @@ class World(IncusDaemons):
         return [{"osd": 2, "up": self.osd_up, "in": 1, "public_addr": "10.50.1.3:6800/1"}]
 
     ran = ()
+    watchers = ("10.50.1.3",)
 
     def run(self, *argv, seconds=0):
         self.ran = (*self.ran, " ".join(argv))
         if argv[:2] == ("ceph", "tell"):
             return json.dumps([{"entity": {"addr": {"addr": f"10.50.1.{n}:0", "nonce": 77}}} for n in (2, 3)])
+        if argv[:2] == ("rbd", "status"):
+            return json.dumps({"watchers": [{"address": f"{one}:0/77"} for one in self.watchers]})
         return super().run(*argv) or "connected"
 
     def run_program(self, program, seconds):

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from meshctl.agent.healing import facts
 from meshctl.agent.instances import moving
 from meshctl.agent.instances.inventory import Instance
 from meshctl.agent.system import System
@@ -183,9 +184,8 @@ class Migrations:
                 machine.volume.prevent_writes()
         if not qemu or machine.ready or machine.outgoing or machine.source_seen is None:
             return
-        if self._system.monotonic() - machine.source_seen > self._system.stretched(ABANDONED) and self._lives_elsewhere(
-            machine
-        ):
+        abandoned = self._system.monotonic() - machine.source_seen > self._system.stretched(ABANDONED)
+        if abandoned and self._source_answers(machine):
             _log.warning("%s: the source has aborted the migration; killing the waiting QEMU process", machine.instance)
             self._system.kill(qemu)
 
@@ -193,8 +193,14 @@ class Migrations:
         instances = moving.read_inventory(self._system).instances
         return next((other for other in instances if other.id == machine.instance.id), machine.instance)
 
-    def _lives_elsewhere(self, machine: Guarded) -> bool:
-        return self._current(machine).member != self._name
+    def _source_answers(self, machine: Guarded) -> bool:
+        """Return whether a virtual machine still belongs to another host, and that host answers a ping.
+
+        When QEMU is killed, Incus records that the guest has stopped. Only a living source corrects that record, and
+        healing needs it. After the loss of the source, `strays.py` therefore ends the migration.
+        """
+        source = self._current(machine).member
+        return source != self._name and self._system.reaches(facts.members(self._system)[source].address.strip("[]"))
 
     def _settle(self, machine: Guarded, qemu: int) -> None:
         """Prepare a VM for its next migration after it has started, migrated here, or failed to migrate away."""

@@ -115,7 +115,7 @@ class Takeover:
         """Move and start one instance. A failure is retried later, and does not delay other instances."""
         try:
             if one.member == member.name:
-                self._move(one, found)
+                self._move(one, member, found)
             moving.start_or_mark(self._system, one)
         except OSError as error:
             _log.warning("instance %s from %s failed to start on a different host: %s", one, member.name, error)
@@ -128,10 +128,12 @@ class Takeover:
         if not self._watch.stale():  # Otherwise, the next check finds the instance running and updates the record.
             self._system.ceph(replace(record, starting=left).store_command(member.name))
 
-    def _move(self, one: Instance, found: Inventory) -> None:
+    def _move(self, one: Instance, member: Member, found: Inventory) -> None:
         """Move an instance to the best host with enough memory, and record its original host."""
         if reason := placement.not_healed_because(one, found):
             raise OSError(reason)
+        if one.is_vm:
+            fencing.require_closed(self._system, one, member.address)
         target = rescue.best_hosts(one, found)[0]
         for other in found.neighbours_to_avoid(one, target):
             _log.warning("%s must run on %s together with %s, despite incus.keep_apart", one, target, other)
