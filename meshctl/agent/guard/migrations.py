@@ -196,7 +196,7 @@ class Migrations:
     def _source_answers(self, machine: Guarded) -> bool:
         """Return whether a virtual machine still belongs to another host, and that host answers a ping.
 
-        When QEMU is killed, Incus records that the guest has stopped. Only a living source corrects that record, and
+        When QEMU is killed, Incus may record that the guest has stopped. Only a living source corrects that record, and
         healing needs it. After the loss of the source, `strays.py` therefore ends the migration.
         """
         source = self._current(machine).member
