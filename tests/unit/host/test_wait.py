@@ -1,6 +1,7 @@
 """Waiting: probes of any callable kind, and the error at the deadline."""
 
-import asyncio
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
@@ -24,18 +25,21 @@ async def test_the_error_repeats_what_was_last_seen() -> None:
         await until("the answer", lambda: _look(["no"] * 1), timeout=0.05, every=0.1)
 
 
-@pytest.mark.parametrize(("rested", "looks"), [(60.0, {2}), (0.01, {3, 4})])
-async def test_a_slow_look_is_followed_by_a_rest_that_ends(
-    rested: float, looks: set[int], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(wait, "RESTED", rested)
-    seen: list[str] = []
+@pytest.mark.parametrize(("seconds", "looks"), [(10, [0, 30, 60, 90]), (35, [0, 95])])
+async def test_a_slow_look_is_followed_by_a_rest_that_ends(seconds, looks, monkeypatch):
+    now, began = 0, []
 
-    async def slow() -> str:
-        await asyncio.sleep(0.1)
-        seen.append("busy")
+    async def sleep(duration):
+        nonlocal now
+        now += duration
+
+    async def slow():
+        began.append(now)
+        await sleep(seconds)
         return "busy"
 
+    monkeypatch.setattr(wait, "time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(wait, "AsyncRetrying", partial(wait.AsyncRetrying, sleep=sleep))
     with pytest.raises(WaitError):
-        await until("the answer", slow, timeout=0.35, every=0.001)
-    assert len(seen) in looks
+        await until("the answer", slow, timeout=100)
+    assert began == looks
