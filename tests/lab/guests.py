@@ -87,7 +87,12 @@ class Guest:
 
     def state(self, seconds=240):
         """Wait until the guest answers."""
-        boot_id, written, previous = wait_for(f"{self.name}", lambda: self._get("/cgi-bin/state"), seconds).split()
+        try:
+            boot_id, written, previous = wait_for(self.name, lambda: self._get("/cgi-bin/state"), seconds).split()
+        except AssertionError as error:
+            shown = self.lab.there("node1", f"timeout 30 incus console {self.name} --show-log | tail -n 20")
+            error.add_note(f"Its console ends with {shown.stdout + shown.stderr!r}")
+            raise
         return State(boot_id, int(written), previous)
 
     def host(self, asked="node1"):
