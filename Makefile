@@ -17,7 +17,7 @@ READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyprojec
 # The Debian packages that the lab needs, and those that only checks and tests need.
 PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 nftables apt-utils busybox-static \
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
-TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso
+TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso e2fsprogs
 
 .PHONY: help setup packages images demo test test-long test-life fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
 	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
