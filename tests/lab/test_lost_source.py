@@ -77,6 +77,6 @@ def test_the_source_is_lost_while_it_sends_the_memory(lab, guest):
     before, source = guest.state(), guest.host()
     lab.ssh("node1", "systemd-run -q incus move vm --target node1")
     until(lab, "node1", "grep -q '\"active\"' /var/log/incus/vm/qemu.qmp.log && " + QEMU, 60)
-    time.sleep(5)
+    time.sleep(5)  # At the limited bandwidth, the target now has only a part of the memory.
     lose_source(lab, guest, source, before)
     guest.assert_clean_volume()
