@@ -32,6 +32,12 @@ IN_FLIGHT = 20.0
 UNHEARD = "Unable to connect to any of the cluster members"
 """The error that a join returns if the cluster does not answer for ten seconds. The join can safely be retried."""
 
+ALL_OFFLINE = "There are no online cluster members"
+"""The error with which Incus refuses a join token while every member's last heartbeat is too old.
+
+A new cluster can be in this state until its first heartbeat, because Incus counts from the start of the daemon.
+"""
+
 UNREACHED = "no connection to remote server available"
 """The error that a join returns if copying the database takes more than 50 s (`max_catch_up_round_duration`).
 
@@ -167,7 +173,6 @@ async def _join(topology: Topology, node: Node, host: Host, seed: Host, clients:
     """Try once to join the cluster. The new token invalidates the token of an earlier attempt."""
     await _drop_threshold(host)
     await remove_raft_node(topology, node, seed)
-    # A busy member that missed its heartbeat issues no token: "There are no online cluster members".
     await seed.until("this member's Online status", lambda: why_not_joined(seed, seed, seed.name), timeout=30)
     values = await member_config.join_values(topology, node, seed)  # refuses before the host is given a token
     await _set_client_address(host, clients)
@@ -175,8 +180,7 @@ async def _join(topology: Topology, node: Node, host: Host, seed: Host, clients:
         await fencing.unfence_newcomer(topology, node, host, seed)
     for pool, directory in member_config.pool_directories(topology, node):
         await creation.make_folder(host, pool, directory)
-    added = await seed.run(["incus", "cluster", "add", "-q", node.name], reason=f"{node.name} needs a token to join")
-    preseed = join_preseed(topology, node, added.stdout.strip(), values)
+    preseed = join_preseed(topology, node, await _request_token(node, seed), values)
 
     async def heard() -> str:
         try:
@@ -190,6 +194,24 @@ async def _join(topology: Topology, node: Node, host: Host, seed: Host, clients:
     await host.until("an answer from the cluster", heard, timeout=30)
     await host.until("the new member's Online status", lambda: why_not_joined(seed, host, node.name), timeout=30)
     await member_config.delete_saved_values(node, seed)
+
+
+async def _request_token(node: Node, seed: Host) -> str:
+    """Return a new join token. If the cluster lists all members as offline, wait for its next heartbeat."""
+    argv, token = ["incus", "cluster", "add", "-q", node.name], ""
+
+    async def refusal() -> str:
+        nonlocal token
+        try:
+            token = (await seed.run(argv, reason=f"{node.name} needs a token to join")).stdout.strip()
+        except CommandError as error:
+            if ALL_OFFLINE in error.stderr:
+                return error.stderr.strip()
+            raise
+        return ""
+
+    await seed.until(f"a join token for {node.name}", refusal, timeout=30)
+    return token
 
 
 async def why_not_joined(seed: Host, host: Host, name: str) -> str:

@@ -106,6 +106,8 @@ class World:
     """The values that each host supplied when it joined, by pool or network."""
     busy_for: dict[str, list[str]] = field(default_factory=dict)
     """The errors with which each host's first join attempts fail."""
+    refused_tokens: int = 0
+    """The number of token requests that fail because all members count as offline."""
     electing: set[str] = field(default_factory=set)
     """Members that don't know the leader when they are asked for the first time."""
     waits_for_itself: bool = False
@@ -195,6 +197,9 @@ class World:
 
     def _membership(self, words: Sequence[str]) -> str:
         match words:
+            case ["add", "-q", _] if self.refused_tokens:
+                self.refused_tokens -= 1
+                raise Refused("There are no online cluster members")
             case ["add", "-q", name]:
                 self.tokens[name] = f"token-{name}-{len(self.tokens)}"
                 return self.tokens[name] + "\n"

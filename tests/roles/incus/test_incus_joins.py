@@ -60,6 +60,13 @@ async def test_a_cluster_too_busy_to_answer_is_asked_again(
     assert await verify(triangle, hosts) == []
 
 
+async def test_a_first_member_that_goes_offline_just_before_the_token_is_asked_again(triangle, hosts, incus):
+    incus.refused_tokens = 2
+    await bootstrap(triangle, hosts)
+    assert not incus.refused_tokens
+    assert await verify(triangle, hosts) == []
+
+
 async def test_an_incus_that_waits_for_itself_is_started_anew(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
