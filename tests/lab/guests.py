@@ -114,9 +114,10 @@ class Guest:
         """Shut the guest down, and check the file system with its UEFI variables and TPM state."""
         self.lab.ssh("node1", f"incus stop {self.name} --timeout 60")
         image = f"incus/virtual-machine_{self.name}"
-        self.lab.ssh(
+        report = self.lab.ssh(
             "node1", f"disk=$(rbd --id incus map {image}); fsck.ext4 -fn $disk; ok=$?; rbd unmap $disk; exit $ok"
         )
+        assert "skipping journal recovery" not in report, "the volume was not unmounted cleanly"
 
     def delete(self):
         self.lab.ssh("node1", f"incus delete -f {self.name} && incus network forward delete overlay {self.address}")

@@ -35,6 +35,10 @@ def test_ten_moves_in_a_row_leave_the_volume_clean(lab, guest):
     lab.ssh("node1", "for n in 2 3 1 2 1 3 2 3 1 2; do timeout 120 incus move -q vm --target node$n || exit; done")
     print(f"ten live migrations took {time.monotonic() - began:.0f} s")
     guest.assert_kept_running(before)
+    # Incus unmounts the volume lazily, so the guard can still have it open when Incus unmaps the device.
+    volume = "/var/lib/incus/storage-pools/remote/virtual-machines/vm"
+    keep_open = f"cd {volume}; while mountpoint -q {volume}; do sleep 0.1; done; sleep 2"
+    lab.ssh("node2", f"setsid sh -c '{keep_open}' </dev/null >/dev/null 2>&1 &")
     guest.assert_clean_volume()
 
 

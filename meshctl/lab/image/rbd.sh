@@ -77,11 +77,16 @@ attach() {
     echo "$device" >"$here/device"
 }
 
+# A file system claims its device until it has written everything. After a lazy unmount, /proc/mounts no longer shows it.
+is_claimed() {
+    perl -MFcntl -e 'exit(sysopen(my $device, shift, O_RDONLY | O_EXCL) || !$!{EBUSY})' "$1"
+}
+
 unmap() {
     [[ -s $here/device ]] || { echo "rbd: ${words[1]}: not a mapped image or snapshot" >&2 && exit 22; }
     if [[ $options = *force* ]]; then
         end KILL
-    elif grep -q "^$(<"$here/device") " /proc/mounts; then
+    elif is_claimed "$(<"$here/device")"; then
         echo "rbd: sysfs write failed: $(<"$here/device") is mounted" >&2 && exit 16
     else
         end TERM
