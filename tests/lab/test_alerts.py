@@ -166,7 +166,7 @@ def test_a_host_that_is_down_is_one_message(lab, inbox):
     mails = [one.body["Subject"] for one in inbox.received if one.path == "mail" and one.at > began]
     assert mails == ["triangle: node1 does not answer", "triangle: Resolved: node1 does not answer"]
     text = next(one.body["text"] for one in inbox.received if one.path == "/hook" and one.at > began)
-    assert ("Affected instances: web\n" in text, "its address is 172.31.0.11)" in text) == (True, True), text
+    assert ("Affected instances: on-node1, web\n" in text, "its address is 172.31.0.11)" in text) == (True, True), text
 
 
 def test_reboots_are_no_message(lab, inbox):
