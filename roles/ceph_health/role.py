@@ -23,6 +23,7 @@ from meshctl.services.ceph import (
     Setting,
     ask,
     purge_new,
+    read_lease,
     survey,
     tell,
 )
@@ -77,11 +78,13 @@ class CephHealthRole(Role):
         In a new cluster, also purge any OSD that an interrupted bootstrap registered but never created. In an
         established cluster such OSDs are kept, because the operator may have registered them.
 
-        If `meshctl recover` lowered the `min_size` of any pools, restore the original values.
+        If `meshctl recover` lowered the `min_size` of any pools, restore the original values. The read lease depends on
+        them, so it is set afterwards.
         """
         lowered, founding = await survey(host, MIN_SIZE_NOTE, FOUNDING_NOTE, ok=(0, _ENOENT))
         if lowered.status != _ENOENT:
             await self._restore_min_sizes(host, lowered)
+        await read_lease.configure(host, short=self.topology.fails_over_fast)
         if founding.status == _ENOENT:
             return
         settings, ghosts = await _leftovers(host, founding)

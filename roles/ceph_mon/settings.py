@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 
 from meshctl.agent.fencing import FENCED_FOR
-from meshctl.services.ceph import Command, Setting
+from meshctl.services.ceph import Command, Setting, read_lease
 from meshctl.topology import Topology
 
 # Unused manager modules. Each costs 0.1 s of CPU time whenever a manager starts, even if it is not enabled.
@@ -39,8 +39,6 @@ _FAILOVER = (
     Setting("mon", "mon_lease", "3.000000"),
     # Ceph would otherwise wait longer for an OSD each time that it was marked down and came back.
     Setting("mon", "mon_osd_adjust_heartbeat_grace", "false"),
-    # The successor of a lost OSD waits for the read lease, which is this share of `osd_heartbeat_grace`: 3 s, not 16.
-    Setting("osd", "osd_pool_default_read_lease_ratio", "0.150000"),
     # A client asks for a new OSD map only when a request is this old.
     Setting("client", "objecter_timeout", "1.000000"),
 )
@@ -70,7 +68,7 @@ request. Monitors need no option here, because they prefer encryption by default
 
 MANAGED = frozenset(
     {
-        *(setting.name for setting in (*_PERMANENT, *FOUNDING, *_FAILOVER, *_SINGLE, _REPORTERS)),
+        *(setting.name for setting in (*_PERMANENT, *FOUNDING, *_FAILOVER, *_SINGLE, _REPORTERS, read_lease.SHORT)),
         *(*MODES, "osd_scrub_begin_hour", "osd_scrub_end_hour", "osd_pool_default_size", "osd_memory_target"),
     }
 )

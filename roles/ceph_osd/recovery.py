@@ -15,7 +15,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.recovery import QuorumState, QuorumStatus, Recovery
 from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import Host
-from meshctl.services.ceph import MIN_SIZE_KEY, MIN_SIZE_NOTE, Command, ask, osd_outage, tell
+from meshctl.services.ceph import MIN_SIZE_KEY, MIN_SIZE_NOTE, Command, ask, osd_outage, read_lease, tell
 from meshctl.services.parsing import parser
 from meshctl.topology import Node
 
@@ -44,6 +44,7 @@ async def quorum_status(node: Node, host: Host, cluster: Cluster) -> QuorumStatu
 async def recover(node: Node, host: Host, cluster: Cluster) -> None:
     """Start the surviving host's OSDs, mark all other OSDs down, and lower the pools' `min_size` to 1."""
     await starting.resume(host, await osd_outage.osds_of(node, host, cluster))
+    await read_lease.configure(host, short=False)
     ghosts, strict = await _read_blockers(node, host, cluster)
     if ghosts:
         down: Command = {"prefix": "osd down", "ids": [str(osd) for osd in ghosts]}

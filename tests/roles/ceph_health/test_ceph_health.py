@@ -13,6 +13,7 @@ from meshctl.roles.ceph_health import parse
 from meshctl.roles.ceph_health.role import CephHealthRole
 from meshctl.roles.ceph_mon.settings import FOUNDING
 from meshctl.services.ceph import FOUNDING_KEY
+from meshctl.services.ceph.read_lease import SHORT
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
@@ -21,6 +22,7 @@ from tests.roles import golden
 DATA = Path(__file__).parent / "data"
 HEALTHY: dict[str, Any] = json.loads((DATA / "status.json").read_text())
 DEGRADED: dict[str, Any] = json.loads((DATA / "status_degraded.json").read_text())
+SHORT_LEASE = {(SHORT.who, SHORT.name): SHORT.value}
 
 
 def test_a_healthy_cluster() -> None:
@@ -67,7 +69,7 @@ def mesh() -> Topology:
 
 @pytest.fixture
 def host() -> CephHost:
-    config = {(s.who, s.name): s.value for s in FOUNDING} | {("osd", "mine"): "1"}
+    config = {(s.who, s.name): s.value for s in FOUNDING} | {("osd", "mine"): "1", **SHORT_LEASE}
     names = json.dumps([[s.who, s.name] for s in FOUNDING])
     return CephHost(name="node1", world=World(config=config, keys={FOUNDING_KEY: names}, status=HEALTHY))
 
@@ -84,7 +86,7 @@ async def test_the_founding_ends_and_only_what_belongs_to_it(cluster: Cluster, h
     role = CephHealthRole(cluster.topology)
     await role.apply(cluster.topology.nodes[0], host, cluster)
     assert host.ran[0].endswith(" sh /var/lib/ceph/osd/ceph-7"), "its folder first"
-    assert host.world.config == {("osd", "mine"): "1"}
+    assert host.world.config == {("osd", "mine"): "1", **SHORT_LEASE}
     assert [osd["osd"] for osd in host.world.osds.values()] == [0]
     assert host.world.told[-1]["prefix"] == "config-key rm", "the mark goes last"
     assert await role.verify(cluster) == []
@@ -96,7 +98,7 @@ async def test_the_founding_ends_and_only_what_belongs_to_it(cluster: Cluster, h
 async def test_killed_in_the_middle_of_the_end(cluster: Cluster, host: CephHost) -> None:
     del host.world.config["global", "mgr_stats_period"]
     await CephHealthRole(cluster.topology).apply(cluster.topology.nodes[0], host, cluster)
-    assert host.world.config == {("osd", "mine"): "1"}
+    assert host.world.config == {("osd", "mine"): "1", **SHORT_LEASE}
     assert host.world.keys == {}
 
 
@@ -105,6 +107,25 @@ async def test_after_the_founding_an_operators_settings_and_osds_stay(cluster: C
     host.world.add_osd(7, up=False, new=True)
     await CephHealthRole(cluster.topology).apply(cluster.topology.nodes[0], host, cluster)
     assert host.ran == []
+
+
+@pytest.mark.parametrize(
+    ("fast", "min_size", "before", "after"),
+    [
+        (True, 2, {}, SHORT_LEASE),
+        (True, 1, {}, {}),
+        (True, 1, SHORT_LEASE, {}),
+        (False, 2, SHORT_LEASE, {}),
+        (True, 2, {("global", SHORT.name): "0.5"}, {("global", SHORT.name): "0.5"}),
+        (True, 1, {("osd", SHORT.name): "0.5"}, {("osd", SHORT.name): "0.5"}),
+    ],
+)
+async def test_the_read_lease_is_short_only_while_every_pool_needs_two_copies(mesh, fast, min_size, before, after):
+    topology = replace(mesh, ceph=mesh.ceph.model_copy(update={"fast_failover": fast}))
+    host = CephHost(name="node1", world=World(config=dict(before), status=HEALTHY))
+    host.world.pools = {"incus": {"size": 3, "min_size": 2}, "other": {"size": 2, "min_size": min_size}}
+    await CephHealthRole(topology).apply(mesh.nodes[0], host, cluster_of(topology, [host]))
+    assert host.world.config == after
 
 
 async def test_the_founding_does_not_end_before_all_is_clean(mesh: Topology, host: CephHost) -> None:

@@ -21,7 +21,7 @@ from tests.roles import golden
 
 DATA = Path(__file__).parent / "data"
 FAILOVER = {("mon", "mon_election_timeout"), ("mon", "mon_lease"), ("mon", "mon_osd_adjust_heartbeat_grace")}
-FAILOVER |= {("osd", "osd_pool_default_read_lease_ratio"), ("client", "objecter_timeout")}
+FAILOVER |= {("client", "objecter_timeout")}
 LASTING = {("mgr", "mgr_disabled_modules"), ("mon", "mon_osd_blocklist_default_expire"), *FAILOVER}
 LEADER: dict[str, Any] = json.loads((DATA / "leader.json").read_text())
 

@@ -28,6 +28,7 @@ from meshctl.roles.ceph_health.role import CephHealthRole
 from meshctl.roles.ceph_pool.role import CephPoolRole
 from meshctl.secrets import PLAIN
 from meshctl.services import ceph
+from meshctl.services.ceph.read_lease import SHORT
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
 from tests.roles import golden
@@ -201,7 +202,9 @@ async def test_data_is_served_from_one_copy_until_all_is_clean(roles: list[Role]
     cluster = lost(host)
     assert (await osds.quorum_status(NODE1, host, cluster)).detail == "osd.1, osd.2 listed as up"
     host.on("/usr/local/lib/meshctl/ceph-ask *")
+    world.config |= (short_lease := {(SHORT.who, SHORT.name): SHORT.value})
     await osds.recover(NODE1, host, cluster)
+    assert world.config == {}
     assert [osd["up"] for osd in world.osds.values()] == [1, 0, 0]
     assert {name: pool["min_size"] for name, pool in world.pools.items()} == {"incus": 1, ".mgr": 1}
     assert json.loads(world.keys[ceph.MIN_SIZE_KEY]) == {"incus": 2, ".mgr": 2}
@@ -220,6 +223,7 @@ async def test_data_is_served_from_one_copy_until_all_is_clean(roles: list[Role]
     await health.apply(NODE1, host, whole)
     assert {name: pool["min_size"] for name, pool in world.pools.items()} == {"incus": 2, ".mgr": 2}
     assert ceph.MIN_SIZE_KEY not in world.keys
+    assert world.config == short_lease
     assert await pools.verify(whole) == []
 
 

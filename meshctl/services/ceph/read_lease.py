@@ -1,0 +1,41 @@
+"""Keep the read lease of the OSDs short, but only while no pool serves data from a single copy.
+
+The successor of a lost OSD waits until the lease has ended, so `ceph.fast_failover` shortens it. In Ceph 18.2.7,
+however, a placement group with a single copy stays `laggy` for good once its OSD has been too late to renew the lease.
+With the short lease, a pause of two seconds could block the guests.
+"""
+
+import json
+
+from meshctl.host.base import Host
+from meshctl.services.parsing import parser
+
+from . import CONFIG_DUMP, OSD_DUMP, Setting, survey, tell
+
+SHORT = Setting("osd", "osd_pool_default_read_lease_ratio", "0.150000")
+"""The lease as a share of `osd_heartbeat_grace`, as Ceph prints it. It gives 3 s instead of 16 s."""
+
+
+async def configure(host: Host, *, short: bool) -> None:
+    """Set the short lease if it is wanted and safe, and otherwise remove it. A value of the owner is left alone."""
+    config, osds = await survey(host, CONFIG_DUMP, OSD_DUMP)
+    present, single = config.read(configured_ratios), osds.read(single_copy_pools)
+    if short and not single:
+        if not present:
+            await tell(host, [SHORT.set], reason="the successor of a lost OSD waits for the read lease")
+    elif present.get(SHORT.who) == SHORT.value:
+        reason = f"a short read lease could block pools with a min_size of 1: {', '.join(single)}"
+        await tell(host, [SHORT.remove], reason=reason if short else "Ceph's own read lease applies again")
+
+
+@parser
+def configured_ratios(config_dump: str) -> dict[str, str]:
+    """Return the lease ratios in `ceph config dump`, keyed by their section and mask."""
+    lines = (line for line in json.loads(config_dump) if line["name"] == SHORT.name)
+    return {"/".join(filter(None, (line["section"], line["mask"]))): str(line["value"]) for line in lines}
+
+
+@parser
+def single_copy_pools(osd_dump: str) -> list[str]:
+    """Return the pools in `ceph osd dump` that serve data from a single copy."""
+    return [str(pool["pool_name"]) for pool in json.loads(osd_dump)["pools"] if pool["min_size"] == 1]
