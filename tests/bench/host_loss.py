@@ -31,7 +31,7 @@ def configure(lab, *, fast):
     time.sleep(SETTLE)
 
 
-def lose(lab, failure, node):
+def lose(lab, failure, node, *, fast):
     """Return the stall, and the time until the host's container writes again. Only a power loss measures that."""
     survivors, heals = stalls.others(node), failure is stalls.power_loss
     with stalls.writing(lab, stalls.NODES if heals else survivors):
@@ -41,6 +41,8 @@ def lose(lab, failure, node):
             restart = [stalls.seconds_until_restart(lab, node, mac, began) for mac in macs]
             time.sleep(max(0, began + OBSERVED - time.monotonic()))
             stall = stalls.stall_so_far(lab, survivors)
+        if failure is stalls.silent_cables and not fast:
+            lab.ssh(node, "systemctl restart incus")  # Nothing else closes its dead connections to the other hosts.
         wait_until_healthy(lab, 600)
         stall = max(stall, stalls.stall_so_far(lab, survivors)) if failure is stalls.reboot else stall
     lab.ssh("node1", f"for kind in healing failover; do ceph config-key rm meshctl/$kind/{node}; done")
@@ -53,7 +55,7 @@ def measure(lab, rounds):
         configure(lab, fast=fast)
         for index, failure in enumerate(stalls.FAILURES):
             node = stalls.NODES[(number + index) % len(stalls.NODES)]
-            stall, restart = lose(lab, failure, node)
+            stall, restart = lose(lab, failure, node, fast=fast)
             print(f"{failure.__name__} of {node}, fast {fast}: stall {stall:.1f} s, restart {restart}", flush=True)
             results[f"longest write, {failure.__name__}"][fast].append(stall)
             results["restart"][fast] += restart
