@@ -233,7 +233,23 @@ def test_a_host_that_can_receive_but_not_send_closes_the_connections_of_incus(wo
     world.lose("node3", links=False)
     world.links -= {("node3", "node1"), ("node3", "node2")}
     world.passes(6)
-    assert sorted(one for one in world.did("ss") if ":8443" in one) == [f"ss 10.50.1.{n}:8443 on node3" for n in (1, 2)]
+    assert closed_by_incus(world) == ["ss 10.50.1.1:8443 on node3", "ss 10.50.1.2:8443 on node3"]
+
+
+@pytest.mark.parametrize(("frozen", "seconds"), [(True, 20), (False, 3)])
+def test_a_host_that_did_not_notice_its_loss_closes_the_connections_of_incus_once(world, frozen, seconds):
+    watch = world.watches.pop("node3") if frozen else world.watches["node3"]
+    world.lose("node3", links=not frozen)
+    world.passes(seconds)
+    world.watches["node3"], world.links = watch, world.links | {("node1", "node3"), ("node2", "node3")}
+    world.passes(1)
+    world.reconnect()
+    world.passes(60)
+    assert closed_by_incus(world) == ["ss 10.50.1.1:8443 on node3", "ss 10.50.1.2:8443 on node3"]
+
+
+def closed_by_incus(world):
+    return sorted(one for one in world.did("ss") if ":8443" in one)
 
 
 def test_hosts_that_all_lose_each_other_only_close_the_connections_of_incus(world):

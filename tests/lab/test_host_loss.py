@@ -156,15 +156,17 @@ def incus_source_ports(lab):
     return {line.split()[3].rpartition(":")[2] for line in sockets}
 
 
-def test_incus_commands_end_on_a_host_that_was_cut_off(lab):
+@pytest.mark.parametrize("failure", [stalls.silent_cables, stalls.freeze])
+def test_incus_commands_end_on_a_host_that_returns(lab, failure):
     """The filter keeps the old connections silent, as TCP's backoff does if a packet was under way at the cut."""
     old = incus_source_ports(lab)
     ports = ", ".join(old)
     chain = f"chain out {{ type filter hook output priority 0; tcp sport {{ {ports} }} drop; }}"
     lab.ssh("node1", "nft -f -", given=f"table inet backoff {{ {chain}; }}\n")
     try:
-        with stalls.silent_cables(lab, "node1"):
-            time.sleep(8)  # node1 closes its connections after 5 s, and healing would begin after 10 s.
+        with failure(lab, "node1"):
+            time.sleep(8)  # The others close their connections after 4 s, and healing would begin after 10 s.
+        time.sleep(1 if failure is stalls.freeze else 0)  # A frozen host must first read the beacons.
         assert not old & incus_source_ports(lab)
         wait_until_healthy(lab, 60)
         for node in stalls.others("node1"):

@@ -4,7 +4,7 @@ A ping would not do, because the kernel of a frozen host still answers it.
 """
 
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from meshctl.agent.system import System
 
@@ -15,8 +15,8 @@ HEARD = "/run/meshctl-ceph-failover/heard"
 """The file with the names of the neighbours whose beacon has ever arrived, which the role's gate reads."""
 SILENT = 0.7
 """The seconds without a beacon after which a neighbour is silent."""
-_UNHEARD = " does not hear you"
-"""The suffix of a beacon for a silent neighbour, which may still be able to receive."""
+_CLOSED = " has closed its connections"
+"""The suffix of a beacon for a neighbour that was given up, and could not be sent a TCP reset for lack of a route."""
 
 
 class Beacons:
@@ -26,15 +26,17 @@ class Beacons:
         self._system, self._name, self._peers = system, name, peers
         self._heard: dict[str, float] = {}
         self._last: dict[str, str] = {}
+        self._given_up = False
 
-    def send(self) -> None:
+    def send(self, closed: Collection[str]) -> None:
+        """Send the beacon, and tell the neighbours in `closed` that this host has closed its connections to them."""
         for peer in self._peers:
-            text = f"{self._name}{_UNHEARD}" if self.is_silent(peer) else self._name
+            text = f"{self._name}{_CLOSED}" if peer.name in closed else self._name
             for link in peer.links:
                 self._system.send_datagram(link, PORT, text)
 
     def receive(self) -> None:
-        texts = {text.removesuffix(_UNHEARD): text for text in self._system.datagrams(PORT)}
+        texts = {text.removesuffix(_CLOSED): text for text in self._system.datagrams(PORT)}
         names = texts.keys() & {peer.name for peer in self._peers}
         self._last |= {name: texts[name] for name in names}
         new = names - self._heard.keys()
@@ -50,6 +52,8 @@ class Beacons:
     def is_silent(self, peer: Peer) -> bool:
         return self.silence(peer) > self._system.stretched(SILENT)
 
-    def is_interrupted(self, peer: Peer) -> bool:
-        """Return whether the beacons fail in at least one direction."""
-        return self.is_silent(peer) or self._last.get(peer.name, "").endswith(_UNHEARD)
+    def was_given_up(self) -> bool:
+        """Return whether the neighbours have begun to report closed connections since the previous call."""
+        reports = [self._last.get(peer.name, "") for peer in self._peers if not self.is_silent(peer)]
+        before, self._given_up = self._given_up, any(text.endswith(_CLOSED) for text in reports)
+        return self._given_up and not before

@@ -35,10 +35,16 @@ class RouteWatch:
         """Return the peers to which FRR has a route. Only FRR's routes have the loopback address as their source."""
         return {peer.name for peer in self._peers if self._system.source_for(peer.address) == self._address}
 
+    def _exchange_beacons(self) -> None:
+        """Send and receive the beacons. All hosts give up a host together, so one neighbour speaks for all."""
+        self.beacons.send(closed={name for name, outage in self._outages.items() if outage.disconnected})
+        if self.beacons.was_given_up():
+            for peer in self._peers:
+                peer.disconnect_incus(self._system)
+
     def check(self) -> None:
         """Look at the routes once, and advance each outage. Raises OSError if a step fails."""
-        self.beacons.send()
-        self.beacons.receive()
+        self._exchange_beacons()
         now, routed = self._system.monotonic(), self.routed()
         if routed != self._before or now - self._checked > self._system.stretched(FROZEN):
             self._changed, self._unsettled = now, True

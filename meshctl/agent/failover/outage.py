@@ -42,17 +42,19 @@ class Outage:
         self._began = system.monotonic()
         self._began_at = system.date()
         self._voted = self._incus_disconnected = False
+        self.disconnected = False
+        """Whether this host has given up the peer, and closed all connections to it."""
         self._steps = [self._hurry_monitors, self._await_election, self._mark, *[self._report_to_incus] * bool(delay)]
 
     def advance(self) -> None:
         """Take the steps that are due. A step returns whether it is complete, and is repeated if it raises OSError."""
         if not self._steps or self._system.monotonic() - self._began > self._delay + self._system.stretched(PATIENCE):
             return
-        if not self._network.routed() and self._network.beacons.is_interrupted(self._peer):
-            self._disconnect_incus()
         if not self._network.beacons.is_silent(self._peer):
             self.withdraw()
             return
+        if not self._network.routed():
+            self._disconnect_incus()
         while self._steps and self._others() and self._steps[0]():
             del self._steps[:1]
 
@@ -63,13 +65,9 @@ class Outage:
             marking.withdraw(self._system, self._peer.name, self._own_name)
 
     def _disconnect_incus(self) -> None:
-        """Close Incus' connections to the peer once, because the peer's reset cannot reach this host.
-
-        TCP can take as long again as the outage to find that out. Until then Incus misses the peer's events, and an
-        `incus` command waits forever for an operation that has ended there.
-        """
+        """Close Incus' connections to the peer once. The peer's Incus closes them even if nobody is marked."""
         if not self._incus_disconnected and self._system.monotonic() - self._began > self._system.stretched(_ALONE):
-            self._peer.disconnect(self._system, self._peer.incus_port)
+            self._peer.disconnect_incus(self._system)
             self._incus_disconnected = True
 
     def _others(self) -> Collection[str]:
@@ -107,6 +105,7 @@ class Outage:
                 _log.warning("%s is flapping, so its OSDs stay down until its routes are stable", name)
             marking.replace_metadata_server(self._system, name)
         self._peer.disconnect(self._system)
+        self.disconnected = True
         return True
 
     def _report_to_incus(self) -> bool:

@@ -21,3 +21,11 @@ class Peer:
         """
         address = f"[{self.address}]" if ":" in self.address else self.address
         system.run("ss", "-Ktn", "dst", f"{address}:{port}" if port else address)
+
+    def disconnect_incus(self, system: System) -> None:
+        """Close Incus' connections to the host, which the host has closed while its reset could not arrive.
+
+        TCP can take as long again as the outage to find that out. Until then Incus misses the host's events, and an
+        `incus` command waits forever for an operation that has ended there.
+        """
+        self.disconnect(system, self.incus_port)
