@@ -19,7 +19,7 @@ from .rules import watchers
 SENDING = 45.0
 """The timeout in seconds for a test notification.
 
-The Alertmanagers take turns to avoid duplicate notifications, so the last one waits 10 s before it sends.
+The Alertmanagers take turns to avoid duplicate notifications, so the last one waits 20 s before it sends.
 """
 
 

@@ -133,8 +133,10 @@ def _alertmanager(topology: Topology, section: Monitoring, node: Node) -> Files:
         f"/usr/bin/prometheus-alertmanager --web.listen-address={endpoint(node.loopback, ALERTMANAGER)}",
         f"--config.file={path} --storage.path={data('alertmanager')}",
         f"--cluster.listen-address={own} --cluster.advertise-address={own}",
-        "--cluster.peer-timeout=5s --cluster.settle-timeout=5s",
-        "--cluster.gossip-interval=1s --cluster.probe-interval=5s",
+        # Each peer waits this much longer than the previous one, which may need 8 s to send and 1 s to report that.
+        "--cluster.peer-timeout=10s --cluster.settle-timeout=5s",
+        # The peers must have dropped a lost one before its alert fires, or two of them may wait equally long.
+        "--cluster.gossip-interval=1s --cluster.probe-interval=2s",
         *(f"--cluster.peer={endpoint(one.loopback, GOSSIP)}" for one in rules.watchers(topology) if one != node),
     ]
     return {**_unit("alertmanager", "Sends each alert once", command), path: _yaml(config)}

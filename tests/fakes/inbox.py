@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from email import message_from_bytes, policy
 from http.server import BaseHTTPRequestHandler
 from socketserver import StreamRequestHandler, ThreadingTCPServer
-from time import monotonic
+from time import monotonic, sleep
 from typing import Any, NamedTuple
 
 
@@ -33,6 +33,7 @@ class _Web(BaseHTTPRequestHandler):
 
 class _Mail(StreamRequestHandler):
     def handle(self):
+        sleep(self.server.greeting_delay)
         self.wfile.write(b"220 inbox\r\n")
         password = ""
         for line in self.rfile:
@@ -48,12 +49,12 @@ class _Mail(StreamRequestHandler):
 
 
 class Inbox(AbstractContextManager):
-    def __init__(self, address, ports=(0, 0)):
+    def __init__(self, address, ports=(0, 0), greeting_delay=0):
         self.received = []
         self._servers = [ThreadingTCPServer((address, p), kind) for p, kind in zip(ports, (_Web, _Mail), strict=True)]
         self.url, self.smtp = f"http://{address}:{self._servers[0].server_address[1]}", self._servers[1].server_address
         for server in self._servers:
-            server.received, server.daemon_threads = self.received, True
+            server.received, server.greeting_delay, server.daemon_threads = self.received, greeting_delay, True
             threading.Thread(target=server.serve_forever, args=(0.1,), daemon=True).start()
 
     def __exit__(self, *_):

@@ -31,6 +31,8 @@ monitoring:
   prometheus: http://{HERE}/api/v1/write
 """
 WITHIN = 90
+SLOW_MAIL = 6
+"""The seconds before the mail server greets. The next host must not send the same mail meanwhile."""
 STALE = "time() - timestamp(meshctl_ceph_placement_groups) > 90"
 """What a Prometheus saw before its host went down."""
 OSPF = "vtysh -c configure -c '{}' -c '{}'"
@@ -78,7 +80,7 @@ def lab(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def inbox(lab):
-    with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25))) as made:
+    with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25), SLOW_MAIL)) as made:
         assert lab.bootstrap()["ok"]
         launch_containers(lab, **{f"on-{node}": f"--target {node}" for node in NODES})
         yield made
