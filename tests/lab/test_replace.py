@@ -83,19 +83,34 @@ def test_a_host_that_lives_is_not_replaced_by_another(lab: Lab) -> None:
     assert (done["ok"], done["changed"], done["forgotten"]) == (True, 0, {})
 
 
-def test_the_founder_is_replaced_and_the_run_is_killed_half_way(lab: Lab) -> None:
+def test_the_founder_is_replaced_with_a_used_disk_and_the_run_is_killed_half_way(lab: Lab) -> None:
     before = lab.ssh("node2", SUM)
     lab.ok("lab", "renew", lab.topology, "node1")
     lab.ssh("node1", "mkdir", "/srv/fast")  # or it would be refused, before anything is forgotten
-    key = ("--host-key", fingerprint(lab, "node1"))
-    command = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "replace", lab.topology, "--yes", "node1", *key]
+    lab.ssh("node1", "mkfs.ext4 -q /dev/sdb")
+    options = ("--host-key", fingerprint(lab, "node1"))
+    refused = lab.call("replace", lab.topology, "node1", "--yes", "node1", *options)
+    assert (refused.returncode, "--wipe node1:/dev/sdb" in refused.stdout + refused.stderr) == (6, True), refused
+    assert voters(lab) == {"ceph": 3, "northbound": 3, "southbound": 3, "incus": 3}, "nothing was forgotten"
+    options += ("--wipe", "node1:/dev/sdb")
+    command = [
+        sys.executable,
+        "-m",
+        "meshctl",
+        f"--lab={lab.name}",
+        "replace",
+        lab.topology,
+        "--yes",
+        "node1",
+        *options,
+    ]
     run = subprocess.Popen([*command, "node1"], cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     try:
         wait_for(lambda: finished(lab, "ovn.remove-from@node1"), "OVN's part of removing it", 300)
     finally:
         run.kill()
         run.wait()
-    report = lab.report("replace", lab.topology, "node1", "--yes", "node1", *key)
+    report = lab.report("replace", lab.topology, "node1", "--yes", "node1", *options)
     assert report["ok"]
     whole(lab)
     assert osds(lab) == 3
