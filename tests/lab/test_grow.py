@@ -47,12 +47,13 @@ def grown(folder: Path, count: int) -> str:
 def test_a_fourth_host_is_added_and_removed_again(four: Lab) -> None:
     three = Lab(four.name)
     before = work(three)
-    four.ssh("node4", "mkdir", "/srv/fast")
-    added = four.report("add", four.topology, "node4", "--yes")
+    four.ssh("node4", "mkdir /srv/fast && mkfs.ext4 -q /dev/sdb")
+    assert four.call("add", four.topology, "node4", "--yes").returncode == 6
+    added = four.report("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
     print(f"added in {added['wall_s']:.0f} s")
     assert added["ok"]
     whole(four, 4)
-    again = four.report("add", four.topology, "node4", "--yes")
+    again = four.report("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
     assert (again["ok"], again["changed"]) == (True, 0)
     launch = ("incus", "launch", "-q", "idle", "on-node4", "-s", "local", "--target", "node4", "</dev/null")
     four.ssh("node1", *launch)

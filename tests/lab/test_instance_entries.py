@@ -178,6 +178,18 @@ def test_a_new_instance_does_not_hide_its_backup(lab, tmp_path):
     assert inside(lab, "cat /srv/file /root/file").split() == ["on-the-volume", "on-the-root"]
 
 
+def test_an_instance_on_a_local_pool_is_rolled_back(lab, tmp_path):
+    (key := tmp_path / "key").touch(mode=0o600)
+    key.write_text(f"{(identity := x25519.Identity.generate())}\n")
+    inside(lab, "echo saved >/root/file", "manual")
+    saved = lab.report("backup", lab.topology, "--volumes", "--to", str(identity.to_public()), "--out", str(tmp_path))
+    inside(lab, "echo newer >/root/file", "manual")
+    options = ("--only=manual", "--roll-back", "--yes", f"--age-identity={key}")
+    lab.ok("restore-backup", lab.topology, saved["file"], *options)
+    lab.ssh("node1", "incus start manual manual-old")
+    assert [inside(lab, "cat /root/file", name) for name in ("manual", "manual-old")] == ["saved", "newer"]
+
+
 def test_the_disks_of_a_running_container_grow(lab):
     """The disks use Btrfs, because growing ext4 needs CAP_SYS_RESOURCE, which some test machines lack."""
     lab.ssh("node1", "incus storage set remote volume.block.filesystem=btrfs")

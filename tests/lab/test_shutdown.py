@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.lab.hosts.machines import supervisor
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
 from tests.lab.guests import SMALL, Guest, instances, launch_containers, wait_for
 from tests.lab.test_bootstrap import wait_until_healthy
 from tests.unit.cli.schemas import check
@@ -26,10 +26,26 @@ while :; do echo >>/root/busy; sync /root/log /root/busy; sleep 0.5; done
 """
 STATUS_FILE = "/var/tmp/ups.dev"
 UPS = f"ups: {{host: node1, driver: dummy-ups, device: {STATUS_FILE}}}\n"
+FOLLOWER = """
+cluster: follower
+nodes: {node1: {address: 172.31.0.11, disks: [/dev/sdb]}}
+uplink: {nic: eth3, gateway: 203.0.113.1/24, range: 203.0.113.100-203.0.113.199}
+incus: {virtual_machines: false}
+ups: {server: 172.31.0.12, name: ups, user: monuser, secret: password}
+"""
+NUT_SERVER = rf"""set -e
+apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq -y install --no-install-recommends nut-server
+cd /etc/nut
+echo MODE=netserver >nut.conf
+echo LISTEN 172.31.0.12 >upsd.conf
+printf '[ups]\ndriver = dummy-ups\nport = {STATUS_FILE}\n' >ups.conf
+printf '[monuser]\npassword = s3cret\nupsmon secondary\n' >upsd.users
+systemctl restart nut-driver-enumerator nut-server
+"""
 
 
-def set_ups(lab, status):
-    lab.ssh("node1", f"printf 'ups.status: {status}\\nbattery.charge: 80\\n' >{STATUS_FILE}; chmod 644 {STATUS_FILE}")
+def set_ups(lab, status, node="node1"):
+    lab.ssh(node, f"printf 'ups.status: {status}\\nbattery.charge: 80\\n' >{STATUS_FILE}; chmod 644 {STATUS_FILE}")
 
 
 def create_writer(lab, name, node, options=""):
@@ -130,6 +146,27 @@ def test_a_host_without_guests_powers_off_and_leaves_the_others_running(lab, gue
     print(f"a host without guests is off after {wait_until_off(lab, NODES[2:]):.0f} s")
     assert instances(lab)["on-node1"] == ("node1", "RUNNING")
     guests[0].assert_lost_no_write(before)
+
+
+def test_a_host_follows_the_owner_s_own_nut_server(tmp_path):
+    """Only node1 belongs to the cluster, and node2 is the server."""
+    (secret := tmp_path / "password").touch(mode=0o600)
+    secret.write_text("s3cret\n")
+    (tmp_path / "my.yaml").write_text(FOLLOWER)
+    for hosts in running_lab(f"nut{os.getpid()}"):
+        set_ups(hosts, "OL", "node2")
+        hosts.ssh("node2", NUT_SERVER)
+        lab = Lab(hosts.name, str(tmp_path / "my.yaml"))
+        assert lab.bootstrap()["ok"]
+        launch_containers(lab, idle="")
+        create_writer(lab, "writer", "node1")
+        set_ups(hosts, "OB LB", "node2")
+        wait_until_off(lab, NODES[:1])
+        set_ups(hosts, "OL", "node2")
+        power_on(hosts, NODES[:1])
+        wait_until_healthy(lab, 600)
+        wait_for("the writer", lambda lab=lab: instances(lab)["writer"][1] == "RUNNING", 120)
+        assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
 
 
 def test_a_single_host_reboots_and_names_what_does_not_start_again(tmp_path):
