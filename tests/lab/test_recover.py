@@ -24,6 +24,7 @@ WRITE = (
     "rbd --id incus rm --no-progress incus/precious; rbd --id incus mv incus/precious2 incus/precious; sync; "
     "sha256sum </root/precious"
 )
+READ_LEASE = "ceph config get osd osd_pool_default_read_lease_ratio"
 # Longer than a read lease (16 s), with writes under way; which of both comes first afterwards is chance.
 STALL = """
 osd=$(pidof ceph-osd)
@@ -73,6 +74,7 @@ def test_one_survivor_goes_on_with_the_data(lab: Lab, tmp_path: Path) -> None:
     assert report["given_up"] == ["node1", "node2"]
     assert Path(report["backup"]).exists()
     assert recovered_again(lab)["changed"] == 0
+    assert lab.ssh("node3", READ_LEASE) == "0.800000\n"
 
     assert lab.ssh("node3", SUM).split()[0] == before
     lab.ssh("node3", "rbd --id incus create incus/new --size 8M && rbd --id incus rm --no-progress incus/new")
@@ -104,6 +106,7 @@ def test_the_survivor_becomes_three_again(lab: Lab) -> None:
     assert lab.ssh("node1", SUM).split()[0] == before
     sizes = json.loads(lab.ssh("node1", " ".join((*CEPH, "osd", "dump"))))["pools"]
     assert {pool["pool_name"]: pool["min_size"] for pool in sizes} == {".mgr": 2, "incus": 2}
+    assert lab.ssh("node1", READ_LEASE) == "0.150000\n"
     again = lab.bootstrap()
     assert (again["ok"], again["changed"]) == (True, 0)
     found = json.loads(lab.call("-o", "json", "doctor", lab.topology).stdout)
