@@ -38,6 +38,7 @@ class RouteWatch:
     def _exchange_beacons(self) -> None:
         """Send and receive the beacons. All hosts give up a host together, so one neighbour speaks for all."""
         self.beacons.send(closed={name for name, outage in self._outages.items() if outage.disconnected})
+        self.beacons.receive()
         if self.beacons.was_given_up():
             for peer in self._peers:
                 peer.disconnect_incus(self._system)
