@@ -1,8 +1,8 @@
 """Keep the read lease of the OSDs short, but only while no pool serves data from a single copy.
 
 The successor of a lost OSD waits until the lease has ended, so `ceph.fast_failover` shortens it. In Ceph 18.2.7,
-however, a placement group with a single copy stays `laggy` for good once its OSD has been too late to renew the lease.
-With the short lease, a pause of two seconds could block the guests.
+however, a placement group with a single copy can stay `laggy` for good if its OSD pauses for longer than the lease.
+With the short lease, a pause of a few seconds could block the guests.
 """
 
 import json
