@@ -25,15 +25,24 @@ WRITE = (
     "sha256sum </root/precious"
 )
 READ_LEASE = "ceph config get osd osd_pool_default_read_lease_ratio"
-# Longer than a read lease (16 s), with writes under way; which of both comes first afterwards is chance.
+# A placement group stalls if a request arrives between the end of its lease and the renewal. After a pause of the OSD
+# that is chance, so the lease is cut to 2 ms for a while. An OSD reads the option with each new OSD map.
 STALL = """
-osd=$(pidof ceph-osd)
-rados -p incus bench 290 write -b 4096 -t 96 --max-objects 2000 --no-cleanup --run-name stall >/dev/null 2>&1 &
-for _ in 1 2 3 4 5 6 7 8; do
-    sleep 2; kill -STOP $osd; sleep 19; kill -CONT $osd; sleep 4
-    ceph --connect-timeout 20 pg dump pgs_brief 2>/dev/null | grep laggy && break
+socket=$(ls /run/ceph/ceph-osd.*.asok)
+lease() {
+    ceph daemon $socket config "$@" >/dev/null && ceph osd set noscrub && ceph osd unset noscrub
+}
+lease set osd_pool_default_read_lease_ratio 0.0001
+rados -p incus bench 120 write -b 4096 -t 96 --no-cleanup >/dev/null 2>&1 &
+for _ in $(seq 40); do
+    sleep 2
+    ceph --connect-timeout 20 pg dump pgs_brief 2>/dev/null | grep -q laggy && break
 done
-kill $! || true
+kill $!
+lease unset osd_pool_default_read_lease_ratio
+# The lease of 16 s has been renewed twice after this, and the placement groups still wait.
+sleep 20
+ceph --connect-timeout 20 pg dump pgs_brief
 """
 
 
@@ -86,15 +95,15 @@ def test_one_survivor_goes_on_with_the_data(lab: Lab, tmp_path: Path) -> None:
 
 
 def test_doctor_and_recover_end_a_stall_of_the_only_copies(lab: Lab) -> None:
-    if "laggy" not in lab.ssh("node3", STALL):
-        pytest.skip("in eight tries the OSD went on each time: it stalls by chance")
+    assert "laggy" in lab.ssh("node3", STALL)
     found = json.loads(lab.call("-o", "json", "doctor", lab.topology).stdout)
     assert [(one["issue"], one["host"]) for one in found["issues"]] == [("stalled-single-copy", "node3")]
     assert recovered_again(lab)["changed"] == 1
+    assert lab.ssh("node3", SUM).split()[0] == lab.ssh("node3", "sha256sum </root/precious").split()[0]
 
 
 def test_the_survivor_becomes_three_again(lab: Lab) -> None:
-    lab.ssh("node3", "rados -p incus cleanup --run-name stall")
+    lab.ssh("node3", "rados -p incus cleanup --prefix benchmark_data")
     before = lab.ssh("node3", "sha256sum </root/precious").split()[0]
     for node in ("node1", "node2"):
         lab.ok("lab", "renew", lab.topology, node)
