@@ -14,7 +14,7 @@ from meshctl.services.incus import Member, creation
 from meshctl.services.systemd.units import start_units
 from meshctl.topology import Node, Topology, endpoint
 
-from . import member_config, parse, sql
+from . import member_config, ovn_wait, parse, sql
 from .adoption import LIST_DATA
 from .census import SERVICE
 from .sockets import CLIENT_ADDRESS_KEY
@@ -181,6 +181,7 @@ async def _join(topology: Topology, node: Node, host: Host, seed: Host, clients:
     for pool, directory in member_config.pool_directories(topology, node):
         await creation.make_folder(host, pool, directory)
     preseed = join_preseed(topology, node, await _request_token(node, seed), values)
+    await ovn_wait.await_chassis(host, seed)
 
     async def heard() -> str:
         try:

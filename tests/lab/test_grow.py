@@ -11,6 +11,16 @@ from tests.lab.test_replace import SUM, instances, whole, work
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+LATE_OVN = r"""set -e
+cat >/usr/local/sbin/ovs-vsctl <<'END'
+#!/bin/sh
+case "$*" in *ovn-remote=*) rm "$0"; sleep 40;; esac
+exec /usr/bin/ovs-vsctl "$@"
+END
+chmod +x /usr/local/sbin/ovs-vsctl
+"""
+"""Delay the configuration of the chassis once, so that Incus would join first."""
+
 
 @pytest.fixture(scope="module")
 def four(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
@@ -48,10 +58,12 @@ def test_a_fourth_host_is_added_and_removed_again(four: Lab) -> None:
     three = Lab(four.name)
     before = work(three)
     four.ssh("node4", "mkdir /srv/fast && mkfs.ext4 -q /dev/sdb")
+    four.ssh("node4", LATE_OVN)
     assert four.call("add", four.topology, "node4", "--yes").returncode == 6
     added = four.report("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
     print(f"added in {added['wall_s']:.0f} s")
     assert added["ok"]
+    four.ssh("node4", "test ! -e /usr/local/sbin/ovs-vsctl")
     whole(four, 4)
     again = four.report("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
     assert (again["ok"], again["changed"]) == (True, 0)

@@ -60,6 +60,18 @@ async def test_a_cluster_too_busy_to_answer_is_asked_again(
     assert await verify(triangle, hosts) == []
 
 
+async def test_a_host_joins_a_cluster_with_ovn_only_after_its_chassis_is_configured(triangle, hosts, incus):
+    incus.found("node1", "node2").config["network.ovn.northbound_connection"] = "ssl:10.50.1.1:6641"
+    remote, joined_early = "ovs-vsctl * external_ids:ovn-remote", []
+
+    def configure():
+        hosts["node3"].on(remote, '"ssl:10.50.1.1:6642"', then=lambda: joined_early.append("node3" in incus.members))
+
+    hosts["node3"].on(remote, status=1, stderr='ovs-vsctl: no key "ovn-remote"', then=configure)
+    await bootstrap(triangle, hosts)
+    assert (joined_early, "node3" in incus.members) == ([False], True)
+
+
 async def test_a_first_member_that_goes_offline_just_before_the_token_is_asked_again(triangle, hosts, incus):
     incus.refused_tokens = 2
     await bootstrap(triangle, hosts)
