@@ -153,7 +153,8 @@ def test_a_host_follows_the_owner_s_own_nut_server(tmp_path):
     (secret := tmp_path / "password").touch(mode=0o600)
     secret.write_text("s3cret\n")
     (tmp_path / "my.yaml").write_text(FOLLOWER)
-    for hosts in running_lab(f"nut{os.getpid()}"):
+    (tmp_path / "lab.yaml").write_text((ROOT / TRIANGLE).read_text() + UPS)  # The lab then offers NUT's packages.
+    for hosts in running_lab(f"nut{os.getpid()}", topology=str(tmp_path / "lab.yaml")):
         set_ups(hosts, "OL", "node2")
         hosts.ssh("node2", NUT_SERVER)
         lab = Lab(hosts.name, str(tmp_path / "my.yaml"))
