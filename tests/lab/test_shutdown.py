@@ -29,6 +29,7 @@ UPS = f"ups: {{host: node1, driver: dummy-ups, device: {STATUS_FILE}}}\n"
 FOLLOWER = """
 cluster: follower
 nodes: {node1: {address: 172.31.0.11, disks: [/dev/sdb]}}
+mesh: {loopbacks: 10.50.1.0/24}
 uplink: {nic: eth3, gateway: 203.0.113.1/24, range: 203.0.113.100-203.0.113.199}
 incus: {virtual_machines: false}
 ups: {server: 172.31.0.12, name: ups, user: monuser, secret: password}
