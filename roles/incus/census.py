@@ -64,6 +64,8 @@ class State(Enum):
     """
     SILENT = "silent"
     """The host is the database leader, but it has stopped sending heartbeats and therefore lists itself as offline."""
+    UNFINISHED = "unfinished"
+    """The join failed after the host had become a member. Until it restarts, its Incus claims to be standalone."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,9 +216,10 @@ def _state(host: Host, node: Node, look: HostFacts, seed: HostFacts | None) -> S
     server = look.server
     if server is None:
         return State.ASLEEP if look.asleep else State.MEMBER if listed else State.STRAY
+    same_certificate = bool(seed and seed.server and seed.server.fingerprint == server.fingerprint)
     if not server.clustered:
-        return State.FREE
-    if not (seed and seed.server and seed.server.fingerprint == server.fingerprint):
+        return State.UNFINISHED if listed and same_certificate else State.FREE
+    if not same_certificate:
         raise RefusedError(
             host.name,
             f"is in a different Incus cluster (certificate {server.fingerprint[:12]})",

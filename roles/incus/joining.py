@@ -148,6 +148,12 @@ async def await_heartbeat(topology: Topology, node: Node, host: Host, seconds: f
         await host.until("the leader's own heartbeat", silent, timeout=30)
 
 
+async def finish_join(node: Node, host: Host, seed: Host) -> None:
+    """Restart the Incus of a member whose join failed in its last steps, so that it reads its membership."""
+    await _kill_and_start(host, f"{node.name} is a member, but its Incus claims to be standalone")
+    await host.until("the new member's Online status", lambda: why_not_joined(seed, host, node.name), timeout=60)
+
+
 async def _kill_and_start(host: Host, reason: str) -> None:
     """Kill Incus and start it again. Instances keep running.
 

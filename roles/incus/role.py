@@ -122,6 +122,9 @@ class IncusRole(Role):
         if state is State.SILENT:
             await joining.await_heartbeat(self.topology, node, host, self.patience)
             return None
+        if state is State.UNFINISHED and seed:
+            await joining.finish_join(node, host, seed)
+            return None
         if state is State.STRAY and seed and await joining.await_earlier_join(cluster, node, seed, self.patience):
             return None
         if state in {State.STRAY, State.LEFTOVER}:

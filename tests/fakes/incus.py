@@ -45,6 +45,8 @@ class Daemon:
     answers: bool = True
     half: bool = False
     """Whether the daemon is stuck in a join and blocks on requests that need the cluster database."""
+    unaware: bool = False
+    """Whether the daemon is a member but claims to be standalone."""
     config: dict[str, str] = field(default_factory=dict)
     owned: dict[str, list[Json]] = field(default_factory=dict)
     """Standalone only: `/1.0/instances` and so on."""
@@ -296,7 +298,7 @@ class World:
     def _server(self, host: str, daemon: Daemon) -> Json:
         environment = {
             "server_name": host if daemon.clustered else "localhost",
-            "server_clustered": bool(daemon.clustered),
+            "server_clustered": bool(daemon.clustered) and not daemon.unaware,
             "server_version": daemon.version,
             "driver": self.drivers.get(host, "lxc"),
             "certificate_fingerprint": FINGERPRINT if daemon.clustered == "ours" else f"other-{host}",

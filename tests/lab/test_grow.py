@@ -11,15 +11,11 @@ from tests.lab.test_replace import SUM, instances, whole, work
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-LATE_OVN = r"""set -e
-cat >/usr/local/sbin/ovs-vsctl <<'END'
-#!/bin/sh
-case "$*" in *ovn-remote=*) rm "$0"; sleep 40;; esac
+WRAPPER = "/usr/local/sbin/ovs-vsctl"
+LATE_OVN = """#!/bin/sh
+case "$*" in *ovn-remote=*) sleep 40; rm "$0";; {more} esac
 exec /usr/bin/ovs-vsctl "$@"
-END
-chmod +x /usr/local/sbin/ovs-vsctl
 """
-"""Delay the configuration of the chassis once, so that Incus would join first."""
 
 
 @pytest.fixture(scope="module")
@@ -54,16 +50,23 @@ def grown(folder: Path, count: int) -> str:
     return str(file)
 
 
+def delay_ovn(lab: Lab, node: str, *, unnoticed: bool = False) -> None:
+    """Delay the configuration of the chassis once. If meshctl does not notice it, the join fails in its last step."""
+    script = LATE_OVN.format(more="*ovn-remote) exit 0;;" if unnoticed else "")
+    lab.ssh(node, f"cat >{WRAPPER} && chmod +x {WRAPPER}", given=script)
+
+
 def test_a_fourth_host_is_added_and_removed_again(four: Lab) -> None:
     three = Lab(four.name)
     before = work(three)
     four.ssh("node4", "mkdir /srv/fast && mkfs.ext4 -q /dev/sdb")
-    four.ssh("node4", LATE_OVN)
     assert four.call("add", four.topology, "node4", "--yes").returncode == 6
+    delay_ovn(four, "node4", unnoticed=True)
+    failed = four.call("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
+    assert (failed.returncode, "Failed to join cluster" in failed.stdout) == (4, True), failed.stdout
     added = four.report("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
     print(f"added in {added['wall_s']:.0f} s")
     assert added["ok"]
-    four.ssh("node4", "test ! -e /usr/local/sbin/ovs-vsctl")
     whole(four, 4)
     again = four.report("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
     assert (again["ok"], again["changed"]) == (True, 0)
@@ -95,10 +98,12 @@ def test_three_become_seven(tmp_path: Path) -> None:
     files = {count: grown(tmp_path, count) for count in (4, 5, 6, 7)}
     for lab in founded(f"g7{os.getpid()}", files[7]):
         before = work(Lab(lab.name))
+        delay_ovn(lab, "node4")
         for count, file in files.items():
             Lab(lab.name, file).ssh(f"node{count}", "mkdir", "/srv/fast")
             added = lab.report("add", file, f"node{count}", "--yes")
             print(f"{count} hosts after {added['wall_s']:.0f} s")
             assert added["ok"]
+        lab.ssh("node4", f"test ! -e {WRAPPER}")
         whole(Lab(lab.name, files[7]), 7)
         assert lab.ssh("node1", SUM) == before

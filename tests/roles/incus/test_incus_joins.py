@@ -93,6 +93,17 @@ async def test_an_incus_that_waits_for_itself_is_started_anew(
     assert await verify(triangle, hosts) == []
 
 
+async def test_a_member_that_claims_to_be_standalone_is_restarted(triangle, hosts, incus):
+    await bootstrap(triangle, hosts)
+    daemon = incus.daemons["node3"]
+    daemon.unaware = True
+    hosts["node3"].on("systemctl kill * incus.service", then=lambda: setattr(daemon, "unaware", False))
+    hosts["node3"].on("systemctl start incus.service")
+    await bootstrap(triangle, hosts)
+    assert not daemon.unaware
+    assert await verify(triangle, hosts) == []
+
+
 async def test_an_incus_whose_founding_failed_at_the_end_is_started_anew(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
