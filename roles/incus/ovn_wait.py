@@ -13,7 +13,7 @@ TIMEOUT = 180.0
 """Seconds to wait. The role `ovn` sets the address after the host's database servers have joined their clusters."""
 
 _NORTHBOUND = "network.ovn.northbound_connection"
-_REMOTE = ("ovs-vsctl", "--timeout=5", "get", "Open_vSwitch", ".", "external_ids:ovn-remote")
+_REMOTE = ("get", "Open_vSwitch", ".", "external_ids:ovn-remote")
 
 
 async def await_chassis(host: Host, seed: Host) -> None:
@@ -22,7 +22,7 @@ async def await_chassis(host: Host, seed: Host) -> None:
         return
 
     async def missing() -> str:
-        result = await host.query(_REMOTE, ok=None)
+        result = await host.query(["ovs-vsctl", f"--timeout={host.patience(5)}", *_REMOTE], ok=None)
         return "" if result.ok else result.stderr.strip() or f"ovs-vsctl exited with {result.status}"
 
     await host.until("the role ovn to configure the chassis", missing, timeout=TIMEOUT)
