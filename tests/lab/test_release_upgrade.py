@@ -12,7 +12,7 @@ from tests.lab.figures import Figures
 from tests.lab.guests import Guest
 from tests.lab.load import NODES
 from tests.lab.test_reboot import host_flags, process, until, watchdogs, working
-from tests.lab.test_upgrade import status
+from tests.lab.test_upgrade import is_unpacking
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -41,7 +41,7 @@ def test_a_run_killed_in_the_middle_of_the_second_host_is_continued(bookworm: La
     """The controller dies, and dpkg on the host with it."""
     with working(bookworm) as load:
         with process(bookworm, "upgrade", bookworm.topology, *RELEASE, "--yes") as run:
-            until(lambda: status(bookworm, "node2").count("unpacked") > 1, "half installed packages", 3000)
+            until(lambda: is_unpacking(bookworm, "node2"), "half installed packages", 3000)
             run.send_signal(signal.SIGKILL)
             bookworm.ssh("node2", "sh", "-c", "'kill -9 $(pgrep -x \"dpkg|apt-get|sh\")'", "||", "true")
             run.wait(10)

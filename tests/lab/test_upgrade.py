@@ -67,7 +67,7 @@ def test_a_run_killed_with_half_unpacked_packages_is_ended(cluster: Lab, tmp_pat
     cluster.ssh("node1", "dpkg", "--unpack", "/srv/newer/ceph-common.deb")
     assert cluster.there("node1", "apt-get", "-s", "check").returncode != 0
     with process(cluster, "upgrade", cluster.topology, "--yes") as run:
-        until(lambda: status(cluster, "node1").count("unpacked") > 1, "half installed packages", 300)
+        until(lambda: is_unpacking(cluster, "node1"), "half installed packages", 300)
         run.send_signal(signal.SIGKILL)
         cluster.ssh("node1", "sh", "-c", "'kill -9 $(pgrep -x \"dpkg|apt-get|sh\")'", "||", "true")
         run.wait(10)
@@ -109,8 +109,9 @@ def everything_is_new(lab: Lab, newer: Newer) -> None:
     assert watchdogs(lab) == []
 
 
-def status(lab: Lab, node: str) -> str:
-    return lab.ssh(node, "dpkg-query", "-W", "-f", "'${db:Status-Status}\\n'")
+def is_unpacking(lab: Lab, node: str) -> bool:
+    """Return whether several packages wait for their configuration. An upgrade restarts sshd, so SSH may fail."""
+    return lab.there(node, "dpkg-query", "-W", "-f", "'${db:Status-Status}\\n'").stdout.count("unpacked") > 1
 
 
 def installed(lab: Lab, node: str) -> dict[str, str]:
