@@ -4,6 +4,7 @@ import os
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from pathlib import Path
 
 import pytest
@@ -147,6 +148,19 @@ def test_a_host_without_guests_powers_off_and_leaves_the_others_running(lab, gue
     print(f"a host without guests is off after {wait_until_off(lab, NODES[2:]):.0f} s")
     assert instances(lab)["on-node1"] == ("node1", "RUNNING")
     guests[0].assert_lost_no_write(before)
+    assert seconds_for_peering(lab) > 2
+
+
+def seconds_for_peering(lab):
+    """Return how long the monitors kept their quorum after the last OSD had stopped."""
+
+    def events():
+        log = lab.ssh("node1", "grep -E 'marked itself down|calling monitor election' /var/log/ceph/ceph.log")
+        return sorted((datetime.fromisoformat(line.split()[0]), "marked" in line) for line in log.splitlines())
+
+    wait_for("an election", lambda: not events()[-1][1], 60)
+    stopped = max(at for at, is_osd in events() if is_osd)
+    return (min(at for at, _ in events() if at > stopped) - stopped).total_seconds()
 
 
 def test_a_host_follows_the_owner_s_own_nut_server(tmp_path):
