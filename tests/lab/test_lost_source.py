@@ -13,7 +13,7 @@ from tests.lab.test_bootstrap import wait_until_healthy
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NODES = ("node1", "node2", "node3")
-SLOW = "-c raw.qemu='-global migration.x-max-bandwidth=3M'"
+SLOW = "-c raw.qemu='-global migration.x-max-bandwidth=2M'"
 QEMU = "pgrep -f 'qemu-system.*-nam[e] vm '"
 MOUNTED = "grep -q /virtual-machines/vm /proc/mounts"
 
