@@ -22,8 +22,8 @@ INCUS_CALLS = """blkid bridge ceph chattr dnsmasq e2fsck fsfreeze genisoimage ge
 mksquashfs modinfo modprobe newuidmap nft ping qemu-img qemu-nbd qemu-system-x86_64.real rbd.real resize2fs rsync
 setfacl setfattr sgdisk swtpm swtpm_setup tar tc unsquashfs xz"""
 CEPH_CALLS = "blkid cryptsetup findmnt lsblk lvs nvme smartctl udevadm wipefs"
-ON_DEMAND = {"btrfs", "radosgw", "radosgw-admin"}
-"""These are installed where the topology has a pool with that driver, or object storage."""
+ON_DEMAND = {"btrfs", "ceph-fuse", "radosgw", "radosgw-admin", "rclone"}
+"""These are installed where the topology has a pool with that driver, CephFS, object storage or an rclone remote."""
 
 
 @pytest.fixture(scope="module")
