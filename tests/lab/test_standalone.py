@@ -85,7 +85,7 @@ def test_the_container_keeps_running_through_the_adoption(lab, one_host):
     process, gateway = lab.ssh("node1", PROCESS), lab.ssh("node1", GATEWAY)
     done = bootstrap_in_terminal(lab, one_host, b"y\ny\n")
     assert done.returncode == 0, done.stderr + done.stdout
-    assert "Use node1 as the first member and keep its instances?" in done.stderr
+    assert "Use node1 as the first member of cluster existing and keep its instances?" in done.stderr
     assert (lab.ssh("node1", PROCESS), lab.ssh("node1", GATEWAY)) == (process, gateway)
     assert_container_works(lab)
     assert lab.ssh("node1", "incus config get core.https_address") == ":8443\n"
