@@ -181,7 +181,8 @@ class IncusRole(Role):
             return problems
         name = self.topology.incus.local_pool
         statuses, closed = await asyncio.gather(
-            cluster.each(lambda _node, host: incusapi.pool_here(host, name)),
+            # Later roles send requests through the first host, which may not have reconnected to a restarted member.
+            cluster.each(lambda node, _host: incusapi.status_on(cluster.leader, "storage-pools", name, node.name)),
             cluster.each(lambda _node, host: closed_address(host)),
         )
         return checks.incomplete_pools(name, statuses) + checks.closed_addresses(closed)

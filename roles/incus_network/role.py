@@ -11,7 +11,7 @@ from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Resource, oversized_mtu, unavailable
+from meshctl.services.incus import Resource, oversized_mtu, reconnection, unavailable
 from meshctl.services.network import arp
 from meshctl.services.parsing import parser
 from meshctl.services.tls import CA, CERTIFICATE, KEY
@@ -69,6 +69,7 @@ class IncusNetworkRole(Role):
         await self._connect(host, seen, settings)
         for name in outdated:
             await certificate.restart(cluster.hosts[name])
+        await reconnection.await_members(host, outdated)
         gone = await deleted.delete_entries(host, cluster)
         await bgp.converge(host, cluster, seen.config)
         if served := wanted.name_servers(self.topology):
@@ -90,9 +91,9 @@ class IncusNetworkRole(Role):
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:
         if self.topology.uplink_network:
-            await gateways.restart_members(
-                self.topology, cluster.hosts, await gateways.missing_members(self.topology, host)
-            )
+            missing = await gateways.missing_members(self.topology, host)
+            await gateways.restart_members(self.topology, cluster.hosts, missing)
+            await reconnection.await_members(host, missing)
 
     async def _connect(self, host: Host, seen: _Seen, settings: Mapping[str, str]) -> None:
         """Apply the OVN connection settings through standard input, because they include a private key.

@@ -11,7 +11,7 @@ from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import deleted_settings
+from meshctl.services.incus import deleted_settings, reconnection
 from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.database import select
 from meshctl.services.incus.uplink_routes import listed
@@ -54,6 +54,7 @@ async def apply_edits(host: Host, cluster: Cluster) -> None:
             await cluster.hosts[member].run(
                 argv, reason=f"the network {one.name!r} still uses {present or 'no NIC'}", timeout=_SECONDS
             )
+            await reconnection.await_members(host, [member])
         before = wanted.earlier_versions(cluster, one)
         if one.kind == "physical" and before:
             await _readdress(host, one, before)

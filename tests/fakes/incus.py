@@ -96,6 +96,9 @@ class World:
     """The pools and networks whose first creation fails, with the error message."""
     half_made_on: set[str] = field(default_factory=set)
     """The members on which the pools are incomplete, regardless of the cluster-wide status."""
+    unconnected: dict[str, int] = field(default_factory=dict)
+    """For each member, the number of requests that the other members will still refuse to forward to it."""
+    refusals_after_restart: int = 0
     unavailable: set[tuple[str, str]] = field(default_factory=set)
     """Pools and networks that a member could not start: name and member."""
     lists_warnings: bool = True
@@ -173,6 +176,7 @@ class World:
                 return "" if address in self.translated else f"2: eth0    inet {address}/24 scope global eth0\n"
             case ["systemctl", "restart", "incus.service"]:
                 self.daemons[host].start()
+                self.unconnected[host] = self.refusals_after_restart
                 return ""
             case ["incus", "profile", "device", "add", "default", name, kind, *options]:
                 if name in self.devices:
@@ -238,7 +242,11 @@ class World:
         if method != "GET" and (folder.startswith(DECLARED) or folder.endswith(INSIDE)):
             self._declare(method, folder, url.path, body)
             return ""
-        data = self._get(host, url.path) if method == "GET" else self._change(method, url.path, url.query, body)
+        target = parse_qs(url.query).get("target", [host])[0]
+        if target != host and self.unconnected.get(target):
+            self.unconnected[target] -= 1
+            raise Refused("Server isn't ready yet")
+        data = self._get(target, url.path) if method == "GET" else self._change(method, url.path, url.query, body)
         if method == "GET" and "target" in url.query and "config" in data:
             there = Path(url.path).name, parse_qs(url.query)["target"][0]
             data = {**data, "config": data["config"] | self.of_members.get(there, {})}

@@ -205,6 +205,7 @@ def test_the_uplink_gets_into_a_bridge_and_out_of_it_as_advised(lab):
         follow(lab, found["host"], found["advice"])
     for edits in ("uplink: {bridge: br-up}", "{}"):
         apply(lab, edits, *NETWORK)
+        assert "node3" in lab.ssh("node1", "incus info --target node3"), "Incus has not reconnected after the restart"
         assert_connected(lab)
 
 

@@ -3,7 +3,7 @@ from collections.abc import Callable
 
 import pytest
 
-from meshctl.errors import HostsError, RefusedError
+from meshctl.errors import CommandError, HostsError, RefusedError
 from meshctl.roles.incus import joining, parse
 from meshctl.roles.incus.role import DROP_INS
 from meshctl.topology import Topology
@@ -51,6 +51,14 @@ async def test_a_pool_that_lost_power_half_made_is_made_anew_unless_used(
     await bootstrap(triangle, hosts)
     assert any("-X DELETE /1.0/storage-pools/local" in line for line in hosts["node1"].ran) is not used
     assert bool(await verify(triangle, hosts)) is used
+
+
+async def test_the_gate_fails_until_requests_reach_a_restarted_member(triangle, hosts, incus):
+    await bootstrap(triangle, hosts)
+    incus.unconnected["node3"] = 1
+    with pytest.raises(CommandError, match="Server isn't ready yet"):
+        await verify(triangle, hosts)
+    assert await verify(triangle, hosts) == []
 
 
 async def test_every_daemon_that_hangs_is_named(triangle: Topology, hosts: dict[str, IncusHost], incus: World) -> None:

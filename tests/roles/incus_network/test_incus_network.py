@@ -257,6 +257,14 @@ async def test_an_interrupted_renewal_restarts_the_remaining_members(triangle, h
     assert [one for one in incusworld.changes(hosts) if one not in before] == ["node3: systemctl restart incus.service"]
 
 
+async def test_requests_reach_a_member_again_after_its_restart(triangle, hosts, incus):
+    await apply(triangle, hosts)
+    incus.refusals_after_restart = 2
+    hosts["node3"].on("sh -c *incus-restart", "/run/meshctl-incus-restart\n")
+    await apply(triangle, hosts)
+    assert incus.unconnected == {"node3": 0}
+
+
 async def test_a_changed_mtu_is_patched(triangle: Topology, hosts: dict[str, IncusHost], incus: World) -> None:
     await apply(triangle, hosts)
     incus.networks["overlay"]["config"]["bridge.mtu"] = "1500"
