@@ -31,8 +31,10 @@ def secrets_in(where: str, text: str) -> Iterator[tuple[str, tuple[bytes, ...]]]
     for number, match in enumerate(_PEM.finditer(text)):
         body = [line.encode() for line in match[2].split()]
         der = base64.b64decode(b"".join(body))
-        whole = base64.b64encode(match[0].encode())[60:]  # what comes before is the same in every key
-        yield f"{where}#{number}", (*body[:-1], der, der.hex().encode(), whole[:60])
+        # The BEGIN line is the same in all keys, and so is the first line of the body in OpenSSH's format.
+        lines, start = (body[1:-1], 160) if match[1].startswith("OPENSSH") else (body[:-1] or body, 60)
+        whole = base64.b64encode(match[0].encode())[start:]
+        yield f"{where}#{number}", (*lines, der, der.hex().encode(), whole[:60])
     for number, match in enumerate(_CEPH.finditer(text)):
         key, plain = match[1].encode(), base64.b64decode(match[1])
         yield f"{where}#key{number}", (key, base64.b64encode(key)[:52], plain, plain.hex().encode())
