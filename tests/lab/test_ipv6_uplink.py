@@ -112,6 +112,17 @@ def test_instances_with_ipv6_addresses_of_their_own(lab: Lab, folder: Path) -> N
     assert outside(lab, "ping", "-c", "5", address).returncode == 0
 
 
+def test_the_subnet_changes_back_only_after_its_instance_has_stopped(lab: Lab) -> None:
+    stop = "incus stop --project default web"
+    refused = lab.call("bootstrap", lab.topology, "--yes")
+    assert refused.returncode == 6
+    assert f"run `{stop}` on a host" in refused.stderr
+    lab.ssh("node1", stop)
+    lab.ok("bootstrap", lab.topology, "--yes")
+    assert lab.ssh("node1", "incus network get overlay ipv6.address").startswith("fd")
+    assert lab.ssh("node1", "incus network get overlay ipv6.nat").strip() == "true"
+
+
 def test_instances_over_cables_like_thunderbolts(lab: Lab, folder: Path) -> None:
     """As large packets as Incus allows; the smoke test fills them."""
     lab.ok("bootstrap", variant(folder, "wide", SIX, WIDE), "--yes")
