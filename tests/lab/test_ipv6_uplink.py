@@ -117,7 +117,7 @@ def test_the_subnet_changes_back_only_after_its_instance_has_stopped(lab: Lab) -
     refused = lab.call("bootstrap", lab.topology, "--yes")
     assert refused.returncode == 6
     assert f"run `{stop}` on a host" in refused.stderr
-    lab.ssh("node1", stop)
+    lab.ssh("node1", f"{stop} --force")  # the init of this small image ignores a request to shut down
     lab.ok("bootstrap", lab.topology, "--yes")
     assert lab.ssh("node1", "incus network get overlay ipv6.address").startswith("fd")
     assert lab.ssh("node1", "incus network get overlay ipv6.nat").strip() == "true"
