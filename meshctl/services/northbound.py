@@ -1,12 +1,13 @@
-"""Connect ovn-nbctl to the northbound database from a host that has no database server."""
+"""Connect ovn-nbctl and ovn-sbctl to their databases from a host that has no database server."""
 
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node, Topology, endpoint
 
 
-def remote_options(topology: Topology, node: Node) -> tuple[str, ...]:
-    """Return the ovn-nbctl options that reach the voters. A voter needs none, because it uses its local socket."""
+def remote_options(topology: Topology, node: Node, *, southbound: bool = False) -> tuple[str, ...]:
+    """Return the options that reach the voters. A voter needs none, because it uses its local socket."""
     if node.voter:
         return ()
-    servers = ",".join(f"ssl:{endpoint(one.loopback, topology.ovn.northbound_port)}" for one in topology.voters)
+    port = topology.ovn.southbound_port if southbound else topology.ovn.northbound_port
+    servers = ",".join(f"ssl:{endpoint(one.loopback, port)}" for one in topology.voters)
     return (f"--db={servers}", f"--private-key={KEY}", f"--certificate={CERTIFICATE}", f"--ca-cert={CA}")

@@ -52,7 +52,8 @@ class GatewayWatchRole(Role):
         witnesses = (one.name for one in self.topology.nodes if one.witness)
         command = agent.command(self.topology, "watch-gateway", node.name, node.uplink_plug or "lo", *witnesses)
         template = environment(__package__).get_template("watch.service.j2")
-        unit = template.render(command=command, nbctl=remote_options(self.topology, node))
+        nbctl, sbctl = remote_options(self.topology, node), remote_options(self.topology, node, southbound=True)
+        unit = template.render(command=command, nbctl=nbctl, sbctl=sbctl)
         return {resident.unit_file(UNIT): text(unit)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -57,6 +58,21 @@ def problem(lab, command, said):
         return next((one for one in told["problems"] if said in one["what"]), None)
 
     return wait_for(said, look, 90)
+
+
+def test_the_switch_sees_the_ovn_router_only_at_the_gateway(lab):
+    """Inbound packets go to the port on which the switch last saw the router's MAC address."""
+    hosts = ("node1", "node2", "node3")
+    launch_servers(lab, **{f"on-{host}": f"--target {host}" for host in hosts})
+    mac = lab.ssh("node1", "ovn-nbctl --no-leader-only get Logical_Router_Port incus-net2-lr-lrp-ext mac").strip('"\n')
+    ports = set()
+    for _ in range(3):
+        for host in hosts:
+            wait_for("the router", lambda host=host: succeeds(lab, f"on-{host}", "ping -c 1 -W 1 203.0.113.1"), 30)
+        ports |= set(re.findall(f"{mac} dev (\\S+)", outside(lab, "bridge", "fdb").stdout))
+        moves = outside(lab, "timeout", "50", "bridge", "monitor", "fdb").stdout
+        ports |= set(re.findall(f"{mac} dev (\\S+)", moves))
+    assert len(ports) == 1
 
 
 def test_instances_find_a_replaced_router(lab):

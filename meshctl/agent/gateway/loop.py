@@ -64,7 +64,7 @@ def adjust(system: System, name: str, *, carrier: bool) -> None:
 
 
 def complete_networks(system: System, witness_names: Collection[str]) -> None:
-    """Add the settings that Incus does not give its networks. Raises OSError if ovn-nbctl fails."""
+    """Correct the OVN settings that Incus does not manage. Raises OSError if ovn-nbctl fails."""
     words = [
         *neighbours.changes(system.run(*_NBCTL, *neighbours.LIST)),
         *witnesses.changes(system.run(*_NBCTL, *witnesses.LIST), witness_names),
@@ -84,6 +84,7 @@ def main(system: System, name: str, nic: str, *witness_names: str) -> None:
             try:
                 adjust(system, name, carrier=now)
                 complete_networks(system, witness_names)
+                neighbours.forget_silent(system, name)
                 due, last = system.monotonic() + neighbours.EVERY if now else due, ""
             except OSError as error:
                 if str(error) != last:

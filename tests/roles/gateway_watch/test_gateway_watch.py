@@ -24,10 +24,52 @@ def test_the_priority_is_saved_once_and_restored():
     assert changed(0, "700", carrier=True).startswith("-- set HA_Chassis U priority=700 -- remove")
 
 
-def test_only_routers_of_incus_without_an_expiry_get_one():
-    routers = {"incus-net2-lr": [], "incus-net3-lr": [["mac_binding_age_threshold", "0"]], "mine": []}
-    listing = json.dumps({"data": [[name, ["map", options]] for name, options in routers.items()]})
-    assert routers.keys() & set(neighbours.changes(listing)) == {"incus-net2-lr"}
+def test_only_the_expiry_that_an_earlier_release_set_is_removed():
+    routers = {"incus-net2-lr": "120", "incus-net3-lr": "300", "mine": "120"}
+    rows = [[name, ["map", [["mac_binding_age_threshold", value]]]] for name, value in routers.items()]
+    listing = json.dumps({"data": [*rows, ["incus-net4-lr", ["map", []]]]})
+    removal = "-- --if-exists remove Logical_Router incus-net2-lr options mac_binding_age_threshold"
+    assert " ".join(neighbours.changes(listing)) == removal
+
+
+class Gateway(SimulatedSystem):
+    """A host that is the gateway of incus-net2 and of a router that Incus did not create."""
+
+    TABLES = (
+        [[["uuid", "here"]]],
+        [
+            ["cr-incus-net2-lr-lrp-ext", ["uuid", "here"]],
+            ["cr-incus-net3-lr-lrp-ext", ["uuid", "there"]],
+            ["cr-incus-net4-lr-lrp-ext", ["set", []]],
+            ["cr-mine", ["uuid", "here"]],
+        ],
+        [
+            [["uuid", "heard"], "incus-net2-lr-lrp-ext", "02:00:00:00:00:01"],
+            [["uuid", "silent"], "incus-net2-lr-lrp-ext", "02:00:00:00:00:02"],
+            [["uuid", "gone"], "incus-net2-lr-lrp-ext", "02:00:00:00:00:03"],
+            [["uuid", "on-second-uplink"], "incus-net2-lr-lrp-ext", "02:00:00:00:00:04"],
+            [["uuid", "other-gateway"], "incus-net3-lr-lrp-ext", "02:00:00:00:00:03"],
+            [["uuid", "inside"], "incus-net2-lr-lrp-int", "02:00:00:00:00:03"],
+            [["uuid", "foreign"], "mine", "02:00:00:00:00:03"],
+        ],
+    )
+    destroyed = ()
+
+    def run(self, *argv):
+        if "destroy" in argv:
+            self.destroyed = argv[argv.index("MAC_Binding") + 1 :]
+        return {
+            "MAC_Binding": "\n".join(json.dumps({"data": table}) for table in self.TABLES),
+            "external_ids:ovn-bridge-mappings": '"UPLINK:incusovn1,lan:br0"\n',
+            "incusovn1": "    1     0  02:00:00:00:00:01   59\n    1     0  02:00:00:00:00:02   60\n",
+            "br0": " port  VLAN  MAC                Age\nLOCAL    20  02:00:00:00:00:04    0\n",
+        }.get(argv[-1], "")
+
+
+def test_only_the_gateway_forgets_and_only_silent_neighbours():
+    host = Gateway()
+    neighbours.forget_silent(host, "node1")
+    assert host.destroyed == ("silent", "gone")
 
 
 def test_a_nic_that_was_unplugged_has_no_carrier():
