@@ -138,6 +138,7 @@ INVENTORY = (_CONFIG, _DEVICES, _INSTANCES, _MEMBERS, _SETTINGS)
 """The statements whose results are the input of `inventory.inventory`."""
 
 INSTANCE_COUNTS = "SELECT n.name, COUNT(*) FROM instances JOIN nodes n ON n.id = node_id GROUP BY n.name"
+INSTANCE_UUIDS = "SELECT value FROM instances_config WHERE key = 'volatile.uuid'"
 MARKED_INSTANCES = f"""SELECT c.value FROM instances_config c JOIN instances i ON i.id = c.instance_id
 JOIN projects p ON p.id = i.project_id WHERE c.key = '{marks.ENTRY}'
 AND p.name || '/' || i.name IN (c.value, 'default/' || c.value)"""

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.guests import until
 from tests.lab.load import image
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -73,6 +74,24 @@ def test_an_instance_is_reached_by_forwards_and_load_balancers(lab: Lab) -> None
     lab.ssh("node1", LAUNCH)
     for url in ("http://203.0.113.50", "http://203.0.113.51:8080", "http://203.0.113.52"):
         assert outside(lab, url) == "served\n"
+
+
+@pytest.mark.parametrize(
+    "retire",
+    ["incus delete -f old", "incus stop -f old; incus config device unset old eth0 ipv4.address"],
+    ids=["deleted", "stopped"],
+)
+def test_a_fixed_address_can_be_used_again_on_a_network_without_an_uplink(lab: Lab, retire: str) -> None:
+    """Of two ports with one address, OVN uses either. The test therefore also counts the ports."""
+    launch = "incus launch -q load {} -s fast -n db -d eth0,ipv4.address=10.20.2.{} --target {} </dev/null"
+    lab.ssh("node1", f"{launch.format('client', 9, 'node1')} && {launch.format('old', 50, 'node2')}")
+    ping = "incus exec client -- sh -c 'ip neigh flush all; ping -c1 -W1 10.20.2.50'"
+    until(lab, "node1", ping, 60)
+    lab.ssh("node1", f"set -e; {retire}; {launch.format('new', 50, 'node3')}")
+    ports = "ovn-nbctl --no-leader-only --bare --columns=addresses list Logical_Switch_Port"
+    until(lab, "node1", f"test $({ports} | grep -cw 10.20.2.50) = 1 && {ping}", 60)
+    lab.ssh("node1", "incus delete -f $(incus list -f csv -c n | grep -x 'client\\|old\\|new')")
+    until(lab, "node1", f"! {ports} | grep -F 10.20.2.", 60)
 
 
 def test_a_changed_setting_is_all_that_is_changed(lab: Lab) -> None:

@@ -6,7 +6,7 @@ import threading
 from meshctl.agent.instances.capacity import Reservation
 from meshctl.agent.system import System
 
-from . import publishing, volumes
+from . import publishing, stale_ports, volumes
 from .events import Events
 from .migrations import Migrations
 
@@ -27,6 +27,7 @@ def main(system: System, name: str, fixed: str, osds: str) -> None:
     """
     migrations, events, due, alerted, last = Migrations(name, system), Events(system), 0.0, True, ""
     threading.Thread(target=events.listen, daemon=True).start()
+    threading.Thread(target=stale_ports.watch, args=(system,), daemon=True).start()
     while True:
         try:
             migrations.check_volumes(volumes.mounted(system), alerted=alerted)
