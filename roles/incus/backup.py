@@ -1,8 +1,8 @@
 """Back up the Incus database as SQL, together with the server and cluster certificates.
 
-The SQL is written by the `.dump` command of incus-admin-sql(1). Incus can load such a dump at startup from
-`/var/lib/incus/database/patch.global.sql`. `meshctl restore-backup` does not use the dump. It recreates the objects
-through the API (see `saved/`), which also works with a different Incus version.
+The SQL is written by the `.dump` command of incus-admin-sql(1), for reading with SQLite. Incus does not start if it is
+given the dump as `patch.global.sql`. `meshctl restore-backup` recreates the objects through the API (see `saved/`),
+which also works with a different Incus version.
 """
 
 from collections.abc import AsyncIterator

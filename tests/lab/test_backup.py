@@ -2,8 +2,10 @@
 
 import json
 import os
+import sqlite3
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pyrage
@@ -73,6 +75,7 @@ def test_the_cluster_keeps_what_another_operator_needs(lab: Lab, identity: Path,
 
 def test_a_backup_is_whole_and_what_is_in_it_can_be_used(lab: Lab, identity: Path, folder: Path) -> None:
     path = folder / "b.tar.age"
+    lab.ssh("node1", "ceph auth get-or-create client.mine mon 'allow r' -o /root/mine.keyring")
     report = lab.report("backup", lab.topology, "--out", str(path))
     assert (report["ok"], report["complete"], report["changed"]) == (True, True, 0)
     opened = ("--age-identity", str(identity))
@@ -91,8 +94,12 @@ def test_a_backup_is_whole_and_what_is_in_it_can_be_used(lab: Lab, identity: Pat
     opening = pyrage.x25519.Identity.from_str(identity.read_text())
     tar = pyrage.decrypt(path.read_bytes(), [opening])
     subprocess.run(["tar", "-x", "-C", str(plain)], input=tar, check=True)
-    assert "[client.admin]" in (plain / "ceph/auth.keyring").read_text()
-    assert "CREATE TABLE" in (plain / "incus/global.sql").read_text()
+    lab.ssh("node1", "ceph auth rm client.mine && ! ceph --id mine --keyring /root/mine.keyring health")
+    lab.ssh("node1", "ceph auth import -i -", given=(plain / "ceph/auth.keyring").read_bytes())
+    lab.ssh("node1", "ceph --id mine --keyring /root/mine.keyring health")
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.executescript((plain / "incus/global.sql").read_text())
+        assert sorted(name for (name,) in database.execute("SELECT name FROM nodes")) == list(NODES)
     # The databases are standalone ones that ovsdb takes, with the networks in them.
     lab.ssh("node1", "cat >/root/nb.db", given=(plain / "ovn/OVN_Northbound.db").read_bytes())
     assert lab.ssh("node1", "ovsdb-tool db-name /root/nb.db").strip() == "OVN_Northbound"

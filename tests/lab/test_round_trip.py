@@ -29,6 +29,14 @@ ALLOWED = {
     "volatile.network.ipv4.address": restore_plan.DIFFERENCES[0],
     "update_source": restore_plan.DIFFERENCES[4],
 }
+IMPORT_BY_HAND = r"""set -eo pipefail; cd /var/tmp/archives
+volume=$(dirname $(cd 0; grep -l "\"$1\"" volumes/*/*/image.json))
+rbd create -s 1 incus/by-hand
+for part in */$volume/*.diff.gz; do gunzip <$part | rbd import-diff --no-progress - incus/by-hand; done
+original=$(rbd snap ls incus/$1 | grep -o 'zombie_meshctl_[^ ]*' | tail -1)
+cmp <(rbd export --no-progress incus/by-hand -) <(rbd export --no-progress incus/$1@$original -)
+rbd snap purge --no-progress incus/by-hand; rbd rm --no-progress incus/by-hand
+"""
 
 
 @pytest.fixture(scope="module")
@@ -131,6 +139,22 @@ def test_a_single_file_is_fetched(lab, saved, tmp_path, name, path, original):  
 def test_what_the_newest_archive_lacks_is_not_fetched(lab, saved, tmp_path, name, path):
     assert lab.call("extract", *saved[1], name, path, f"--out={tmp_path}/a").returncode == 1
     assert not list(tmp_path.iterdir())
+
+
+def test_volumes_files_and_objects_can_be_read_without_meshctl(lab, saved, nas, directory):
+    """The commands are those of docs/reference/archives.md."""
+    assert saved
+    identity = pyrage.x25519.Identity.from_str((directory / "key").read_text())
+    for number, archive in enumerate(sorted(nas.glob("*.age"))):
+        unpack = f"mkdir -p /var/tmp/archives/{number} && tar -x -C /var/tmp/archives/{number}"
+        lab.ssh("node1", unpack, given=pyrage.decrypt(archive.read_bytes(), [identity]))
+    for image in ("custom_default_raw.block", "container_web"):
+        lab.ssh("node1", "bash -s", image, given=IMPORT_BY_HAND)
+    unpack = "for archive in /var/tmp/archives/*; do cat $archive/{}/*.part.gz | tar -xz -C /var/tmp/files; done"
+    lab.ssh("node1", f"mkdir /var/tmp/files; {unpack.format('cephfs/shared')}")
+    lab.ssh("node1", f"{filled.MOUNTED}cmp docs/big /var/tmp/files/docs/big; cmp changed /var/tmp/files/changed")
+    assert "./gone" in lab.ssh("node1", "cat /var/tmp/archives/*/cephfs/shared/removed").split("\0")
+    assert lab.ssh("node1", "cat /var/tmp/archives/1/s3/photos/*.part.gz | tar -xzO changed") == "22"
 
 
 def test_the_restored_cluster_is_the_same(lab, saved, directory):
