@@ -45,7 +45,7 @@ def watch(system: System) -> None:
         except OSError as error:
             suspects = set()
             if str(error) != last:
-                _log.warning("stale ports cannot be deleted from OVN: %s", last := str(error))
+                _log.warning("the ports in OVN cannot be checked: %s", last := str(error))
         system.sleep(EVERY)
 
 
