@@ -19,7 +19,7 @@ class DaemonState:
     servers: Mapping[str, ClusterStatus | None]
     """The Raft status of each server, keyed by `nb` or `sb`; None if the server does not answer."""
     northd: str
-    """The status of northd: normally "active" or "standby", or "masked" during a release upgrade."""
+    """The status of northd: normally "active" or "standby", or "masked" while the hosts' releases differ."""
     controller: str
     """The connection status that ovn-controller reports, such as "connected" or "not connected"."""
     forwarder: bool

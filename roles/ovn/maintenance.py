@@ -34,7 +34,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     """Start the host's stopped OVN services, beginning with the databases."""
     servers = [database.unit for database in databases(cluster.topology)]
     for names in (servers, [NORTHD, CONTROLLER]) if node.voter else ([CONTROLLER],):
-        # northd is masked during a release upgrade (see upgrade.py).
+        # northd is masked while the hosts' releases differ (see schemas.py).
         found = (await units(host, *names)).values()
         if stopped := [unit.name for unit in found if not (unit.active or unit.masked)]:
             await start_units(host, *stopped, reason="OVN is not running on this host", timeout=STOP_TIMEOUT)

@@ -151,3 +151,9 @@ def chassis(text: str) -> tuple[Chassis, ...]:
 def rows(text: str) -> list[list[dict[str, Any]]]:
     """Return the rows of each select operation in the output of `ovsdb-client query`."""
     return [result["rows"] for result in json.loads(text)]
+
+
+@parser
+def schema_version(output: str) -> tuple[int, ...]:
+    """Parse the version of a schema, such as `20.41.0`. Raise ValueError if it is invalid."""
+    return tuple(int(number) for number in output.split("."))

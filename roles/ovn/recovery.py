@@ -13,6 +13,7 @@ from meshctl.host.base import Host
 from meshctl.services.systemd.units import start_units, units
 from meshctl.topology import Node, Topology
 
+from . import schemas
 from .central import status
 from .databases import CONTROLLER, NORTHD, Database, databases, election_timer
 
@@ -49,10 +50,13 @@ async def recover(node: Node, host: Host, cluster: Cluster) -> None:
             )
     wanted = [*(database.unit for database in databases(cluster.topology)), NORTHD, CONTROLLER]
     seen = await units(host, *wanted)
-    if stopped := [name for name in wanted if not seen[name].active]:
+    if stopped := [name for name in wanted if not (seen[name].active or seen[name].masked)]:
         await start_units(host, *stopped, reason="OVN is not running on this host")
     for database in databases(cluster.topology):
         await host.until(database.schema, partial(_why_not_member, host, database), timeout=SERVING)
+    if seen[NORTHD].masked:  # The voters with the older OVN are lost.
+        await schemas.convert(host, cluster.topology)
+        await schemas.unmask_northd(host)
     await _reconnect(host)
 
 

@@ -12,7 +12,7 @@ from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
-from . import central, chassis, demotion, gate
+from . import central, chassis, demotion, gate, schemas
 from .checks import ovn_problems, port_problem, unknown_chassis
 from .creation import creators, damaged_files
 from .databases import CENTRAL, NORTHD, central_options, databases
@@ -39,7 +39,8 @@ class Ovn(Role):
         first = topology.voters[0].name
         self._founders = {database.letter: first for database in databases(topology)}
         self._stores: Mapping[str, Mapping[str, Store]] = {}
-        self._one_demotion = asyncio.Lock()
+        self._packaged: Mapping[str, schemas.Versions] = {}
+        self._one_demotion, self._one_conversion = asyncio.Lock(), asyncio.Lock()
 
     def render(self, node: Node) -> Files:
         """Return ovn-ctl's options, the drop-in for northd's unit, and the file with the chassis id."""
@@ -62,6 +63,8 @@ class Ovn(Role):
         self._stores = await cluster.each(
             lambda _, host: _refuse_foreign_ovn(host, central.read_stores(host, self.topology), OPTIONS, DROP_IN, file)
         )
+        voters = [node for node in self.topology.voters if node.name in cluster.hosts]
+        self._packaged = await cluster.each(lambda _, host: schemas.packaged(host, self.topology), voters)
         self._founders = creators(self.topology, self._stores)
         for name, file in damaged_files(self.topology, self._stores):
             cluster.note(
@@ -98,9 +101,21 @@ class Ovn(Role):
             ),
         )
         await together(
-            own.start_northd(seen.northd),
+            self._settle_northd(own, seen.northd),
             chassis.converge(host, self.topology, node, switch, seen),
         )
+
+    async def _settle_northd(self, own: central.Central, northd: central.Northd) -> None:
+        """Start northd, or mask it if it is newer than the schemas and another voter may still need the old ones."""
+        host = own.host
+        packaged = self._packaged.get(host.name) or await schemas.packaged(host, self.topology)
+        if schemas.is_newer(packaged, await schemas.served(host, self.topology)):
+            if any(self._packaged.get(voter.name) != packaged for voter in self.topology.voters):
+                await schemas.mask_northd(host)
+                return
+            async with self._one_conversion:
+                await schemas.convert(host, self.topology)
+        await (schemas.unmask_northd(host) if northd.unit.masked else own.start_northd(northd))
 
     async def _remove_servers(self, node: Node, stores: Mapping[str, Store], cluster: Cluster) -> None:
         async with self._one_demotion:
@@ -120,8 +135,13 @@ class Ovn(Role):
             problems.append(unknown_chassis(voters[0].name))
         if problems:
             return problems
-        ports = await cluster.each(lambda node, host: gate.bad_ports(host, node, self.topology), voters)
-        return [port_problem(node, *line.split()) for node in voters for line in ports[node.name]]
+        running = [node for node in voters if looks[node.name].northd != "masked"]
+        ports, outdated = await asyncio.gather(
+            cluster.each(lambda node, host: gate.bad_ports(host, node, self.topology), voters),
+            cluster.each(lambda _, host: schemas.problems(host, self.topology), running),
+        )
+        problems = [port_problem(node, *line.split()) for node in voters for line in ports[node.name]]
+        return problems + [problem for found in outdated.values() for problem in found]
 
 
 async def _refuse_foreign_ovn(

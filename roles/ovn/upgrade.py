@@ -7,17 +7,15 @@ meshctl converts the schemas itself. ovn-ctl converts them only on a server that
 address, but meshctl configures such an address on every server.
 """
 
-from collections.abc import Sequence
-
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import STOP_TIMEOUT, any_other_host
 from meshctl.contract.upgrade import Daemons, Upgrade, release
 from meshctl.host.base import Host
 from meshctl.services.systemd.units import start_units, units
-from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.services.together import together
 from meshctl.topology import Node
 
+from . import schemas
 from .central import START_TIMEOUT, status
 from .databases import CONTROLLER, NORTHD, Database, databases
 from .maintenance import stop_server
@@ -83,7 +81,8 @@ async def restart_central(node: Node, host: Host, cluster: Cluster) -> None:
         await stop_server(database, host, any_other_host(node, cluster))
         await start_units(host, database.unit, reason="a new version is installed", timeout=STOP_TIMEOUT)
         await host.until(f"{database.schema}", lambda db=database: _why_not_member(host, db), timeout=START_TIMEOUT)  # type: ignore[misc]
-    await start_units(host, NORTHD, reason="a new version is installed", restart=True, timeout=STOP_TIMEOUT)
+    if not (await units(host, NORTHD))[NORTHD].masked:
+        await start_units(host, NORTHD, reason="a new version is installed", restart=True, timeout=STOP_TIMEOUT)
 
 
 async def _why_not_member(host: Host, database: Database) -> str:
@@ -92,45 +91,22 @@ async def _why_not_member(host: Host, database: Database) -> str:
 
 
 async def defer_northd(node: Node, last: bool, cluster: Cluster) -> None:  # noqa: FBT001  (contract of Upgrade)
-    """Keep northd masked on upgraded hosts until the last host is drained, then convert the schemas and start northd.
-
-    A new version of northd cannot write to the databases until they have the new schemas. The schemas cannot be
-    converted while an old database server is still active in the cluster. This is because Open vSwitch 3.1 and earlier
-    cannot read the conversion record that newer versions write (see ovsdb(7)).
-    """
+    """Keep northd masked on upgraded hosts until the last host is drained, then convert the schemas and start it."""
     if not (last or node.voter):
         return
     if not last:
-        argv = ["systemctl", "mask", NORTHD]
-        await cluster.host(node).run(argv, reason="the new northd must wait for the schema conversion")
+        await schemas.mask_northd(cluster.host(node))
         return
     others = [cluster.host(other) for other in cluster.topology.voters if other.name != node.name]
     if others:
-        await _convert(others[0], cluster)
-    await together(*(_unmask(host) for host in others))
-
-
-async def _unmask(host: Host) -> None:
-    if (await units(host, NORTHD))[NORTHD].masked:
-        await host.run(["systemctl", "unmask", NORTHD], reason="the databases now have the new schema")
-        await start_units(host, NORTHD, reason="the databases now have the new schema", timeout=STOP_TIMEOUT)
+        await schemas.convert(others[0], cluster.topology)
+    await together(*(schemas.unmask_northd(host) for host in others))
 
 
 async def finalize(cluster: Cluster) -> None:
-    """Convert both databases to the schemas that came with the packages."""
-    await _convert(cluster.leader, cluster)
-
-
-async def _convert(host: Host, cluster: Cluster) -> None:
-    for database in databases(cluster.topology):
-        if (await host.query(_client("needs-conversion", database, cluster))).stdout.strip() == "yes":
-            argv = _client("convert", database, cluster)
-            await host.run(argv, reason=f"{database.schema} has an older schema than the installed package")
-
-
-def _client(verb: str, database: Database, cluster: Cluster) -> Sequence[str]:
-    tls = ("-p", KEY, "-c", CERTIFICATE, "-C", CA)
-    return ["ovsdb-client", "-t", "15", *tls, verb, database.clients(cluster.topology), database.schema_file]
+    """Convert both databases to the schemas that came with the packages, and start each northd that waited for that."""
+    await schemas.convert(cluster.leader, cluster.topology)
+    await together(*(schemas.unmask_northd(cluster.host(node)) for node in cluster.topology.voters))
 
 
 UPGRADE = Upgrade(

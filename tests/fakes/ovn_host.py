@@ -24,6 +24,7 @@ class World:
     targets: dict[str, set[str]] = field(default_factory=lambda: {"nb": set(), "sb": set()})
     former: dict[str, dict[str, str]] = field(default_factory=lambda: {"nb": {}, "sb": {}})
     """Ids of members that hosts were before they lost their databases."""
+    schemas: dict[str, str] = field(default_factory=lambda: {"nb": "7.0.0", "sb": "7.0.0"})
     changes_left: int = 10**6
 
     def spend(self, host: str) -> None:
@@ -44,7 +45,8 @@ class OvnHost(FakeHost):
         self.rows: list[str] = []
         self.active = {"nb", "sb", "northd", "controller", "openvswitch-switch", "ovs-vswitchd"}
         self.tls = {"nb": False, "sb": False, "northd": False}
-        self.stale = False
+        self.stale = self.masked = False
+        self.packaged_schema = "7.0.0"
         self.ids: dict[str, str] = {"system-id": "0d62d5a6", "hostname": "localhost"}
         self.ssl: list[str] = []
         self.incus_connected = False
@@ -79,7 +81,8 @@ class OvnHost(FakeHost):
             "mv": self._move,
             "rm": self._remove,
             "ovs-appctl": self._status,
-            "ovsdb-client": self._query,
+            "ovsdb-tool": lambda _argv: f"{self.packaged_schema}\n",
+            "ovsdb-client": self._client,
             "ovs-vsctl": self._switch,
             "ovn-nbctl": self._listen,
             "ovn-sbctl": self._listen,
@@ -92,6 +95,8 @@ class OvnHost(FakeHost):
             return "\n\n".join(self._unit(unit) for unit in units)
         if verb == "daemon-reload":
             self.stale = False
+        if verb in {"mask", "unmask"}:
+            self.masked = verb == "mask"
         for name in map(_short, units):
             if verb in {"stop", "restart"}:
                 self.active.discard(name)
@@ -104,7 +109,8 @@ class OvnHost(FakeHost):
     def _unit(self, unit: str) -> str:
         active = "active" if _short(unit) in self.active or unit in {"ovn-central.service", "ovn-host.service"} else "x"
         stale = "yes" if self.stale and unit == NORTHD else "no"
-        return f"Id={unit}\nActiveState={active}\nUnitFileState=enabled\nNeedDaemonReload={stale}\n"
+        state = "masked" if self.masked and unit == NORTHD else "enabled"
+        return f"Id={unit}\nActiveState={active}\nUnitFileState={state}\nNeedDaemonReload={stale}\n"
 
     def _start(self, name: str) -> None:
         self.active.add(name)
@@ -188,6 +194,15 @@ class OvnHost(FakeHost):
         servers = "".join(f"    {one} ({one} at {addresses[name]}){me}\n" for one, name, me in rows)
         role = "leader" if leader else "follower"
         return f"Status: cluster member\nRole: {role}\nLeader: {members[0]}\nServers:\n{servers}"
+
+    def _client(self, argv: list[str]) -> str:
+        letter = "nb" if "Northbound" in argv[-1] or "ovn-nb" in argv[-1] else "sb"
+        if "convert" in argv:
+            self.world.schemas[letter] = self.packaged_schema
+            return ""
+        if "needs-conversion" in argv:
+            return "no\n" if self.world.schemas[letter] == self.packaged_schema else "yes\n"
+        return f"{self.world.schemas[letter]}\n" if "get-schema-version" in argv else self._query(argv)
 
     def _query(self, argv: list[str]) -> str:
         letter = "nb" if "nb_db" in argv[-2] else "sb"

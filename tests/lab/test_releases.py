@@ -20,7 +20,7 @@ OTHERS = {
 }
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def debian12() -> Iterator[Lab]:
     """Three hosts with Debian 12."""
     yield from running_lab(f"old{os.getpid()}", "--release", "bookworm")
@@ -41,8 +41,12 @@ def test_debian_12_is_maintained(debian12: Lab) -> None:
         replaced,
         replaced_by_newer,
         again,
+        any_northd_works,
         all_rebooted,
         without_power,
+        rest_replaced_by_newer,
+        again,
+        any_northd_works,
     )
 
 
@@ -82,13 +86,31 @@ def without_power(lab: Lab) -> None:
     again(lab)
 
 
-def replaced(lab: Lab, *options: str) -> None:
+def replaced(lab: Lab, *options: str, node: str = "node3") -> None:
     """Another machine takes the place of one that was lost."""
-    lab.ok("lab", "renew", lab.topology, "node3", *options)
-    key = fingerprint(lab, "node3")
-    assert lab.report("replace", lab.topology, "node3", "--yes", "node3", "--host-key", key)["ok"]
+    lab.ok("lab", "renew", lab.topology, node, *options)
+    key = fingerprint(lab, node)
+    assert lab.report("replace", lab.topology, node, "--yes", node, "--host-key", key)["ok"]
 
 
 def replaced_by_newer(lab: Lab) -> None:
     """As an owner of Debian 12 installs it today."""
     replaced(lab, "--release", "trixie")
+
+
+def rest_replaced_by_newer(lab: Lab) -> None:
+    for node in ("node2", "node1"):
+        replaced(lab, "--release", "trixie", node=node)
+    assert [lab.ssh(node, "systemctl is-active ovn-northd") for node in NODES] == ["active\n"] * 3
+
+
+def any_northd_works(lab: Lab) -> None:
+    """Each northd that could take over does so in turn, and passes a change on to the southbound database."""
+    running = [node for node in NODES if not lab.there(node, "pgrep -x ovn-northd").returncode]
+    assert len(running) >= 2
+    for active in running:
+        for node in running:
+            lab.ssh(node, f"ovn-appctl -t ovn-northd {'resume' if node == active else 'pause'}")
+        lab.ssh(active, "ovn-nbctl --no-leader-only --timeout=60 --wait=sb sync")
+    for node in running:
+        lab.ssh(node, "ovn-appctl -t ovn-northd resume")

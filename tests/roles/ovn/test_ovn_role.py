@@ -291,6 +291,7 @@ def gate_answers(lab: Lab) -> None:
         host.on("ovs-appctl * ovs-vswitchd version", "ovs-vswitchd (Open vSwitch) 3.5.0\n")
         host.on("ovs-vsctl * find Interface *", (data / "tunnels.json").read_text())
         host.on("sh -c *s_client* 6641 6643 6642 6644")
+        host.on("ovsdb-tool schema-version *", "7.0.0\n").on("ovsdb-client * get-schema-version *", "7.0.0\n")
 
 
 async def test_healthy(lab: Lab) -> None:
@@ -313,6 +314,32 @@ async def test_port_without_tls_is_final(lab: Lab) -> None:
         ("node2", "OVN's port 6641", "answers without TLS", True),
         ("node2", "OVN's port 6643", "no TLS handshake", False),
     }
+
+
+async def test_a_standby_northd_that_could_not_write_is_a_problem(lab: Lab) -> None:
+    gate_answers(lab)
+    lab.hosts["node3"].on("ovsdb-tool schema-version *", "7.11.0\n")
+    found = await Ovn(lab.mesh).verify(lab.cluster)
+    assert [(p.host, p.expected, p.seen) for p in found] == [
+        ("node3", "the schemas 7.11.0 and 7.11.0", "7.0.0 and 7.0.0")
+    ]
+
+
+async def test_a_newer_northd_waits_until_all_voters_have_its_schemas(lab: Lab) -> None:
+    await lab.run()
+    for name, running in (("node3", ["node1", "node2"]), ("node1", ["node2"])):
+        lab.hosts[name].packaged_schema = "7.11.0"
+        await lab.run()
+        assert [name for name, host in lab.hosts.items() if "northd" in host.active] == running
+        assert lab.hosts[name].masked
+        assert lab.world.schemas == {"nb": "7.0.0", "sb": "7.0.0"}
+        lab.forget()
+        await lab.run()
+        assert lab.changes == []
+    lab.hosts["node2"].packaged_schema = "7.11.0"
+    await lab.run()
+    assert lab.world.schemas == {"nb": "7.11.0", "sb": "7.11.0"}
+    lab.assert_done()
 
 
 async def test_each_silent_server_of_each_host_is_named(lab: Lab) -> None:

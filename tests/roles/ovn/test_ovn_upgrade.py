@@ -70,7 +70,7 @@ async def test_new_northds_wait_until_no_old_server_is_left(hosts: list[Maintena
     for host in hosts:
         host.on("systemctl *mask *").on("ovsdb-client * needs-conversion *", "yes\n").on("ovsdb-client * convert *")
     await upgrade.defer_northd(NODE1, False, cluster)
-    assert hosts[0].ran == [f"systemctl mask {NORTHD}"]
+    assert hosts[0].ran == [f"systemctl stop {NORTHD}", f"systemctl mask {NORTHD}"]
     hosts[0].ran.clear()
     hosts[0].units[NORTHD] = "masked"
     await upgrade.defer_northd(TRIANGLE.nodes[2], True, cluster)
