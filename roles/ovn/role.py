@@ -39,7 +39,7 @@ class Ovn(Role):
         first = topology.voters[0].name
         self._founders = {database.letter: first for database in databases(topology)}
         self._stores: Mapping[str, Mapping[str, Store]] = {}
-        self._packaged: Mapping[str, schemas.Versions] = {}
+        self._packaged: Mapping[str, schemas.Versions | None] = {}
         self._one_demotion, self._one_conversion = asyncio.Lock(), asyncio.Lock()
 
     def render(self, node: Node) -> Files:
@@ -60,11 +60,15 @@ class Ovn(Role):
         cluster, or if data would be lost.
         """
         file = databases(self.topology)[0].file
-        self._stores = await cluster.each(
-            lambda _, host: _refuse_foreign_ovn(host, central.read_stores(host, self.topology), OPTIONS, DROP_IN, file)
-        )
         voters = [node for node in self.topology.voters if node.name in cluster.hosts]
-        self._packaged = await cluster.each(lambda _, host: schemas.packaged(host, self.topology), voters)
+        self._stores, self._packaged = await asyncio.gather(
+            cluster.each(
+                lambda _, host: _refuse_foreign_ovn(
+                    host, central.read_stores(host, self.topology), OPTIONS, DROP_IN, file
+                )
+            ),
+            cluster.each(lambda _, host: schemas.if_available(schemas.packaged(host, self.topology)), voters),
+        )
         self._founders = creators(self.topology, self._stores)
         for name, file in damaged_files(self.topology, self._stores):
             cluster.note(
@@ -79,9 +83,10 @@ class Ovn(Role):
         If those daemons started first, they would fail to connect and wait several seconds before retrying.
         """
         stores = self._stores.get(node.name) or await central.read_stores(host, self.topology)
-        seen, switch, _ = await asyncio.gather(
+        seen, switch, served, _ = await asyncio.gather(
             central.read_state(host, self.topology, stores),
             chassis.read_switch(host),
+            schemas.if_available(schemas.served(host, self.topology)),
             central.erase_drafts(host, self.topology),
         )
         if not node.voter:
@@ -100,16 +105,20 @@ class Ovn(Role):
                 for database in databases(self.topology)
             ),
         )
+        if not all(seen.servers[database.letter].settled(database) for database in databases(self.topology)):
+            served = None  # A server that has just joined the cluster has the cluster's schema now.
         await together(
-            self._settle_northd(own, seen.northd),
+            self._settle_northd(own, seen.northd, served),
             chassis.converge(host, self.topology, node, switch, seen),
         )
 
-    async def _settle_northd(self, own: central.Central, northd: central.Northd) -> None:
+    async def _settle_northd(
+        self, own: central.Central, northd: central.Northd, served: schemas.Versions | None
+    ) -> None:
         """Start northd, or mask it if it is newer than the schemas and another voter may still need the old ones."""
         host = own.host
         packaged = self._packaged.get(host.name) or await schemas.packaged(host, self.topology)
-        if schemas.is_newer(packaged, await schemas.served(host, self.topology)):
+        if schemas.is_newer(packaged, served or await schemas.served(host, self.topology)):
             if any(self._packaged.get(voter.name) != packaged for voter in self.topology.voters):
                 await schemas.mask_northd(host)
                 return

@@ -6,10 +6,11 @@ conversion record that newer versions write (see ovsdb(7)).
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 
 from meshctl.contract.maintenance import STOP_TIMEOUT
 from meshctl.contract.role import Problem
+from meshctl.errors import CommandError
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import start_units, units
@@ -32,6 +33,14 @@ async def served(host: Host, topology: Topology) -> Versions:
     """Return the versions of the schemas that the host's database servers use."""
     client = ("ovsdb-client", "-t", host.patience(15), "get-schema-version")
     return await _versions(host, [[*client, db.socket, db.schema] for db in databases(topology)])
+
+
+async def if_available(reading: Awaitable[Versions]) -> Versions | None:
+    """Return the versions, or None if OVN is not installed or does not answer. The caller then asks again later."""
+    try:
+        return await reading
+    except CommandError:
+        return None
 
 
 async def _versions(host: Host, commands: Sequence[Sequence[str]]) -> Versions:
