@@ -9,6 +9,7 @@ import pytest
 from tests.lab.conftest import Lab, running_lab
 from tests.lab.test_bootstrap import wait_until_healthy
 from tests.lab.test_reboot import reboot
+from tests.lab.test_recover import SUM, WRITE, recovered_again, settled
 from tests.lab.test_replace import fingerprint
 
 pytestmark = pytest.mark.lab
@@ -48,6 +49,11 @@ def test_debian_12_is_maintained(debian12: Lab) -> None:
         again,
         any_northd_works,
     )
+
+
+@pytest.mark.long
+def test_the_only_newer_host_survives_the_others(debian12: Lab) -> None:
+    live(debian12, "Debian 12 and 13", founded, replaced_by_newer, recovered_on_newer, again, any_northd_works)
 
 
 @pytest.mark.long
@@ -102,6 +108,22 @@ def rest_replaced_by_newer(lab: Lab) -> None:
     for node in ("node2", "node1"):
         replaced(lab, "--release", "trixie", node=node)
     assert [lab.ssh(node, "systemctl is-active ovn-northd") for node in NODES] == ["active\n"] * 3
+
+
+def recovered_on_newer(lab: Lab) -> None:
+    """Both Debian 12 hosts are lost. The survivor's masked northd takes over, and new hosts join it."""
+    assert lab.there("node3", "systemctl is-enabled ovn-northd").stdout == "masked\n"
+    before = lab.ssh("node3", WRITE).split()[0]
+    for node in ("node1", "node2"):
+        lab.ok("lab", "power-off", lab.topology, node)
+    settled(lab, "recover", lab.topology, "--no-backup")
+    assert recovered_again(lab)["given_up"] == ["node1", "node2"]
+    lab.ssh("node3", "ovn-nbctl --timeout=60 --wait=sb sync")
+    assert lab.ssh("node3", SUM).split()[0] == before
+    for node in ("node1", "node2"):
+        lab.ok("lab", "renew", lab.topology, node, "--release", "trixie")
+    assert lab.report("bootstrap", lab.topology, "--yes", "--accept-new-host-keys")["ok"]
+    assert lab.ssh("node1", SUM).split()[0] == before
 
 
 def any_northd_works(lab: Lab) -> None:
