@@ -12,6 +12,7 @@ from meshctl.contract.maintenance import STOP_TIMEOUT
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError
 from meshctl.host.base import Host
+from meshctl.services import apt
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import start_units, units
 from meshctl.services.tls import CA, CERTIFICATE, KEY
@@ -82,9 +83,12 @@ async def unmask_northd(host: Host) -> None:
 
 
 async def problems(host: Host, topology: Topology) -> list[Problem]:
-    """Return the problem of a running northd that is newer than the schemas."""
+    """Return the problem of a running northd that is newer than the schemas.
+
+    A northd that was started before its package was upgraded still runs the old code, which fits the old schemas.
+    """
     own, used = await asyncio.gather(packaged(host, topology), served(host, topology))
-    if not is_newer(own, used):
+    if not is_newer(own, used) or NORTHD in await apt.outdated_units(host):
         return []
     return [
         Problem(

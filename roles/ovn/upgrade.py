@@ -1,7 +1,7 @@
 """Upgrade OVN and Open vSwitch.
 
 The order follows https://docs.ovn.org/en/latest/intro/install/ovn-upgrades.html: every ovn-controller, then the
-databases and northd, then the database schemas.
+database servers, then the schemas and northd.
 
 meshctl converts the schemas itself. ovn-ctl converts them only on a server that is started without a remote cluster
 address, but meshctl configures such an address on every server.
@@ -75,19 +75,24 @@ async def restart_controller(node: Node, host: Host, cluster: Cluster) -> None:
     await start_units(host, CONTROLLER, reason="a new version is installed", timeout=STOP_TIMEOUT)
 
 
-async def restart_central(node: Node, host: Host, cluster: Cluster) -> None:
-    """Restart each database server and wait for it to rejoin its cluster, then restart northd."""
+async def restart_servers(node: Node, host: Host, cluster: Cluster) -> None:
+    """Restart each database server and wait for it to rejoin its cluster."""
     for database in databases(cluster.topology):
         await stop_server(database, host, any_other_host(node, cluster))
         await start_units(host, database.unit, reason="a new version is installed", timeout=STOP_TIMEOUT)
         await host.until(f"{database.schema}", lambda db=database: _why_not_member(host, db), timeout=START_TIMEOUT)  # type: ignore[misc]
-    if not (await units(host, NORTHD))[NORTHD].masked:
-        await start_units(host, NORTHD, reason="a new version is installed", restart=True, timeout=STOP_TIMEOUT)
 
 
 async def _why_not_member(host: Host, database: Database) -> str:
     seen = await status(host, database)
     return "" if seen and seen.member else "the server has not rejoined its cluster yet"
+
+
+async def restart_northd(node: Node, host: Host, cluster: Cluster) -> None:
+    """Convert the schemas, without which the new northd cannot write, and restart northd."""
+    del node
+    await schemas.convert(host, cluster.topology)
+    await start_units(host, NORTHD, reason="a new version is installed", restart=True, timeout=STOP_TIMEOUT)
 
 
 async def defer_northd(node: Node, last: bool, cluster: Cluster) -> None:  # noqa: FBT001  (contract of Upgrade)
@@ -119,13 +124,20 @@ UPGRADE = Upgrade(
             "restarts and keeps its chassis, tunnels and flows",
             restart_controller,
         ),
+        # The servers do not wait for the host's drain, because no old server may see the conversion (see schemas.py).
         Daemons(
             "OVN's databases",
-            ("ovn-ovsdb-server-*.service", NORTHD),
+            ("ovn-ovsdb-server-*.service",),
             ("ovn-central", "openvswitch-switch"),
             "leadership moves to another server before each restart",
-            restart_central,
-            patient=True,
+            restart_servers,
+        ),
+        Daemons(
+            "ovn-northd",
+            (NORTHD,),
+            ("ovn-central",),
+            "restarts after the databases have been converted to the new schemas",
+            restart_northd,
         ),
         Daemons(
             "Open vSwitch",

@@ -38,7 +38,7 @@ def test_a_dry_run_shows_versions_and_steps_and_changes_nothing(cluster: Lab, ne
     newer.offer(cluster)
     shown = json.loads(cluster.ok("-o", "json", "upgrade", cluster.topology, "--dry-run"))
     assert {one["name"]: one["available"] for one in shown["packages"]["node1"]} == newer.versions
-    assert len(shown["runbook"]) == 9
+    assert len(shown["runbook"]) == 10
     assert installed(cluster, "node1")["frr"] != newer.versions["frr"]
 
 

@@ -318,11 +318,17 @@ async def test_port_without_tls_is_final(lab: Lab) -> None:
 
 async def test_a_standby_northd_that_could_not_write_is_a_problem(lab: Lab) -> None:
     gate_answers(lab)
-    lab.hosts["node3"].on("ovsdb-tool schema-version *", "7.11.0\n")
+    lab.hosts["node3"].on("ovsdb-tool schema-version *", "7.11.0\n").on("sh -s", "")
     found = await Ovn(lab.mesh).verify(lab.cluster)
     assert [(p.host, p.expected, p.seen) for p in found] == [
         ("node3", "the schemas 7.11.0 and 7.11.0", "7.0.0 and 7.0.0")
     ]
+
+
+async def test_an_old_northd_that_outlives_its_package_is_no_problem(lab):
+    gate_answers(lab)
+    lab.hosts["node3"].on("ovsdb-tool schema-version *", "7.11.0\n").on("sh -s", "ovn-northd.service\n")
+    assert await Ovn(lab.mesh).verify(lab.cluster) == []
 
 
 async def test_a_newer_northd_waits_until_all_voters_have_its_schemas(lab: Lab) -> None:

@@ -50,9 +50,17 @@ async def test_a_controller_leaves_its_flows(hosts: list[MaintenanceHost], clust
 
 
 async def test_a_server_is_a_member_again_before_the_next_stops(hosts: list[MaintenanceHost], cluster: Cluster) -> None:
-    await upgrade.restart_central(NODE1, hosts[0], cluster)
+    await upgrade.restart_servers(NODE1, hosts[0], cluster)
     servers = [f"systemctl {verb} {database.unit}" for database in (NB, SB) for verb in ("stop", "start")]
-    assert hosts[0].ran == [*servers, f"systemctl restart {NORTHD}"]
+    assert hosts[0].ran == servers
+
+
+async def test_the_schemas_are_converted_before_a_new_northd_starts(hosts, cluster):
+    hosts[0].on("ovsdb-client * needs-conversion *", "yes\n").on("ovsdb-client * convert *")
+    await upgrade.restart_northd(NODE1, hosts[0], cluster)
+    *conversions, last = hosts[0].ran
+    assert [line.split()[-1] for line in conversions] == [NB.schema_file, SB.schema_file]
+    assert last == f"systemctl restart {NORTHD}"
 
 
 async def test_only_an_older_schema_is_converted(hosts: list[MaintenanceHost], cluster: Cluster) -> None:

@@ -30,7 +30,7 @@ def test_packages_come_once_with_their_hosts() -> None:
     lines = "\n".join(show(offers, runbook(roles_of(TRIANGLE), offers))).splitlines()
     (frr,) = [line.split() for line in lines if line.startswith("  frr ")]
     assert frr == ["frr", "10.3-3+deb13u1", "10.3-3+deb13u1+mesh1", "localhost", "node1,", "node2"]
-    assert lines[-1].startswith("   9. Open vSwitch on node1, node2, one by one")
+    assert lines[-1].startswith("  10. Open vSwitch on node1, node2, one by one")
 
 
 def test_nothing_to_do() -> None:

@@ -46,6 +46,7 @@ def in_order(plan: Plan, *steps: str) -> None:
 def test_each_kind_of_daemon_on_all_hosts_before_the_next() -> None:
     plan = Plan(restart_steps(ROLES, TRIANGLE.nodes, at_once=False))
     in_order(plan, "ovn-controller@node1", "ovn-controller@node3", "OVN's databases@node1", "OVN's databases@node3")
+    in_order(plan, "OVN's databases@node3", "ovn-northd@node1", "ovn-northd@node3")
     in_order(plan, "monitors@node1", "monitors@node3", "managers@node1", "managers@node3", "OSDs@node1", "OSDs@node3")
     assert not [step for step in plan.steps if "FRR" in step or "Open vSwitch" in step], "they wait for an empty host"
 
