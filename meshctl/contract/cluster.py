@@ -62,6 +62,9 @@ class Cluster:
     adopt_incus: bool = False
     """Whether the operator has agreed that a standalone Incus on the first host becomes the first member."""
 
+    incus_lock: asyncio.Lock = field(default_factory=asyncio.Lock, compare=False, repr=False)
+    """The lock that `incus_network` holds while it restarts Incus. A parallel step holds it while it uses Incus."""
+
     @property
     def leader(self) -> Host:
         """The first host of the topology, on which clustered services are initialised."""

@@ -67,9 +67,10 @@ class IncusNetworkRole(Role):
         settings = wanted.settings(self.topology, ca, client, key)
         outdated = await certificate.record_change(cluster, seen.config, settings) or outdated
         await self._connect(host, seen, settings)
-        for name in outdated:
-            await certificate.restart(cluster.hosts[name])
-        await reconnection.await_members(host, outdated)
+        if outdated:
+            async with reconnection.restarting(cluster, outdated):
+                for name in outdated:
+                    await certificate.restart(cluster.hosts[name])
         gone = await deleted.delete_entries(host, cluster)
         await bgp.converge(host, cluster, seen.config)
         if served := wanted.name_servers(self.topology):
@@ -90,10 +91,9 @@ class IncusNetworkRole(Role):
         await self._gateways(host, cluster)
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:
-        if self.topology.uplink_network:
-            missing = await gateways.missing_members(self.topology, host)
-            await gateways.restart_members(self.topology, cluster.hosts, missing)
-            await reconnection.await_members(host, missing)
+        if self.topology.uplink_network and (missing := await gateways.missing_members(self.topology, host)):
+            async with reconnection.restarting(cluster, missing):
+                await gateways.restart_members(self.topology, cluster.hosts, missing)
 
     async def _connect(self, host: Host, seen: _Seen, settings: Mapping[str, str]) -> None:
         """Apply the OVN connection settings through standard input, because they include a private key.

@@ -51,10 +51,9 @@ async def apply_edits(host: Host, cluster: Cluster) -> None:
     for one in wanted.all_networks(cluster.topology):
         async for member, key, present, value in changed_nics(host, cluster, one):
             argv = ["sh", "-c", _MOVE, "sh", one.name, member, f"{key}={value}"]
-            await cluster.hosts[member].run(
-                argv, reason=f"the network {one.name!r} still uses {present or 'no NIC'}", timeout=_SECONDS
-            )
-            await reconnection.await_members(host, [member])
+            reason = f"the network {one.name!r} still uses {present or 'no NIC'}"
+            async with reconnection.restarting(cluster, [member]):
+                await cluster.hosts[member].run(argv, reason=reason, timeout=_SECONDS)
         before = wanted.earlier_versions(cluster, one)
         if one.kind == "physical" and before:
             await _readdress(host, one, before)

@@ -62,6 +62,10 @@ class IncusPoolsRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create the pools and correct their settings. Pools are created in sequence, because Incus serializes this."""
         del node
+        async with cluster.incus_lock:
+            await self._converge(host, cluster)
+
+    async def _converge(self, host: Host, cluster: Cluster) -> None:
         pools = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
         for pool in wanted.additional_pools(self.topology):
             current = pools.get(pool.name)

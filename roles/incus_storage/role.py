@@ -26,10 +26,11 @@ class IncusStorageRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create the pool, and add a root disk to the default profile."""
         del node
-        pools, devices = await _read_pools_and_devices(host)
         remote = wanted.remote(self.topology)
-        await making.converge(host, cluster, remote, pools.get(remote.name))
-        await self._root_disk(host, cluster, devices)
+        async with cluster.incus_lock:
+            pools, devices = await _read_pools_and_devices(host)
+            await making.converge(host, cluster, remote, pools.get(remote.name))
+            await self._root_disk(host, cluster, devices)
 
     async def _root_disk(self, host: Host, cluster: Cluster, devices: dict[str, dict[str, str]]) -> None:
         device = {"type": "disk", "path": "/", "pool": self.topology.incus.remote_pool}
