@@ -29,7 +29,7 @@ from . import (
     member_config,
 )
 from .census import SERVICE, STARTUP, Census, State
-from .sockets import Api, closed_address
+from .sockets import Api, closed_address, sockets
 
 DROP_INS = {f"/etc/systemd/system/{unit}.d/meshctl.conf": f"{unit}.conf.j2" for unit in (SERVICE, STARTUP)}
 HELPER_UNITS = (ceph_wait.UNIT, api_service.UNIT)
@@ -138,8 +138,7 @@ class IncusRole(Role):
             await joining.join(self.topology, node, host, seed, clients)
         else:
             await joining.create_cluster(self.topology, node, host, clients)
-        members = joining.address(self.topology, node)
-        return Api(clients or members, frozenset({clients or members, members}))
+        return Api(clients or joining.address(self.topology, node), await sockets(host))
 
     async def _create_pool(self, host: Host, cluster: Cluster) -> None:
         """Create the local storage pool.

@@ -54,6 +54,8 @@ class Daemon:
     """The leftover directory of a pool that the daemon does not know."""
     sockets: set[str] = field(default_factory=set)
     """The addresses on which the daemon listens."""
+    loses_socket: bool = False
+    """Whether the daemon closes its cluster address while it joins."""
     version: str = "6.0.4"
 
     def move(self, clients: str) -> str:
@@ -428,6 +430,8 @@ class World:
         daemon = self.daemons[name]
         daemon.config = {"core.https_address": address} | daemon.config | {"cluster.https_address": address}
         daemon.start()
+        if daemon.loses_socket:
+            daemon.sockets.remove(address)
         self.members[name] = address
         self.raft.append(address)
         for pool in self.pools.values():

@@ -44,6 +44,15 @@ async def test_new_members_answer_where_the_topology_says_without_a_restart(
     assert await again(topology, hosts) == []
 
 
+async def test_a_member_that_closed_its_cluster_address_during_the_join_is_restarted(
+    triangle: Topology, hosts: dict[str, IncusHost], incus: World
+) -> None:
+    incus.daemons["node2"].loses_socket = True
+    await bootstrap(triangle, hosts)
+    assert incus.daemons["node2"].sockets == {MEMBERS, CLIENTS}
+    assert [name for name, host in hosts.items() if RESTART in host.ran] == ["node2"]
+
+
 async def test_a_running_cluster_opens_them_one_member_after_the_other(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
