@@ -5,6 +5,7 @@ from pathlib import Path
 
 from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
+from meshctl.contract.membership import despite_errors
 from meshctl.errors import CommandError, CommandTimeout, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
@@ -132,7 +133,8 @@ async def create_cluster(topology: Topology, node: Node, host: Host, clients: st
         if LEADERLESS not in error.stderr:
             raise
         await _kill_and_start(host, "the database timed out while Incus created the cluster")
-    await host.until("the first member", lambda: why_not_joined(host, host, node.name), timeout=30, every=0.1)
+    created = despite_errors(lambda: why_not_joined(host, host, node.name))
+    await host.until("the first member", created, timeout=30, every=0.1)
 
 
 async def await_heartbeat(topology: Topology, node: Node, host: Host, seconds: float) -> None:
@@ -145,13 +147,19 @@ async def await_heartbeat(topology: Topology, node: Node, host: Host, seconds: f
         await host.until("the next heartbeat", silent, timeout=slow_hosts.until_heard(topology, seconds))
     except WaitError:
         await _kill_and_start(host, "this member is the leader but sends no heartbeats")
-        await host.until("the leader's own heartbeat", silent, timeout=30)
+        await host.until("the leader's own heartbeat", despite_errors(silent), timeout=30)
 
 
 async def finish_join(node: Node, host: Host, seed: Host) -> None:
     """Restart the Incus of a member whose join failed in its last steps, so that it reads its membership."""
     await _kill_and_start(host, f"{node.name} is a member, but its Incus claims to be standalone")
-    await host.until("the new member's Online status", lambda: why_not_joined(seed, host, node.name), timeout=60)
+    await _await_online(node, host, seed, 60)
+
+
+async def _await_online(node: Node, host: Host, seed: Host, seconds: float) -> None:
+    """Wait until a new member is online. Its queries can time out while it opens the cluster's database."""
+    joined = despite_errors(lambda: why_not_joined(seed, host, node.name))
+    await host.until("the new member's Online status", joined, timeout=seconds)
 
 
 async def _kill_and_start(host: Host, reason: str) -> None:
@@ -199,7 +207,7 @@ async def _join(topology: Topology, node: Node, host: Host, seed: Host, clients:
         return ""
 
     await host.until("an answer from the cluster", heard, timeout=30)
-    await host.until("the new member's Online status", lambda: why_not_joined(seed, host, node.name), timeout=30)
+    await _await_online(node, host, seed, 30)
     await member_config.delete_saved_values(node, seed)
 
 

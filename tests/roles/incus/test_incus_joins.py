@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from meshctl.errors import CommandError, HostError, RefusedError
+from meshctl.errors import CommandError, CommandTimeout, HostError, RefusedError
 from meshctl.roles.incus import joining
 from meshctl.topology import Topology
 from tests.fakes import incus as incusworld
@@ -90,6 +90,22 @@ async def test_an_incus_that_waits_for_itself_is_started_anew(
     hosts["node1"].on("systemctl start incus.service")
     await bootstrap(triangle, hosts)
     assert "systemctl start incus.service" in hosts["node1"].ran
+    assert await verify(triangle, hosts) == []
+
+
+async def test_a_query_that_times_out_after_a_join_is_repeated(triangle, hosts, incus, monkeypatch):
+    incus.found("node1", "node2")
+    query, timed_out = hosts["node3"].query, []
+
+    async def slow_at_first(argv, **options):
+        if "node3" in incus.members and "/1.0/cluster/members" in argv[-1] and not timed_out:
+            timed_out.append(argv)
+            raise CommandTimeout("node3", argv, 15)
+        return await query(argv, **options)
+
+    monkeypatch.setattr(hosts["node3"], "query", slow_at_first)
+    await bootstrap(triangle, hosts)
+    assert timed_out
     assert await verify(triangle, hosts) == []
 
 
