@@ -1,5 +1,7 @@
 """Remove Incus' instances, volumes and database from a host that is a member of this cluster."""
 
+from ipaddress import ip_address
+
 from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
@@ -7,7 +9,7 @@ from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output, parser
 from meshctl.services.systemd.removal import STOPPING, erase, present, stop
-from meshctl.topology import Node, endpoint
+from meshctl.topology import Node, Topology, endpoint
 
 from . import adoption, api_service, ceph_wait
 from .census import HOME
@@ -41,7 +43,8 @@ SHUTDOWN = 90.0
 async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
     """List the Incus data that removal would delete.
 
-    Raises RefusedError if the host is in a different cluster, or has data from its time as a standalone server.
+    Raises RefusedError if the host's cluster has other members than those of the topology and lost hosts, or if the
+    host has data from its time as a standalone server.
     """
     if not await _is_member(host, cluster):
         return []
@@ -85,17 +88,28 @@ async def _is_member(host: Host, cluster: Cluster) -> bool:
         return False
     if not await present(host, f"{HOME}/database/local.db"):
         return True  # a removal that was interrupted
-    result = await host.query(MEMBERS)
-    foreign = parse_output(host.name, MEMBERS, members, result.stdout) - {
-        endpoint(address, cluster.topology.incus.port) for address in cluster.topology.loopback_addresses
-    }
-    if foreign:
+    topology, result = cluster.topology, await host.query(MEMBERS)
+    listed = {endpoint(address, topology.incus.port) for address in topology.loopback_addresses}
+    others = sorted(parse_output(host.name, MEMBERS, members, result.stdout) - listed)
+    if foreign := [member for member in others if not await _is_lost(host, member, topology)]:
         raise RefusedError(
             host.name,
-            f"this host is a member of a different Incus cluster: {', '.join(sorted(foreign))}",
-            advice=f"Remove it from that cluster first: `incus cluster remove {host.name}` on one of its members.",
+            f"is in an Incus cluster with {', '.join(foreign)}, which the topology does not list",
+            advice="If these members belong to this cluster, put them back into the topology. If "
+            f"{host.name} belongs to a different cluster, remove it from that cluster first.",
         )
     return True
+
+
+async def _is_lost(host: Host, member: str, topology: Topology) -> bool:
+    """Return whether a member has an address from the topology's loopback prefix, and does not respond to pings."""
+    try:
+        address = ip_address(member.rpartition(":")[0].strip("[]"))
+    except ValueError:
+        return False  # meshctl never gives a member a DNS name as its address
+    ping = ["ping", "-n", "-q", "-c", "2", "-i", "0.2", "-W", "1", str(address)]
+    # Without a route, ping exits with 2.
+    return address in topology.loopbacks and not (await host.query(ping, ok=(0, 1, 2))).ok
 
 
 @parser

@@ -1,8 +1,10 @@
 """Destroying a cluster of real hosts: what is gone, what stays, and that the same hosts can be bootstrapped again."""
 
+from pathlib import Path
+
 import pytest
 
-from tests.lab.conftest import Lab, state
+from tests.lab.conftest import ROOT, STATE, Lab, state
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -39,4 +41,24 @@ def test_all_that_was_made_goes_and_the_hosts_can_be_bootstrapped_again(cluster:
 
     again = lab.report("destroy", lab.topology, "--yes", "triangle")
     assert (again["ok"], again["changed"]) == (True, 0)
+    assert lab.bootstrap()["ok"]
+
+
+def test_a_lost_host_is_deleted_from_the_topology_first(cluster: Lab, empty: dict[str, str], tmp_path: Path) -> None:
+    lab, rest = cluster, tmp_path / "rest.yaml"
+    lines = (ROOT / lab.topology).read_text().splitlines(keepends=True)
+    rest.write_text("".join(line for line in lines if "node2" not in line))
+    refused = lab.call("destroy", str(rest), "--yes", "triangle")
+    assert refused.returncode == 6, refused.stderr
+    assert "10.50.1.2:8443" in refused.stderr
+
+    lab.ok("lab", "power-off", lab.topology, "node2")
+    assert lab.report("destroy", str(rest), "--yes", "triangle")["ok"]
+    for node in ("node1", "node3"):
+        assert lab.ssh(node, STATE) == empty[node]
+        assert lab.ssh(node, OURS) == ""
+
+    lab.ok("lab", "power-on", lab.topology, "node2")
+    assert lab.report("destroy", lab.topology, "--yes", "triangle")["ok"]
+    assert state(lab) == empty
     assert lab.bootstrap()["ok"]

@@ -161,12 +161,29 @@ async def test_an_incus_of_its_own_is_left_alone(topology: Topology, roles: list
     assert host.ran == []
 
 
-async def test_a_member_of_another_incus_cluster_is_refused(topology: Topology, roles: list[Role]) -> None:
-    host = FakeHost().on(EMPTY, "/var/lib/incus/x\n").on("python3 *", "10.50.1.1:8443\n192.0.2.9:8443\n")
-    host.on("systemctl show *")
-    with pytest.raises(RefusedError, match=r"a different Incus cluster: 192\.0\.2\.9:8443"):
+@pytest.mark.parametrize(
+    ("member", "ping"), [("192.0.2.9:8443", 1), ("[fd00::9]:8443", 2), ("other.lan:8443", 2), ("10.50.1.4:8443", 0)]
+)
+async def test_an_incus_with_an_unlisted_member_is_refused(
+    topology: Topology, roles: list[Role], member: str, ping: int
+) -> None:
+    host = FakeHost().on(EMPTY, "/var/lib/incus/x\n").on("python3 *", f"10.50.1.1:8443\n{member}\n")
+    host.on("systemctl show *").on("ping *", status=ping)
+    with pytest.raises(RefusedError) as caught:
         await removal(roles, "incus").remove(topology.nodes[0], host, cluster_of(topology, [host]))
+    assert f"with {member}, which the topology does not list" in str(caught.value)
+    assert "put them back into the topology" in caught.value.advice
     assert host.ran == []
+
+
+@pytest.mark.parametrize("ping", [1, 2])
+async def test_a_lost_member_does_not_prevent_the_removal(topology: Topology, roles: list[Role], ping: int) -> None:
+    host = FakeHost().on(EMPTY, "/var/lib/incus/x\n").on("python3 *", "10.50.1.1:8443\n10.50.1.4:8443\n")
+    host.on("systemctl is-active *", "inactive\n" * 5, status=3).on("systemctl show *").on("pgrep *", status=1)
+    host.on("ping * 10.50.1.4", status=ping).on("sh -c awk*").on("rm *")
+    host.on(THERE, "/var/lib/incus/cluster.crt\n")
+    await removal(roles, "incus").remove(topology.nodes[0], host, cluster_of(topology, [host]))
+    assert host.ran[-1].endswith("/var/lib/incus/cluster.crt")
 
 
 async def test_nothing_of_incus_is_removed_while_instances_run(topology: Topology, roles: list[Role]) -> None:
