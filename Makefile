@@ -9,7 +9,7 @@ FUZZ ?= long
 VENV := .venv
 BIN := $(VENV)/bin
 EVERY_CORE := -n auto --dist worksteal  # for tests that need no lab
-TWO_LABS := -n 2 --dist loadgroup --no-loadscope-reorder  # one mostly waits for its daemons
+TWO_LABS := -n 2 --dist loadgroup  # one mostly waits for its daemons
 NO_LAB := -m "not lab and not vagrantfile"
 # The name contains a hash, so the environment is rebuilt when the lock file, pyproject.toml or the directory changes.
 READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyproject.toml; } | sha256sum | cut -c1-16)
