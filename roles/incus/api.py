@@ -7,12 +7,11 @@ off from the cluster until its daemon restarts (see `NetworkUpdateAddress` in In
 
 from meshctl.contract.membership import despite_errors
 from meshctl.host.base import Host
+from meshctl.services.incus import daemon
 from meshctl.services.network.management import located
-from meshctl.services.systemd.units import start_units
 from meshctl.topology import Node, Topology, endpoint
 
 from . import joining
-from .census import SERVICE
 from .sockets import CLIENT_ADDRESS_KEY, Api, covers
 
 RESTART = 60.0
@@ -76,7 +75,7 @@ def _address_is_acceptable(topology: Topology, seen: Api, clients: str) -> bool:
 
 async def restart(node: Node, host: Host, seed: Host, reason: str) -> None:
     """Restart a member's daemon, and wait until the cluster lists the member as online."""
-    await start_units(host, SERVICE, reason=f"{reason}; instances keep running", restart=True)
+    await daemon.restart(host, reason=f"{reason}; instances keep running")
     back = despite_errors(lambda: joining.why_not_joined(seed, host, node.name))
     await host.until(f"{node.name} in the cluster", back, timeout=RESTART)
 

@@ -4,6 +4,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import KnownIssue
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus import daemon
 from meshctl.services.systemd.units import start_units
 
 from .census import HOME, SERVICE, SOCKET, STARTUP
@@ -47,6 +48,7 @@ async def repair(host: Host, seed: Host, cluster: Cluster) -> None:
     )
     for name in (name for name, one in members.items() if "database-leader" in one.roles):
         why = f"the database leader must restart before it sends the Raft log to {host.name} again"
-        await start_units(cluster.hosts[name], SERVICE, reason=why, restart=True, timeout=_START)
+        await daemon.restart(cluster.hosts[name], reason=why, seconds=_START)
     await start_units(host, SERVICE, reason="Incus must fetch the database from the leader", timeout=_START)
+    await daemon.repeat_failed_qemu_check(host, _START)
     cluster.note(f"{host.name} has a new copy of Incus' database; the damaged one is in {_DIRECTORY}.damaged-*")

@@ -11,7 +11,7 @@ from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services import slow_hosts
 from meshctl.services.ceph import fencing
-from meshctl.services.incus import Member, creation
+from meshctl.services.incus import Member, creation, daemon
 from meshctl.services.systemd.units import start_units
 from meshctl.topology import Node, Topology, endpoint
 
@@ -169,6 +169,7 @@ async def _kill_and_start(host: Host, reason: str) -> None:
     """
     await host.run(["systemctl", "kill", "--kill-whom=main", "--signal=KILL", SERVICE], reason=reason)
     await start_units(host, SERVICE, reason=reason)
+    await daemon.repeat_failed_qemu_check(host)
 
 
 async def join(topology: Topology, node: Node, host: Host, seed: Host, clients: str = "") -> None:

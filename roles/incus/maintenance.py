@@ -10,8 +10,9 @@ from meshctl.errors import CommandError, CommandTimeout
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.ceph import fencing
+from meshctl.services.incus import daemon
 from meshctl.services.incus.unavailable import UNAVAILABLE
-from meshctl.services.systemd.units import start_units, units
+from meshctl.services.systemd.units import units
 from meshctl.topology import Node
 
 from . import evacuation, outdated, sql, tunnels
@@ -52,6 +53,7 @@ async def restore(node: Node, host: Host, cluster: Cluster) -> None:
     if not active.ok:
         argv = ["systemctl", "start", *sorted(wanted, reverse=True), "incus.service"]
         await host.run(argv, reason="Incus is not running", timeout=RESTORE_TIMEOUT)
+    await daemon.repeat_failed_qemu_check(host, RESTORE_TIMEOUT)
     other = observer(node, cluster)
     await host.until("Incus", lambda: database_error(host), timeout=RESTORE_TIMEOUT)
     if await evacuation.state(node, host) in evacuation.AWAY:
@@ -89,7 +91,7 @@ async def _start_pools(host: Host) -> None:
     on_ceph = [name for name, pool in pools.items() if pool.kind in {"ceph", "cephfs"}]
     if UNAVAILABLE in await asyncio.gather(*(incusapi.pool_here(host, name) for name in on_ceph)):
         reason = "Incus started before Ceph was available, and cannot use its pools"
-        await start_units(host, "incus.service", reason=reason, restart=True, timeout=RESTORE_TIMEOUT)
+        await daemon.restart(host, reason=reason, seconds=RESTORE_TIMEOUT)
         await host.until("Incus", lambda: database_error(host), timeout=RESTORE_TIMEOUT)
 
 

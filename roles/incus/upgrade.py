@@ -11,7 +11,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import RESTORE_TIMEOUT
 from meshctl.contract.upgrade import Daemons, Upgrade
 from meshctl.host.base import Host
-from meshctl.services.systemd.units import start_units
+from meshctl.services.incus import daemon
 from meshctl.topology import Node
 
 from .maintenance import database_error
@@ -24,13 +24,7 @@ UNIT = "incus.service"
 async def restart(node: Node, host: Host, cluster: Cluster) -> None:
     """Restart the daemon, and wait until it responds."""
     del node, cluster
-    await start_units(
-        host,
-        UNIT,
-        reason="Incus still runs the old code; instances keep running",
-        restart=True,
-        timeout=RESTORE_TIMEOUT,
-    )
+    await daemon.restart(host, reason="Incus still runs the old code; instances keep running", seconds=RESTORE_TIMEOUT)
     await host.until("Incus", lambda: database_error(host), timeout=RESTORE_TIMEOUT)
 
 

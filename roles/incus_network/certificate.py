@@ -12,8 +12,7 @@ from meshctl.contract.maintenance import RESTORE_TIMEOUT
 from meshctl.contract.membership import despite_errors
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import pending_restart
-from meshctl.services.systemd.units import start_units
+from meshctl.services.incus import daemon, pending_restart
 
 from .wanted import PREFIX
 
@@ -42,5 +41,5 @@ async def restart(host: Host) -> None:
         return f"{host.name} is offline" if members[host.name].status == "Offline" else ""
 
     reason = "Incus sets up its clients for OVN and Open vSwitch only at startup; instances keep running"
-    await start_units(host, pending_restart.UNIT, reason=reason, restart=True, timeout=RESTORE_TIMEOUT)
+    await daemon.restart(host, reason=reason, seconds=RESTORE_TIMEOUT)
     await host.until("Incus", despite_errors(offline), timeout=RESTORE_TIMEOUT)

@@ -14,9 +14,8 @@ from contextlib import suppress
 from meshctl.errors import WaitError
 from meshctl.host.base import RUN_TIMEOUT, Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import member_duties
+from meshctl.services.incus import daemon, member_duties
 from meshctl.services.parsing import parse_output
-from meshctl.services.systemd.units import start_units
 from meshctl.services.together import together
 from meshctl.topology import Topology
 
@@ -75,6 +74,6 @@ async def restart_members(
         reason = f"{name} is online but is not a gateway of the network {topology.incus.network!r}"
         if topology.node(name).witness:
             reason = f"the witness {name} is still a gateway"
-        await start_units(hosts[name], "incus.service", reason=reason, restart=True, timeout=timeout)
+        await daemon.restart(hosts[name], reason=reason, seconds=timeout)
 
     await together(*(restart(name) for name in pending))

@@ -11,7 +11,7 @@ from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import deleted_settings, reconnection
+from meshctl.services.incus import daemon, deleted_settings, reconnection
 from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.database import select
 from meshctl.services.incus.uplink_routes import listed
@@ -54,6 +54,7 @@ async def apply_edits(host: Host, cluster: Cluster) -> None:
             reason = f"the network {one.name!r} still uses {present or 'no NIC'}"
             async with reconnection.restarting(cluster, [member]):
                 await cluster.hosts[member].run(argv, reason=reason, timeout=_SECONDS)
+                await daemon.repeat_failed_qemu_check(cluster.hosts[member], _SECONDS)
         before = wanted.earlier_versions(cluster, one)
         if one.kind == "physical" and before:
             await _readdress(host, one, before)

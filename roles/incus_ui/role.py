@@ -8,8 +8,8 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host, text
 from meshctl.host.managed import HEADER
+from meshctl.services.incus import daemon
 from meshctl.services.systemd.removal import erase, give_back, present, present_anywhere
-from meshctl.services.systemd.units import start_units
 from meshctl.topology import Node
 
 from . import files
@@ -59,7 +59,7 @@ class IncusUiRole(Role):
             await host.run(["systemctl", "daemon-reload"], reason="Incus' unit has changed")
         if fault:
             reason = "Incus looks for its web interface only when it starts; instances keep running"
-            await start_units(host, "incus.service", reason=reason, restart=True, timeout=_RESTART)
+            await daemon.restart(host, reason=reason, seconds=_RESTART)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every member returns the interface's start page."""

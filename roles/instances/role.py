@@ -156,7 +156,7 @@ def problems(topology: Topology, node: Node, facts: HostFacts, inventory: Invent
             "Incus cannot run virtual machines, although the host has KVM and UEFI firmware",
             "the qemu driver",
             "only lxc",
-            "journalctl -u incus -g 'not operational'",
+            "journalctl -u incus -g 'not operational|QEMU'",
             "Fix the error in the Incus journal, then run `systemctl restart incus`; instances keep running. "
             "To run only containers, set `incus: {virtual_machines: false}` in the topology.",
             final=True,

@@ -13,7 +13,7 @@ from meshctl.host.base import Host, text
 from meshctl.pki.certs import inspect, same
 from meshctl.pki.issuing import Leaf, self_signed
 from meshctl.pki.reissuing import with_names
-from meshctl.services.systemd.units import start_units
+from meshctl.services.incus import daemon
 from meshctl.services.together import together
 from meshctl.topology import Node, endpoint
 
@@ -90,4 +90,4 @@ async def _restart(host: Host) -> None:
     """Kill Incus and start it again. A normal stop would take minutes, because Incus cannot reach its database."""
     reason = "Incus reads its certificates only at startup"
     await host.run(["systemctl", "kill", "--kill-whom=main", "--signal=KILL", "incus.service"], reason=reason, ok=None)
-    await start_units(host, "incus.service", reason=reason, restart=True, timeout=_START)
+    await daemon.restart(host, reason=reason, seconds=_START)

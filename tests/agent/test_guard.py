@@ -6,6 +6,7 @@ import pytest
 
 from meshctl.agent.guard import publishing, volumes
 from meshctl.agent.guard.migrations import ABANDONED, PROGRESS, STALLED, Migrations
+from meshctl.agent.guard.qemu_check import FAILURE, QemuCheck
 from meshctl.agent.instances import capacity, marks, moving
 from meshctl.agent.instances.capacity import GIB, MIB, Reservation
 from tests.fakes.incus_daemons import IncusDaemons
@@ -213,3 +214,36 @@ def test_the_working_copy_of_the_uefi_variables_is_a_link_during_a_migration(tmp
     volume.release_variables()
     left = [(one.name, one.is_symlink(), one.read_text()) for one in file.parent.iterdir()]
     assert left == [("OVMF_VARS.fd", False, "written meanwhile")] * mirrored
+
+
+@dataclass
+class Journal:
+    """A host whose Incus has logged `line` about QEMU."""
+
+    line: str = "QEMU failed to run feature checks"
+    locked: bool = False
+    restarts: int = 0
+
+    def operated(self):
+        return self.locked
+
+    def run(self, *argv, **_options):
+        self.restarts += "restart" in argv
+        return self.line if argv == FAILURE else ""
+
+
+@pytest.mark.parametrize(
+    ("host", "runs_vms", "restarts"),
+    [
+        (Journal(), [False, False, False], 1),
+        (Journal(), [False, True, False], 2),
+        (Journal(), [True], 0),
+        (Journal(line=""), [False], 0),
+        (Journal(locked=True), [False], 0),
+    ],
+)
+def test_incus_is_restarted_once_after_each_failed_check_of_qemu(host, runs_vms, restarts):
+    check = QemuCheck(host)
+    for seen in runs_vms:
+        check.repeat_if_failed(runs_vms=seen)
+    assert host.restarts == restarts

@@ -30,6 +30,7 @@ UNITS = "\n".join(
 )
 DECLARED = ("/1.0/network-acls", "/1.0/network-zones")
 INSIDE = ("/forwards", "/load-balancers", "/peers")
+QEMU_CHECK = "sh -c *QEMU failed to run feature checks*"
 
 
 class Refused(Exception):  # noqa: N818
@@ -514,6 +515,7 @@ def hosts(topology: Topology, incus: World) -> dict[str, IncusHost]:
     """Return a host for every node, with running units and no leftovers on disk."""
     answers = {"test *": Answer(status=1), "systemctl show *": Answer(UNITS), "sh -c *incus-restart": Answer()}
     answers |= {"sh -c *cpuinfo*": Answer("vendor=GenuineIntel\n"), "sh -c *ovmf.list*": Answer()}
+    answers[QEMU_CHECK] = Answer()
     answers |= {"ovs-vsctl * find Interface mtu>*": Answer('{"data": []}'), "sh -c *raft_start*": Answer()}
     answers |= {"sh -c *version is behind*": Answer(status=1)}
     answers |= {

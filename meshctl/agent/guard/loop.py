@@ -9,6 +9,7 @@ from meshctl.agent.system import System
 from . import publishing, stale_ports, volumes
 from .events import Events
 from .migrations import Migrations
+from .qemu_check import QemuCheck
 
 EVERY = 0.5
 """The interval between checks of the virtual machines' configuration volumes, in seconds."""
@@ -26,6 +27,7 @@ def main(system: System, name: str, fixed: str, osds: str) -> None:
     memory is sized automatically.
     """
     migrations, events, due, alerted, last = Migrations(name, system), Events(system), 0.0, True, ""
+    qemu = QemuCheck(system)
     threading.Thread(target=events.listen, daemon=True).start()
     threading.Thread(target=stale_ports.watch, args=(system,), daemon=True).start()
     while True:
@@ -34,7 +36,8 @@ def main(system: System, name: str, fixed: str, osds: str) -> None:
             alerted = False
             if system.monotonic() >= due:
                 due = system.monotonic() + RETRY
-                publishing.publish(system, name, Reservation(int(fixed), int(osds)))
+                published = publishing.publish(system, name, Reservation(int(fixed), int(osds)))
+                qemu.repeat_if_failed(runs_vms=published.runs_vms)
                 due, last = system.monotonic() + PUBLISH, ""
         except OSError as error:
             if str(error) != last:

@@ -32,12 +32,13 @@ def container_memory(cgroups: Path) -> dict[str, int]:
     return used
 
 
-def publish(system: System, name: str, reservation: Reservation) -> None:
-    """Write the capacity of the member `name` to the Incus database if it has changed."""
+def publish(system: System, name: str, reservation: Reservation) -> Capacity:
+    """Write the capacity of the member `name` to the Incus database if it has changed, and return it."""
     drivers = system.incus("GET", "/1.0", seconds=60)["environment"]["driver"]
-    now = str(measure_capacity(system, reservation, runs_vms="qemu" in drivers))
+    now = measure_capacity(system, reservation, runs_vms="qemu" in drivers)
     stored, started = system.sql(database.member_keys(capacity.KEY), database.OBSOLETE_FAILURES)
-    if not any((member, value) == (name, now) for member, value, _ in stored):
-        system.sql(database.set_member_key(name, capacity.KEY, now))
+    if not any((member, value) == (name, str(now)) for member, value, _ in stored):
+        system.sql(database.set_member_key(name, capacity.KEY, str(now)))
     if started:
         system.sql(database.FORGET_FAILURES)
+    return now

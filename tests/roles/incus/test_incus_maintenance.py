@@ -12,6 +12,7 @@ from meshctl.errors import CommandError, RefusedError, WaitError
 from meshctl.host.base import Result
 from meshctl.roles.incus import maintenance, tunnels
 from tests.clusters import cluster_of
+from tests.fakes.incus import QEMU_CHECK
 from tests.fakes.incus_daemons import IncusDaemons
 from tests.fakes.maintenance_host import MaintenanceHost
 from tests.roles import golden
@@ -46,7 +47,7 @@ class Member(MaintenanceHost):
 
     def __post_init__(self):
         super().__post_init__()
-        self.on("sh -c *version is behind*", status=1)
+        self.on("sh -c *version is behind*", status=1).on(QEMU_CHECK, status=1)
 
     def _answer(self, argv: Sequence[str], ok: Collection[int] | None) -> Result:
         words = list(argv)
@@ -198,6 +199,13 @@ async def test_the_gateway_group_of_an_interrupted_run_goes(hosts: list[Member],
 async def test_incus_that_started_before_ceph_is_restarted_first(hosts: list[Member], mesh: Cluster) -> None:
     await maintenance.drain(NODE3, hosts[2], mesh)
     hosts[2].pool = "Unavailable"
+    await maintenance.restore(NODE3, hosts[2], mesh)
+    assert hosts[2].changed[-2:] == ["systemctl restart incus.service", RESTORE]
+
+
+async def test_incus_that_found_qemu_too_slow_is_restarted_first(hosts: list[Member], mesh: Cluster) -> None:
+    await maintenance.drain(NODE3, hosts[2], mesh)
+    hosts[2].on(QEMU_CHECK, "QEMU failed to run feature checks")
     await maintenance.restore(NODE3, hosts[2], mesh)
     assert hosts[2].changed[-2:] == ["systemctl restart incus.service", RESTORE]
 

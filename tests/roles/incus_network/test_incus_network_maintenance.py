@@ -8,6 +8,7 @@ from meshctl.errors import WaitError
 from meshctl.host.fake import FakeHost
 from meshctl.roles.incus_network import gateways, maintenance
 from tests.clusters import cluster_of
+from tests.fakes.incus import QEMU_CHECK
 from tests.roles import golden
 from tests.roles.incus_network.test_incus_network import NORTHBOUND
 
@@ -26,7 +27,8 @@ class Quick(FakeHost):
 
 async def restored(host: FakeHost, *others: FakeHost) -> list[str]:
     mesh = cluster_of(TRIANGLE, [*(others or (FakeHost(name="node1"), FakeHost(name="node2"))), host])
-    host.on("incus query */cluster/members*", MEMBERS)
+    for one in (host, *others):
+        one.on("incus query */cluster/members*", MEMBERS).on(QEMU_CHECK)
     await maintenance.restore(NODE3, host, mesh)
     return host.ran
 
@@ -49,7 +51,7 @@ async def test_incus_is_restarted_on_the_host_that_took_the_instances_over() -> 
     """Incus' healing takes the member that heals off the gateways."""
     host, healer = (
         Quick(name="node3").on("ovn-nbctl *", NORTHBOUND.replace('"node2"', '"gone"')),
-        FakeHost(name="node2").on("incus query */cluster/members*", MEMBERS),
+        FakeHost(name="node2"),
     )
 
     def remembered() -> None:
@@ -70,6 +72,6 @@ async def test_a_former_witness_becomes_a_gateway_although_it_is_listed_as_offli
     *full, former = json.loads(MEMBERS)
     members = [*(one | {"roles": ["ovn-chassis"]} for one in full), former | {"status": "Offline"}]
     host = Quick(name="node3").on("ovn-nbctl *", WITHOUT).on("incus query */cluster/members*", json.dumps(members))
-    host.on("incus cluster role *").on("systemctl restart *")
+    host.on("incus cluster role *").on("systemctl restart *").on(QEMU_CHECK)
     await gateways.restart_members(TRIANGLE, {"node3": host}, await gateways.missing_members(TRIANGLE, host))
     assert host.ran == ["incus cluster role add node3 ovn-chassis", "systemctl restart incus.service"]
