@@ -5,7 +5,7 @@ import json
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -15,7 +15,7 @@ from meshctl.lab import running, snapshots
 from meshctl.lab.names import paths
 from meshctl.topology import load
 from tests.matrix.controller import STRUCK
-from tests.matrix.endstate import EndState, collect, difference
+from tests.matrix.endstate import EndState, collect, difference, without_markings
 from tests.matrix.points import Journal, Point
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -129,11 +129,14 @@ class Arena:
                 break
         return done
 
-    def wait_until_same(self) -> list[str]:
-        """How the end state differs from the undisturbed run's; daemons have a while to agree."""
+    def wait_until_same(self, lost: Collection[str]) -> list[str]:
+        """How the end state differs from the undisturbed run's; daemons have a while to agree.
+
+        `lost` names the hosts that have lost power.
+        """
         ends = time.monotonic() + _SAME_SECONDS
         while True:
-            found = difference(self.wanted, collect(self.name))
+            found = difference(self.wanted, without_markings(collect(self.name), lost))
             if not found or time.monotonic() > ends:
                 return found
 

@@ -7,11 +7,12 @@ import json
 import re
 import subprocess
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from meshctl.agent.failover import marking
 from meshctl.lab.login import ssh_argv
 from meshctl.lab.names import paths
 from meshctl.lab.running import existing_plan
@@ -89,6 +90,15 @@ def difference(wanted: EndState, seen: EndState) -> list[str]:
         found += [f"- {section}: {line}" for line in _minus(before, after)]
         found += [f"+ {section}: {line}" for line in _minus(after, before)]
     return found
+
+
+def without_markings(state: EndState, lost: Collection[str]) -> EndState:
+    """Leave out the record that the failover service keeps after it has marked the OSDs of a lost host down.
+
+    A vote that was left behind still counts, and so does the record of a host that was not lost.
+    """
+    records = {f"{marking.KEYS}{name}" for name in lost}
+    return {section: [line for line in lines if line not in records] for section, lines in state.items()}
 
 
 def _minus(lines: Sequence[str], others: Sequence[str]) -> list[str]:

@@ -57,15 +57,16 @@ def _judge_end(arena: Arena, verdict: Verdict) -> list[str]:
     arena.runs = 0
     done = arena.patient_bootstrap()
     verdict.runs = arena.runs
-    return [f"the run afterwards ended with {done.code}: {_ending(done)}"] if done.code else _compare(arena)
+    lost = {point.host for point in verdict.struck if point.kind == "power"}
+    return [f"the run afterwards ended with {done.code}: {_ending(done)}"] if done.code else _compare(arena, lost)
 
 
 def _ending(done: Ended) -> str:
     return f"{done.said[-3000:]} {_told(done)}"
 
 
-def _compare(arena: Arena) -> list[str]:
-    return [*arena.check_again(), *(f"end state: {line}" for line in arena.wait_until_same())]
+def _compare(arena: Arena, lost: set[str]) -> list[str]:
+    return [*arena.check_again(), *(f"end state: {line}" for line in arena.wait_until_same(lost))]
 
 
 def _judge(point: Point, done: Ended) -> list[str]:

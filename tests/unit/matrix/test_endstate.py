@@ -1,6 +1,6 @@
 """What the matrix compares of two clusters, and what it does not."""
 
-from tests.matrix.endstate import northbound
+from tests.matrix.endstate import northbound, without_markings
 
 BEFORE = """HA_Chassis table
 UUID,node1,{},23317
@@ -16,3 +16,8 @@ def test_the_gateways_priorities_don_t_count_but_its_hosts_do() -> None:
     assert northbound(again) == northbound(BEFORE)
     assert northbound(BEFORE.replace("UUID,node2,{},5509\n", "")) != northbound(BEFORE)
     assert northbound(BEFORE.replace(",7", ",8")) != northbound(BEFORE), "numbers of other tables count"
+
+
+def test_only_the_marking_of_a_host_that_lost_power_is_expected() -> None:
+    false_alarm, vote, marking = "meshctl/failover/node2", "meshctl/failover/node3/node1", "meshctl/failover/node3"
+    assert without_markings({"keys": [false_alarm, vote, marking]}, {"node3"}) == {"keys": [false_alarm, vote]}
