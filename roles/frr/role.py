@@ -11,6 +11,7 @@ from meshctl.host.managed import same_but_for_comments
 from meshctl.services import slow_hosts
 from meshctl.services.network import vtysh
 from meshctl.services.systemd.removal import give_back, stop
+from meshctl.services.systemd.units import reload_if_stale
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 
@@ -197,11 +198,14 @@ class Frr(Role):
         if not _same(seen.saved, wanted):
             await vty.check_syntax(host, wanted)
         written = await host.put(files)
+        reason = self._restart_reason(seen, wanted)
         if written & {DROP_IN, route_retry.FILE}:
             await host.run(["systemctl", "daemon-reload"], reason="FRR's unit has changed")
+        elif reason:  # An interrupted run may have written the drop-in without reloading systemd.
+            await reload_if_stale(host, UNIT, reason="FRR's unit has changed")
         if not seen.enabled:
             await host.run(["systemctl", "enable", UNIT], reason="FRR would not start at boot")
-        if reason := self._restart_reason(seen, wanted):
+        if reason:
             await vty.start_with(host, wanted, reason)
             return
         if difference := parse.differences(wanted, seen.running):

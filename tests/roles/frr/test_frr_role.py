@@ -86,8 +86,9 @@ async def test_second_run_changes_nothing(mesh: Topology) -> None:
 async def test_killed_after_writing_the_files(mesh: Topology) -> None:
     host = FrrHost()
     host.files.update(Frr(mesh).render(mesh.nodes[0]))
+    host.unit("active", "enabled\nNeedDaemonReload=yes", attended=False)
     await apply(mesh, host)
-    assert host.ran[-1] == "systemctl restart frr.service"
+    assert host.ran == ["systemctl daemon-reload", "systemctl restart frr.service"]
 
 
 async def test_edited_file_is_repaired_without_a_command(mesh: Topology) -> None:
