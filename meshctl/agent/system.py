@@ -14,24 +14,22 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
-from . import database
+from . import database, reserved
 
 T = TypeVar("T")
 
 INCUS = "/var/lib/incus/unix.socket"
 CEPH = "/usr/local/lib/meshctl/ceph-ask"
 HOLDER = "/run/meshctl/holder"
+RESERVED = "/run/meshctl/reserved"
+"""The file with the second line of `HOLDER`, which identifies a run, and a JSON list of that run's reservations."""
 PASSIVE = "/run/meshctl/passive"
-"""The marker file that shows that the meshctl run holding the cluster lock is not changing anything at present.
-
-That run creates the marker by copying the file `HOLDER`, which identifies the owner of the lock
-(meshctl/services/passive.py). The marker is valid only if both files have the same content.
-"""
+"""The copy of `HOLDER` with which a run of 0.3.0 or earlier shows that it is not changing anything at present."""
 HEALING = "/run/meshctl-healing/state"
 """The file in which the healing agent records the state of its host as one word, followed by the reason."""
 TIMERS = "meshctl/timers/"
@@ -87,6 +85,13 @@ class System:
     def path(self, name: str) -> Path:
         """Return the file with an absolute name. All access to files begins here."""
         return self._root / name.lstrip("/")
+
+    def read(self, name: str) -> str:
+        """Return the text of a file, or "" if it does not exist."""
+        try:
+            return self.path(name).read_text()
+        except FileNotFoundError:
+            return ""
 
     def flush(self, mount_point: str) -> None:
         """Write the pending changes of a file system to its disk."""
@@ -158,12 +163,27 @@ class System:
         """Send a signal to the Incus daemon, if it runs, but not to its instances. systemd restarts a killed daemon."""
         self.run("systemctl", "kill", "--kill-who=main", f"--signal={signal_name}", "incus.service", check=False)
 
+    def reservations(self) -> Collection[str]:
+        """Return the things that a run of meshctl is changing, as named by `reserved.py`."""
+        holder = self.read(HOLDER)
+        if not self.lock_is_held():
+            return ()
+        run, _, names = self.read(RESERVED).partition("\n")
+        if holder.splitlines()[1:] == [run]:
+            return list(json.loads(names))
+        return () if self.read(PASSIVE) == holder else (reserved.CLUSTER,)
+
     def operated(self) -> bool:
-        """Return whether a meshctl run is changing the cluster. Healing and new alerts pause during such a run."""
-        try:
-            return self.lock_is_held() and self.path(PASSIVE).read_bytes() != self.path(HOLDER).read_bytes()
-        except FileNotFoundError:
-            return self.lock_is_held()
+        """Return whether a run of meshctl is changing the daemons or the cables of any host."""
+        return reserved.affect_daemons(self.reservations())
+
+    def host_reserved(self, name: str) -> bool:
+        """Return whether a run of meshctl is changing a host."""
+        return not {reserved.CLUSTER, reserved.host(name)}.isdisjoint(self.reservations())
+
+    def reserved(self, project: str, name: str) -> bool:
+        """Return whether a run of meshctl is changing an instance."""
+        return not {reserved.CLUSTER, reserved.instance(f"{project}/{name}")}.isdisjoint(self.reservations())
 
     def lock_is_held(self) -> bool:
         """Return whether a run of meshctl holds this host's lock (meshctl/host/lockscripts.py)."""

@@ -6,7 +6,7 @@ import time
 from contextlib import suppress
 from dataclasses import replace
 
-from meshctl.agent import fencing
+from meshctl.agent import fencing, reserved
 from meshctl.agent.healing.facts import Record
 from meshctl.condition.gather import examine
 from meshctl.condition.margin import may_fail
@@ -18,7 +18,6 @@ from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.roles.instances import maintenance
 from meshctl.services.ceph import ask, tell
-from meshctl.services.passive import passive
 from meshctl.topology import Node
 
 from . import writers
@@ -62,7 +61,8 @@ async def drill(cluster: Cluster, say: Say) -> tuple[HostLoss, ...]:
     results: list[HostLoss] = []
     for node in cluster.topology.nodes:
         await cluster.leader.until("a healthy cluster", lambda: _fault(cluster), timeout=RETURNED, every=2)
-        results.append(await _test_host(cluster, node, say))
+        async with cluster.reservations.reserve(reserved.host(node.name)):
+            results.append(await _test_host(cluster, node, say))
         if results[-1].failed or results[-1].lost:
             break
     return tuple(results)
@@ -73,7 +73,7 @@ async def _test_host(cluster: Cluster, node: Node, say: Say) -> HostLoss:
     say(f"moving the instances off {node.name}, and starting the test instances")
     await maintenance.drain(node, host, cluster)
     record = await _healing_record(other, node)
-    async with writers.running_writers(cluster), passive(cluster):
+    async with writers.running_writers(cluster), cluster.reservations.suspended():
         say(f"cutting {node.name} off")
         result, acknowledged = await _cut_off(cluster, node)
         say(f"waiting until {node.name} is back in service")

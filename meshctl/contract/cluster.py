@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from meshctl.errors import HostsError, MeshctlError
 from meshctl.host.base import Host
+from meshctl.host.reservations import Reservations
 from meshctl.state import StateFolder
 from meshctl.topology import Node, Topology
 
@@ -64,6 +65,9 @@ class Cluster:
 
     incus_lock: asyncio.Lock = field(default_factory=asyncio.Lock, compare=False, repr=False)
     """The lock that `incus_network` holds while it restarts Incus. A parallel step holds it while it uses Incus."""
+
+    reservations: Reservations = field(default_factory=Reservations, compare=False, repr=False)
+    """The hosts and instances for which this run pauses healing and alerts."""
 
     @property
     def leader(self) -> Host:

@@ -96,6 +96,8 @@ class Role(ABC):
     """
     workload: ClassVar[bool] = False
     """Whether the role manages the owner's instances. Maintenance neither applies it nor waits for its health check."""
+    disturbs_host: ClassVar[bool] = True
+    """Whether `apply` may interrupt its host's daemons or network. Healing and alerts then pause for that host."""
     poll: ClassVar[float] = 0.3
     """The interval in seconds between calls of `verify`. Roles with an expensive check use a longer interval."""
 

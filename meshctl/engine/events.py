@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from math import inf
 
+from meshctl.agent import reserved
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.errors import MeshctlError
@@ -78,6 +79,14 @@ class Step:
     do: Do = field(default=_nothing, repr=False, compare=False)
     patience: Patience = field(default=Patience(float), repr=False, compare=False)
     """The timeouts and the polling interval, which apply only if the step is a health check."""
+    reserves: tuple[str, ...] | None = field(default=None, repr=False, compare=False)
+    """The things for which the step pauses healing and alerts, if it does not change the daemons of its host."""
+
+    @property
+    def reservations(self) -> tuple[str, ...]:
+        if self.reserves is not None:
+            return self.reserves
+        return (reserved.host(self.node),) if self.kind is Kind.APPLY and self.node else ()
 
     @property
     def deadline(self) -> float:

@@ -137,7 +137,8 @@ class Executor:
     async def _do(self, step: Step) -> tuple[Problem, ...]:
         if step.kind is Kind.VERIFY:
             return await self._gate(step)
-        await step.do(self._view(step, read_only=step.kind is Kind.PREPARE))
+        async with self._cluster.reservations.reserve(*step.reservations):
+            await step.do(self._view(step, read_only=step.kind is Kind.PREPARE))
         return ()
 
     async def _gate(self, step: Step) -> tuple[Problem, ...]:

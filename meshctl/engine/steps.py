@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import replace
 from math import inf
 
+from meshctl.agent import reserved
 from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
@@ -47,6 +48,11 @@ def layer_step(layer: str, ability: str, node: Node, work: OnHost, needs: Iterab
     return replace(host_step(node, f"{layer}.{own}", work, shown=f"{ability} {layer}"), needs=before)
 
 
+def with_healing(step: Step, *instances: str) -> Step:
+    """Declare that a step disturbs no daemon, so that healing and alerts go on, except for the named instances."""
+    return replace(step, reserves=tuple(map(reserved.instance, instances)))
+
+
 def for_cluster(work: Callable[[Cluster], Awaitable[None]]) -> OnHost:
     """Adapt a function that takes only the cluster to the `OnHost` signature."""
     return lambda _node, _host, cluster: work(cluster)
@@ -72,7 +78,8 @@ def prepare(role: Role, needs: tuple[str, ...] = ()) -> Step:
 
 def apply(role: Role, node: Node, needs: tuple[str, ...] = ()) -> Step:
     """Create the step that applies a role to one host."""
-    return Step(f"{role.name}@{node.name}", role.name, Kind.APPLY, node.name, needs, _bind_node(node, role.apply))
+    step = Step(f"{role.name}@{node.name}", role.name, Kind.APPLY, node.name, needs, _bind_node(node, role.apply))
+    return step if role.disturbs_host else with_healing(step)
 
 
 def verify(role: Role, needs: tuple[str, ...] = ()) -> Step:

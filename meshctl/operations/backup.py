@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Sequence
-from contextlib import nullcontext
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
@@ -14,7 +13,7 @@ from meshctl.engine.abilities import Layer, layers
 from meshctl.engine.events import Report, Step
 from meshctl.engine.executor import Executor
 from meshctl.engine.plan import Plan
-from meshctl.engine.steps import in_turn, layer_step
+from meshctl.engine.steps import in_turn, layer_step, with_healing
 from meshctl.host.base import Host
 from meshctl.host.holder import Holder
 from meshctl.operations.archive import Archive, Contents, inspect
@@ -23,7 +22,6 @@ from meshctl.operations.operation import Operation, Session
 from meshctl.services.backups import series
 from meshctl.services.backups.offsite import Location
 from meshctl.services.backups.series import Entry
-from meshctl.services.passive import passive
 from meshctl.topology import Node
 from meshctl.topology.standalone import standalone
 
@@ -54,8 +52,7 @@ class BackupCluster(Operation):
         cluster = session.cluster
         source = cluster.topology.source
         reached = [node for node in cluster.topology.nodes if node.name in cluster.hosts]
-        reading = passive(cluster) if self.volumes and not self.standstill else nullcontext()
-        async with reading, Archive(self.path, self.envelope) as archive:
+        async with Archive(self.path, self.envelope) as archive:
             await archive.add(piece(f"topology/{source.name}", standalone(source).encode()))
             steps = collect_steps(
                 session.roles, reached, archive, standstill=self.standstill, volumes=self.volumes, without=self.without
@@ -72,8 +69,7 @@ class BackupCluster(Operation):
         if self.volumes:
             series.record_size(self.path.parent, self.volumes)
         if self.envelope.opens:
-            async with passive(cluster) if self.volumes else nullcontext():
-                await asyncio.to_thread(inspect, self.path, self.envelope)
+            await asyncio.to_thread(inspect, self.path, self.envelope)
         return report
 
     def as_json(self) -> dict[str, Any]:
@@ -123,7 +119,7 @@ def collect_steps(
         together += _data_steps(layer, nodes[0], archive, volumes, without)
         if backup.standstill and standstill:
             last.append(step(layer.name, "standstill", nodes[-1], _standstill_collector(backup.standstill)))
-    return in_turn(together, last)
+    return in_turn(map(with_healing, together), last)
 
 
 def _data_steps(

@@ -4,7 +4,7 @@ from typing import Any
 
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.events import Step
-from meshctl.engine.steps import for_cluster, host_step
+from meshctl.engine.steps import for_cluster, host_step, with_healing
 from meshctl.errors import CommandError, HostError, RefusedError, UsageError
 from meshctl.operations.disk_watchers import watchers
 from meshctl.roles.incus_instances import changes
@@ -51,7 +51,8 @@ def restart_step(topology: Topology, entry: Entry) -> Step:
             what, timeout = f"port {entry.section.port} of {entry}", topology.timeouts.packages
             await host.until(what, lambda: ports.why_closed(cluster, entry), timeout=timeout, every=2)
 
-    return host_step(topology.nodes[0], "restart", for_cluster(restart), shown=f"restart {entry}")
+    step = host_step(topology.nodes[0], "restart", for_cluster(restart), shown=f"restart {entry}")
+    return with_healing(step, str(entry))
 
 
 def delete_step(topology: Topology, entry: Entry) -> Step:
@@ -70,7 +71,8 @@ def delete_step(topology: Topology, entry: Entry) -> Step:
             command = f"incus storage volume delete {pool} {name} --project {entry.project}"
             cluster.note(f"the volume {name} is kept; `{command}` deletes it")
 
-    return host_step(topology.nodes[0], "delete", for_cluster(delete), shown=f"delete {entry}")
+    step = host_step(topology.nodes[0], "delete", for_cluster(delete), shown=f"delete {entry}")
+    return with_healing(step, str(entry))
 
 
 async def _delete_instance(cluster: Cluster, entry: Entry, instance: Json) -> None:

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import KW_ONLY, dataclass, replace
 from pathlib import Path
 
+from meshctl.agent import reserved
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.discovery import discover, roles_of
 from meshctl.engine.events import Event, Report
@@ -27,6 +28,8 @@ Disks = frozenset[tuple[str, str]]
 
 _OMITTING = frozenset({"add", "disk replace", "evacuate", "reboot", "replace", "restore", "shutdown", "upgrade"})
 """The commands that omit unused layers. `bootstrap` does that itself. Those that delete data never do."""
+_STOPPING = frozenset({"destroy", "recover", "shutdown"})
+"""The commands that stop the daemons of all hosts, and so pause all healing. In the others, each step decides."""
 
 
 @dataclass(frozen=True)
@@ -84,7 +87,7 @@ async def _look(job: Job, cluster: Cluster, log: RunLog) -> Report | None:
 
 
 async def _run(job: Job, cluster: Cluster, hosts: Mapping[str, SshHost], log: RunLog, began: Holder) -> Report:
-    async with _cluster_lock(job, hosts, log) as lease, job.options.progress() as show:
+    async with _cluster_lock(job, cluster, hosts, log) as lease, job.options.progress() as show:
         emit, roles = _to_all(log.take, *job.watch, show), roles_of(job.topology)
         unused = await unused_roles(roles, cluster) if job.command in _OMITTING else frozenset()
         report = await job.operation.run(Session(cluster, roles, emit, hosts, lease, unused))
@@ -94,7 +97,9 @@ async def _run(job: Job, cluster: Cluster, hosts: Mapping[str, SshHost], log: Ru
 
 
 @asynccontextmanager
-async def _cluster_lock(job: Job, hosts: Mapping[str, SshHost], log: RunLog) -> AsyncIterator[locked | None]:
+async def _cluster_lock(
+    job: Job, cluster: Cluster, hosts: Mapping[str, SshHost], log: RunLog
+) -> AsyncIterator[locked | None]:
     """Hold the cluster lock if the job changes hosts. Read-only jobs take no lock."""
     if not job.operation.changes:
         yield None
@@ -102,7 +107,8 @@ async def _cluster_lock(job: Job, hosts: Mapping[str, SshHost], log: RunLog) -> 
     holder = Holder.here(log.files[0].stem)
     async with locked(hosts, holder, say=job.options.say) as lease:
         log.note("locked", holder=str(holder))
-        yield lease
+        async with cluster.reservations.published(hosts, holder, *[reserved.CLUSTER] * (job.command in _STOPPING)):
+            yield lease
     if lease.lost:
         log.note("lock_lost", error=str(lease.lost))
 

@@ -14,7 +14,7 @@ from meshctl.contract.role import Role
 from meshctl.contract.upgrade import Upgrade
 from meshctl.engine.abilities import layers
 from meshctl.engine.events import Report, Step
-from meshctl.engine.steps import host_step, in_turn
+from meshctl.engine.steps import host_step, in_turn, with_healing
 from meshctl.errors import CommandError, UsageError
 from meshctl.host.base import Host, text
 from meshctl.operations import power, reboot
@@ -43,7 +43,7 @@ class UpgradeRelease(Operation):
         self.outlooks = await survey(roles, cluster, self.release)
         pending = pending_hosts(nodes, self.outlooks, self.release)
         first = [] if any(one.standing.begun for one in self.outlooks.values()) else cleanup_steps(roles, nodes)
-        fetching = [host_step(node, "fetch", self._fetch) for node in pending]
+        fetching = [with_healing(host_step(node, "fetch", self._fetch)) for node in pending]
         each = [self._steps(session, node, last=node is pending[-1]) for node in pending]
         last = in_turn(return_instances_steps(roles, nodes), guest_steps(roles, nodes), finalize_steps(roles, nodes[0]))
 

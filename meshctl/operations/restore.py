@@ -12,7 +12,7 @@ from meshctl.contract.role import Problem
 from meshctl.engine.abilities import layers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Patience, Report, Step
-from meshctl.engine.steps import for_cluster, gate, in_turn, layer_step
+from meshctl.engine.steps import for_cluster, gate, in_turn, layer_step, with_healing
 from meshctl.operations.archive import Contents, compressed_members, inspect
 from meshctl.operations.envelope import DamagedError, Envelope
 from meshctl.operations.operation import Operation, Session, Steps
@@ -41,7 +41,7 @@ class RestoreBackup(Operation):
         notes: list[str] = []
         lost, first = await self.survey(session.cluster, notes.append), session.cluster.topology.nodes[0]
         steps = [layer_step(name, "restore", first, for_cluster(one.restore)) for name, one in lost.items()]
-        report = await Steps(in_turn(*steps, self._completeness_steps(lost))).run(session)
+        report = await Steps(in_turn(*map(with_healing, steps), self._completeness_steps(lost))).run(session)
         restored = {result.step.id for result in report.results if result.state.good} >= {step.id for step in steps}
         self.differences = [
             line for one in lost.values() if one.what and restored and not self.only for line in one.differences
@@ -57,7 +57,8 @@ class RestoreBackup(Operation):
 
         first, aside = session.cluster.topology.nodes[0], await self.survey_rollback(session.cluster)
         steps = [layer_step(name, "set aside", first, for_cluster(one.restore)) for name, one in aside.items()]
-        return await Steps(in_turn(*steps, layer_step("incus", "restore", first, for_cluster(restore)))).run(session)
+        steps.append(layer_step("incus", "restore", first, for_cluster(restore)))
+        return await Steps(in_turn(*(with_healing(step, *self.only) for step in steps))).run(session)
 
     async def survey_rollback(self, cluster: Cluster) -> dict[str, Lost]:
         """Return the objects that a rollback sets aside, by role. Nothing is changed."""

@@ -23,6 +23,7 @@ class IncusImagesRole(Role):
     summary: ClassVar[str] = "Incus' images, and settings for the whole cluster"
     needs: ClassVar[frozenset[str]] = frozenset({"incus_projects"})
     scope: ClassVar[Scope] = Scope.CLUSTER
+    disturbs_host: ClassVar[bool] = False
 
     def is_in_topology(self) -> bool:
         """Return whether the topology has images or settings for Incus."""

@@ -25,6 +25,7 @@ class IncusInstancesRole(Role):
     summary: ClassVar[str] = "the containers and virtual machines in the topology run and answer"
     needs: ClassVar[frozenset[str]] = frozenset({"incus_ui", "incus_images", "lan", "smoke"})
     scope: ClassVar[Scope] = Scope.CLUSTER
+    disturbs_host: ClassVar[bool] = False
     workload: ClassVar[bool] = True
     poll: ClassVar[float] = 2.0
 

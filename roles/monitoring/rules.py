@@ -1,6 +1,6 @@
 """Generation of Prometheus rules from the alerts in `templates/alerts.yaml.j2`.
 
-The rules send one alert for each root cause, and suppress new alerts during a meshctl run.
+The rules send one alert for each root cause, and suppress new alerts for what a meshctl run is changing.
 """
 
 import re
@@ -37,9 +37,12 @@ _INSTANCES = (
 )
 """A Prometheus template that lists the first ten instances that last ran on the alert's host."""
 _RECORDED = {
-    # Suppress alerts while a run holds the lock, for at most six hours, which no run needs. Also suppress them just
-    # after a boot, when the host may have no routes yet.
-    "meshctl:quiet": "count(max_over_time(meshctl_locked[20s]) == 1 unless sum_over_time(meshctl_locked[7h]) > 6 * 360"
+    # A run suppresses alerts for at most six hours, which no run needs.
+    "meshctl:operated": "count(max_over_time(meshctl_locked[20s]) == 1"
+    " unless sum_over_time(meshctl_locked[7h]) > 6 * 360)",
+    "meshctl:reserved": "max by (host) (max_over_time(meshctl_host_reserved[20s])) and on () meshctl:operated",
+    # All alerts are suppressed while a run stops the cluster, and after a boot, when the host may have no routes yet.
+    "meshctl:quiet": "count(max_over_time(meshctl_cluster_reserved[20s]) == 1 and on () meshctl:operated"
     ' or time() - meshctl_start_timestamp_seconds{host="HOST"} < 60)',
     "meshctl:in_maintenance": 'max by (host) (meshctl_incus_member{state="evacuated"})',
     "meshctl:host_away": 'count(min_over_time(up{job="meshctl"}[2m]) == 0'
@@ -89,15 +92,17 @@ def rules(definitions: Mapping[str, Mapping[str, Any]], node: Node) -> dict[str,
 def _rule(name: str, alert: Mapping[str, Any], checks: str) -> dict[str, Any]:
     """Build the Prometheus rule for an alert.
 
-    New alerts are suppressed while meshctl changes the cluster. An alert that is already firing stays active until its
-    cause is resolved.
+    A host that meshctl is changing suppresses its own new alerts, and those that a host that is down would suppress. An
+    alert that is already firing stays active until its cause is resolved.
     """
     when = alert.get("when", "").replace("OTHER_CHECKS", checks)
     if "checks" in alert:
         when = f'meshctl_ceph_check{{check=~"{"|".join(alert["checks"])}"}} == 1 {when}'
     labels = ", ".join(_LABEL.findall(alert["summary"]))
     found, firing = f"max by ({labels}) ({when})", f'ALERTS{{alertname="{name}", alertstate="firing"}}'
-    hidden = "meshctl:quiet" if alert.get("cause") else "(meshctl:quiet or meshctl:host_away)"
+    hidden = "(meshctl:quiet or meshctl:operated or meshctl:host_away)"
+    if alert.get("cause"):
+        hidden = "meshctl:quiet unless on (host) meshctl:reserved"
     return {
         "alert": name,
         "expr": f"{found} unless on () {hidden} or {found} and on ({labels}) {firing}",

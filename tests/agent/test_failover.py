@@ -90,7 +90,8 @@ class HostSystem(SimulatedSystem):
     def date(self):
         return self._world.now + self._world.skew.get(self._name, 0)
 
-    def operated(self):
+    @property
+    def locked(self):
         return self._world.locked
 
     def source_for(self, address):

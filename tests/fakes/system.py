@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from meshctl.agent import reserved
 from meshctl.agent.system import System
 
 EMPTY_HOST = Path(__file__).with_name("empty_host")
@@ -15,6 +16,7 @@ class SimulatedSystem(System):
 
     now = 1e6
     locked = False
+    reserving = ()
 
     def __init__(self, root=EMPTY_HOST):
         super().__init__(1, root)
@@ -28,8 +30,8 @@ class SimulatedSystem(System):
     def sleep(self, seconds):
         self.now += seconds
 
-    def operated(self):
-        return self.locked
+    def reservations(self):
+        return [reserved.CLUSTER] if self.locked else self.reserving
 
     def _unknown(self, *arguments, **_options):
         raise AssertionError(f"the simulation does not know this call: {arguments}")

@@ -61,6 +61,7 @@ def test_a_lost_host_is_healed_while_the_run_waits_for_ceph(lab):
     launch_containers(lab, **{"on-node3": "--target node3"})
     lab.ssh("node1", "ceph osd set norecover")
     with process(lab, *removal(lab, "node2:/dev/sdc")) as run:
+        until(lab, "node1", "grep -q 'host node2' /run/meshctl/reserved && test -e /run/meshctl/holder", 60)
         until(lab, "node1", "test -e /run/meshctl/passive", 180)
         lab.ssh("node1", "ceph osd pool set .mgr size 4 && sleep 10 && ceph osd unset norecover")
         until(lab, "node1", "! ceph pg stat | grep -E 'recover|backfill'", 120)

@@ -5,7 +5,7 @@ import ssl
 from collections.abc import Iterator
 from contextlib import suppress
 
-from meshctl.agent import database
+from meshctl.agent import database, reserved
 from meshctl.agent.instances import conflicts, expected, marks, moving, mtu, placement, ports, readiness
 from meshctl.agent.system import HEALING, System
 
@@ -71,10 +71,14 @@ def ups(settings: Settings, system: System) -> Iterator[str]:
 def own(settings: Settings, system: System) -> Iterator[str]:
     """Report meshctl's cluster lock, the automatic failover state and free disk space.
 
-    New alerts are suppressed while a meshctl command holds the lock. This collector runs at every scrape, so that
+    New alerts are suppressed for what a meshctl command is changing. This collector runs at every scrape, so that
     Prometheus learns of the lock before it sees any change that the command makes.
     """
-    yield sample("locked", system.operated())
+    reservations = system.reservations()
+    yield sample("locked", reserved.affect_daemons(reservations))
+    yield sample("cluster_reserved", reserved.CLUSTER in reservations)
+    for name in reserved.hosts(reservations):
+        yield sample("host_reserved", 1, host=name)
     if settings["heals"]:
         state = system.path(HEALING)
         yield sample("healing", 1, state=state.read_text().split()[0] if state.exists() else "stopped")

@@ -117,7 +117,7 @@ class Outage:
         if silence < self._delay + _RETURN or not (ballot := self._agreement()):
             return False
         marked = max(ballot.record.markings, default=0) >= self._began_at
-        if marked and not ballot.running_osds() and not self._system.operated():
+        if marked and not ballot.running_osds() and not self._system.host_reserved(self._peer.name):
             self._system.sql(database.expire_heartbeat(self._peer.name, self._system.stretched(SILENCE)))
             verdict.publish(self._system, self._peer.name)
             _log.warning("%s has been silent for %g s, and counts as offline in Incus", self._peer.name, self._delay)

@@ -46,13 +46,10 @@ class Agent:
         self._watch.next_check()
         members = self._members()
         serving = [one.name for one in members.values() if one.serves]
-        if self._system.operated() or (members and all(one.online for one in members.values())):
+        absent = [one for one in members.values() if not one.serves and not self._system.host_reserved(one.name)]
+        if all(one.online for one in absent) and (members or self._system.operated()):
             self._avoid([])
-        if (
-            self._name in serving
-            and self.state[0] == "watching"
-            and (len(serving) == len(members) or self._system.operated())
-        ):
+        if self._name in serving and self.state[0] == "watching" and not absent:
             return False
         try:
             storage = facts.storage(self._system)
@@ -61,11 +58,11 @@ class Agent:
                 self._without_quorum()
             raise
         self._update_own_host(members.get(self._name), storage)
-        if members and not self._system.operated():
-            self._avoid([one.address for one in members.values() if self._down(one, storage)])
-        if serving[:1] != [self._name] or self._system.operated() or self._watch.stale():
+        if members:
+            self._avoid([one.address for one in absent if self._down(one, storage)])
+        if serving[:1] != [self._name] or self._watch.stale():
             return False
-        return any(self._takeover.step(one, storage) for one in members.values() if not one.serves)
+        return any(self._takeover.step(one, storage) for one in absent)
 
     def _down(self, member: Member, storage: Storage) -> bool:
         """Return whether a member appears to be down. This test succeeds a few seconds before a takeover can begin."""

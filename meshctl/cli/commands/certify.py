@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from meshctl.certify.facts import Measured
-    from meshctl.certify.measure import Say
     from meshctl.certify.verdicts import Check
     from meshctl.contract.cluster import Cluster
     from meshctl.host.ssh import SshHost
@@ -104,7 +103,8 @@ def _measure_and_log(topology: "Topology", options: Options, measure: Measure) -
 
     async def connect_and_measure() -> "Measured":
         async with connect_all_hosts(topology, options, state, accept_new=False) as hosts:
-            return await measure(Cluster(topology, hosts, state, note=say), partial(_cluster_lock, hosts, log, say))
+            cluster = Cluster(topology, hosts, state, note=say)
+            return await measure(cluster, partial(_cluster_lock, cluster, hosts, log))
 
     state = options.state(topology)
     state.ensure()
@@ -154,13 +154,14 @@ def _drill(topology: "Topology", options: Options, *, yes: bool) -> Measure:
 
 
 @asynccontextmanager
-async def _cluster_lock(hosts: "Mapping[str, SshHost]", log: "RunLog", say: "Say") -> AsyncIterator[None]:
+async def _cluster_lock(cluster: "Cluster", hosts: "Mapping[str, SshHost]", log: "RunLog") -> AsyncIterator[None]:
     """Hold the cluster lock, so that no other run changes the hosts during a test."""
+    from meshctl.agent import reserved
     from meshctl.host.clusterlock import locked
     from meshctl.host.holder import Holder
 
     holder = Holder.here(log.files[0].stem)
-    async with locked(hosts, holder, say=say):
+    async with locked(hosts, holder, say=cluster.note), cluster.reservations.published(hosts, holder, reserved.CABLES):
         log.note("locked", holder=str(holder))
         yield
 

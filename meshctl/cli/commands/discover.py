@@ -145,14 +145,17 @@ async def _add_disk_speeds(found: "Survey", hosts: "Mapping[str, SshHost]", addr
 
     The cluster lock is held during the measurement, so that no bootstrap can use the disks at the same time.
     """
+    from meshctl.agent import reserved
     from meshctl.discover.speeds import with_speeds
     from meshctl.host.clusterlock import locked
     from meshctl.host.holder import Holder
+    from meshctl.host.reservations import Reservations
 
     def say(text: str) -> None:
         echo(text, err=True)
 
-    async with locked(hosts, Holder.here("discover"), say=say):
+    holder = Holder.here("discover")
+    async with locked(hosts, holder, say=say), Reservations().published(hosts, holder, reserved.CABLES):
         return await with_speeds(found, {addresses[key]: host for key, host in hosts.items()}, say)
 
 

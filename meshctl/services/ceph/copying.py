@@ -12,7 +12,6 @@ from meshctl.errors import HostError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import ask
 from meshctl.services.parsing import parser
-from meshctl.services.passive import passive
 
 SHORT = 120.0
 """The number of seconds for which automatic failover and alerts stay paused while meshctl waits for Ceph.
@@ -47,7 +46,7 @@ class Copying:
         try:
             await self.host.until(self.what, self._probe_and_report, timeout=min(SHORT, seconds), every=self.every)
         except WaitError:
-            async with passive(self.cluster):
+            async with self.cluster.reservations.suspended():
                 await self._while_it_progresses(seconds)
 
     async def _while_it_progresses(self, seconds: float) -> None:

@@ -5,6 +5,7 @@ from itertools import count
 
 import pytest
 
+from meshctl.agent import reserved
 from meshctl.errors import WaitError
 from meshctl.services.ceph.copying import Copying
 from tests.clusters import cluster_of
@@ -12,25 +13,19 @@ from tests.fakes.maintenance_host import MaintenanceHost
 from tests.roles import golden
 
 
-class Host(MaintenanceHost):
-    passive = False
-
-    async def safeguard(self, argv, **_more):
-        self.passive = argv[0] == "cp"
-
-
 async def wait_with(*counts, seconds=0.01, clock=lambda: 0):
     """Wait on a Ceph that reports these counts in turn, and is clean after the last. Returns what was told and seen."""
     left, told, passive = list(counts), [], []
-    host = Host(ceph={"status": lambda _: {"pgmap": {"misplaced_objects": left.pop(0)}}})
+    host = MaintenanceHost(ceph={"status": lambda _: {"pgmap": {"misplaced_objects": left.pop(0)}}})
     cluster = replace(cluster_of(golden.topology("triangle"), {"node1": host}), progress=told.append)
 
     async def probe():
-        passive.append(host.passive)
+        passive.append(not cluster.reservations.current)
         return "backfilling" if left else ""
 
-    await Copying(cluster, host, "clean placement groups", probe, every=0.001, clock=clock).wait(seconds)
-    return told, [passive[0], passive[-1], host.passive]
+    async with cluster.reservations.reserve(reserved.host("node1")):
+        await Copying(cluster, host, "clean placement groups", probe, every=0.001, clock=clock).wait(seconds)
+    return told, [passive[0], passive[-1], not cluster.reservations.current]
 
 
 async def test_it_continues_while_fewer_objects_are_left_and_lets_healing_work_meanwhile():
