@@ -36,7 +36,8 @@ arm() {
 	find "$D" ! -type l -exec sync -- "$U/$UNIT" "$U" "$U/sysinit.target.wants" {} +
 	mv "$D/pending.new" "$D/pending"
 	sync -- "$D"
-	systemd-run -q --collect --unit="meshctl-rollback-$token" --on-active="$seconds" \
+	# The DHCP client that `ifup` starts must outlive the unit.
+	systemd-run -q --collect --property=KillMode=process --unit="meshctl-rollback-$token" --on-active="$seconds" \
 		--setenv=MESHCTL_SLOW="${MESHCTL_SLOW:-1}" --timer-property=AccuracySec=100ms /bin/sh "$D/deadman" rollback "$token" || {
 		forget
 		exit 5

@@ -143,6 +143,7 @@ def test_armed_before_anything_changes(root: Root) -> None:
     assert {path: root.tree()[path] for path in before} == before
     [timer] = root.asked("systemd-run")
     assert "--unit=meshctl-rollback-t1 --on-active=15 " in timer
+    assert "--property=KillMode=process" in timer
     assert timer.endswith(f"/bin/sh {root.file(deadman.FOLDER)}/deadman rollback t1")
     assert root.file(deadman.PENDING).read_text() == "t1 this-boot\n"
     assert stat.S_IMODE(root.file(deadman.FOLDER).stat().st_mode) == 0o700
