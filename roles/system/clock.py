@@ -5,8 +5,9 @@ The configuration works with ifupdown, systemd-networkd and NetworkManager.
 
 import asyncio
 from dataclasses import dataclass
+from pathlib import Path
 
-from meshctl.host.base import Files, Host, text
+from meshctl.host.base import File, Files, Host, text
 from meshctl.services.systemd.units import Unit, start_units, units, unread
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
@@ -21,6 +22,8 @@ That command marks every unreachable source as offline. The OSPF routes to the o
 so without this timer the nodes would stay marked as offline. An additional hook cannot replace the timer, because
 ifupdown2 runs hooks in no defined order.
 """
+STEP = "/usr/local/lib/meshctl/step-clock"
+"""The script with which the same timer steps a wrong clock as soon as a time server answers."""
 _SERVICE = "meshctl-chrony.service"
 _UNIT_DIRECTORY = "/etc/systemd/system"
 
@@ -36,25 +39,28 @@ class Clock:
 
     chrony: Unit
     timer: Unit
+    service: Unit
     outdated: bool
 
 
 def files(topology: Topology, node: Node) -> Files:
-    """Return a node's chrony configuration, and the systemd timer and service that keep its time sources online."""
+    """Return a node's chrony configuration, and the systemd timer and service that look after chronyd."""
     values = {
         "node": node,
         "peers": [peer for peer in topology.nodes if peer != node],
         "servers": dict.fromkeys(topology.ntp),
         "loopbacks": topology.loopbacks,
+        "step": STEP,
     }
     paths = {CHRONY: "chrony.conf.j2"} | {f"{_UNIT_DIRECTORY}/{name}": f"{name}.j2" for name in (_SERVICE, TIMER)}
-    return {path: text(_TEMPLATES.get_template(template).render(**values)) for path, template in paths.items()}
+    rendered = {path: text(_TEMPLATES.get_template(template).render(**values)) for path, template in paths.items()}
+    return {**rendered, STEP: File(Path(__file__).with_name("step-clock.sh").read_bytes(), mode=0o755)}
 
 
 async def read_clock(host: Host) -> Clock:
     """Read the state of chrony and `meshctl-chrony.timer` from the host."""
-    found, changed = await asyncio.gather(units(host, UNIT, TIMER), unread(host, UNIT, CHRONY))
-    return Clock(found[UNIT], found[TIMER], bool(changed))
+    found, changed = await asyncio.gather(units(host, UNIT, TIMER, _SERVICE), unread(host, UNIT, CHRONY))
+    return Clock(found[UNIT], found[TIMER], found[_SERVICE], bool(changed))
 
 
 async def start(host: Host, clock: Clock, written: frozenset[str]) -> None:
@@ -64,8 +70,9 @@ async def start(host: Host, clock: Clock, written: frozenset[str]) -> None:
     if CHRONY in written or clock.outdated or not clock.chrony.runs:
         reason = "chrony's peers changed" if clock.chrony.runs else "chrony is not running"
         await start_units(host, UNIT, reason=reason, restart=True)
-    if clock.timer.stale:
-        await host.run(["systemctl", "daemon-reload"], reason=f"{TIMER} is new")
+    updated = clock.timer.runs and f"{_UNIT_DIRECTORY}/{_SERVICE}" in written
+    if updated or clock.timer.stale or clock.service.stale:
+        await host.run(["systemctl", "daemon-reload"], reason=f"{TIMER} or its service has changed")
     if not (clock.timer.enabled and clock.timer.runs):
         await host.run(
             ["systemctl", "enable", "--now", TIMER],

@@ -19,7 +19,7 @@ STAGES = {
     for stage in (
         *(building.bootstrap, building.guests),
         *(fencing.cut, fencing.pause, fencing.without_healing),
-        *(hardware.partition_label, hardware.apparmor, hardware.clock, hardware.vlan),
+        *(hardware.partition_label, hardware.apparmor, hardware.clock, hardware.time_server, hardware.vlan),
         *(power.stall, power.shutdown, power.panic),
         *(hardware.encrypted_osd, replacing.moved_disk, replacing.running_machine),
     )

@@ -8,6 +8,7 @@ from meshctl.lab.names import paths
 from meshctl.topology.lans import patch_port
 from tests.kernel.cluster import CONTAINERS, KERNEL, LONG, SPARE, WRITER
 from tests.lab.advice import follow
+from tests.life.checker import wait_until_none
 
 _LABEL = "/dev/disk/by-partlabel/meshctl-ceph"
 _PARTITION = "parted --script {} mklabel gpt mkpart meshctl-ceph 1MiB 60MiB && udevadm settle"
@@ -84,10 +85,29 @@ def clock(cluster):
     found = cluster.diagnosis("clock-skew")
     assert f"on {KERNEL}." in found["fix"]
     follow(cluster.lab, KERNEL, found["fix"])
-    before, there, after = time.time(), float(cluster.on_kernel("date +%s.%N")), time.time()
-    assert before - 1 < there < after + 1, f"the clock is still {there - after:.0f} s wrong"
+    assert not (faults := _clock_faults(cluster)), faults
     cluster.check()
     return found["evidence"]
+
+
+def time_server(cluster):
+    """A wrong clock is stepped when a time server answers, although chronyd has used up its own steps."""
+    cluster.on_kernel("date --set='+2 minutes'")
+    cluster.wait_for(KERNEL, "chronyd to notice", "chronyc tracking | grep 'System time *: 1[01][0-9]'")
+    began = time.monotonic()
+    cluster.on_container("chronyc local stratum 3")
+    try:
+        wait_until_none(lambda: _clock_faults(cluster), 120, pause=5)  # Slewing would take 24 minutes.
+    finally:
+        cluster.on_container("systemctl restart chrony")
+    seconds = time.monotonic() - began
+    cluster.check()
+    return f"the clock was right after {seconds:.0f} s"
+
+
+def _clock_faults(cluster):
+    before, there, after = time.time(), float(cluster.on_kernel("date +%s.%N")), time.time()
+    return [] if before - 1 < there < after + 1 else [f"the clock is still {there - after:.0f} s wrong"]
 
 
 def vlan(cluster):

@@ -38,7 +38,7 @@ def kernel(**different: int) -> str:
 
 def clocks(*, chrony: str = "active", timer: str = "inactive", stale: str = "no") -> str:
     """Units are enabled when they run."""
-    states = {"chrony.service": chrony, TIMER: timer}
+    states = {"chrony.service": chrony, TIMER: timer, "meshctl-chrony.service": "inactive"}
     return "\n".join(
         f"Id={name}\nActiveState={state}\nUnitFileState={'enabled' if state == 'active' else ''}\n"
         f"NeedDaemonReload={stale}\n"
@@ -63,6 +63,7 @@ def stock() -> FakeHost:
     host.on("systemctl restart chrony.service")
     host.on("sh -c * apparmor_parser *", status=1)
     host.on("sh -c * /var/log/journal *", status=1)
+    host.on("sh -s -- /etc/sysctl.d/*")
     return host
 
 
