@@ -8,7 +8,7 @@ from meshctl.services.apt.software import AHEAD
 from meshctl.services.systemd.removal import copy_of, erase, fates, give_back, present, stop, withdraw
 from meshctl.topology import Node
 
-from . import hosts, journal
+from . import auto_reboot, hosts, journal
 from .clock import CHRONY, TIMER, UNIT
 from .role import CLOUD, SYSCTL_ROUTER
 
@@ -43,6 +43,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     await erase(host, copy_of(hosts.PATH), f"{CLOUD}/99-meshctl.cfg", SYSCTL_ROUTER, AHEAD, reason=reason)
     await mirrors.restore(host)
     await journal.remove_directory(host, reason=reason)
+    await auto_reboot.remove(host, reason=reason)
     await stop(host, TIMER, reason=reason)
     await withdraw(host, CHRONY, UNIT, reason=reason)
     if (await fates(host, [HOSTNAME])).back:

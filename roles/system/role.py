@@ -15,7 +15,7 @@ from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node
 
-from . import clock, conflicts, hosts, journal, packages, reboot_due, sysctls
+from . import auto_reboot, clock, conflicts, hosts, journal, packages, reboot_due, sysctls
 from .parse import addresses, domain
 
 SYSCTL = "/etc/sysctl.d/90-meshctl.conf"
@@ -93,11 +93,12 @@ class System(Role):
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Write the files, then set the hostname, apply sysctls and install packages in parallel. Start chrony last."""
-        seen, time, redirected, volatile = await asyncio.gather(
+        seen, time, redirected, volatile, reboots = await asyncio.gather(
             self._read_state(node, host),
             clock.read_clock(host),
             mirrors.is_configured(host),
             journal.needs_directory(host),
+            auto_reboot.read_settings(host),
         )
         if "incus" in seen.missing and self.topology.packages.install:
             seen = await self._match_incus_source(host, cluster, seen)
@@ -107,6 +108,7 @@ class System(Role):
         written = await host.put(self._files(node, seen))
         if volatile:
             await journal.create_directory(host)
+        await auto_reboot.configure(host, reboots)
         await reboot_due.request(host, cluster)
         await together(
             self._hostname(node, host, seen),

@@ -8,7 +8,7 @@ import time
 import traceback
 from pathlib import Path
 
-from tests.kernel import building, fencing, hardware, power, replacing
+from tests.kernel import building, fencing, hardware, power, replacing, stalling
 from tests.kernel.cluster import lab_in, resumed_cluster
 from tests.lab.conftest import ROOT
 from tests.life.daemons import NoAnswerError
@@ -20,7 +20,7 @@ STAGES = {
         *(building.bootstrap, building.guests),
         *(fencing.cut, fencing.pause, fencing.without_healing),
         *(hardware.partition_label, hardware.apparmor, hardware.clock, hardware.time_server, hardware.vlan),
-        *(power.stall, power.shutdown, power.panic),
+        *(stalling.stall, power.shutdown, power.panic, power.hang),
         *(hardware.encrypted_osd, replacing.moved_disk, replacing.running_machine),
     )
 }

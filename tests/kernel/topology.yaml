@@ -11,6 +11,7 @@ voters: [node1, node2, node3]
 cables:
   - node1:eth1 <-> node2:eth2
   - node2:eth1 <-> node3:eth2
+  - node3:eth4 <-> node1:eth4  # Without node2, the other containers still need no route through node4.
   - {cable: "node3:eth1 <-> node4:eth2", cost: 100}
   - {cable: "node4:eth1 <-> node1:eth2", cost: 100}
 
