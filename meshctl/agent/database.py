@@ -237,6 +237,16 @@ def heard_members(share: float) -> str:
 FAILED_AT_BOOT = """SELECT entity_id, uuid, last_message FROM warnings JOIN instances ON instances.id = entity_id
 WHERE type_code = 21 AND status = 1 AND strftime('%s', last_seen_date) >= COALESCE(strftime('%s', last_use_date), '')"""
 
+# The API loads every instance to list one field, which is too much work for a check that the guard repeats.
+
+LAST_STARTS = "SELECT id, MAX(0, COALESCE(CAST(strftime('%s', last_use_date) AS INTEGER), 0)) FROM instances"
+
+
+def crash_records(member: str) -> str:
+    """Return the query for the IDs of a member's instances that have a record of crashes."""
+    return f"SELECT instance_id FROM instances_config WHERE key = '{marks.CRASHES}' AND {_on(member)}"
+
+
 # The API needs a quorum, and these statements must work without one. They use each member's local database.
 
 RAFT_NODES = "SELECT address, role FROM raft_nodes"

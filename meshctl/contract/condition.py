@@ -70,7 +70,7 @@ class KnownIssue:
     name: str
     summary: str
     advisory: bool = False
-    """Whether the issue is only informational: the cluster counts as healthy, and no alert is sent."""
+    """Whether the issue is only informational: the cluster counts as healthy, and no alert is required."""
 
     def on(self, host: str, evidence: str, fix: str, command: str = "") -> Finding:
         """Return a record that this issue was detected on `host`, with the evidence and the fix."""

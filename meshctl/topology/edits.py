@@ -117,7 +117,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "ImageSection": _applied("image server protocol certificate type auto_update file rootfs")
     | _kept("projects", "The image stays in the project.", noted=False),
     "Incus": _refused("port", _REBUILD)
-    | _applied("api healing healing_delay virtual_machines reserved_memory zone_transfers config")
+    | _applied("api healing healing_delay restart_crashed virtual_machines reserved_memory zone_transfers config")
     | _applied("authorization oidc users")
     | _applied("keep_apart", "Running instances are not migrated. `status` lists the migrations that are needed.")
     | _applied("certificates", "A deleted certificate loses its access.")

@@ -168,6 +168,11 @@ class Incus(Section):
         description="The seconds for which a host must be silent before its instances are restarted on other hosts. "
         "Without `ceph.fast_failover`, and after an orderly shutdown, the wait is at least 30.",
     )
+    restart_crashed: bool = Field(
+        True,
+        description="Whether an instance that crashes is started again, up to three times in an hour. To exempt one "
+        "instance, set its `boot.autorestart` to false.",
+    )
     virtual_machines: bool = Field(
         True,
         description="Whether the cluster supports virtual machines. If true, meshctl installs their packages, "

@@ -1,5 +1,6 @@
 """Render and install the units of `meshctl-instances.service` and `meshctl-shutdown.service`."""
 
+from meshctl.agent.guard.exits import FIFO
 from meshctl.host.base import Files, Host, text
 from meshctl.services.incus.reservation import reservation
 from meshctl.services.northbound import remote_options
@@ -18,9 +19,11 @@ _ORDER = {"incus.service": "incus-order.conf.j2", "ceph-osd@.service": "osd-orde
 def files(topology: Topology, node: Node) -> Files:
     """Return the migration monitor's systemd unit."""
     reserved = reservation(topology, node)
-    command = agent.command(topology, "guard", node.name, reserved.fixed, reserved.automatic_osds)
+    crashed = () if topology.incus.restart_crashed else ("report",)
+    command = agent.command(topology, "guard", node.name, reserved.fixed, reserved.automatic_osds, *crashed)
     template = environment(__package__).get_template("instances.service.j2")
-    return {resident.unit_file(UNIT): text(template.render(command=command, nbctl=remote_options(topology, node)))}
+    unit = template.render(command=command, nbctl=remote_options(topology, node), fifo=FIFO)
+    return {resident.unit_file(UNIT): text(unit)}
 
 
 def shutdown_files(topology: Topology, node: Node) -> Files:

@@ -19,7 +19,7 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.systemd import agent
 from meshctl.topology import Node, Topology
 
-from . import presence, role
+from . import crashed, presence, role
 from .host_needs import unmet_needs
 from .role import HostFacts
 
@@ -101,6 +101,7 @@ def build_condition(
     findings = [
         *_memory_findings(topology, short),
         *_not_started_findings(topology, inventory),
+        *crashed.findings(topology, inventory),
         *_conflict_findings(inventory),
         *_shared_host_findings(inventory),
         *_displaced_findings(topology, inventory),
@@ -321,6 +322,8 @@ STATUS = Status(
         SHORT,
         NOT_STARTED,
         presence.NOT_RUNNING,
+        crashed.DOWN,
+        crashed.CRASHED,
         WOULD_NOT_START,
         oversized_mtu.TOO_LARGE,
         lost_ports.DISCONNECTED,

@@ -23,6 +23,7 @@ INSTANCE, VOLUME = database.object_id("default", "web"), database.object_id("def
 SNAPSHOT = {"created_at": "2026", "stateful": True, "config": {"a": "b"}, "devices": {"root": {"type": "disk"}}}
 CALLS = {
     "instances_elsewhere": [("node1",)],
+    "crash_records": [("node1",)],
     "pool_settings": [("remote",)],
     "heard_members": [(0.75,)],
     "trust_member": [("node1", "5f29", "pem")],

@@ -156,5 +156,25 @@ def launch_containers(lab, **options):
         lab.ssh("node1", f"incus launch -q obedient {name} {words} </dev/null")
 
 
+def crash(lab, host, name, project="default"):
+    """Kill a container's init or a virtual machine's QEMU on its host, and return the ID of that process."""
+    pid = process_id(lab, host, name, project)
+    assert pid > 1, f"{name} is not running"
+    lab.ssh(host, f"kill -KILL {pid}")
+    return pid
+
+
+def process_id(lab, host, name, project="default"):
+    """Return the ID of an instance's process, or 0. Incus fails to report the state of an instance that is stopping."""
+    done = lab.there(host, f"incus query '/1.0/instances/{name}/state?project={project}'")
+    state = {} if done.returncode else json.loads(done.stdout)
+    return state["pid"] if state.get("status") == "Running" else 0
+
+
+def wait_for_restart(lab, host, name, pid, project="default"):
+    """Wait until an instance runs with another process than `pid`."""
+    wait_for(f"the restart of {name}", lambda: process_id(lab, host, name, project) not in {-1, 0, pid}, 240)
+
+
 def delete_all(lab):
     lab.ssh("node1", "incus list -f csv -c n | xargs -r -n1 -P6 incus delete -f")

@@ -3,7 +3,7 @@
 import random
 from functools import partial
 
-from tests.life import failures, maintenance, overlaps
+from tests.life import crashes, failures, maintenance, overlaps
 
 _ON_ONE_HOST = (
     maintenance.edit,
@@ -16,6 +16,7 @@ _ON_ONE_HOST = (
     maintenance.shutdown,
     failures.blackout,
     failures.replace_disk,
+    crashes.crashed_guest,
 )
 _WITH_A_WITNESS = (
     *_ON_ONE_HOST,

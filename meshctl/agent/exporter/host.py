@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from meshctl.agent import database, reserved
-from meshctl.agent.instances import conflicts, expected, marks, moving, mtu, placement, ports, readiness
+from meshctl.agent.instances import conflicts, crashes, expected, marks, moving, mtu, placement, ports, readiness
 from meshctl.agent.system import HEALING, System
 
 from .sample import Settings, sample
@@ -40,6 +40,9 @@ def instances(settings: Settings, system: System) -> Iterator[str]:
     failed = [one for one in found.instances if one.config.get(marks.START) == marks.FAILED and not one.running]
     for one in (*stranded, *failed):
         yield sample("instance_not_started", 1, name=one)
+    for one in filter(crashes.record_of, found.instances):
+        yield sample("instance_crashed", 1, name=one)
+        yield sample("crashed_instance_down", crashes.is_down(one), name=one)
     for one, _ in conflicts.of_running(found):
         yield sample("instance_duplicate_address", 1, name=one)
     running = system.run("sh", "-c", expected.PROCESSES).split()

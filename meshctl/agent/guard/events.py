@@ -1,4 +1,4 @@
-"""Follow the events of Incus, to notice migrations at once and to log the lifecycle of instances for `meshctl why`.
+"""Follow the events of Incus, to notice migrations and stops, and to log the lifecycle of instances for `why`.
 
 Incus announces lifecycle events to its listeners, but does not log them. Each member receives the events of the whole
 cluster, so the record can be read while a host is down.
@@ -8,6 +8,8 @@ import json
 import logging
 import math
 import threading
+from dataclasses import dataclass
+from queue import SimpleQueue
 from urllib.parse import parse_qs, unquote, urlsplit
 
 from meshctl.agent.instances.moving import MIGRATING
@@ -43,8 +45,19 @@ _STATE = ("systemctl", "is-active", "incus.service")
 _log = logging.getLogger(__name__)
 
 
-def journal_line(text: str) -> str:
-    """Convert an event of `incus monitor` to a line for the journal, or return "" if it is not in `ACTIONS`.
+@dataclass(frozen=True)
+class Stop:
+    """The announcement that an instance has stopped. `at` is the monotonic time of its arrival."""
+
+    project: str
+    name: str
+    location: str
+    requested: bool
+    at: float
+
+
+def lifecycle_fields(text: str) -> dict[str, str]:
+    """Return the fields of an event of `incus monitor`. There are none if its action is not in `ACTIONS`.
 
     Only the fields named here are logged, because the context of an event can contain secrets. A renamed
     instance is logged under its old name.
@@ -52,9 +65,9 @@ def journal_line(text: str) -> str:
     event = json.loads(text)
     details = event["metadata"]
     if details.get("action") not in ACTIONS:
-        return ""
+        return {}
     source, requestor = urlsplit(details["source"]), details.get("requestor") or {}
-    fields = {
+    return {
         "action": details["action"],
         "project": parse_qs(source.query).get("project", ["default"])[0],
         "name": (details.get("context") or {}).get("old_name") or unquote(source.path.rpartition("/")[2]),
@@ -63,7 +76,20 @@ def journal_line(text: str) -> str:
         "protocol": requestor.get("protocol", ""),
         "timestamp": event["timestamp"],
     }
-    return f"lifecycle {json.dumps(fields)}"
+
+
+def journal_line(text: str) -> str:
+    """Convert an event of `incus monitor` to a line for the journal, or return "" if it is not in `ACTIONS`."""
+    return f"lifecycle {json.dumps(fields)}" if (fields := lifecycle_fields(text)) else ""
+
+
+def announced_stop(text: str, now: float) -> Stop | None:
+    """Return the stop that an event announces, if any. A forced stop has the action `instance-stopped`."""
+    fields = lifecycle_fields(text)
+    if fields.get("action") not in {"instance-stopped", "instance-shutdown"}:
+        return None
+    requested = fields["action"] == "instance-stopped" or bool(fields["user"] or fields["protocol"])
+    return Stop(fields["project"], fields["name"], fields["location"], requested, now)
 
 
 class Events:
@@ -71,6 +97,7 @@ class Events:
 
     def __init__(self, system: System) -> None:
         self._system, self._migration, self._connected = system, threading.Event(), math.inf
+        self.stops: SimpleQueue[Stop] = SimpleQueue()
 
     def wait_for_migration(self, seconds: float) -> bool:
         """Wait up to `seconds` for a migration event, and return whether one arrived or may have been missed."""
@@ -98,3 +125,5 @@ class Events:
                 self._migration.set()
             elif text.strip() and (line := journal_line(text)):
                 _log.warning("%s", line)
+                if stop := announced_stop(text, self._system.monotonic()):
+                    self.stops.put(stop)

@@ -2,11 +2,12 @@
 
 import logging
 import threading
+from functools import partial
 
 from meshctl.agent.instances.capacity import Reservation
 from meshctl.agent.system import System
 
-from . import publishing, stale_ports, volumes
+from . import publishing, restarts, stale_ports, volumes
 from .events import Events
 from .migrations import Migrations
 from .qemu_check import QemuCheck
@@ -20,16 +21,18 @@ RETRY = 2
 _log = logging.getLogger(__name__)
 
 
-def main(system: System, name: str, fixed: str, osds: str) -> None:
+def main(system: System, name: str, fixed: str, osds: str, crashed: str = "restart") -> None:
     """Run until the service is stopped, and log each new error once.
 
     The arguments are the member's name, the fixed amount of reserved memory in bytes, and the number of OSDs whose
-    memory is sized automatically.
+    memory is sized automatically. `crashed` is "restart" or "report", according to `incus.restart_crashed`.
     """
     migrations, events, due, alerted, last = Migrations(name, system), Events(system), 0.0, True, ""
     qemu = QemuCheck(system)
     threading.Thread(target=events.listen, daemon=True).start()
     threading.Thread(target=stale_ports.watch, args=(system,), daemon=True).start()
+    watch_crashes = partial(restarts.watch, system, name, events.stops, enabled=crashed == "restart")
+    threading.Thread(target=watch_crashes, daemon=True).start()
     while True:
         try:
             migrations.check_volumes(volumes.mounted(system), alerted=alerted)

@@ -19,6 +19,8 @@ ORIGIN = "user.meshctl.origin"
 START = "user.meshctl.start"
 """The key that marks an instance that meshctl must start again. Its value is PENDING or FAILED."""
 PENDING, FAILED = "pending", "failed"
+CRASHES = "user.meshctl.crashes"
+"""The key that records the recent crashes of an instance. `crashes.py` has its format."""
 APART = "user.meshctl.apart"
 """The Incus configuration key that stores the topology setting `incus.keep_apart`.
 The value is a JSON list of groups, and each group is a list of PROJECT/NAME strings.

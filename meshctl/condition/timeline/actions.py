@@ -79,7 +79,7 @@ def _run(command: str, by: str, period: tuple[float, float], result: Run | None,
 
 
 def instance_events(messages: Sequence[Message]) -> list[Event]:
-    """Return the lifecycle events, which every host logs, and the restarts by the healing agent."""
+    """Return the lifecycle events, which every host logs, with the crashes and the restarts by meshctl."""
     events: dict[str, list[Event]] = defaultdict(list)
     for message in {one.fields["event"]: one for one in reversed(of_kind(messages, "lifecycle"))}.values():
         fields = json.loads(message.fields["event"])
@@ -88,7 +88,27 @@ def instance_events(messages: Sequence[Message]) -> list[Event]:
             events[event.instances[0]].append(event)
     for message in of_kind(messages, "healed"):
         _add_restart(events[message.fields["instances"]], message)
+    for message in of_kind(messages, "crashed"):
+        _explain_exit(events[message.fields["instances"]], message)
+    for message in of_kind(messages, "restarted"):
+        if start := _last_before(events[message.fields["instances"]], "instance-started", message):
+            start.text = f"Instance {start.instances[0]} was restarted on {message.host} after its crash"
+            start.evidence.append(message.evidence)
     return [event for own in events.values() for event in own]
+
+
+def _last_before(events: Sequence[Event], kind: str, message: Message) -> Event | None:
+    earlier = (one for one in events if one.kind == kind and one.at <= message.at)
+    return max(earlier, key=lambda one: one.at, default=None)
+
+
+def _explain_exit(events: Sequence[Event], message: Message) -> None:
+    """Turn the stop that the guard has identified as a crash into a fault. No run of meshctl causes a crash."""
+    if event := _last_before(events, "instance-exited", message):
+        name, host = message.fields["instances"], message.host
+        event.kind, event.text = "instance-crashed", f"Instance {name} crashed on {host}: {message.fields['cause']}"
+        event.depends, event.affects = (f"memory:{host}",), (f"crash:{name}",)
+        event.evidence.append(message.evidence)
 
 
 def _lifecycle_event(message: Message, fields: Mapping[str, str]) -> Event:

@@ -50,6 +50,7 @@ KINDS = {
     "ceph-blocked": Kind("fault", doubt=_UNEXPLAINED),
     "ceph-warning": Kind("fault", doubt=_UNEXPLAINED),
     "clock-stepped": Kind("action"),
+    "instance-crashed": Kind("fault"),
     "instance-failed": Kind("fault"),
     "instance-exited": Kind("action", doubt="The logs do not show whether it was shut down from inside or crashed."),
     "instance-stopped": Kind("action"),

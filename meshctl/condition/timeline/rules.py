@@ -146,6 +146,10 @@ _INSTANCES = (
            f"{{host}} became the leader of OVN's {name} database", depends="*ovn run")
       for name in ("northbound", "southbound")),
     Rule("meshctl-instances", rf'^lifecycle (?=.*?"name": "([^"]*))(?P<event>\{{{_LIFECYCLE}\}})$', "lifecycle"),
+    Rule("meshctl-instances", r"^instance (?P<instances>\S+) crashed: (?P<cause>.*)", "crashed"),
+    Rule("meshctl-instances", r"^instance (?P<instances>\S+) was restarted after its crash", "restarted"),
+    Rule("meshctl-instances", r"^instance (?P<instances>\S+) (?P<outcome>(?:failed to restart|stays stopped).*)",
+         "instance-failed", "Instance {instances} {outcome}", depends="crash:{instances}"),
     Rule("incus",
          r'"Failed to auto start instance" err="(?P<error>.*)" instance=(?P<instances>\S+) project=(?P<project>\S+)',
          "instance-failed", "Instance {instances} failed to start on {host}: {error}", depends="host:{host}"),

@@ -43,6 +43,24 @@ def judged(daemons, topology=TRIANGLE, failed=None, **hosts):
     return status.build_condition(topology, facts, moving.read_inventory(daemons), failed or {})
 
 
+@pytest.mark.parametrize(
+    ("record", "running", "state", "evidence"),
+    [
+        ("closed", True, State.HEALTHY, "app crashed within the last hour, and is running"),
+        ("closed", False, State.HEALTHY, "app crashed within the last hour, and is stopped"),
+        ("waiting", False, State.DEGRADED, "app crashed, and waits for its restart"),
+        ("given-up", False, State.DEGRADED, "app crashed, and stays stopped after 3 restarts"),
+    ],
+)
+def test_a_crash_is_reported_but_is_no_problem_for_a_gate(daemons, record, running, state, evidence):
+    daemons.add("app", "node1", running=running)
+    (app,) = moving.read_inventory(daemons).on("node1")
+    daemons.configure("app", {marks.CRASHES: f"{record} {app.id} 1 2"})
+    condition = judged(daemons)
+    assert (condition.state, [one.evidence for one in condition.findings]) == (state, [evidence])
+    assert not condition.problems
+
+
 def test_free_memory_on_two_hosts_does_not_add_up_for_one_instance(daemons):
     assert judged(daemons).detail == "2 running, 0 stopped, enough memory if a host fails, 3 of 3 hosts can run VMs"
     daemons.add("big", "node3", vm=True, config={"limits.memory": "10GiB"})

@@ -229,7 +229,8 @@ def test_a_fault_that_ended_before_a_run_does_not_explain_its_steps(run_began, c
 
 
 def lifecycle(action, name="db", **details):
-    details |= {"action": f"instance-{action}", "source": f"/1.0/instances/{name}", "requestor": {"username": "root"}}
+    details |= {"action": f"instance-{action}", "source": f"/1.0/instances/{name}"}
+    details.setdefault("requestor", {"username": "root"})
     event = {"timestamp": "", "location": "node1", "metadata": details}
     return f"node1 meshctl-instances {journal_line(json.dumps(event))}"
 
@@ -259,6 +260,21 @@ def test_a_deletion_and_a_restore_appear_in_the_timeline_of_the_instance():
 )
 def test_other_changes_of_an_instance_appear_in_its_timeline(line, verb):
     assert sentences(explain(logs_of(f"1 {line}")).of_instance("db")) == [[f"Instance db was {verb} on node1 by root"]]
+
+
+def test_a_crash_is_a_fault_with_its_cause_and_its_restarts():
+    guard, ended = "node1 meshctl-instances instance db", lifecycle("shutdown", requestor=None)
+    lines = ["1 node1 kernel Out of memory: Killed process 7 (init)", f"2 {ended}", f"4 {guard} crashed: it was killed"]
+    lines += [f"5 {guard} failed to restart: no memory", f"16 {lifecycle('started')}"]
+    lines += [f"18 {guard} was restarted after its crash"]
+    assert sentences(explain(logs_of("\n".join(lines)))) == [
+        [
+            "node1 ran out of memory, and the kernel killed init",
+            "Instance db crashed on node1: it was killed",
+            "Instance db failed to restart: no memory",
+            "Instance db was restarted on node1 after its crash",
+        ]
+    ]
 
 
 def printed(timeline, *, verbose=False):

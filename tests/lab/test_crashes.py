@@ -1,0 +1,172 @@
+"""A crashed container or virtual machine comes back, and one that has stopped for another reason stays off."""
+
+import os
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from meshctl.agent.instances import expected, marks
+from tests.lab.advice import doctor, follow
+from tests.lab.conftest import running_lab
+from tests.lab.guests import SMALL, Guest, crash, instances, launch_containers, until, wait_for, wait_for_restart
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+HOST, NODES, BOTH = "node2", ("node1", "node2", "node3"), ("box", "vm")
+JOURNAL = "journalctl -u meshctl-instances -o cat"
+PATIENCE = 8
+"""The seconds within which the guard would have recorded a crash."""
+
+
+@pytest.fixture(scope="module")
+def lab():
+    for lab in running_lab(f"crash{os.getpid()}"):
+        assert lab.bootstrap()["ok"]
+        yield lab
+
+
+@pytest.fixture(scope="module", autouse=True)
+def vm(lab):
+    guest = Guest.launch(lab, "vm", f"{SMALL} --target {HOST}")
+    launch_containers(lab, box=f"--target {HOST}")
+    return guest
+
+
+def start_afresh(lab):
+    """Start both guests, without a record of earlier crashes."""
+    for name in BOTH:
+        lab.ssh("node1", f"incus config set {name} {marks.CRASHES}=forgotten")
+        if instances(lab)[name][1] == "STOPPED":
+            lab.ssh("node1", f"incus start {name}")
+
+
+def copies(lab):
+    return sorted((name, node) for node in NODES for name in lab.ssh(node, expected.PROCESSES).split())
+
+
+def reports(lab):
+    return [line for node in NODES for line in lab.ssh(node, JOURNAL).splitlines() if line.startswith("instance ")]
+
+
+def assert_both_stay_off(lab):
+    wait_for("both to stop", lambda: not copies(lab), 120)
+    time.sleep(PATIENCE)
+    assert not copies(lab)
+
+
+def crash_both(lab):
+    return {name: crash(lab, HOST, name) for name in BOTH}
+
+
+def wait_for_both(lab, pids):
+    for name, pid in pids.items():
+        wait_for_restart(lab, HOST, name, pid)
+
+
+def test_both_come_back_with_their_data_and_the_crash_is_reported(lab, vm):
+    before = vm.state()
+    wait_for_both(lab, crash_both(lab))
+    assert vm.state().previous_boot == "crashed"
+    vm.assert_lost_no_write(before)
+    told = lab.ok("why", lab.topology)
+    assert f"Instance box crashed on {HOST}: its init was killed by signal 9" in told
+    assert f"Instance vm crashed on {HOST}: QEMU ended without a shutdown" in told
+    assert f"Instance vm was restarted on {HOST} after its crash" in told
+    assert [one["issue"] for one in doctor(lab, 60)["notes"]].count("instance-crashed") == 2
+
+
+def test_a_guest_that_powers_itself_off_stays_off(lab):
+    before = reports(lab)
+    lab.there(HOST, "incus exec box -- /bin/busybox poweroff -f")
+    lab.there(HOST, "(sleep 5; echo; echo touch /stop; sleep 5) | timeout 30 script -qc 'incus console vm' /dev/null")
+    assert_both_stay_off(lab)
+    assert reports(lab) == before
+
+
+@pytest.mark.parametrize("arguments", ["box vm --timeout 120", "--all --force"])
+def test_a_guest_that_its_owner_stops_stays_off(lab, vm, arguments):
+    before = reports(lab)
+    start_afresh(lab)
+    if "--force" not in arguments:
+        vm.state()
+    lab.ssh("node1", f"incus stop {arguments}")
+    assert_both_stay_off(lab)
+    assert reports(lab) == before
+
+
+def test_a_profile_exempts_its_guests(lab):
+    lab.ssh("node1", "incus profile set default boot.autorestart=false")
+    start_afresh(lab)
+    crash_both(lab)
+    assert_both_stay_off(lab)
+    until(lab, HOST, f"incus config get vm {marks.CRASHES} | grep closed", 60)
+    until(lab, HOST, f"incus config get box {marks.CRASHES} | grep closed", 60)
+    lab.ssh("node1", "incus profile unset default boot.autorestart")
+
+
+def test_a_restart_waits_for_the_maintenance_of_another_host(lab):
+    start_afresh(lab)
+    with ThreadPoolExecutor() as pool:
+        run = pool.submit(lab.ok, "evacuate", lab.topology, "node3", "--yes")
+        until(lab, "node1", "incus cluster show node3 | grep -i 'status: evacuated'", 180)
+        pids = crash_both(lab)
+        run.result()
+    wait_for_both(lab, pids)
+    journal = lab.ssh(HOST, "journalctl -t meshctl-run -t meshctl-instances -o cat")
+    assert "instance-started" not in journal.rpartition("\nlocked ")[2].partition("\nunlocked ")[0]
+    lab.ok("restore", lab.topology, "node3", "--yes")
+
+
+def test_guests_that_keep_crashing_are_given_up_and_block_no_maintenance(lab):
+    for _ in range(2):
+        wait_for_both(lab, crash_both(lab))
+    crash_both(lab)
+    until(lab, HOST, f"test $({JOURNAL} | grep -c 'stays stopped after 3 restarts') = 2", 60)
+    status = lab.call("status", lab.topology, "--timeout=60")
+    assert status.returncode
+    assert "box crashed, and stays stopped" in status.stdout
+    lab.ok("evacuate", lab.topology, HOST, "--yes")
+    lab.ok("restore", lab.topology, HOST, "--yes")
+    assert not copies(lab)
+    for one in (one for one in doctor(lab, 60)["issues"] if one["issue"] == "crashed-instance-down"):
+        start, _, leave = one["fix"].partition("To leave")
+        follow(lab, one["host"], start if one["evidence"].startswith("vm") else leave)
+    assert copies(lab) == [("vm", HOST)]
+    assert "crashed-instance-down" not in {one["issue"] for one in doctor(lab, 60)["issues"]}
+
+
+def test_moves_for_maintenance_are_no_crashes(lab, vm):
+    start_afresh(lab)
+    before, state = reports(lab), vm.state()
+    lab.ok("evacuate", lab.topology, HOST, "--yes")
+    lab.ok("restore", lab.topology, HOST, "--yes")
+    vm.assert_kept_running(state)
+    assert (reports(lab), copies(lab)) == (before, [(name, HOST) for name in BOTH])
+
+
+def test_the_copies_that_fencing_kills_stay_off(lab, vm):
+    before, state = reports(lab), vm.state()
+    for other in ("node1", "node3"):
+        lab.ok("lab", "cut", lab.topology, HOST, other)
+    wait_for("the takeover", lambda: [node != HOST for _, node in copies(lab)] == [True, True], 300)
+    for other in ("node1", "node3"):
+        lab.ok("lab", "heal", lab.topology, HOST, other)
+    until(lab, HOST, "grep watching /run/meshctl-healing/state", 400)
+    vm.state()
+    vm.assert_lost_no_write(state)
+    assert (reports(lab), [name for name, _ in copies(lab)]) == (before, list(BOTH))
+
+
+def test_the_copies_that_the_search_for_strays_kills_stay_off(lab):
+    before = reports(lab)
+    for name, node in copies(lab):
+        other = f"SELECT MIN(id) FROM nodes WHERE name != '{node}'"  # noqa: S608
+        lab.ssh(node, f"incus config set {name} boot.autostart=false")
+        reassign = f"UPDATE instances SET node_id = ({other}) WHERE name = '{name}'"  # noqa: S608
+        lab.ssh(node, "incus admin sql global -", given=reassign)
+    assert_both_stay_off(lab)
+    for node in NODES:
+        until(lab, node, "incus admin waitready", 120)
+    assert_both_stay_off(lab)
+    assert reports(lab) == before
