@@ -1,6 +1,6 @@
 """Evacuate a host by moving every instance that can be moved and then stopping the rest."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from meshctl.agent.instances import marks, mobility
@@ -10,11 +10,13 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Action, Move, any_other_host, refuse_what_does_not_fit
 from meshctl.errors import HostError, MeshctlError
 from meshctl.host.base import Host
+from meshctl.host.wait import listed
+from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.member_operations import wait_until_ended
 from meshctl.services.together import together
 from meshctl.topology import Node
 
-from . import survey
+from . import dead_daemon, survey
 from .movers import Movers, wait_for_earlier_runs
 from .planning import Decision
 
@@ -40,9 +42,10 @@ class Evacuation:
     async def run(self) -> None:
         """Move or stop all instances of the host.
 
-        Raise RefusedError before the first move if an instance would not start again. Raise HostError if a planned live
-        migration fails; the virtual machine and the host then stay in service.
+        Raise RefusedError before the first move if an instance would not start again or the host's Incus does not
+        answer. Raise HostError if a planned live migration or a stop fails; the host then stays in service.
         """
+        await self._require_incus()
         await together(wait_for_earlier_runs(self.cluster), wait_until_ended(self.node, self._other_host))
         inventory, movers = await survey.current_inventory(self._other_host), Movers(self.cluster)
         arrived = [one for one in inventory.instances if _awaits_start_elsewhere(one, inventory, self.node.name)]
@@ -51,6 +54,8 @@ class Evacuation:
         await movers.start(arrived)
         try:
             stuck = await self._move_all(plan, movers)
+            if stuck:
+                await self._require_incus()
             self._abort_if_stuck([one for one in stuck if one.move.action is Action.LIVE])
             if not self.permanent:
                 await self._stop_the_rest(plan, movers)
@@ -59,6 +64,10 @@ class Evacuation:
             raise
         if self.permanent:
             await self._start_again(movers)
+
+    async def _require_incus(self) -> None:
+        inventory = await read_inventory(self._other_host)
+        await dead_daemon.refuse_evacuation(self.cluster, self.cluster.host(self.node), inventory)
 
     async def _plan(self, inventory: Inventory) -> list[Decision]:
         if not inventory.on(self.node.name):
@@ -127,16 +136,13 @@ class Evacuation:
             )
 
     async def _stop_the_rest(self, plan: Sequence[Decision], movers: Movers) -> None:
-        """Stop the remaining instances in the order of `boot.stop.priority`.
-
-        If stopping an instance fails here, Incus stops it later.
-        """
+        """Stop the remaining instances in the order of `boot.stop.priority`. Raise HostError if one keeps running."""
         left = [one for one in await self._remaining_instances() if one.should_run and not one.runs_an_osd]
         for priority in sorted({one.number("boot.stop.priority") for one in left}, reverse=True):
             group = [one for one in left if one.number("boot.stop.priority") == priority]
             errors = await movers.carry_out([Decision(one, Move(one.member, str(one), Action.STOP)) for one in group])
-            for one in (one for one in group if one.id in errors):
-                self.cluster.note(f"{one} could not be stopped in priority order: {errors[one.id]}")
+            if errors:
+                await self._abort_if_running(errors)
         reasons = {one.instance.id: one.move.reason for one in plan if one.move.action is Action.STOP}
         for one in (one for one in left if mobility.mode(one) not in mobility.STOP_MODES):
             why = self._errors(one) or reasons.get(one.id, "it was started during the evacuation")
@@ -146,6 +152,19 @@ class Evacuation:
                 else ""
             )
             self.cluster.note(f"{one} is stopped until {self.node.name} is restored: {why}{hint}")
+
+    async def _abort_if_running(self, errors: Mapping[int, str]) -> None:
+        """Raise HostError if an instance whose stop has failed still runs. The next steps would take its network."""
+        running = await dead_daemon.running_guests(self.cluster.host(self.node), await read_inventory(self._other_host))
+        if failed := [one for one in running if one.id in errors]:
+            await self._require_incus()
+            force = "; ".join(one.command("stop", "--force") for one in failed)
+            raise HostError(
+                self.node.name,
+                listed((f"{one} does not stop: {errors[one.id]}" for one in failed), "; "),
+                advice=f"Run `{force}`, then run the same meshctl command again. To move the other instances back, "
+                f"run `meshctl restore {self.cluster.topology.source} {self.node.name}`.",
+            )
 
     async def _start_again(self, movers: Movers) -> None:
         """Start the instances that this run has stopped.

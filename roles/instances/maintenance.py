@@ -12,7 +12,7 @@ from meshctl.host.base import Host
 from meshctl.services.incus.database import read_inventory
 from meshctl.topology import Node
 
-from . import shutdown, survey
+from . import dead_daemon, shutdown, survey
 from .evacuation import Evacuation
 from .movers import Movers, wait_for_earlier_runs
 from .planning import Decision
@@ -26,6 +26,8 @@ async def forecast(cluster: Cluster, drained: Sequence[Node], restored: Sequence
     if drained and cluster.topology.is_single_host:
         return await shutdown.forecast(cluster, must_start=True)
     _, inventory = await survey.inventory_from_any_host([*cluster.hosts.values()])
+    for node in drained:
+        await dead_daemon.refuse_evacuation(cluster, cluster.host(node), inventory)
     planner = await survey.planner(cluster, [node.name for node in (*drained, *restored)], inventory)
     away = {one.id: one.origin for one in inventory.instances if one.origin not in {"", one.member}}
     for node in restored:

@@ -11,8 +11,9 @@ from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Host
 from meshctl.host.wait import listed
 from meshctl.services.incus.database import execute, read_inventory
+from meshctl.services.together import together
 
-from . import presence, survey
+from . import dead_daemon, presence, survey
 from .movers import Movers, wait_for_earlier_runs
 
 
@@ -69,7 +70,7 @@ async def wait_until_started(cluster: Cluster) -> None:
 
 def _guests(cluster: Cluster, inventory: Inventory) -> list[Instance]:
     """Return the running instances, except virtual machines that run OSDs. Those VMs stop later, with their hosts."""
-    running = [one for one in inventory.instances if one.running and inventory.members[one.member].online]
+    running = [one for one in inventory.instances if one.running]
     for one in running:
         if one.member not in cluster.hosts:
             raise RefusedError(
@@ -81,11 +82,18 @@ def _guests(cluster: Cluster, inventory: Inventory) -> list[Instance]:
 
 
 async def _survey(cluster: Cluster) -> tuple[Host, Inventory]:
+    """Return a host whose Incus answers, and the inventory. On an offline member, only instances with processes run."""
     try:
-        return await survey.inventory_from_any_host([*cluster.hosts.values()])
+        host, inventory = await survey.inventory_from_any_host([*cluster.hosts.values()])
     except HostError as error:
         raise RefusedError(
             error.host,
             f"Incus cannot list the running instances: {error.message}",
             advice="Run `systemctl poweroff` on all hosts within a minute; each host then stops its own instances.",
         ) from error
+    await together(*(dead_daemon.refuse_shutdown(one, inventory) for one in cluster.hosts.values()))
+    for name in (name for name, member in inventory.members.items() if not member.online):
+        running = await presence.running_on(cluster.hosts[name]) if name in cluster.hosts else frozenset()
+        for one in inventory.on(name):
+            one.running = one.directory in running
+    return host, inventory

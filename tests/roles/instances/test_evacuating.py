@@ -7,10 +7,10 @@ from dataclasses import asdict, dataclass, replace
 import pytest
 
 from meshctl.agent import database, mover, poweroff
-from meshctl.agent.instances import marks, moving
+from meshctl.agent.instances import expected, marks, moving
 from meshctl.agent.instances.capacity import GIB
 from meshctl.contract.maintenance import Action
-from meshctl.errors import HostError, RefusedError
+from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import Result
 from meshctl.operations.shutdown import reachable_cluster
 from meshctl.roles.instances import maintenance, membership, service, shutdown
@@ -33,6 +33,7 @@ class Member(MaintenanceHost):
 
     daemons: IncusDaemons = None
     free: int = 90 * GIB
+    dead: bool = False
 
     def _answer(self, argv, ok):
         words = list(argv)
@@ -41,6 +42,13 @@ class Member(MaintenanceHost):
         return Result(tuple(words), 0, self._output(words), "")
 
     def _output(self, words):
+        if words[-1] == expected.PROCESSES:
+            return "\n".join(self.daemons.running.intersection(self.daemons.on(self.name)))
+        if self.dead and words[0] == "incus":
+            raise CommandError(self.name, words, 1, "connection refused")
+        if self.dead and words[0] == "systemd-run":
+            self.ceph[words[words.index("move") + 3]] = json.dumps(asdict(mover.Outcome("connection refused")))
+            return ""
         if words[0] == "systemd-run":
             action, number, *target = words[words.index("move") + 2 :]
             self.ceph[number] = json.dumps(asdict(mover.handle(self.daemons, action, int(number), *target)))
@@ -427,3 +435,46 @@ async def test_the_table_says_that_a_healed_instance_returns(world, drained):
     moves = await maintenance.forecast(world.cluster, [node], [node])
     assert [one.what for one in moves if one.instance == "healed"] == ["returns to node1 (restart)"]
     assert not any(one.what.startswith("returns") for one in moves if one.instance != "healed")
+
+
+@pytest.mark.parametrize("running", [{"web", "db"}, set()])
+@pytest.mark.parametrize("step", [maintenance.drain, membership.leave])
+async def test_a_host_whose_incus_is_dead_is_refused_whether_or_not_its_guests_still_run(world, step, running):
+    world.hosts[2].dead, world.running = True, running
+    with pytest.raises(RefusedError, match="Incus does not answer, so it cannot move or stop web, db"):
+        await step(NODE3, world.hosts[2], world.cluster)
+    with pytest.raises(RefusedError):
+        await world.table()
+    assert (world.hosts[2].ran, world.notes) == ([], [])
+
+
+async def test_an_incus_that_dies_after_the_first_check_ends_the_evacuation(world):
+    world.member_operations = lambda: setattr(world.hosts[2], "dead", True) or []
+    with pytest.raises(RefusedError, match="Incus does not answer"):
+        await world.drain()
+    assert (world.running, world.notes) == ({"web", "db"}, [])
+
+
+async def test_a_guest_that_does_not_stop_ends_the_evacuation(world):
+    world.add("bound", "node3", devices=HOST_DIRECTORY)
+    world.failing = {"stop bound", "kill bound"}
+    with pytest.raises(HostError, match="bound does not stop"):
+        await world.drain()
+    assert (world.running, world.notes) == ({"web", "db", "bound"}, [])
+
+
+async def test_an_evacuation_can_be_repeated_after_it_has_stopped_incus(world):
+    world.add("bound", "node3", devices=HOST_DIRECTORY)
+    await world.drain()
+    world.sql(*database.hand_over("node3"), "UPDATE nodes SET state = 2 WHERE name = 'node3'")
+    world.hosts[2].dead = True
+    await world.drain()
+
+
+async def test_a_shutdown_stops_nothing_while_guests_run_on_a_host_whose_incus_is_dead(world):
+    world.add("proxy", "node1")
+    world.sql(database.expire_heartbeat("node3", 1000))
+    world.hosts[2].dead = True
+    with pytest.raises(RefusedError, match="Incus does not answer"):
+        await shutdown.shut_down(world.cluster)
+    assert world.done == []
