@@ -15,6 +15,7 @@ PROGRAMS = {
     "watch-gateway": "gateway.loop.main",
     "export": "exporter.server.main",
     "watch-strays": "strays.main",
+    "watch-drained": "drained.main",
     "move": "mover.main",
     "poweroff": "poweroff.main",
     "fence": "fencing.fence_for_good",

@@ -19,6 +19,7 @@ from meshctl.engine.steps import host_step, in_turn, layer_step
 from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.operations.gates import health_gate, wait_for_gate
+from meshctl.services.ceph import drain_watch
 from meshctl.topology import Node
 
 LASTING = 12.0
@@ -51,12 +52,21 @@ def set_maintenance_steps(roles: Sequence[Role], node: Node) -> list[Step]:
     return [layer_step(name, "set maintenance in", node, work) for name, work in able]
 
 
+def watch_step(node: Node, name: str = "watch") -> Step:
+    """Return the step after which the host undoes its drain by itself if a second failure blocks Ceph."""
+    return host_step(node, name, drain_watch.start, shown="watch for a second failure")
+
+
 def drain_steps(roles: Sequence[Role], node: Node) -> list[Step]:
     """Return the steps that drain a host in reverse dependency order, for example Incus before Ceph."""
     able = {one.name: one for one in reversed(layers(roles, Maintenance)) if one.offers.drain}
     return [
         layer_step(
-            name, "drain", node, one.offers.drain, [other.name for other in able.values() if name in other.below]
+            name,
+            "drain",
+            node,
+            _drain_action(one.offers.drain),
+            [other.name for other in able.values() if name in other.below],
         )
         for name, one in able.items()
         if one.offers.drain
@@ -101,6 +111,14 @@ def return_instances_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list
                 await layer.offers.bring_back(node, host, cluster)
 
     return in_turn(*(host_step(node, "returns", bring_back, shown="instances return") for node in nodes))
+
+
+def _drain_action(drain_layer: OnHost) -> OnHost:
+    async def drain(node: Node, host: Host, cluster: Cluster) -> None:
+        await drain_layer(node, host, cluster)
+        await drain_watch.require_drained(host, cluster)
+
+    return drain
 
 
 def _restore_action(layer: Layer[Maintenance]) -> OnHost:

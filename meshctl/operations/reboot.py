@@ -24,6 +24,7 @@ from meshctl.operations.maintenance import (
     return_instances_steps,
     set_maintenance_steps,
     survival_check,
+    watch_step,
 )
 from meshctl.operations.operation import Operation, Part, Parts, Session
 from meshctl.operations.window import Window
@@ -37,9 +38,11 @@ def steps(roles: Sequence[Role], node: Node, *drained: Step) -> list[Step]:
     """
     return in_turn(
         survival_check(roles, node),
+        watch_step(node),
         set_maintenance_steps(roles, node),
         drain_steps(roles, node),
         *drained,
+        watch_step(node, "rewatch"),  # A reboot ends the watch, but `noup` still holds the OSDs down.
         restore_steps(roles, node),
         health_gate(roles, node),
     )

@@ -27,6 +27,7 @@ from meshctl.services.apt import distributions, mirrors
 from meshctl.services.apt import release as apt
 from meshctl.services.apt.distributions import Distribution
 from meshctl.services.apt.sources import switch_sources
+from meshctl.services.ceph import drain_watch
 from meshctl.topology import Node
 
 
@@ -52,7 +53,8 @@ class UpgradeRelease(Operation):
         return replace(report, notes=(*report.notes, *notes(self.outlooks, self.release)))
 
     def _steps(self, session: Session, node: Node, *, last: bool) -> list[Step]:
-        async def boot(node: Node, host: Host, _cluster: Cluster) -> None:
+        async def boot(node: Node, host: Host, cluster: Cluster) -> None:
+            await drain_watch.require_drained(host, cluster)
             if session.lease:
                 await power.reboot(host, session.machines[node.name], session.lease)
 

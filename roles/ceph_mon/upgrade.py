@@ -7,6 +7,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.upgrade import Daemons, Upgrade, release
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
+from meshctl.services.ceph import drain_watch
 from meshctl.topology import Node
 
 from .maintenance import blockers, drain, restore
@@ -40,8 +41,10 @@ async def restart(node: Node, host: Host, cluster: Cluster) -> None:
         raise RefusedError(
             node.name, f"the monitor cannot be stopped safely: {'; '.join(reasons)}", advice="See `ceph -s`."
         )
+    await drain_watch.start(node, host, cluster)
     await drain(node, host, cluster)
     await restore(node, host, cluster)
+    await drain_watch.stop(host)
 
 
 UPGRADE = Upgrade(

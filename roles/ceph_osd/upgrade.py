@@ -7,7 +7,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.upgrade import Daemons, Upgrade
 from meshctl.errors import ParseError
 from meshctl.host.base import Host
-from meshctl.services.ceph import OSD_DUMP, Command, ask, tell
+from meshctl.services.ceph import OSD_DUMP, Command, ask, drain_watch, tell
 from meshctl.services.ceph.osd_outage import set_maintenance, up_osds
 from meshctl.services.parsing import parser
 from meshctl.topology import Node
@@ -21,6 +21,7 @@ _VERSIONS: Command = {"prefix": "versions"}
 
 async def restart(node: Node, host: Host, cluster: Cluster) -> None:
     """Set `noout` for the host, restart its OSDs cleanly, and wait until they have recovered."""
+    await drain_watch.start(node, host, cluster)
     await set_maintenance(node, host, cluster)
     await drain(node, host, cluster)
     await restore(node, host, cluster)

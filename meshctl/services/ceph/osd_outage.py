@@ -16,7 +16,7 @@ from meshctl.contract.maintenance import RESTORE_TIMEOUT, any_other_host, observ
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.host.wait import listed
-from meshctl.services.ceph import Answer, Command, ask, copying, tell
+from meshctl.services.ceph import Answer, Command, ask, copying, drain_watch, tell
 from meshctl.services.ceph.osdmap import addresses, buckets, homes
 from meshctl.services.parsing import parser
 from meshctl.services.systemd import watchdog
@@ -102,7 +102,8 @@ async def finish(node: Node, cluster: Cluster, osds: Collection[int], seconds: f
         await copying.Copying(cluster, other, "clean placement groups", lambda: unclean(other)).wait(seconds=CATCH_UP)
     if STAY in await _flags(node, other):
         await tell(other, [group("unset", node, STAY)], reason="the host's OSDs are back")
-    await together(*(watchdog.stop(peer, _watchdog(node)) for peer in _other_hosts(node, cluster)))
+    watchdogs = (watchdog.stop(peer, _watchdog(node)) for peer in _other_hosts(node, cluster))
+    await together(drain_watch.stop(cluster.host(node)), *watchdogs)
 
 
 def _other_hosts(node: Node, cluster: Cluster) -> Iterable[Host]:

@@ -6,12 +6,15 @@ from itertools import pairwise
 
 import pytest
 
+from meshctl.agent.drained import REASON
 from meshctl.contract.role import Problem, Role
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Kind
+from meshctl.engine.executor import Executor
 from meshctl.engine.plan import Plan
 from meshctl.engine.steps import host_step
 from meshctl.errors import ConnectionLost, HostError, RefusedError
+from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 from meshctl.operations import maintenance, reboot
 from meshctl.operations.evacuate import evacuation, restoration
@@ -152,3 +155,20 @@ async def test_a_wait_for_a_gate_ends_at_once_when_another_host_is_lost():
     with pytest.raises(HostError, match="connection was lost") as raised:
         await asyncio.wait_for(wait_for_gate(role, cluster_of(topology, hosts)), 5)
     assert raised.value.advice == "Check the host."
+
+
+def test_the_host_watches_for_a_second_failure_whenever_its_osds_are_held_down():
+    assert before("watch", "ceph_osd.set-maintenance-in")
+    assert before("reboot", "rewatch")
+    assert before("rewatch", "frr.restore")
+    assert "watch@node2" in Plan(evacuation(ROLES, NODE2)).ancestors("incus.drain@node2")
+
+
+async def test_a_drain_fails_once_the_host_has_started_its_daemons_again():
+    class Needed(FakeHost):
+        async def query(self, argv, **_options):
+            return Result(tuple(argv), 0, "the monitors do not answer" if argv[-1] == REASON else "", "")
+
+    step = replace(REBOOT.steps["ceph_mon.drain@node1"], needs=())
+    report = await Executor(Plan([step]), small(Needed("node1")), lambda _event: None).run()
+    assert "Ceph needs this host" in report.results[0].problems[0].what
