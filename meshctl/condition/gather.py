@@ -1,11 +1,13 @@
-"""Concurrent health checks of all cluster layers. The checks are read-only, take no lock and share one deadline."""
+"""Concurrent health checks of all cluster layers. The checks are read-only and take no lock."""
 
 import asyncio
+import math
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from meshctl.condition.hosts import AbsentHost, ImpatientHost
+from meshctl.condition.hosts import AbsentHost, ImpatientHost, with_deadline
+from meshctl.condition.layers import Ability, check_layers
 from meshctl.condition.margin import Facts, collect_facts
 from meshctl.contract.activity import Activity, Fact
 from meshctl.contract.cluster import Cluster
@@ -17,25 +19,22 @@ from meshctl.contract.condition import (
     State,
     Status,
     answer_or_error,
-    host_parts,
     why,
     worst,
 )
-from meshctl.contract.role import Role, Scope, problem_of
+from meshctl.contract.role import Role
 from meshctl.contract.trust import Entrance
 from meshctl.engine.abilities import offered
-from meshctl.engine.discovery import discover, roots
-from meshctl.errors import HostError, MeshctlError
+from meshctl.engine.discovery import discover
+from meshctl.errors import HostError
 from meshctl.host.clusterlock import Shown
 from meshctl.host.clusterlock import look as look_at_lock
 from meshctl.host.overload import overload
 from meshctl.host.views import RememberingHost
 from meshctl.topology import Topology
 
-Ability = Callable[[Cluster], Awaitable[Condition | None]]
-
 PATIENCE = 5.0
-"""The timeout in seconds for all health queries together. Only a hung daemon takes more than a second."""
+"""The timeout in seconds for all queries of one layer together. Only a hung daemon takes more than a second."""
 
 UNKNOWN = "unknown"
 
@@ -139,7 +138,7 @@ class Examination:
 
 
 def _timed_out(condition: Condition) -> bool:
-    return condition.state is State.BROKEN and condition.unknown == TOO_SLOW
+    return condition.state is State.BROKEN and TOO_SLOW in {condition.unknown, condition.detail}
 
 
 async def examine(
@@ -151,23 +150,24 @@ async def examine(
 ) -> Examination:
     """Check the health of all hosts and layers. `cluster.hosts` may omit unreachable hosts.
 
-    Queries are deduplicated and batched for each host, and time out after `patience` seconds. Failures of hosts or
+    Queries are deduplicated and batched for each host, and each layer has `patience` seconds. Failures of hosts or
     daemons are reported in the result and never raised.
     """
     began, away = time.monotonic(), dict(unreachable or {})
     asked = {
-        node.name: ImpatientHost(cluster.hosts[node.name], began + patience)
+        node.name: ImpatientHost(cluster.hosts[node.name], math.inf)
         for node in cluster.topology.nodes
         if node.name not in away
     }
     absent = {name: AbsentHost(name, error) for name, error in away.items()}
     hosts = {node.name: RememberingHost({**asked, **absent}[node.name]) for node in cluster.topology.nodes}
-    view = replace(cluster, hosts=hosts)
+    cached = replace(cluster, hosts=hosts)
+    view = with_deadline(cached, {}, patience)
     try:
         slow, locks, found, (facts, unread) = await asyncio.gather(
-            overload(hosts),
+            overload(view.hosts),
             view.each(lambda _node, host: answer_or_error(look_at_lock(host))),
-            _conditions(view),
+            check_layers(cached, abilities(), _gated_roles(), patience),
             _read_activity(view, activities() if activity else ()),
         )
     finally:
@@ -177,12 +177,9 @@ async def examine(
     return Examination(cluster.topology, found, away, held, time.monotonic() - began, facts, unread, slow)
 
 
-async def _conditions(cluster: Cluster) -> dict[str, Condition]:
-    layers = abilities()
-    conditions = await asyncio.gather(*(_read_condition(ability, cluster) for ability in layers.values()))
-    found = {layer: one for layer, one in zip(layers, conditions, strict=True) if one}
+def _gated_roles() -> list[type[Role]]:
     judged = {name for name, status in _statuses() if not status.with_gate}
-    return found | await check_gates(cluster, found, [role for name, role in discover().items() if name not in judged])
+    return [role for name, role in discover().items() if name not in judged]
 
 
 async def _read_activity(cluster: Cluster, asked: Sequence[Activity]) -> tuple[tuple[Fact, ...], dict[str, str]]:
@@ -193,43 +190,6 @@ async def _read_activity(cluster: Cluster, asked: Sequence[Activity]) -> tuple[t
         if isinstance(result, HostError)
     }
     return tuple(fact for result in results if not isinstance(result, HostError) for fact in result), unread
-
-
-async def check_gates(
-    cluster: Cluster, found: Mapping[str, Condition], silent: Sequence[type[Role]]
-) -> dict[str, Condition]:
-    """Run `verify` for the roles that define no `Status`, and return a health report for each role that fails.
-
-    These checks run after the status checks, which detect most faults. A role is skipped if it depends on an unhealthy
-    role, because that dependency would be the likely cause of any failure.
-    """
-    unhealthy = {layer for layer, condition in found.items() if condition.state is not State.HEALTHY}
-    asked = [role for role in silent if role.name in roots(unhealthy | {role.name}, discover())]
-    gates = dict(await asyncio.gather(*(check_gate(role(cluster.topology), cluster) for role in asked)))
-    failed = {name: condition for name, condition in gates.items() if condition}
-    return {name: condition for name, condition in failed.items() if name in roots(failed.keys(), discover())}
-
-
-async def _read_condition(ability: Ability, cluster: Cluster) -> Condition | None:
-    answer = await answer_or_error(ability(cluster))
-    if isinstance(answer, HostError):
-        detail = TOO_SLOW if why(answer) == TOO_SLOW else str(answer)
-        return Condition(State.BROKEN, detail, unknown=why(answer), problems=(problem_of(answer, answer.host),))
-    return answer
-
-
-async def check_gate(role: Role, cluster: Cluster) -> tuple[str, Condition | None]:
-    """Run a role's health check and return (role name, health report). The report is None if no fault was found."""
-    try:
-        problems = [problem for problem in await role.verify(cluster) if not problem.unproven]
-    except MeshctlError:  # The lower layers report hosts and daemons that do not respond.
-        return role.name, None
-    if not problems:
-        return role.name, None
-    hosts = [node.name for node in cluster.topology.nodes if role.scope is not Scope.CLUSTER]
-    more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
-    parts = {name: part for name, part in host_parts(hosts, problems, {}).items() if part.detail}
-    return role.name, Condition(State.DEGRADED, f"{problems[0].what}{more}", parts, problems=tuple(problems))
 
 
 def abilities() -> dict[str, Ability]:

@@ -27,6 +27,8 @@ class ImpatientHost(ReadOnlyHost):
         self._deadline = deadline
         self.lost: ConnectionLost | None = None
         """The error that was raised if the connection was lost during the health check."""
+        self.late = False
+        """Whether a query has timed out."""
 
     async def query(
         self,
@@ -52,13 +54,18 @@ class ImpatientHost(ReadOnlyHost):
         """Cancel the enclosed block at the deadline, and yield the timeout in seconds for its command."""
         left = self._deadline - time.monotonic()
         if left <= MARGIN:
+            self.late = True
             raise CommandTimeout(self.name, argv, 0)
         limit = min(seconds, left - MARGIN)
         try:
             async with asyncio.timeout(left):
                 yield limit
         except TimeoutError:
+            self.late = True
             raise CommandTimeout(self.name, argv, limit) from None
+        except CommandTimeout:
+            self.late = True
+            raise
         except ConnectionLost as error:
             self.lost = error
             raise

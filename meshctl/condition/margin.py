@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import combinations
 
-from meshctl.contract.condition import Condition, PlacementGroup, Quorum, late_hosts
+from meshctl.contract.condition import TOO_SLOW, Condition, PlacementGroup, Quorum, late_hosts
 from meshctl.topology import Topology
 from meshctl.topology.connectivity import parts, unreachable_pairs
 
@@ -40,6 +40,8 @@ class Facts:
     """The hosts on which an instance would not start or work, each with the lowest layer that has such a problem."""
     late: frozenset[str] = frozenset()
     """The hosts whose reply for a layer did not arrive in time. They count as lost for that layer."""
+    unchecked: frozenset[str] = frozenset()
+    """The late hosts of the layers whose state is unknown. Nothing may rely on them, but they may be drained."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +76,7 @@ def collect_facts(topology: Topology, up: Collection[str], conditions: Mapping[s
             if problem.blocks_starts
         },
         frozenset(name for condition in conditions.values() for name in late_hosts(condition.nodes)),
+        frozenset(name for one in conditions.values() if one.detail == TOO_SLOW for name in late_hosts(one.nodes)),
     )
 
 
@@ -100,7 +103,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
             else []
         ),
     ]
-    if reasons and (late := sorted(facts.late - gone)):
+    if (reasons or facts.unchecked - gone) and (late := sorted(facts.late - gone)):
         return [Reason("late replies", f"fault tolerance is unknown, because {', '.join(late)} answered too slowly")]
     return reasons
 

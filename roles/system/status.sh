@@ -18,9 +18,8 @@ section() { printf '\n@@ %s\n' "$1"; }
     section required; cat /run/reboot-required /run/reboot-required.pkgs
     # Libraries that were replaced while a daemon had them open: it runs the old code until it starts again.
     section replaced
-    for maps in /proc/[0-9]*/maps; do
-        grep -qE '/(usr/)?lib/.*\.so[^ ]* \(deleted\)$' "$maps" &&
-            [ "${maps%maps}ns/pid" -ef /proc/self/ns/pid ] && cat "${maps%maps}comm"
+    grep -lE '/(usr/)?lib/.*\.so[^ ]* \(deleted\)$' /proc/[0-9]*/maps | while read -r maps; do
+        [ "${maps%maps}ns/pid" -ef /proc/self/ns/pid ] && cat "${maps%maps}comm"
     done | sort -u
     section hangs
     dmesg | sed -n 's/.* \([^ ]*\): Detected Hardware Unit Hang.*/\1/p' | sort -u

@@ -1,4 +1,4 @@
-"""Maintenance harms no guest if the host's Incus is dead, or if a second host fails."""
+"""Maintenance harms no guest if a check hangs, if the host's Incus is dead, or if a second host fails."""
 
 import json
 import os
@@ -41,6 +41,16 @@ def refusal(lab):
 
 def wait_for_member(lab):
     until(lab, "node1", "incus cluster list -f csv | grep '^node2,.*ONLINE'", 120)
+
+
+def test_a_check_that_hangs_is_unknown_until_it_answers_again(lab):
+    """The status of the layer `agent` ignores hosts that do not answer, and is the only user of `ps -C python3`."""
+    wait_for("health", lambda: lab.call("status", lab.topology, "--timeout=15").returncode == 0, 120)
+    script = '#!/bin/sh\ncase "$*" in *python3,strays*) sleep 20; esac\nexec /usr/bin/ps "$@"\n'
+    lab.ssh("node2", "cat >/usr/local/bin/ps; chmod +x /usr/local/bin/ps", given=script)
+    done = lab.call("-o", "json", "status", lab.topology, "--timeout=15")
+    lab.ssh("node2", "rm /usr/local/bin/ps")
+    assert (done.returncode, json.loads(done.stdout)["timed_out"]) == (4, ["agent"])
 
 
 def test_guests_keep_running_on_a_host_whose_incus_cannot_start(lab):

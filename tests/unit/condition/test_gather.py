@@ -9,13 +9,15 @@ from typing import ClassVar
 
 import pytest
 
-from meshctl.condition.gather import ORDER, Examination, abilities, check_gates, examine, known_issues
+from meshctl.condition.gather import ORDER, Examination, abilities, examine, known_issues
 from meshctl.condition.hosts import AbsentHost, ImpatientHost
+from meshctl.condition.layers import check_layers
+from meshctl.condition.margin import may_fail
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Condition, Finding, Part, State
+from meshctl.contract.condition import Condition, Finding, Part, State, answer_or_error
 from meshctl.contract.role import Problem, Role
-from meshctl.errors import CommandTimeout, ConnectError, ConnectionLost, HostError
-from meshctl.host.base import Files, Host, Result, text
+from meshctl.errors import CommandError, CommandTimeout, ConnectError, ConnectionLost, HostError, HostsError
+from meshctl.host.base import File, Files, Host, Result, text
 from meshctl.host.clusterlock import Shown
 from meshctl.host.fake import FakeHost
 from meshctl.host.holder import Holder
@@ -175,6 +177,11 @@ class Storage(Role):
         return self.finds
 
 
+async def check_gates(hosts, found, roles, delay=0):
+    statuses = {name: lambda _cluster, one=one: asyncio.sleep(delay, one) for name, one in found.items()}
+    return {name: one for name, one in (await check_layers(hosts, statuses, roles, 0.5)).items() if name not in found}
+
+
 async def test_what_only_a_gate_knows_is_part_of_the_condition() -> None:
     hosts, healthy = cluster({}), {"ceph_health": Condition(State.HEALTHY, "")}
     ill = Problem("node2", "no pool", "remote", "none")
@@ -194,3 +201,53 @@ async def test_a_layer_above_an_ill_one_is_not_asked() -> None:
     broken = {"ceph_health": Condition(State.BROKEN, "")}
     crashes = type("_", (Storage,), {"fails": AssertionError("nobody asks")})
     assert await check_gates(cluster({}), broken, [crashes]) == {}
+
+
+LATE = CommandTimeout("node2", ["probe"], 5)
+
+
+@pytest.mark.parametrize(
+    ("error", "verdict"),
+    [
+        (LATE, "unknown"),
+        (HostsError([AWAY, LATE]), "unknown"),
+        (CommandError("node2", ["ceph"], 110, "timed out"), "unknown"),
+        (CommandError("node2", ["probe"], 1, "crashed"), "degraded"),
+    ],
+)
+async def test_a_gate_that_did_not_finish_has_not_passed(error, verdict):
+    found = await check_gates(cluster({}), {}, [type("_", (Storage,), {"fails": error})])
+    assert Examination(TRIANGLE, found).verdict() == verdict
+
+
+def ignoring_errors(report):
+    async def status(asked):
+        await answer_or_error(asked.hosts["node2"].query(["probe"]))
+        return report
+
+    return status
+
+
+@pytest.mark.parametrize("report", [None, Condition(State.HEALTHY, "")])
+async def test_a_layer_that_ignores_a_timeout_is_unknown_and_so_is_the_margin(report):
+    hosts = cluster({"node2": Mute("node2")})
+    found = Examination(TRIANGLE, await check_layers(hosts, {"instances": ignoring_errors(report)}, [], 0.2))
+    assert (found.verdict(), found.timed_out) == ("unknown", ("instances",))
+    assert "unknown" in may_fail(found.facts, "node1")[0].text
+    assert bool(may_fail(found.facts, "node2")) is (report is None)
+
+
+async def test_a_timeout_above_a_known_outage_does_not_hide_that_outage():
+    outage = Condition(State.DEGRADED, "", {"node2": Part(State.BROKEN, "the daemon hangs")})
+    statuses = {"incus": ignoring_errors(outage), "instances": ignoring_errors(None)}
+    assert await check_layers(cluster({"node2": Mute("node2")}), statuses, [], 0.2) == {"incus": outage}
+
+
+async def test_a_slow_layer_does_not_use_up_the_time_of_a_gate():
+    class Asking(Storage):
+        async def verify(self, cluster):
+            await cluster.hosts["node2"].differing({"/etc/probe": File(b"")})
+            return []
+
+    healthy = {"ceph_health": Condition(State.HEALTHY, "")}
+    assert await check_gates(cluster({"node2": FakeHost("node2")}), healthy, [Asking], delay=0.5) == {}
