@@ -68,6 +68,7 @@ class BackupCluster(Operation):
             self.size = await archive.finish(self.contents)
         if self.volumes:
             series.record_size(self.path.parent, self.volumes)
+            series.record_exclusions(self.path.parent, self.volumes, self.without)
         if self.envelope.opens:
             await asyncio.to_thread(inspect, self.path, self.envelope)
         return report

@@ -87,7 +87,7 @@ class BackupTimer(Timer):
         ge=1,
         le=10000,
         description="The number of archives to keep. "
-        "An older archive is also kept if one of these archives depends on it.",
+        "An older archive is also kept if one of these archives depends on it or holds fewer kinds of data.",
     )
     volumes: bool = Field(
         default=False, description="Whether backups include the data of instances, volumes, images, CephFS and S3."

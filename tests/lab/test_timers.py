@@ -99,7 +99,8 @@ def test_the_backup_is_written_once_its_place_is_there(lab, inbox, tmp_path):
     )
     done(lab, "backup")
     lab.ssh("node2", NOW)
-    size, mine, archive = lab.ssh("node2", f"LC_ALL=C ls -A {folder}").split()
+    size, without, mine, archive = lab.ssh("node2", f"LC_ALL=C ls -A {folder}").split()
+    assert lab.ssh("node2", f"cat {folder}/{without}") == '["local"]\n'
     assert (size[-5:], mine, archive[-13:]) == (".size", "mine", ".full.tar.age")
     (tmp_path / archive).write_bytes(bytes.fromhex(lab.ssh("node2", f"basenc --base16 {folder}/{archive}")))
     told = lab.report("backup", lab.topology, f"--verify={tmp_path / archive}", f"--age-identity={key(lab)}")

@@ -24,6 +24,7 @@ def nightly(folder, nights):
     for night in range(1, nights + 1):
         entry = replace(series.next_entry(folder, "c"), stamp=f"202701{night:02}T020000Z")
         (folder / entry.name).write_text("age-encryption.org/v1\n")
+        series.record_exclusions(folder, entry, ())
         yield entry
 
 
@@ -78,7 +79,9 @@ def test_verify_follows_the_chain(archives, tmp_path, capsys):
 def test_what_another_builds_on_stays(tmp_path, keep, deleted):
     made = list(nightly(tmp_path, 10))
     (tmp_path / "other-c-20200101T000000Z.tar.age").touch()
-    assert series.surplus(tmp_path, "c", keep) == [tmp_path / one.name for one in made[:deleted]]
+    assert series.surplus(tmp_path, "c", keep) == [
+        tmp_path / name for one in made[:deleted] for name in (one.name, one.exclusion_record)
+    ]
 
 
 @pytest.mark.parametrize("fault", ["incomplete", "truncated", "without its base"])
@@ -90,6 +93,7 @@ def test_only_complete_archives_count_for_keep(tmp_path, fault):
     for entry in archives:
         (tmp_path / entry.name).write_text("age-encryption.org/v1\ndata")
         series.record_size(tmp_path, entry)
+        series.record_exclusions(tmp_path, entry, ())
     if fault == "incomplete":
         series.mark_incomplete(tmp_path / archives[2].name)
     elif fault == "truncated":
@@ -98,7 +102,39 @@ def test_only_complete_archives_count_for_keep(tmp_path, fault):
     series.prune(tmp_path, "c", 3)
     assert list(series.entries(tmp_path, "c")) == stamps[1:]
     series.prune(tmp_path, "c", 1)
-    assert {file.name for file in tmp_path.iterdir()} == {archives[4].name, archives[4].size_record}
+    assert {file.name for file in tmp_path.iterdir()} == {
+        archives[4].name,
+        archives[4].size_record,
+        archives[4].exclusion_record,
+    }
+
+
+@pytest.mark.parametrize(
+    ("written", "retained"),
+    [
+        ("all all config config", [0, 1, 2, 3]),
+        ("all all all config config config", [1, 2, 4, 5]),
+        ("config config s3 unrecorded", [2, 3]),
+        ("all s3 s3 s3", [0, 2, 3]),
+        ("s3 cephfs cephfs s3,cephfs", [0, 1, 2, 3]),
+        ("s3,cephfs s3 s3 all", [2, 3]),
+        ("unrecorded s3 s3", [0, 1, 2]),
+        ("unrecorded unrecorded unrecorded config config", [0, 1, 2, 3, 4]),
+        ("all unrecorded truncated all", [0, 1, 2, 3]),
+        ("unrecorded truncated all all", [2, 3]),
+    ],
+)
+def test_no_archive_gives_way_to_one_that_may_hold_less(tmp_path, written, retained):
+    """A kind of data stands for an archive that excludes it."""
+    for number, word in enumerate(written.split()):
+        entry = series.Entry("c", f"20270101T02000{number}Z", volumes=word != "config")
+        (tmp_path / entry.name).write_text("age-encryption.org/v1\n")
+        if word == "truncated":
+            (tmp_path / entry.exclusion_record).touch()
+        elif word not in {"config", "unrecorded"}:
+            series.record_exclusions(tmp_path, entry, {*word.split(",")} - {"all"})
+    series.prune(tmp_path, "c", 2)
+    assert [int(stamp[-2]) for stamp in series.entries(tmp_path, "c")] == retained
 
 
 async def test_a_chain_is_read_oldest_first_and_no_other_archive_stands_in(archives, envelope):

@@ -51,7 +51,7 @@ recipient_option = click.option(
     "--keep",
     type=click.IntRange(1),
     metavar="N",
-    help="After a complete backup, keep this cluster's newest N complete archives in --out and those they need.",
+    help="After a complete backup, delete each archive in --out that N newer ones with the same kinds of data replace.",
 )
 @recipient_option
 @passphrase_option

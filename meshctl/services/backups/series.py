@@ -7,15 +7,16 @@ NAME-STAMP.tar.age               a backup without volumes
 NAME-STAMP.full.tar.age          a full backup of all volumes
 NAME-STAMP.after-STAMP.tar.age   the changes to the volumes since the archive with the second timestamp
 .NAME-STAMP.size                 the original size of an archive with volumes
+.NAME-STAMP.without              the kinds of data that `--without` has excluded from it, as a JSON list
 ARCHIVE.incomplete               a mark that the archive of this name lacks data
 """
 
+import json
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cache, partial
-from itertools import islice
 
 from meshctl.errors import MeshctlError
 from meshctl.services.backups.offsite import Location, reading, size_of
@@ -48,6 +49,11 @@ class Entry:
     def size_record(self) -> str:
         """The name of the file that records the size of the archive."""
         return f".{self.cluster}-{self.stamp}.size"
+
+    @property
+    def exclusion_record(self) -> str:
+        """The name of the file that records which kinds of data were excluded from the archive."""
+        return f".{self.cluster}-{self.stamp}.without"
 
     @property
     def incomplete_mark(self) -> str:
@@ -87,6 +93,24 @@ def record_size(folder: Location, entry: Entry) -> None:
         (folder / entry.size_record).write_text(f"{size_of(folder / entry.name)}\n")
     except OSError as error:
         raise MeshctlError(f"{folder / entry.size_record} cannot be written: {error.strerror}") from error
+
+
+def record_exclusions(folder: Location, entry: Entry, without: Collection[str]) -> None:
+    """Record which kinds of data were excluded from an archive, even if none were. Raises MeshctlError on failure."""
+    record = folder / entry.exclusion_record
+    try:
+        record.write_text(f"{json.dumps(sorted(without))}\n")
+    except OSError as error:
+        raise MeshctlError(f"{record} cannot be written: {error.strerror}") from error
+
+
+def _exclusions(folder: Location, entry: Entry) -> frozenset[str] | None:
+    """Return the kinds of data that an archive excludes, or None without a readable record, as up to version 0.3.0."""
+    record = folder / entry.exclusion_record
+    try:
+        return frozenset(json.loads(record.read_bytes())) if record.exists() else None
+    except (OSError, ValueError, TypeError):
+        return None
 
 
 def mark_incomplete(archive: Location) -> None:
@@ -129,18 +153,27 @@ def _looks_intact(directory: Location, entry: Entry) -> bool:
 def surplus(folder: Location, cluster: str, keep: int) -> list[Location]:
     """Return the files of the archives that may be deleted.
 
-    `keep` is the number of complete archives to retain. All archives that are newer than the oldest of them are
-    retained too, and so are the archives that any retained archive is based on.
+    An archive is retained until `keep` newer complete archives hold all the kinds of data that it holds. The archives
+    that a retained archive is based on are retained too.
     """
     archives = entries(folder, cluster)
-    complete = list(islice(complete_entries(folder, archives), keep))
-    oldest = complete[-1].stamp if len(complete) == keep else ""
-    needed = {entry for stamp in archives if stamp >= oldest for entry in _chain(archives, stamp)}
+    complete = list(complete_entries(folder, archives))
+    excluded = {entry: _exclusions(folder, entry) for entry in archives.values() if entry.volumes}
+
+    def replaces(new: Entry, old: Entry) -> bool:
+        """Without a record, the old archive may hold every kind of data, and the new one may lack any."""
+        lacks = excluded.get(new)
+        return not old.volumes or (lacks is not None and lacks <= (excluded[old] or frozenset()))
+
+    retained = (
+        old for old in archives.values() if sum(new.stamp > old.stamp and replaces(new, old) for new in complete) < keep
+    )
+    needed = {entry for one in retained for entry in _chain(archives, one.stamp)}
     files = (
         folder / name
         for entry in archives.values()
         if entry not in needed
-        for name in (entry.incomplete_mark, entry.name, entry.size_record)
+        for name in (entry.incomplete_mark, entry.name, entry.size_record, entry.exclusion_record)
     )
     return [file for file in files if file.exists()]
 
