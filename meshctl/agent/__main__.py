@@ -36,7 +36,10 @@ def main() -> None:
     os.environ["MESHCTL_SLOW"] = str(math.ceil(float(slow)))  # Scripts read it, as they do over SSH.
     module, _, function = PROGRAMS[program].rpartition(".")
     run = getattr(importlib.import_module(f"meshctl.agent.{module}"), function)
+    system = System(float(slow))
+    if "WATCHDOG_USEC" in os.environ and (address := os.environ.pop("NOTIFY_SOCKET", "")):  # No child may report.
+        system.watchdog.start(address, os.environ.get("RUNTIME_DIRECTORY", ""))
     try:
-        sys.stdout.writelines(f"{line}\n" for line in run(System(float(slow)), *arguments) or ())
+        sys.stdout.writelines(f"{line}\n" for line in run(system, *arguments) or ())
     except OSError as error:
         sys.exit(str(error))

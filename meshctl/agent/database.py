@@ -348,6 +348,26 @@ def set_member_key(member: str, key: str, value: str, *, dated: bool = False) ->
     return f"INSERT OR REPLACE INTO nodes_config (node_id, key, value) {row}"
 
 
+def _leased(key: str, seconds: float) -> str:
+    return f"key = {literal(key)} AND ABS({_NOW} - value) < {seconds:.0f}"
+
+
+def claim_lease(member: str, key: str, seconds: float) -> tuple[str, str]:
+    """Return the statement that dates a member's key unless another's is recent, and the query for the recent ones."""
+    taken = f"SELECT 1 FROM nodes_config WHERE node_id != nodes.id AND {_leased(key, seconds)}"
+    row = f"SELECT id, {literal(key)}, {_NOW} FROM nodes WHERE name = {literal(member)} AND NOT EXISTS ({taken})"
+    return (
+        f"INSERT OR REPLACE INTO nodes_config (node_id, key, value) {row}",
+        f"SELECT name FROM nodes JOIN nodes_config ON node_id = nodes.id WHERE {_leased(key, seconds)}",
+    )
+
+
+def release_lease(member: str, key: str, seconds: float) -> str:
+    """Return the statement that deletes a member's key of `claim_lease`, and those of the others that have expired."""
+    ended = f"node_id = {_id('nodes', member)} OR NOT ({_leased(key, seconds)})"
+    return f"DELETE FROM nodes_config WHERE key = {literal(key)} AND ({ended})"
+
+
 # The API cannot set dates or the file name of an image, and changes nothing but the expiry of a snapshot. It rejects
 # volatile keys in a restricted project, and `migration.stateful` on a running virtual machine.
 

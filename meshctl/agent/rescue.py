@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterator, Sequence
 
 from . import database
-from .instances import mobility, moving, placement
+from .instances import mobility, moving, placement, starts
 from .instances.inventory import Instance, Inventory
 from .system import System
 
@@ -11,8 +11,9 @@ _OTHER_GROUP = "Project isn't allowed to use this cluster member"
 
 
 def best_hosts(one: Instance, found: Inventory) -> list[str]:
-    """Return the members that may run an instance, best first. Those that lack the memory come last."""
-    return sorted(placement.candidates(one, found), key=lambda name: not placement.fits(one, found, name))
+    """Return the members that may run an instance, best first. Those that lack memory or are not ready come last."""
+    hosts = placement.candidates(one, found)
+    return sorted(hosts, key=lambda name: (not placement.fits(one, found, name), not found.members[name].ready))
 
 
 def take_over(system: System, one: Instance, target: str) -> None:
@@ -63,9 +64,7 @@ def _start_all(system: System, found: Inventory, hosts: Collection[str]) -> Iter
     listed = system.incus("GET", "/1.0/instances?recursion=1&all-projects=true", seconds=moving.START)
     stopped = {(one["project"], one["name"]) for one in listed if one["status"] == "Stopped"}
     ran = (one for one in found.instances if one.running and mobility.is_on_ceph(one, found))
-    for one in (one for one in ran if one.member in hosts and (one.project, one.name) in stopped):
-        try:
-            moving.start(system, one)
-        except OSError as error:
-            reason = moving.brief(str(error))
-            yield f"instance {one.name} ({one.project}) was moved to {one.member} but does not start: {reason}"
+    waiting = (one for one in ran if one.member in hosts and (one.project, one.name) in stopped)
+    for one, error in starts.start_all(system, waiting, moving.start):
+        reason = moving.brief(str(error))
+        yield f"instance {one.name} ({one.project}) was moved to {one.member} but does not start: {reason}"

@@ -7,6 +7,7 @@ import ctypes
 import functools
 import http.client
 import json
+import math
 import os
 import signal
 import socket
@@ -15,11 +16,13 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator
+from concurrent.futures import Future
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
 from . import database, reserved
+from .watchdog import MARGIN, Watchdog
 
 T = TypeVar("T")
 
@@ -30,8 +33,6 @@ RESERVED = "/run/meshctl/reserved"
 """The file with the second line of `HOLDER`, which identifies a run, and a JSON list of that run's reservations."""
 PASSIVE = "/run/meshctl/passive"
 """The copy of `HOLDER` with which a run of 0.3.0 or earlier shows that it is not changing anything at present."""
-HEALING = "/run/meshctl-healing/state"
-"""The file in which the healing agent records the state of its host as one word, followed by the reason."""
 TIMERS = "meshctl/timers/"
 """The prefix of the Ceph config-keys that hold the records of meshctl's scheduled jobs (roles/timers/record.py)."""
 
@@ -56,6 +57,7 @@ class System:
 
     def __init__(self, slow: float = 1, root: Path = Path("/")) -> None:
         self._slow, self._root = slow, root
+        self.watchdog = Watchdog(MARGIN * slow)
 
     def stretched(self, seconds: float) -> float:
         """Return a timeout multiplied by the factor for slow hosts."""
@@ -69,7 +71,26 @@ class System:
         return time.time()
 
     def sleep(self, seconds: float) -> None:
+        self.watchdog.expect_wait(seconds)
         time.sleep(seconds)
+
+    def spawn(self, action: Callable[[], None]) -> Future[None]:
+        """Run an action in a thread of its own, which does not keep the process from exiting."""
+        future: Future[None] = Future()
+
+        def work() -> None:
+            try:
+                action()
+            except Exception as error:  # noqa: BLE001  (`Future.result` raises it again)
+                future.set_exception(error)
+            else:
+                future.set_result(None)
+
+        self._start_thread(work)
+        return future
+
+    def _start_thread(self, work: Callable[[], None]) -> None:
+        threading.Thread(target=work, daemon=True).start()
 
     def retry(self, action: Callable[[], T], seconds: float, passing: Callable[[str], bool] = bool) -> T:
         """Repeat an idempotent action for up to `seconds`, as long as `passing` accepts the text of its error."""
@@ -107,6 +128,7 @@ class System:
 
     def run(self, *argv: str, seconds: float = 60, check: bool = True) -> str:
         """Run a command and return its standard output. Without `check`, any exit status is accepted."""
+        self.watchdog.expect_wait(self.stretched(seconds))
         process = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, errors="replace")
         try:
             output, errors = process.communicate(timeout=self.stretched(seconds))
@@ -127,7 +149,10 @@ class System:
         """Yield the lines of a command's standard output until it exits."""
         with subprocess.Popen(argv, stdout=subprocess.PIPE, encoding="utf-8") as process:
             try:
-                yield from process.stdout or ()
+                self.watchdog.expect_wait(math.inf)
+                for line in process.stdout or ():
+                    yield line
+                    self.watchdog.expect_wait(math.inf)
             finally:
                 process.kill()
 
@@ -200,6 +225,7 @@ class System:
         """
         if not self.path("/run/systemd/units/invocation:incus.service").is_symlink():
             raise OSError("incus.service is not running")
+        self.watchdog.expect_wait(self.stretched(seconds))
         with closing(http.client.HTTPConnection("incus")) as link:
             link.sock = socket.socket(socket.AF_UNIX)
             link.sock.settimeout(self.stretched(seconds))

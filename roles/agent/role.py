@@ -5,8 +5,7 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
-from meshctl.services.systemd import agent
-from meshctl.services.systemd.resident import unit_file
+from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
 from meshctl.topology import Node
@@ -25,8 +24,9 @@ class AgentRole(Role):
     def render(self, node: Node) -> Files:
         """Return the unit. The archive is not text, and does not depend on the topology."""
         command = agent.command(self.topology, "watch-strays", node.name)
-        unit = environment(__package__).get_template("strays.service.j2").render(command=command)
-        return {unit_file(UNIT): text(unit)}
+        template = environment(__package__).get_template("strays.service.j2")
+        unit = template.render(command=command, watchdog=resident.watchdog_settings(self.topology))
+        return {resident.unit_file(UNIT): text(unit)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Write the archive and start the service."""

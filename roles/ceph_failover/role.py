@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import ClassVar
 
 from meshctl.agent.failover.beacons import HEARD, PORT
-from meshctl.agent.healing.takeover import SILENCE
+from meshctl.agent.verdict import SILENCE
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -41,7 +41,8 @@ class CephFailoverRole(Role):
         if not self.is_in_topology():
             return {}
         command = agent.command(self.topology, "watch-routes", SETTINGS)
-        unit = environment(__package__).get_template("failover.service.j2").render(command=command)
+        template = environment(__package__).get_template("failover.service.j2")
+        unit = template.render(command=command, watchdog=resident.watchdog_settings(self.topology))
         return {resident.unit_file(UNIT): text(unit), SETTINGS: text(f"{json.dumps(self._settings(node), indent=1)}\n")}
 
     def _settings(self, node: Node) -> dict[str, object]:

@@ -70,7 +70,7 @@ class Frr(Role):
         loader = text(env.get_template("vtysh.sh").render(timers=timers), mode=0o755)
         files = {CONF: _file(conf, secret=topology.ospf.signed), DAEMONS: _file(self._daemons(igps)), VTYSH: loader}
         unit = env.get_template("frr.service.j2").render(timers=timers, routes=route_retry.UNIT)
-        return {**files, DROP_IN: text(unit), **route_retry.files()}
+        return {**files, DROP_IN: text(unit), **route_retry.files(self.topology)}
 
     def _daemons(self, igps: Sequence[Igp]) -> str:
         needed = {*(igp.daemon for igp in igps), *self._border}
@@ -120,7 +120,7 @@ class Frr(Role):
         if (await host.query(OURS, ok=None)).ok:
             await static.wait_for_others(node, cluster, host, self.patience)
             await stop(host, UNIT, reason="static routes replace FRR")
-            files = (CONF, DAEMONS, VTYSH, DROP_IN, *route_retry.files())
+            files = (CONF, DAEMONS, VTYSH, DROP_IN, *route_retry.files(self.topology))
             await give_back(host, files, defaults=defaults(), reason="static routes replace FRR")
 
     def _replaced(self, seen: FrrState) -> list[Igp]:

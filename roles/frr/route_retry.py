@@ -5,8 +5,10 @@ again. `meshctl bootstrap` also triggers a retry when it finds refused routes.
 """
 
 from meshctl.host.base import Files, Host, text
-from meshctl.services.systemd.units import Unit, start_units
+from meshctl.services.systemd import resident
+from meshctl.services.systemd.units import Unit, reload_if_stale, start_units, unread
 from meshctl.services.templates import environment
+from meshctl.topology import Topology
 
 from . import parse
 
@@ -15,20 +17,23 @@ UNIT = "meshctl-frr-routes.service"
 FILE = f"/etc/systemd/system/{UNIT}"
 
 
-def files() -> Files:
+def files(topology: Topology) -> Files:
     """Return the script and unit file of meshctl-frr-routes.service, which starts together with frr.service."""
     env = environment(__package__)
-    service = env.get_template("routes.service.j2").render(script=SCRIPT)
+    service = env.get_template("routes.service.j2").render(script=SCRIPT, watchdog=resident.watchdog_settings(topology))
     return {SCRIPT: text(env.get_template("routes.sh").render(), mode=0o755), FILE: text(service)}
 
 
 async def start_service(host: Host, service: Unit) -> None:
-    """Start meshctl-frr-routes.service if it is not running.
+    """Start meshctl-frr-routes.service if it is not running, or restart it if its files have changed.
 
     This is needed if FRR was already running when that service was installed.
     """
     if not service.runs:
         await start_units(host, UNIT, reason="the service that reinstalls lost routes is not running")
+    elif await unread(host, UNIT, SCRIPT, FILE):
+        await reload_if_stale(host, UNIT, reason=f"{UNIT} has changed")
+        await start_units(host, UNIT, reason="the service that reinstalls lost routes has changed", restart=True)
 
 
 async def reinstall_routes(host: Host, conf: str, refused: frozenset[str]) -> None:

@@ -53,7 +53,9 @@ class GatewayWatchRole(Role):
         command = agent.command(self.topology, "watch-gateway", node.name, node.uplink_plug or "lo", *witnesses)
         template = environment(__package__).get_template("watch.service.j2")
         nbctl, sbctl = remote_options(self.topology, node), remote_options(self.topology, node, southbound=True)
-        unit = template.render(command=command, nbctl=nbctl, sbctl=sbctl)
+        unit = template.render(
+            command=command, nbctl=nbctl, sbctl=sbctl, watchdog=resident.watchdog_settings(self.topology)
+        )
         return {resident.unit_file(UNIT): text(unit)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:

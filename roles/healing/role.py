@@ -2,6 +2,7 @@
 
 from typing import ClassVar
 
+from meshctl.agent.healing.states import State
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -14,6 +15,11 @@ from .returning import wait_for_returning_hosts
 from .service import UNIT, state
 
 JOURNAL = f"journalctl -u {UNIT}"
+_ADVICE = {
+    State.STOPPED: "Run bootstrap to start the agent.",
+    State.STARTING: "Check that Incus and the Ceph monitors respond; the agent needs both.",
+    State.SILENT: f"systemd restarts a silent agent by itself. If this lasts, run `systemctl restart {UNIT}` there.",
+}
 
 
 class HealingRole(Role):
@@ -42,7 +48,8 @@ class HealingRole(Role):
         ports = self.topology.ovn.northbound_port, self.topology.ovn.southbound_port
         delay = self.topology.incus.healing_delay
         command = agent.command(self.topology, "heal", node.name, bracketed(node.loopback), delay, *ports)
-        unit = environment(__package__).get_template("healing.service.j2").render(command=command)
+        template = environment(__package__).get_template("healing.service.j2")
+        unit = template.render(command=command, watchdog=resident.watchdog_settings(self.topology))
         return {resident.unit_file(UNIT): text(unit)}
 
     async def foresee(self, cluster: Cluster) -> None:
@@ -70,14 +77,9 @@ class HealingRole(Role):
         return [problem for name, status in states.items() for problem in problems(name, *status)]
 
 
-def problems(host: str, word: str, why: str) -> list[Problem]:
-    """Return a problem if the host's agent is not running or is still starting."""
-    if word not in {"", "starting"}:
+def problems(host: str, word: State, why: str) -> list[Problem]:
+    """Return a problem if the host's agent is not running, is still starting, or hangs."""
+    if not (advice := _ADVICE.get(word)):
         return []
-    advice = (
-        "Check that Incus and the Ceph monitors respond; the agent needs both."
-        if word
-        else "Run bootstrap to start the agent."
-    )
     seen = why or "the agent is not running"
     return [Problem(host, "the host cannot take over instances", "an active healing agent", seen, JOURNAL, advice)]

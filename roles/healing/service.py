@@ -1,12 +1,18 @@
 """The systemd unit of the healing agent, and the state that the agent reports."""
 
-from meshctl.agent.system import HEALING
+import asyncio
+
+from meshctl.agent.healing import states
+from meshctl.agent.healing.states import Report
 from meshctl.host.base import Host
 
 UNIT = "meshctl-healing.service"
 
 
-async def state(host: Host) -> tuple[str, str]:
-    """Return the state that the host's agent reports and the reason for it, or empty strings if no agent runs."""
-    word, _, why = (await host.query(["cat", HEALING], ok=(0, 1))).stdout.strip().partition(" ")
-    return word, why
+async def state(host: Host) -> Report:
+    """Return the report of the host's agent. An agent of 0.3.0 or earlier does not date it."""
+    text, old = await asyncio.gather(
+        host.query(["cat", states.FILE], ok=(0, 1)),
+        host.query(["find", states.ALIVE, "!", "-newermt", f"{host.patience(states.OLD)} seconds ago"], ok=(0, 1)),
+    )
+    return Report.parse(text.stdout, old=bool(old.stdout))

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from meshctl.agent.healing.states import State as HealingState
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     Condition,
@@ -36,7 +37,9 @@ async def condition(cluster: Cluster) -> Condition | None:
     if not states:
         return no_answer(silent)
     degraded = {
-        name: f"{word}: {why}" if word else "no agent" for name, (word, why) in states.items() if word != "watching"
+        name: "no agent" if word is HealingState.STOPPED else f"{word}: {why}"
+        for name, (word, why) in states.items()
+        if word is not HealingState.WATCHING
     }
     parts = {name: Part(State.DEGRADED, degraded[name]) if name in degraded else Part(State.HEALTHY) for name in states}
     able = {node.name for node in cluster.topology.instance_hosts}
@@ -50,12 +53,12 @@ async def condition(cluster: Cluster) -> Condition | None:
     )
 
 
-def _findings(topology: Topology, name: str, word: str, why: str) -> Iterator[Finding]:
-    if word == "flapping":
+def _findings(topology: Topology, name: str, word: HealingState, why: str) -> Iterator[Finding]:
+    if word is HealingState.FLAPPING:
         restore = f"meshctl restore {topology.source} {name}"
         fix = f"Check the host's log (`journalctl -b -1 -e`), cables and power for the cause, then run `{restore}`."
         yield Finding(FLAPPING.name, name, why, fix, JOURNAL, remedy=restore)
-    if word == "fenced":
+    if word is HealingState.FENCED:
         yield Finding(
             FENCED.name, name, why, f"Reboot {name}. The host then returns to service automatically.", "rbd device list"
         )

@@ -22,7 +22,8 @@ def files(topology: Topology, node: Node) -> Files:
     crashed = () if topology.incus.restart_crashed else ("report",)
     command = agent.command(topology, "guard", node.name, reserved.fixed, reserved.automatic_osds, *crashed)
     template = environment(__package__).get_template("instances.service.j2")
-    unit = template.render(command=command, nbctl=remote_options(topology, node), fifo=FIFO)
+    nbctl, watchdog = remote_options(topology, node), resident.watchdog_settings(topology)
+    unit = template.render(command=command, nbctl=nbctl, fifo=FIFO, watchdog=watchdog)
     return {resident.unit_file(UNIT): text(unit)}
 
 

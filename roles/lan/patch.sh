@@ -78,7 +78,13 @@ done
 [ $# -gt 0 ] || exit 0
 
 # Incus and the owner's network tools create and replace their bridges at any time.
+report_due=0
 ip -o monitor link | while :; do
+    read -r uptime _ </proc/uptime
+    if [ -n "${WATCHDOG_USEC:-}" ] && ((${uptime%.*} >= report_due)); then
+        systemd-notify WATCHDOG=1
+        report_due=$((${uptime%.*} + 8))
+    fi
     for entry; do connect; done
     read -r -t 5 || [ $? -gt 128 ] || exit 1
 done

@@ -44,7 +44,8 @@ class LanRole(Role):
         entries += [f"{one.network}::{one.parent}:" for one in spare_macvlan_attachments(self.topology, node)]
         if not entries:
             return {}
-        unit = environment(__package__).get_template("lan.service.j2").render(script=SCRIPT, entries=entries)
+        template = environment(__package__).get_template("lan.service.j2")
+        unit = template.render(script=SCRIPT, entries=entries, watchdog=resident.watchdog_settings(self.topology))
         script = Path(__file__).with_name("patch.sh").read_text()
         return {resident.unit_file(UNIT): text(unit), SCRIPT: text(script, mode=0o755)}
 

@@ -98,8 +98,9 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
     }
     path = f"{FOLDER}/exporter/settings.json"
     command = [" ".join(agent.command(topology, "export", path, SECRETS))]
+    lines = ("SyslogIdentifier=meshctl-exporter", resident.watchdog_settings(topology))
     return {
-        **_unit("exporter", "Metrics of links, FRR, OVN, Ceph and Incus", command, "SyslogIdentifier=meshctl-exporter"),
+        **_unit("exporter", "Metrics of links, FRR, OVN, Ceph and Incus", command, *lines),
         path: text(f"{json.dumps(settings, indent=1)}\n", mode=0o600),
     }
 

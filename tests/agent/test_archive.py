@@ -19,11 +19,15 @@ PACKAGE = Path(meshctl.agent.__file__).parent
 EFFECTS = {"ctypes", "http", "os", "shutil", "smtplib", "socket", "socketserver", "subprocess", "time"}
 OWN_EFFECTS = {
     "__main__.py": {"os"},
+    "watchdog.py": {"socket", "time", "Path"},
     "exporter/server.py": {"http", "socket", "socketserver"},
     "exporter/messages.py": {"smtplib"},
     "exporter/host.py": {"os"},
 }
-"""The exporter serves HTTP, sends notifications and reads the free space itself. None of that changes the host."""
+"""The watchdog reports to systemd. The exporter serves HTTP, sends notifications and reads the free space itself.
+
+None of that changes the host.
+"""
 
 NEW = f"{agent.DIRECTORY}/{agent.archive()[0]}.pyz"
 OLD = f"{agent.DIRECTORY}/0123456789ab.pyz"

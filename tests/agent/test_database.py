@@ -36,6 +36,8 @@ CALLS = {
     "hand_over": [("node1",)],
     "forget_origin": [("node1",)],
     "delete_backup_records": [("node1",)],
+    "claim_lease": [("node1", "a", 30)],
+    "release_lease": [("node1", "a", 30)],
     "member_keys": [("a",)],
     "set_member_key": [("node1", "a", "b")],
     "default_key": [([1, 2], "a", "b")],

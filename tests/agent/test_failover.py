@@ -6,9 +6,10 @@ from contextlib import suppress
 
 import pytest
 
-from meshctl.agent.failover import verdict
+from meshctl.agent import verdict
 from meshctl.agent.failover.loop import EVERY, STABLE, RouteWatch
 from meshctl.agent.failover.peer import Peer
+from meshctl.agent.healing.loop import Agent
 from tests.fakes.system import SimulatedSystem
 
 NAMES = ("node1", "node2", "node3")
@@ -151,10 +152,11 @@ def test_incus_hears_of_a_loss_only_after_the_delay(world):
 
 def test_healing_is_woken_by_the_verdict_which_soon_expires(world, tmp_path):
     healing = HostSystem(world, "node1", tmp_path)
-    healing.sleep = lambda _seconds: world.passes(EVERY)
+    agent = Agent(healing, "node1", ADDRESSES["node1"], 10)
     world.lose("node3")
     began = world.now
-    verdict.sleep_until_next(healing, 60)
+    while not agent.has_news() and world.now - began < 60:
+        world.passes(EVERY)
     assert 10 < world.now - began < 12
     assert (verdict.names(healing, "node3"), verdict.names(healing, "node2")) == (True, False)
     world.passes(6)

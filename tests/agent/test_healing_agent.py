@@ -1,12 +1,14 @@
 """Who is taken over, in which order of steps, and when a host may write again."""
 
 import json
+from pathlib import Path
 
 import pytest
 
 from meshctl.agent import rescue
 from meshctl.agent.fencing import KEYS
 from meshctl.agent.healing.facts import Record
+from meshctl.agent.healing.states import Phase, State
 from meshctl.agent.instances import mobility, moving, placement
 from tests.fakes.healing_world import World
 
@@ -116,32 +118,32 @@ def test_an_instance_stays_in_its_group(world):
 def test_the_fence_stays_while_a_disk_is_open_and_instances_wait_for_the_osds(returned):
     returned.failing, returned.osd_up = {"release"}, False
     returned.passes(600, own := returned.agent(3), *returned.others)
-    assert (own.state[0], returned.blocklist) == ("fenced", {FENCE})
+    assert (own.report.state, returned.blocklist) == ("fenced", {FENCE})
     returned.failing = set()
     returned.passes(600, own, *returned.others)
-    assert (own.state, returned.done) == (("returning", "OSDs are down: osd.2"), ["release", "blocklist rm"])
+    assert (own.report, returned.done) == (("returning", "OSDs are down: osd.2"), ["release", "blocklist rm"])
     returned.osd_up = True
     returned.passes(60, own, *returned.others)
-    assert (own.state[0], returned.done[2:]) == ("watching", ["map", "restore"])
+    assert (own.report.state, returned.done[2:]) == ("watching", ["map", "restore"])
 
 
 def test_a_restoration_that_fails_is_tried_ever_more_rarely(returned):
     returned.failing = {"restore"}
     returned.passes(1800, own := returned.agent(3))
-    assert (own.state, returned.done[2:]) == (("returning", "restore"), ["map"] * 3)
+    assert (own.report, returned.done[2:]) == (("returning", "restore"), ["map"] * 3)
 
 
 def test_a_host_that_cannot_map_an_image_gets_no_instances(returned):
     returned.failing = {"map", why := "the host cannot map a Ceph image and needs a reboot: map"}
     returned.passes(600, own := returned.agent(3))
-    assert (own.state, returned.done[2:]) == (("returning", why), [])
+    assert (own.report, returned.done[2:]) == (("returning", why), [])
 
 
 def test_a_virtual_machine_waits_while_the_target_of_its_migration_has_it_open(world, caplog):
     world.add("vm", "node3", vm=True, running=False, config={"volatile.last_state.power": "RUNNING"})
     world.watchers = ("10.50.1.3", "10.50.1.2")
     world.passes(600, *world.others)
-    assert world.done == TAKEN
+    assert (world.on("node3"), world.running) == (["vm"], {"web", "db"})
     assert "incus/virtual-machine_vm is still open on the host with the address 10.50.1.2" in caplog.text
     world.watchers = ("10.50.1.3",)
     world.passes(35, *world.others)
@@ -218,7 +220,7 @@ def test_so_does_one_that_is_removed_while_it_closes_its_disks(returned):
 def test_a_host_that_flaps_stays_out(returned):
     returned.ceph(Record(out=True, losses=(1, 2, 3)).store_command("node3"))
     returned.passes(600, own := returned.agent(3))
-    assert (own.state[0], returned.done) == ("flapping", ["release", "blocklist rm"])
+    assert (own.report.state, returned.done) == ("flapping", ["release", "blocklist rm"])
 
 
 @pytest.mark.parametrize(
@@ -230,3 +232,15 @@ def test_only_a_host_that_is_alone_ends_its_instances(world, neighbours, locked,
     assert world.done == []
     world.passes(600, world.others[0])
     assert world.done == done
+
+
+def test_an_oldest_member_whose_agent_does_not_know_the_lease_keeps_its_turn(world):
+    del world.keys[f"{KEYS}node1/leases"]
+    world.passes(600, world.others[1])
+    assert world.done == []
+
+
+def test_the_manual_draws_every_state():
+    page = (Path(__file__).parents[2] / "docs/explanation/healing.md").read_text()
+    section = page.partition("## States")[2].partition("\n## ")[0]
+    assert [one for one in (*State, *Phase) if one.value not in section] == []

@@ -56,22 +56,42 @@ def test_a_virtual_machine_does_not_migrate_back_from_a_host_whose_incus_is_offl
 
 
 def test_an_agent_that_hung_does_not_move_an_instance_that_runs_on_its_host_again(faults):
-    node1, _, node3 = faults.cluster.hosts.values()
+    node1, node2, node3 = faults.cluster.hosts.values()
+    faults.afflict(node2, "agent freeze", 100)
     faults.once_after(marks.INCUS_ORIGIN, lambda: faults.afflict(node1, "agent freeze", 200))
     faults.cluster.scheduler.after(180, lambda: faults.afflict(node3, "Incus outage", 100))
     assert settle(faults).runs(node3, "web")
 
 
 def test_an_agent_that_hung_does_not_evacuate_a_host_that_has_returned(faults):
-    node1, _, node3 = faults.cluster.hosts.values()
+    node1, node2, node3 = faults.cluster.hosts.values()
+    faults.afflict(node2, "agent freeze", 100)
     faults.once_after('"out": true', lambda: faults.afflict(node1, "agent freeze", 200))
     assert settle(faults).runs(node3, "web")
 
 
 def test_an_agent_that_hung_does_not_fence_a_host_that_has_returned(faults):
-    node1, _, node3 = faults.cluster.hosts.values()
+    node1, node2, node3 = faults.cluster.hosts.values()
+    faults.afflict(node2, "agent freeze", 100)
     faults.once_after("UPDATE nodes SET state = 2", lambda: faults.afflict(node1, "agent freeze", 200))
     assert settle(faults).runs(node3, "web")
+
+
+@pytest.mark.parametrize("hanging", [False, True])
+@pytest.mark.parametrize("seconds", [15, 25, 33, 36, 400])
+@pytest.mark.parametrize("step", ['"out": true', "blocklist add", marks.INCUS_ORIGIN, "move web", "start web"])
+def test_another_agent_finishes_the_takeover_of_one_that_freezes_and_wakes_up_late(faults, step, seconds, hanging):
+    cluster = faults.cluster
+    node1, _, node3 = cluster.hosts.values()
+    faults.power_off(node3, FOR_GOOD)
+    faults.hang_start("web", 150 * hanging)
+    faults.once_after(step, lambda: faults.afflict(node1, "agent freeze", seconds))
+    cluster.scheduler.run(90)
+    assert cluster.runs(cluster.host_of("db"), "db")
+    cluster.scheduler.run(seconds)
+    assert_settles(cluster)
+    assert not faults.triggers, "a fault was never injected"
+    assert sum(": move " in event for event in cluster.events) == 3
 
 
 def test_a_host_that_is_taken_over_again_during_its_return_returns_again(faults):

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from meshctl.agent import reserved
 from tests.fakes.healing_faults import Faults
 from tests.fakes.healing_outcome import assert_settles, simulation
 
@@ -19,7 +20,11 @@ FAULT = re.compile(r"^(\d+) (node\d) (.+) for (\d+)$", re.MULTILINE)
 
 
 def begin(faults, host, fault, seconds):
-    special = {"power loss": faults.power_off, "isolation": faults.isolate, "lock": lambda _, time: faults.lock(time)}
+    special = {
+        "power loss": faults.power_off,
+        "isolation": faults.isolate,
+        "lock": lambda host, time: faults.lock(time, reserved.host(host.name)),
+    }
     special.get(fault, lambda host, seconds: faults.afflict(host, fault, seconds))(host, seconds)
 
 
@@ -27,7 +32,7 @@ def shortened(event):
     """Return a line of the log with whole seconds, and without the SQL that only marks an instance."""
     if re.search("instances_config|: SET ", event):
         return ""
-    return re.sub(r', "losses".*|\.\d s(?=  )', "", event).strip() + "\n"
+    return re.sub(r', "losses".*| = datetime.*|\.\d s(?=  )', "", event).strip() + "\n"
 
 
 @pytest.mark.parametrize("file", sorted(Path(__file__).with_name("scenarios").iterdir()), ids=lambda file: file.stem)

@@ -24,6 +24,7 @@ class FrrHost(FakeHost):
         self.unit("active", "enabled", attended=False)
         self.on("*vtysh -c show ip* route * json", "{}\n")
         self.on("systemctl daemon-reload")
+        self.on("sh -c *-newerct*")
         self.on("systemctl start meshctl-frr-routes.service", then=lambda: self.unit("active", "enabled"))
         self.runs("mgmtd zebra watchfrr staticd", "frr version 10.3\nhostname x\n")
         self.on("sh -c for pattern*50-meshctl-static.conf*")

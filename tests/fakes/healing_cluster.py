@@ -1,7 +1,7 @@
 """Three hosts in a triangle, with the copies of instances that run on them, in simulated time.
 
-Images have no exclusive lock here, so only the blocklist keeps an old copy from writing. `meshctl-strays.service` does
-not run either. The behaviour of Incus follows cmd/incusd in 6.0.4.
+Images have no exclusive lock here, so only the blocklist keeps an old copy from writing. The behaviour of Incus
+follows cmd/incusd in 6.0.4.
 """
 
 import itertools
@@ -41,7 +41,17 @@ class Host:
     until: dict[str, float] = field(default_factory=dict)
     osd_silence: float = 0
     autostart_due: bool = False
-    process: object = None
+    held_down: bool = False
+    """Whether Ceph's flag `noup` is set for the host."""
+    incus_runs: int = 0
+    """A number that changes whenever Incus ends, and with it all its operations."""
+    processes: dict[str, object] = field(default_factory=dict)
+    files: dict[str, str] = field(default_factory=dict)
+    datagrams: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def process(self):
+        return self.processes["agent"]
 
 
 class Cluster(World):
@@ -52,9 +62,11 @@ class Cluster(World):
         self.now, self.scheduler, self.events = BEGINNING, Scheduler(self), []
         self.hosts = {f"node{n}": Host(n, f"node{n}", f"10.50.1.{n}") for n in (1, 2, 3)}
         self.cut_until, self.locked_until, self.broken_until = {}, 0, {}
+        self.hanging_until, self.sources = {}, []  # `sources` names the source of each live migration.
         self._known_peers, self._peers_expire = {}, 0
         self.given_up = set()  # The IDs of the instances that a returning host has marked as failed since their start.
         self.database.create_function("strftime", 2, lambda _, time: int(self.now if time == "now" else time))
+        self.database.create_function("datetime", 2, lambda time, _: time)
         self.database.execute("UPDATE nodes SET heartbeat = ?", [self.now])
         self._add_instances()
         self.scheduler.after(TICK, self._tick)
@@ -92,18 +104,18 @@ class Cluster(World):
         """Return whether two hosts reach each other, directly or through the third host."""
         if not (self.awake(one) and self.awake(other)):
             return False
-        if one is other or self._cable_works(one, other):
+        if one is other or self.cable_works(one, other):
             return True
         (third,) = (host for host in self.hosts.values() if host not in (one, other))
-        return self.awake(third) and self._cable_works(one, third) and self._cable_works(other, third)
+        return self.awake(third) and self.cable_works(one, third) and self.cable_works(other, third)
 
-    def _cable_works(self, one, other):
+    def cable_works(self, one, other):
         return self.cut_until.get(frozenset((one.name, other.name)), 0) <= self.now
 
     def cables(self):
         return list(itertools.combinations(self.hosts, 2))
 
-    def _peers(self, host):
+    def peers(self, host):
         """Return the other hosts that a host reaches. They change only when a fault begins or ends."""
         if self.now >= self._peers_expire:
             hosts = self.hosts.values()
@@ -113,12 +125,12 @@ class Cluster(World):
         return self._known_peers[host]
 
     def reaches_ceph(self, host):
-        return bool(self._peers(host))
+        return bool(self.peers(host))
 
     def incus_answers(self, host):
         """Return whether the host's Incus runs and belongs to a majority of the database's voters."""
         stopped = "Incus outage"
-        return not self.suffers(host, stopped) and any(not self.suffers(one, stopped) for one in self._peers(host))
+        return not self.suffers(host, stopped) and any(not self.suffers(one, stopped) for one in self.peers(host))
 
     def fenced(self, host):
         return f"{host.address}:0/0" in self.blocklist
@@ -148,11 +160,31 @@ class Cluster(World):
             for one in self.hosts.values()
         ]
 
+    def ceph(self, *commands):
+        """Answer the commands of the route watch too."""
+        answers = []
+        for command in commands:
+            self._change_osds(command)
+            (answer,) = super().ceph(command) if command["prefix"] != "osd tree" else [self._tree()]
+            answers.append(answer)
+        return answers
+
+    def _change_osds(self, command):
+        for number in command.get("ids", ()):
+            self.hosts[f"node{int(number) + 1}"].osd_silence = OFFLINE + 1
+        for name in command.get("who", ()):
+            self.hosts[name].held_down = command["prefix"] == "osd set-group"
+
+    def _tree(self):
+        hosts = [{"id": -n, "name": f"node{n}", "type": "host", "children": [n - 1]} for n in (1, 2, 3)]
+        states = {one["osd"]: "up" if one["up"] else "down" for one in self.osds()}
+        return {"nodes": [*hosts, *({"id": n, "type": "osd", "status": states[n], "reweight": 1} for n in states)]}
+
     def _tick(self):
         self.scheduler.after(TICK, self._tick)
         quorum = [host for host in self.hosts.values() if self.reaches_ceph(host)]
         for host in self.hosts.values() if quorum else ():
-            heard = host in quorum and not self.suffers(host, "OSD outage")
+            heard = host in quorum and not self.suffers(host, "OSD outage") and not host.held_down
             host.osd_silence = 0 if heard else host.osd_silence + TICK
         for host in filter(self.incus_answers, quorum):
             self.database.execute("UPDATE nodes SET heartbeat = ? WHERE id = ?", [self.now, host.number])
@@ -194,6 +226,22 @@ class Cluster(World):
             raise OSError(f"Incus: {name} failed to start")
         self._open_disk(host, name)
 
+    def begin_slow_start(self, source, name, seconds):
+        """Return the operation of a start that hangs. It ends on its host, wherever the instance is by then."""
+        host, operation = self.forward(source, self.host_of(name)), {"err": "Incus: the start has not ended"}
+        if self.evacuated(host):
+            raise OSError("Incus: Cluster member is evacuated")
+        daemon = host.incus_runs
+
+        def finish():
+            if host.incus_runs == daemon and self.reaches_ceph(host) and not self.fenced(host):
+                self.note(f"{name} has started late on {host.name}")
+                operation["err"] = ""
+                self._open_disk(host, name)
+
+        self.scheduler.after(seconds, finish)
+        return operation
+
     def _ends_of_move(self, source, name, target):
         old, new = self.host_of(name), self.forward(source, self.hosts[target])
         if new is old or self.offline(new):
@@ -213,10 +261,12 @@ class Cluster(World):
         if self.offline(old) or not self.runs(self.forward(source, old), name):
             self.move_instance(source, name, target)
         else:
+            self.sources.append(old.name)
             self.scheduler.after(MIGRATION, lambda: self._finish_migration(name, old, new, operation))
         return operation
 
     def _finish_migration(self, name, old, new, operation):
+        self.sources.remove(old.name)
         able = all(self.incus_answers(host) and not self.fenced(host) for host in (old, new))
         if not (able and self.runs(old, name) and self.host_of(name) is old):
             operation["err"] = "Incus: the migration failed"
@@ -241,12 +291,23 @@ class Cluster(World):
         for copy in host.copies.values():
             copy.running = False
         self.begin_fault(host, "Incus outage", 10)
-        if host.copies and (self.suffers(host, "stuck disk") or not self.reaches_ceph(host)):
+        self.close_disks(host, list(host.copies))
+
+    def close_disks(self, host, names):
+        if names and (self.suffers(host, "stuck disk") or not self.reaches_ceph(host)):
             raise OSError("disks on Ceph are still open")
-        host.copies.clear()
+        for name in names:
+            del host.copies[name]
+
+    def kill_stray(self, host, name):
+        if self.runs(host, name):
+            self.note(f"{host.name}: kill the stray {name}")
+            assert self.host_of(name) is not host, f"{name} was killed as a stray on its own host"
+            host.copies[name].running = False
 
     def begin_fault(self, host, fault, seconds):
         host.until[fault] = max(host.until.get(fault, 0), self.now + seconds)
+        host.incus_runs += fault == "Incus outage"
         host.autostart_due |= fault == "Incus outage"
         self._peers_expire = 0
 

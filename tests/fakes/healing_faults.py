@@ -2,7 +2,9 @@
 
 import random
 
-from tests.fakes.healing_process import RESTART, Process
+from meshctl.agent import reserved
+from tests.fakes.healing_process import RESTART
+from tests.fakes.healing_services import SERVICES, HealingAgent
 
 BOOT = 10
 """The seconds between the start of the agent and the start of Incus when a host boots."""
@@ -16,7 +18,12 @@ class Faults:
     def __init__(self, cluster):
         self.cluster, self.triggers = cluster, []
         for host in cluster.hosts.values():
-            Process(cluster, host, self, host.number * 0.7)
+            self._boot(host, host.number * 0.7)
+
+    def _boot(self, host, delay):
+        host.files.clear()
+        for service in SERVICES:
+            service(self.cluster, host, self, delay)
 
     def afflict(self, host, fault, seconds):
         self.cluster.note(f"FAULT {host.name}: {fault} for {seconds:.0f} s")
@@ -26,14 +33,14 @@ class Faults:
         self.afflict(host, "power loss", seconds)
         off = host.until["power loss"] - self.cluster.now
         host.copies.clear()
-        host.until |= {"freeze": 0, "agent freeze": 0, "stuck disk": 0}
+        host.until |= {"freeze": 0, "stuck disk": 0}
         self.cluster.begin_fault(host, "Incus outage", off + BOOT)
-        Process(self.cluster, host, self, off + 1)
+        self._boot(host, off + 1)
 
-    def kill_agent(self, host):
+    def kill_agent(self, host, service=HealingAgent):
         if not self.cluster.suffers(host, "power loss"):
-            self.cluster.note(f"FAULT {host.name}: the agent is killed")
-            Process(self.cluster, host, self, RESTART)
+            self.cluster.note(f"FAULT {host.name}: the {service.service} is killed")
+            service(self.cluster, host, self, RESTART)
 
     def cut(self, cable, seconds):
         self.cluster.note(f"FAULT cable {'-'.join(cable)}: cut for {seconds:.0f} s")
@@ -44,13 +51,18 @@ class Faults:
             if host.name in cable:
                 self.cut(cable, seconds)
 
-    def lock(self, seconds):
-        self.cluster.note(f"FAULT meshctl holds the lock for {seconds:.0f} s")
+    def lock(self, seconds, reservation=reserved.CLUSTER):
+        self.cluster.note(f"FAULT meshctl reserves the {reservation} for {seconds:.0f} s")
+        self.cluster.reserving = [reservation]
         self.cluster.locked_until = self.cluster.now + seconds
 
     def break_instance(self, name, seconds):
         self.cluster.note(f"FAULT {name} cannot start for {seconds:.0f} s")
         self.cluster.broken_until[name] = self.cluster.now + seconds
+
+    def hang_start(self, name, seconds):
+        self.cluster.note(f"FAULT the start of {name} hangs for {seconds:.0f} s")
+        self.cluster.hanging_until[name] = self.cluster.now + seconds
 
     def once_after(self, words, fault):
         """Call `fault` directly after the next change whose event contains the words."""
@@ -80,7 +92,7 @@ class SeededFaults(Faults):
 
     def _choose_kinds(self):
         """Return some kinds of faults. A run with few kinds combines them more often than a run with all."""
-        lasting = ("freeze", "agent freeze", "stuck disk", "Incus outage", "OSD outage")
+        lasting = ("freeze", *(f"{one.service} freeze" for one in SERVICES), "stuck disk", "Incus outage", "OSD outage")
         calls = [fault for faults in CALL_FAULTS.values() for fault in faults.values()]
         choose, cluster = self._random.choice, self.cluster
         kinds = [
@@ -89,9 +101,10 @@ class SeededFaults(Faults):
             self.power_off,
             self.isolate,
             self._power_off_all,
-            lambda host, _: self.kill_agent(host),
+            lambda host, _: self.kill_agent(host, choose(SERVICES)),
             lambda _, seconds: self.cut(choose(cluster.cables()), seconds),
-            lambda _, seconds: self.lock(seconds),
+            lambda host, seconds: self.lock(seconds, choose((reserved.CLUSTER, reserved.host(host.name)))),
+            lambda _, seconds: self.hang_start(choose(cluster.should_run), seconds),
             lambda _, seconds: self.break_instance(choose(cluster.should_run), seconds),
         ]
         return self._random.sample(kinds, self._random.randint(2, len(kinds)))
@@ -124,7 +137,7 @@ class SeededFaults(Faults):
             self.cluster.scheduler.after(self._random.expovariate(1 / self._interval), self._begin_faults)
 
     def after_call(self, host, change):
-        busy = self.cluster.blocklist or host.process.agent.state[0] != "watching"
+        busy = self.cluster.blocklist or host.process.agent.report.state != "watching"
         if self._random.random() < (self._chance_after_change if change else 0.004 * bool(busy)):
             self._begin_fault(self._random.choice((host, self._any_host())))
 

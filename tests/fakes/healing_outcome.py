@@ -54,7 +54,7 @@ def _host_problem(cluster, host):
     """Return what is wrong with a host that has power. Only a host without power may still be fenced."""
     if cluster.fenced(host):
         return f"{host.name} is still fenced"
-    state, reason = host.process.agent.state
+    state, reason = host.process.agent.report
     if state != ("flapping" if _flaps(cluster, host) else "watching"):
         return f"the agent of {host.name} is {state} ({host.process.failure or reason})"
     return f"{host.name} is still evacuated" if cluster.evacuated(host) and state != "flapping" else ""

@@ -1,14 +1,14 @@
-"""The process of a healing agent on one host of the simulated cluster, and its calls to the daemons."""
+"""A process of the agent on one host of the simulated cluster, and its calls to the daemons."""
 
 import re
 from functools import partial
 from urllib.parse import parse_qs, urlsplit
 
 from meshctl.agent import database
-from meshctl.agent.healing.loop import EVERY
 from meshctl.agent.instances import marks
 from meshctl.agent.system import ANSWER, OPERATION
 from tests.fakes.healing_cluster import MIGRATION
+from tests.fakes.healing_files import HostPath
 from tests.fakes.simulated_time import Ended
 from tests.fakes.system import SimulatedSystem
 
@@ -17,38 +17,39 @@ RESTART = 5
 
 
 class Process(SimulatedSystem):
-    """Runs the real agent as `loop.main` does, and is its `System`.
+    """The `System` of one service. A subclass has `prepare`, and `iterate`, which returns the seconds to sleep.
 
     `faults` decides how each call goes (`mishap`), and may begin a fault after it (`after_call`).
     """
 
+    service = ""
+    returning = False
+
     def __init__(self, cluster, host, faults, delay):
         super().__init__()
-        self._cluster, self._host, self._faults = cluster, host, faults
-        self.failure = ""  # The error that ended the last check.
-        self.agent, host.process = cluster.agent(host.number, self), self
+        self._cluster, self._host, self._faults, self._freeze = cluster, host, faults, f"{self.service} freeze"
+        host.processes[self.service], host.until[self._freeze] = self, 0
+        self.prepare()
         cluster.scheduler.after(delay, self._step)
 
     def _step(self):
         self._await_processor()
-        before, busy = self.agent.state[0], False
-        try:
-            busy, self.failure = self.agent.check_cluster(), ""
-        except OSError as error:
-            self.failure = str(error)
-        if self.agent.state[0] != before:
-            self._cluster.note(f"{self._host.name} is {self.agent.state[0]}")
-        self._cluster.assert_one_writer()
-        self._cluster.scheduler.after(0.1 if busy else EVERY, self._step)
+        self._cluster.scheduler.after(self.iterate(), self._step)
+
+    def _start_thread(self, work):
+        self._cluster.scheduler.after(0, lambda: (self._await_processor(), work()))
 
     def _pause(self):
-        return max(self._host.until.get("freeze", 0), self._host.until.get("agent freeze", 0)) - self._cluster.now
+        return max(self._host.until.get("freeze", 0), self._host.until[self._freeze]) - self._cluster.now
 
     def _await_processor(self):
-        while self._host.process is self and self._pause() > 0:
+        while self._host.processes[self.service] is self and self._pause() > 0:
             self._cluster.scheduler.sleep(max(self._pause(), 0.001))
-        if self._host.process is not self:
+        if self._host.processes[self.service] is not self:
             raise Ended
+
+    def path(self, name):
+        return HostPath(self._cluster, self._host, name)
 
     def sleep(self, seconds):
         self._cluster.scheduler.sleep(seconds)
@@ -90,10 +91,10 @@ class Process(SimulatedSystem):
             return self._cluster.incus_answers(self._host)
         return daemon != "Ceph" or self._cluster.reaches_ceph(self._host)
 
-    @property
-    def locked(self):
-        """Whether meshctl holds this host's lock, which a host that is cut off gives up."""
-        return self._cluster.locked_until > self._cluster.now and self._cluster.reaches_ceph(self._host)
+    def reservations(self):
+        """Return the reservations of the run that holds this host's lock, which a host that is cut off gives up."""
+        locked = self._cluster.locked_until > self._cluster.now and self._cluster.reaches_ceph(self._host)
+        return self._cluster.reserving if locked else ()
 
     @property
     def now(self):
@@ -106,16 +107,16 @@ class Process(SimulatedSystem):
 
     def _write_sql(self, statement):
         def write():
-            if database.literal(marks.FAILED) in statement and self.agent.state[0] == "returning":
+            if database.literal(marks.FAILED) in statement and self.returning:
                 self._cluster.given_up.add(int(re.search(r"VALUES \((\d+)", statement)[1]))
             return self._cluster.sql(statement)[0]
 
-        return self._call("Incus", write, change=_readable(statement))
+        return self._call("Incus", write, change="" if "nodes_config" in statement else _readable(statement))
 
     def ceph(self, *commands):
         first = commands[0]
-        words = [first.get(key) for key in ("prefix", "blocklistop", "addr", "key", "val")]
-        changes = "addr" in first or ("val" in first and not first["key"].endswith("/alive"))
+        words = [first.get(key) for key in ("prefix", "blocklistop", "addr", "key", "val")] + first.get("ids", [])
+        changes = "addr" in first or "ids" in first or ("val" in first and first["key"].count("/") == 2)
         change = " ".join(filter(None, words)) if changes else ""
         answers = self._call("Ceph", lambda: self._cluster.ceph(*commands), change=change)
         if first["prefix"] == "status":  # A host that reaches the monitors has its own in the quorum.
@@ -132,8 +133,17 @@ class Process(SimulatedSystem):
             change, action, takes = "restore", lambda: cluster.restore_member(host), 2
         else:
             assert body["action"] == "start", f"the simulation does not know {method} {path} {body}"
+            if (hang := cluster.hanging_until.get(name, 0) - self.now) > 0:
+                return self._hanging_start(name, hang, seconds)
             change, action, takes = f"start {name}", lambda: cluster.start_instance(host, name), 2
         return self._call("Incus", action, change=change, takes=takes, timeout=seconds)
+
+    def _hanging_start(self, name, hang, timeout):
+        begin = partial(self._cluster.begin_slow_start, self._host, name, hang)
+        operation = self._call("Incus", begin, change=f"begin to start {name}")
+        self.sleep(min(hang + 0.1, timeout))
+        if operation["err"]:
+            raise OSError(operation["err"])
 
     def _instance_status(self, name):
         host = self._cluster.forward(self._host, self._cluster.host_of(name))

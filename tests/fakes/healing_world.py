@@ -5,6 +5,8 @@ import json
 from meshctl.agent.healing.loop import EVERY, Agent
 from tests.fakes.incus_daemons import IncusDaemons
 
+POOL = {"pool_name": "incus", "size": 3, "min_size": 2}
+
 
 class World(IncusDaemons):
     """The daemons of three hosts; `web` and `db` run on node3."""
@@ -38,13 +40,15 @@ class World(IncusDaemons):
         self.does("ceph", change=False)
         for one in commands:
             self.keys |= {one["key"]: one["val"]} if "val" in one else {}
+            if one["prefix"] == "config-key rm":
+                self.keys.pop(one["key"], None)
             if "addr" in one:
                 self.does(f"blocklist {one['blocklistop']}")
                 self.blocklist = (self.blocklist - {one["addr"]}) | (
                     {one["addr"]} if one["blocklistop"] == "add" else set()
                 )
         told = {
-            "osd dump": {"osds": self.osds(), "blocklist": set(self.blocklist)},
+            "osd dump": {"osds": self.osds(), "blocklist": set(self.blocklist), "flags": "", "pools": [POOL]},
             "config-key dump": dict(self.keys),
             "status": {"quorum_names": ["node3"], "pgmap": {"pgs_by_state": [{"state_name": "active+clean"}]}},
             "fs dump": {"filesystems": [{"mdsmap": {"info": self.servers}}]},

@@ -30,6 +30,9 @@ class SimulatedSystem(System):
     def sleep(self, seconds):
         self.now += seconds
 
+    def _start_thread(self, work):
+        work()
+
     def reservations(self):
         return [reserved.CLUSTER] if self.locked else self.reserving
 

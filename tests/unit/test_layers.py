@@ -82,3 +82,9 @@ def test_the_layers_are_all_there() -> None:
     found = {f"{module_of(path)}." for path in FILES}
     unranked = {module for module in found if rank(module.rstrip(".")) < 0} - {"meshctl.", "meshctl.former."}
     assert not unranked
+
+
+@pytest.mark.parametrize(("one", "other"), [("healing", "failover"), ("failover", "healing")])
+def test_healing_and_the_route_watch_do_not_import_each_other(one, other):
+    imported = {name for path in (ROOT / "meshctl/agent" / one).glob("*.py") for name in imports(path)}
+    assert not {name for name in imported if name.startswith(f"meshctl.agent.{other}")}

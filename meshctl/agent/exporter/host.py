@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from meshctl.agent import database, reserved
+from meshctl.agent.healing import states
 from meshctl.agent.instances import conflicts, crashes, expected, marks, moving, mtu, placement, ports, readiness
-from meshctl.agent.system import HEALING, System
+from meshctl.agent.system import System
 
 from .sample import Settings, sample
 
@@ -83,8 +84,9 @@ def own(settings: Settings, system: System) -> Iterator[str]:
     for name in reserved.hosts(reservations):
         yield sample("host_reserved", 1, host=name)
     if settings["heals"]:
-        state = system.path(HEALING)
-        yield sample("healing", 1, state=state.read_text().split()[0] if state.exists() else "stopped")
+        alive = system.path(states.ALIVE)
+        old = alive.exists() and system.date() - alive.stat().st_mtime > system.stretched(states.OLD)
+        yield sample("healing", 1, state=states.Report.parse(system.read(states.FILE), old=old).state)
     for path in {system.path(path).stat().st_dev: path for path in ("/var/lib/incus", "/var/lib/ceph", "/")}.values():
         space = os.statvfs(system.path(path))
         yield sample("free_ratio", space.f_bavail / space.f_blocks, path=path)

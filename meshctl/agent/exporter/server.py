@@ -37,6 +37,7 @@ EVERY: dict[Subject, int] = {
 """The interval in seconds at which each collector runs."""
 AGAIN = 5
 """The delay in seconds before a failed collector runs again."""
+_POLL = 30
 
 _log = logging.getLogger(__name__)
 
@@ -70,6 +71,10 @@ class Exporter(ThreadingTCPServer):
         """Run a collector periodically until the process exits."""
         while True:
             self.system.sleep(EVERY[subject] if self.collect(subject) else AGAIN)
+
+    def service_actions(self) -> None:
+        """Announce the next wait for a request. `serve_forever` calls this method in each iteration."""
+        self.system.watchdog.expect_wait(_POLL)
 
     def metrics(self) -> str:
         """Return the latest metrics of all collectors."""
@@ -129,4 +134,4 @@ def main(system: System, settings: str, secrets: str) -> None:
     exporter = Exporter(system, *(json.loads(system.path(path).read_text()) for path in (settings, secrets)))
     for subject in EVERY:
         threading.Thread(target=exporter.collect_forever, args=(subject,), daemon=True).start()
-    exporter.serve_forever(poll_interval=3600)
+    exporter.serve_forever(poll_interval=_POLL)

@@ -14,19 +14,19 @@ from meshctl.agent.system import System
 KEYS = "meshctl/failover/"
 FRESH = 5
 """The seconds for which a vote counts. With clocks that differ by more, Ceph is left to notice a loss by itself."""
-FLAPS, PERIOD = 3, 300
-"""The OSDs of a host that is marked three times (`FLAPS`) within five minutes (`PERIOD`) are held down."""
+MOST_MARKINGS, PERIOD = 3, 300
+"""The OSDs of a host that is marked three times (`MOST_MARKINGS`) within five minutes (`PERIOD`) are held down."""
 
 
 @dataclass(frozen=True)
-class Record:
+class MarkingHistory:
     """The times of a host's latest markings, and whether the agents have set `noup` for it."""
 
     markings: tuple[float, ...] = ()
     held: bool = False
 
     @classmethod
-    def of(cls, name: str, keys: dict[str, str]) -> "Record":
+    def of(cls, name: str, keys: dict[str, str]) -> "MarkingHistory":
         stored = json.loads(keys.get(f"{KEYS}{name}", "{}"))
         return cls(tuple(stored.get("markings", ())), stored.get("held", False))
 
@@ -44,8 +44,8 @@ class Ballot:
     osdmap: dict[str, Any]
 
     @property
-    def record(self) -> Record:
-        return Record.of(self.name, self.keys)
+    def record(self) -> MarkingHistory:
+        return MarkingHistory.of(self.name, self.keys)
 
     def is_unanimous(self, system: System, voters: Collection[str]) -> bool:
         """Return whether each of the voters has just reported that it cannot reach the host."""
@@ -101,7 +101,7 @@ def withdraw(system: System, name: str, voter: str) -> None:
     system.ceph({"prefix": "config-key rm", "key": _vote_key(name, voter)})
 
 
-def mark_down(system: System, ballot: Ballot) -> Record:
+def mark_down(system: System, ballot: Ballot) -> MarkingHistory:
     """Mark a host's OSDs down, and hold them down if the host flaps. Return the host's new record.
 
     The OSDs are not declared dead, so their successors wait for the read lease, and no client can read old data.
@@ -109,7 +109,7 @@ def mark_down(system: System, ballot: Ballot) -> Record:
     now = system.date()
     earlier = (then for then in ballot.record.markings if system.stretched(FRESH) < now - then < PERIOD)
     record = replace(ballot.record, markings=(*earlier, now))
-    record = replace(record, held=record.held or len(record.markings) >= FLAPS)
+    record = replace(record, held=record.held or len(record.markings) >= MOST_MARKINGS)
     down = {"prefix": "osd down", "ids": [str(number) for number in ballot.running_osds()]}
     system.ceph(down, record.store_command(ballot.name), *[_noup("set", ballot.name)] * record.held)
     return record
@@ -122,7 +122,7 @@ def replace_metadata_server(system: System, name: str) -> None:
 
 def release(system: System, name: str) -> bool:
     """Let a host's OSDs come up again if the agents hold them down, and return whether they did."""
-    record = Record.of(name, *system.ceph(_dump()))
+    record = MarkingHistory.of(name, *system.ceph(_dump()))
     if record.held:
         system.ceph(_noup("unset", name), replace(record, held=False).store_command(name))
     return record.held

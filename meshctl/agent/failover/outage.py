@@ -4,11 +4,10 @@ import logging
 from collections.abc import Collection
 from typing import Protocol
 
-from meshctl.agent import database
-from meshctl.agent.healing.takeover import SILENCE
+from meshctl.agent import database, verdict
 from meshctl.agent.system import System
 
-from . import marking, monitor, verdict
+from . import marking, monitor
 from .beacons import Beacons
 from .peer import Peer
 
@@ -118,7 +117,7 @@ class Outage:
             return False
         marked = max(ballot.record.markings, default=0) >= self._began_at
         if marked and not ballot.running_osds() and not self._system.host_reserved(self._peer.name):
-            self._system.sql(database.expire_heartbeat(self._peer.name, self._system.stretched(SILENCE)))
+            self._system.sql(database.expire_heartbeat(self._peer.name, self._system.stretched(verdict.SILENCE)))
             verdict.publish(self._system, self._peer.name)
             _log.warning("%s has been silent for %g s, and counts as offline in Incus", self._peer.name, self._delay)
         return True

@@ -5,12 +5,13 @@ import threading
 from functools import partial
 
 from meshctl.agent.instances.capacity import Reservation
-from meshctl.agent.system import System
+from meshctl.agent.system import OPERATION, System
 
 from . import publishing, restarts, stale_ports, volumes
 from .events import Events
 from .migrations import Migrations
 from .qemu_check import QemuCheck
+from .start_needs import StartNeeds
 
 EVERY = 0.5
 """The interval between checks of the virtual machines' configuration volumes, in seconds."""
@@ -29,6 +30,11 @@ def main(system: System, name: str, fixed: str, osds: str, crashed: str = "resta
     """
     migrations, events, due, alerted, last = Migrations(name, system), Events(system), 0.0, True, ""
     qemu = QemuCheck(system)
+    # Every access to a volume blocks while Ceph is down, and a restart would delete the copies for migrations.
+    system.watchdog.margin = system.stretched(OPERATION)
+    system.watchdog.expect_wait(0)
+    needs = StartNeeds(system)
+    threading.Thread(target=needs.watch, daemon=True).start()
     threading.Thread(target=events.listen, daemon=True).start()
     threading.Thread(target=stale_ports.watch, args=(system,), daemon=True).start()
     watch_crashes = partial(restarts.watch, system, name, events.stops, enabled=crashed == "restart")
@@ -39,7 +45,7 @@ def main(system: System, name: str, fixed: str, osds: str, crashed: str = "resta
             alerted = False
             if system.monotonic() >= due:
                 due = system.monotonic() + RETRY
-                published = publishing.publish(system, name, Reservation(int(fixed), int(osds)))
+                published = publishing.publish(system, name, Reservation(int(fixed), int(osds)), ready=needs.met)
                 qemu.repeat_if_failed(runs_vms=published.runs_vms)
                 due, last = system.monotonic() + PUBLISH, ""
         except OSError as error:

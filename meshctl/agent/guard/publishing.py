@@ -1,6 +1,7 @@
 """Publish this host's memory capacity in the Incus database, and keep the value up to date."""
 
 import re
+from dataclasses import replace
 from pathlib import Path
 
 from meshctl.agent import database
@@ -32,10 +33,10 @@ def container_memory(cgroups: Path) -> dict[str, int]:
     return used
 
 
-def publish(system: System, name: str, reservation: Reservation) -> Capacity:
+def publish(system: System, name: str, reservation: Reservation, *, ready: bool = True) -> Capacity:
     """Write the capacity of the member `name` to the Incus database if it has changed, and return it."""
     drivers = system.incus("GET", "/1.0", seconds=60)["environment"]["driver"]
-    now = measure_capacity(system, reservation, runs_vms="qemu" in drivers)
+    now = replace(measure_capacity(system, reservation, runs_vms="qemu" in drivers), ready=ready)
     stored, started = system.sql(database.member_keys(capacity.KEY), database.OBSOLETE_FAILURES)
     if not any((member, value) == (name, str(now)) for member, value, _ in stored):
         system.sql(database.set_member_key(name, capacity.KEY, str(now)))

@@ -9,12 +9,13 @@ from contextlib import suppress
 
 from meshctl.agent import database, fencing
 from meshctl.agent.database import NORMAL
-from meshctl.agent.instances import marks, mobility, moving, placement, processors
+from meshctl.agent.instances import marks, mobility, moving, placement, processors, readiness, starts
 from meshctl.agent.instances.inventory import Instance, Inventory
-from meshctl.agent.system import ANSWER, System
+from meshctl.agent.system import System
 
 from . import facts
 from .facts import Member, Record, Storage
+from .states import Report, State
 from .watch import Watch
 
 HEALTHY_SECONDS = 30
@@ -63,28 +64,27 @@ class Comeback:
             self._system.run("systemctl", "reset-failed", *units)
             self._system.run("systemctl", "restart", "--no-block", *units)
 
-    def restore(self, member: Member, storage: Storage) -> tuple[str, str]:
+    def restore(self, member: Member, storage: Storage) -> Report:
         """Return the host to service once it has been healthy for long enough.
 
         The result is the agent's new state and the reason for it.
         """
         record = storage.record(member.name)
         if record.flaps and member.state != NORMAL:
-            return "flapping", f"the host was lost {len(record.losses)} times within a day"
+            return Report(State.FLAPPING, f"the host was lost {len(record.losses)} times within a day")
         if fault := self._fault(member, storage):
-            return "returning", fault
+            return Report(State.RETURNING, fault)
         if not self._watch.lasted("well", HEALTHY_SECONDS * 4 ** len(self._failures)):
-            return "returning", self._failures[
-                -1
-            ] if self._failures else "Incus, Ceph and OVN are healthy; waiting to confirm that they stay healthy"
+            healthy = "Incus, Ceph and OVN are healthy; waiting to confirm that they stay healthy"
+            return Report(State.RETURNING, self._failures[-1] if self._failures else healthy)
         if member.state != NORMAL:
             self._resume(member)
         if waiting := self._start_waiting(member.name, record):
-            return "returning", f"waiting to start {', '.join(map(str, waiting))}"
+            return Report(State.RETURNING, f"waiting to start {', '.join(map(str, waiting))}")
         self._take_back_machines(member.name)
         self._close_record(member.name, record)
         _log.warning("%s is restored; instances that cannot move live stay where they are", member.name)
-        return "watching", ""
+        return Report(State.WATCHING)
 
     def _resume(self, member: Member) -> None:
         """Put the member back into service, without starting or moving an instance."""
@@ -115,12 +115,9 @@ class Comeback:
         for one in found.instances:
             if one.id in record.starting:
                 self._system.sql(database.set_key(one.id, marks.START, marks.PENDING))
-        for instance in self._pending(name, record):
-            try:
-                if found.members[instance.member].online:
-                    moving.start_or_mark(self._system, instance)
-            except OSError as error:
-                _log.warning("%s failed to restart: %s", instance, error)
+        reachable = [one for one in self._pending(name, record) if found.members[one.member].online]
+        for instance, error in starts.start_all(self._system, reachable, moving.start_or_mark):
+            _log.warning("%s failed to restart: %s", instance, error)
         return self._pending(name, record)
 
     def _pending(self, name: str, record: Record) -> list[Instance]:
@@ -175,10 +172,7 @@ class Comeback:
             return "the host's monitor is not in the quorum"
         if any("active" not in group["state_name"].split("+") for group in status["pgmap"]["pgs_by_state"]):
             return "some of Ceph's placement groups are not active"
-        ovn = self._system.run("ovn-appctl", "-t", "ovn-controller", "connection-status", seconds=ANSWER)
-        if ovn.strip() != "connected":
-            return "ovn-controller is not connected to the southbound database"
-        return ""
+        return readiness.ovn_controller_fault(self._system)
 
 
 def _should_move_back(one: Instance, found: Inventory, name: str) -> bool:

@@ -9,9 +9,6 @@ from meshctl.agent.database import NORMAL
 from meshctl.agent.fencing import KEYS
 from meshctl.agent.system import System
 
-LOCKED = "a run of meshctl holds the lock"
-"""The reason that the agent reports while the cluster lock delays a host's return to service."""
-
 FLAPS, DAY = 3, 86400
 """A host that fails three times (`FLAPS`) within a day (`DAY`, in seconds) is not restored automatically."""
 
@@ -88,6 +85,10 @@ class Storage:
         An agent writes this timestamp only while the Incus daemon on its host is offline.
         """
         return float(self.keys.get(f"{KEYS}{name}/alive", 0))
+
+    def uses_lease(self, name: str) -> bool:
+        """Return whether a host's agent has recorded that it acts only with the lease."""
+        return f"{KEYS}{name}/leases" in self.keys
 
     def fenced(self, address: str) -> bool:
         """Return whether the OSDs reject every client at this address."""

@@ -3,18 +3,21 @@
 import logging
 from collections.abc import Mapping, Sequence
 
-from meshctl.agent import fencing
-from meshctl.agent.failover import verdict
-from meshctl.agent.system import HEALING, System
+from meshctl.agent import fencing, verdict
+from meshctl.agent.system import System
 
-from . import facts
+from . import facts, states
 from .comeback import Comeback
-from .facts import LOCKED, Member, Storage
-from .failover import Failover
+from .facts import Member, Storage
+from .lease import Lease
+from .ovn_filter import OvnFilter
+from .states import LOCKED, Report, State
 from .takeover import Takeover
 from .watch import Watch
 
 EVERY = 3
+GLANCE = 0.25
+"""The interval in seconds at which the agent looks for news between two checks."""
 ALONE = 20
 """The number of seconds without contact to any other host after which this host stops its instances on Ceph.
 
@@ -33,10 +36,16 @@ class Agent:
 
     def __init__(self, system: System, name: str, address: str, delay: float, *ovn: str) -> None:
         self._name, self._address, self._system, self._watch = name, address, system, Watch(system)
-        self._takeover, self._comeback = Takeover(system, self._watch, delay), Comeback(system, self._watch, address)
-        self._failover, self._alone = Failover(system, ovn), max(ALONE, delay)
+        self._lease, self._comeback = Lease(system, self._watch, name), Comeback(system, self._watch, address)
+        self._takeover = Takeover(system, self._watch, self._lease, delay)
+        self._ovn_filter, self._alone = OvnFilter(system, ovn), max(ALONE, delay)
         self._peers: list[str] = []
-        self.state = ("starting", "")
+        self._verdict = ""
+        self.report = Report(State.STARTING)
+
+    def has_news(self) -> bool:
+        """Return whether the route watch or the start of an instance calls for a check before the usual time."""
+        return verdict.latest(self._system) != self._verdict or self._takeover.restarts.starts.have_progressed()
 
     def check_cluster(self) -> bool:
         """Check the cluster once, take the next step, and return whether to check again immediately.
@@ -44,25 +53,30 @@ class Agent:
         Raises OSError if a step fails.
         """
         self._watch.next_check()
+        self._verdict, started = verdict.latest(self._system), self._takeover.restarts.collect_started()
         members = self._members()
         serving = [one.name for one in members.values() if one.serves]
         absent = [one for one in members.values() if not one.serves and not self._system.host_reserved(one.name)]
         if all(one.online for one in absent) and (members or self._system.operated()):
             self._avoid([])
-        if self._name in serving and self.state[0] == "watching" and not absent:
+        if self._name in serving and self.report.state is State.WATCHING and not absent:
+            self._takeover.release_lease()
             return False
+        storage = self._storage(members)
+        self._update_own_host(members.get(self._name), storage)
+        if members:
+            self._avoid([one.address for one in absent if self._down(one, storage)])
+        if self._name not in serving or self._watch.stale():
+            return False
+        return self._takeover.step(absent, serving, storage, started)
+
+    def _storage(self, members: Mapping[str, Member]) -> Storage:
         try:
-            storage = facts.storage(self._system)
+            return facts.storage(self._system)
         except OSError:
             if not members:
                 self._without_quorum()
             raise
-        self._update_own_host(members.get(self._name), storage)
-        if members:
-            self._avoid([one.address for one in absent if self._down(one, storage)])
-        if serving[:1] != [self._name] or self._watch.stale():
-            return False
-        return any(self._takeover.step(one, storage) for one in absent)
 
     def _down(self, member: Member, storage: Storage) -> bool:
         """Return whether a member appears to be down. This test succeeds a few seconds before a takeover can begin."""
@@ -75,7 +89,7 @@ class Agent:
         If the connections cannot be blocked, the error is only logged, because instances may be able to start anyway.
         """
         try:
-            self._failover.avoid(addresses)
+            self._ovn_filter.avoid(addresses)
         except OSError as error:
             _log.warning("could not block OVN connections to a failed host, so Incus may hang: %s", error)
 
@@ -84,8 +98,8 @@ class Agent:
         try:
             members = facts.members(self._system)
         except OSError as error:
-            if self.state[0] == "starting":
-                self.state = ("starting", str(error))
+            if self.report.state is State.STARTING:
+                self.report = Report(State.STARTING, str(error))
             return {}
         self._peers = [one.address.strip("[]") for one in members.values() if one.name != self._name]
         self._takeover.met |= {one.name for one in members.values() if one.online}
@@ -99,27 +113,30 @@ class Agent:
         """
         if not self._peers[1:] or self._system.operated() or any(map(self._system.reaches, self._peers)):
             return
-        if self._watch.lasted("alone", self._alone) and self.state[0] != "alone":
-            self.state = ("alone", "the host cannot reach any other host, and has stopped its instances on Ceph")
+        if self._watch.lasted("alone", self._alone) and self.report.state is not State.ALONE:
+            self.report = Report(
+                State.ALONE, "the host cannot reach any other host, and has stopped its instances on Ceph"
+            )
             self._comeback.release()
 
     def _update_own_host(self, member: Member | None, storage: Storage) -> None:
+        self._lease.announce(storage)
         out = storage.record(self._name).out
         if not (member and member.online):
             self._system.ceph({**fencing.record("set", f"{self._name}/alive"), "val": str(self._system.date())})
         if out and storage.fenced(self._address):
-            self.state = ("fenced", "other hosts have taken over this host's instances")
+            self.report = Report(State.FENCED, "other hosts have taken over this host's instances")
             self._comeback.unfence(self._name)
-            self.state = ("returning", "Incus is starting")
+            self.report = Report(State.RETURNING, "Incus is starting")
         elif self._comeback.releasing:
             if not self._system.operated():  # `recover` may be changing Incus
                 self._comeback.release()
         elif member and not out:
-            self.state = ("watching", "")
+            self.report = Report(State.WATCHING)
         elif member and self._system.operated():
-            self.state = ("returning", LOCKED)
+            self.report = Report(State.RETURNING, LOCKED)
         elif member:
-            self.state = self._comeback.restore(member, storage)
+            self.report = self._comeback.restore(member, storage)
 
 
 def main(system: System, name: str, address: str, delay: str, *ovn: str) -> None:
@@ -130,9 +147,11 @@ def main(system: System, name: str, address: str, delay: str, *ovn: str) -> None
             busy, failure = agent.check_cluster(), ""
         except OSError as error:
             busy, failure = False, str(error)
-        status = f"{agent.state[0]} {failure or agent.state[1]}".strip()
+        status = str(Report(agent.report.state, failure or agent.report.reason))
         if status != last:
             _log.warning("%s", last := status)
-            system.path(f"{HEALING}.new").write_text(f"{status}\n")
-            system.path(f"{HEALING}.new").replace(system.path(HEALING))
-        verdict.sleep_until_next(system, 0 if busy else EVERY)
+            system.path(f"{states.FILE}.new").write_text(f"{status}\n")
+            system.path(f"{states.FILE}.new").replace(system.path(states.FILE))
+        due = system.monotonic() + (0 if busy else EVERY)
+        while system.monotonic() < due and not agent.has_news():
+            system.sleep(GLANCE)

@@ -4,21 +4,23 @@ Each check derives the next step from the state in Ceph and Incus, so any agent 
 """
 
 import logging
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from meshctl.agent import database, fencing, rescue
+from meshctl.agent import database, fencing, verdict
 from meshctl.agent.database import EVACUATED, NORMAL
-from meshctl.agent.failover import verdict
-from meshctl.agent.instances import mobility, moving, placement
+from meshctl.agent.instances import mobility, moving
 from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.agent.system import System
+from meshctl.agent.verdict import SILENCE
 
 from . import facts
 from .facts import DAY, Member, Record, Storage
+from .lease import Lease
+from .restarts import Orphan, Restarts
+from .states import Phase
 from .watch import Watch
 
-SILENCE = 30
-"""The number of seconds without an Incus heartbeat or an agent report after which a host can be declared failed."""
 BUSY = 3
 """The factor by which that time grows for a host that answers pings, because its agent may merely be slow to report."""
 CONFIRMED = 3
@@ -28,8 +30,6 @@ BOOTING = 180
 
 The wait is long because some hosts boot more slowly than others after a power loss.
 """
-PAUSE = 30
-"""The number of seconds to wait before retrying an instance that failed to migrate or start."""
 
 _log = logging.getLogger(__name__)
 
@@ -37,29 +37,63 @@ _log = logging.getLogger(__name__)
 class Takeover:
     """The steps with which the agent takes over the instances of lost hosts."""
 
-    def __init__(self, system: System, watch: Watch, delay: float) -> None:
-        self._system, self._watch, self._silence = system, watch, max(SILENCE, delay)
+    def __init__(self, system: System, watch: Watch, lease: Lease, delay: float) -> None:
+        self._system, self._watch, self._lease, self._silence = system, watch, lease, max(SILENCE, delay)
         self.met: set[str] = set()
         """The members that this agent has seen online at least once."""
-        self._not_before: dict[int, float] = {}
+        self.restarts = Restarts(system, watch, lease)
 
-    def step(self, member: Member, storage: Storage) -> bool:
-        """Take the next step in taking over a member's instances, and return whether anything was done."""
-        record = storage.record(member.name)
-        lost = self._lost(member, storage) and (record.out or member.state == NORMAL)
-        if not lost and not record.starting:
+    def step(self, absent: Sequence[Member], serving: Sequence[str], storage: Storage, started: set[int]) -> bool:
+        """Take the next step for the members that are out of service, and return whether to check again at once.
+
+        `started` has the IDs of the instances that this agent has started since its previous check.
+        """
+        phases = {member: self._phase(member, storage) for member in absent}
+        if not any(phase is Phase.LOST or storage.record(one.name).starting for one, phase in phases.items()):
+            self.release_lease()
             return False
-        inventory = moving.read_inventory(self._system)
-        ran = _instances_to_heal(member, storage, inventory)
-        if lost and ran and not self._is_out(member, storage):
-            self._fence(member, record, ran)
+        found = moving.read_inventory(self._system)
+        lost = [one for one in absent if phases[one] is Phase.LOST and _instances_to_heal(one, storage, found)]
+        orphans = list(self._orphans(phases, storage, found))
+        if not lost and not orphans:
+            self.release_lease()
+            return False
+        held, claimed = self._lease.held, self._lease.claim(serving, storage)
+        if not (held and claimed):
+            return claimed  # A new holder reads the state again, because the previous one may have changed it.
+        self._record_starts(absent, storage, started)
+        if lost:
+            self._fence(lost[0], storage.record(lost[0].name), _instances_to_heal(lost[0], storage, found))
             return True
-        for instance in placement.in_order(inventory.instances):
-            due = instance.id in record.starting and self._system.monotonic() >= self._not_before.get(instance.id, 0)
-            if due and (instance.member != member.name or (lost and self._is_out(member, storage))):
-                self._revive(instance, member, record, inventory)
-                return True
+        self.restarts.begin_due([one for one in orphans if one.instance.id not in started], found)
         return False
+
+    def release_lease(self) -> None:
+        """Give up the lease unless an instance is still starting."""
+        if not self.restarts.starts.hosts:
+            self._lease.release()
+
+    def _phase(self, member: Member, storage: Storage) -> Phase:
+        if not (self._lost(member, storage) and (storage.record(member.name).out or member.state == NORMAL)):
+            return Phase.ABSENT
+        return Phase.OUT if self._is_out(member, storage) else Phase.LOST
+
+    def _orphans(self, phases: Mapping[Member, Phase], storage: Storage, found: Inventory) -> Iterator[Orphan]:
+        """Yield the instances that have yet to start, if they are on a fenced member or on one in service."""
+        for member, phase in phases.items():
+            starting = storage.record(member.name).starting
+            for one in (one for one in found.instances if one.id in starting):
+                free = phase is Phase.OUT if one.member == member.name else found.members[one.member].serves
+                if free and not self._system.reserved(one.project, one.name):
+                    yield Orphan(one, member)
+
+    def _record_starts(self, members: Sequence[Member], storage: Storage, started: Collection[int]) -> None:
+        """Delete instances from the members' records. If that fails, a later attempt finds them running."""
+        for member in members:
+            record = storage.record(member.name)
+            if (left := tuple(number for number in record.starting if number not in started)) != record.starting:
+                self._watch.require_fresh_state()
+                self._system.ceph(replace(record, starting=left).store_command(member.name))
 
     def _lost(self, member: Member, storage: Storage) -> bool:
         """Return whether Incus, the OSD map and the agents' reports all show that a member has failed.
@@ -72,9 +106,9 @@ class Takeover:
         limit = self._system.stretched(self._silence)
         if member.online or stores or silence < limit:
             return False
-        met = member.name in self.met
+        met = member.name in self.met or self._is_out(member, storage)
         confirmed = self._watch.lasted(f"{member.name} lost", CONFIRMED if met else BOOTING)
-        if met and verdict.names(self._system, member.name):
+        if met and self._watch.latched(f"{member.name} declared", now=verdict.names(self._system, member.name)):
             return True
         patient = silence < BUSY * limit and not storage.record(member.name).out
         return confirmed and not (patient and self._system.reaches(member.address.strip("[]")))
@@ -110,36 +144,6 @@ class Takeover:
         if not member or member.online or member.state != EVACUATED or not record.out:
             raise OSError(f"{name} has returned or was removed before it could be fenced")
         self._watch.require_fresh_state(read_at)
-
-    def _revive(self, one: Instance, member: Member, record: Record, found: Inventory) -> None:
-        """Move and start one instance. A failure is retried later, and does not delay other instances."""
-        try:
-            if one.member == member.name:
-                self._move(one, member, found)
-            moving.start_or_mark(self._system, one)
-        except OSError as error:
-            _log.warning("instance %s from %s failed to start on a different host: %s", one, member.name, error)
-            self._not_before[one.id] = self._system.monotonic() + self._system.stretched(PAUSE)
-            return
-        _log.warning("instance %s from %s is running again", one, member.name)
-        left = tuple(number for number in record.starting if number != one.id)
-        delayed = self._system.monotonic() + one.number("boot.autostart.delay")
-        self._not_before |= {number: max(delayed, self._not_before.get(number, 0)) for number in left}
-        if not self._watch.stale():  # Otherwise, the next check finds the instance running and updates the record.
-            self._system.ceph(replace(record, starting=left).store_command(member.name))
-
-    def _move(self, one: Instance, member: Member, found: Inventory) -> None:
-        """Move an instance to the best host with enough memory, and record its original host."""
-        if reason := placement.not_healed_because(one, found):
-            raise OSError(reason)
-        if one.is_vm:
-            fencing.require_closed(self._system, one, member.address)
-        target = rescue.best_hosts(one, found)[0]
-        for other in found.neighbours_to_avoid(one, target):
-            _log.warning("%s must run on %s together with %s, despite incus.keep_apart", one, target, other)
-        self._system.sql(database.note_origin(one.id, one.member))
-        self._watch.require_fresh_state()
-        rescue.take_over(self._system, one, target)
 
 
 def _instances_to_heal(member: Member, storage: Storage, found: Inventory) -> list[Instance]:

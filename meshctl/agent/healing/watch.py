@@ -16,16 +16,16 @@ class Watch:
         self._system = system
         self._since: dict[str, float] = {}
         self._before: dict[str, float] = {}
-        self._began = 0.0
+        self.began = 0.0
 
     def next_check(self) -> None:
         """Begin a new check. The agent calls this at the start of each iteration."""
         self._before, self._since = self._since, {}
-        self._began = self._system.monotonic()
+        self.began = self._system.monotonic()
 
     def stale(self, read_at: float | None = None) -> bool:
         """Return whether state that was read at the given time, or when the check began, is too old to act on."""
-        return self._system.monotonic() - (self._began if read_at is None else read_at) > self._system.stretched(STALE)
+        return self._system.monotonic() - (self.began if read_at is None else read_at) > self._system.stretched(STALE)
 
     def require_fresh_state(self, read_at: float | None = None) -> None:
         """Raise OSError if the state is `stale`."""
@@ -36,3 +36,7 @@ class Watch:
         """Record that the condition `what` is true now, and return whether it has been true for the given duration."""
         self._since[what] = self._before.get(what, self._system.monotonic())
         return self._system.monotonic() - self._since[what] >= self._system.stretched(seconds)
+
+    def latched(self, what: str, *, now: bool) -> bool:
+        """Return whether a condition is true now, or was true in one of the consecutive checks that asked for it."""
+        return (now or what in self._before) and self.lasted(what, 0)

@@ -127,6 +127,11 @@ class Member:
         """Whether instances may start on this member."""
         return self.online and self.in_service
 
+    @property
+    def ready(self) -> bool:
+        """Whether the member has what the start of an instance needs, as far as it has published."""
+        return self.capacity is None or self.capacity.ready
+
 
 @dataclass
 class Inventory:

@@ -1,11 +1,13 @@
 """What a host needs to start an instance, beyond the daemons that the layers below check.
 
-The health check of the `instances` role and the exporter run the same commands. Each prints why the need is not met,
-and nothing if it is.
+The health check of the `instances` role, the exporter and the guard run the same commands. Each prints why the need is
+not met, and nothing if it is.
 """
 
 import shlex
 from dataclasses import dataclass
+
+from meshctl.agent.system import ANSWER, System
 
 
 @dataclass(frozen=True)
@@ -77,3 +79,9 @@ def needs(pool: str, source: str) -> tuple[Need, ...]:
             "Free some space. If the file system is read-only, read the kernel's log for disk errors.",
         ),
     )
+
+
+def ovn_controller_fault(system: System) -> str:
+    """Return why ovn-controller could not connect a new instance, or "". Raises OSError if it does not answer."""
+    status = system.run("ovn-appctl", "-t", "ovn-controller", "connection-status", seconds=ANSWER)
+    return "" if status.strip() == "connected" else "ovn-controller is not connected to the southbound database"

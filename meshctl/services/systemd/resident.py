@@ -2,14 +2,25 @@
 
 import asyncio
 
+from meshctl.agent import watchdog
 from meshctl.host.base import Files, Host
 from meshctl.services.systemd.removal import erase, give_back, present, stop
 from meshctl.services.systemd.units import refuse_masked, reload_if_stale, start_units, units, unread
+from meshctl.topology import Topology
 
 
 def unit_file(unit: str) -> str:
     """Return the path of a unit's file."""
     return f"/etc/systemd/system/{unit}"
+
+
+def watchdog_settings(topology: Topology) -> str:
+    """Return the lines of a unit with which systemd restarts a daemon that has stopped reporting.
+
+    SIGTERM replaces SIGABRT, so that a child can clean up: `release` must not leave Incus frozen.
+    """
+    seconds = round(topology.timeouts.stretched(watchdog.TIMEOUT))
+    return f"WatchdogSec={seconds}\nWatchdogSignal=SIGTERM\nTimeoutAbortSec=5"
 
 
 async def keep_running(host: Host, unit: str, files: Files) -> bool:

@@ -123,7 +123,7 @@ def test_the_service_offers_routes_when_an_address_is_back(mesh: Topology, tmp_p
         (tmp_path / name).write_text(f"#!/bin/sh\n{content}\n")
         (tmp_path / name).chmod(0o755)
     script = script.replace("/etc/frr/frr.conf", f"{tmp_path}/conf")
-    subprocess.run(["sh", "-c", script], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, check=True, timeout=20)
+    subprocess.run(["bash", "-c", script], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}, check=True, timeout=20)
     asked = (tmp_path / "asked").read_text().splitlines()
     assert [line for line in asked if "json" not in line] == [OFFERED.removeprefix("vtysh ")] * 2
 

@@ -5,8 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from meshctl.agent.healing.facts import LOCKED
-from meshctl.agent.system import HEALING
+from meshctl.agent.healing.states import ALIVE, FILE, LOCKED
 from meshctl.roles.healing import returning
 from meshctl.roles.healing.role import UNIT, HealingRole
 from meshctl.roles.healing.status import condition
@@ -45,7 +44,7 @@ async def test_it_starts_once_and_again_after_a_run_that_was_killed_before_that(
 async def test_status_and_gate_agree(said, state, issues, problems):
     cluster = cluster_of(golden.topology("triangle"))
     for name, host in cluster.hosts.items():
-        host.on(f"cat {HEALING}", said if name == "node3" else "watching")
+        host.on(f"find {ALIVE} *", "").on(f"cat {FILE}", said if name == "node3" else "watching")
     seen = await condition(cluster)
     assert (seen.state, [one.issue for one in seen.findings], len(seen.problems)) == (state, issues, problems)
     assert list(seen.problems) == await HealingRole(cluster.topology).verify(cluster)
@@ -69,8 +68,19 @@ async def test_a_run_waits_for_a_host_that_returns_by_itself(monkeypatch, said, 
     cluster = replace(cluster_of(golden.topology("triangle")), note=notes.append)
     record = [{"status": 0, "output": json.dumps({"out": out}), "error": ""}]
     for host in cluster.hosts.values():
-        host.on(f"cat {HEALING}", "watching").on(f"{ASK} *meshctl/healing/node3*", json.dumps(record))
-    lost = cluster.hosts["node3"].on(f"cat {HEALING}", said)
+        host.on(f"find {ALIVE} *", "").on(f"cat {FILE}", "watching").on(
+            f"{ASK} *meshctl/healing/node3*", json.dumps(record)
+        )
+    lost = cluster.hosts["node3"].on(f"cat {FILE}", said)
     lost.on("systemctl show *", f"Id={UNIT}\nActiveState=active\nUnitFileState={at_boot}\n")
     await HealingRole(cluster.topology).foresee(cluster)
     assert [note.partition("node3")[0] for note in notes] == ["", "continuing although "] * waits
+
+
+async def test_an_old_state_is_not_believed():
+    cluster = cluster_of(golden.topology("triangle"))
+    for name, host in cluster.hosts.items():
+        host.on(f"find {ALIVE} *", ALIVE if name == "node1" else "").on(f"cat {FILE}", "watching")
+    seen = await condition(cluster)
+    assert (seen.state, [one.host for one in seen.problems]) == ("degraded", ["node1"])
+    assert "its last state (watching) is out of date" in seen.problems[0].seen

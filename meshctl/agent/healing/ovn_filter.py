@@ -12,7 +12,7 @@ TABLE = "table inet meshctl-healing"
 """The agent's nftables table. The systemd unit deletes it when the agent exits."""
 
 
-class Failover:
+class OvnFilter:
     """A packet filter that rejects connections to the OVN databases on failed hosts.
 
     `ports` lists the TCP ports of the northbound and southbound databases.
