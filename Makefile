@@ -183,7 +183,8 @@ bench: setup ## Compare bootstrap and status with earlier releases, and update t
 bench-failover: setup ## Measure how long traffic stops for each kind of cable failure (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/failover.py
 
-bench-host-loss: setup ## Compare the loss of a host with Ceph's own timers and with meshctl's (root)
+bench-host-loss: setup ## Compare the loss of a host with twenty guests under 0.3.0 and today, and with Ceph's own timers (root)
+	$(BIN)/python -m tests.bench.twenty_guests
 	$(BIN)/python -m tests.bench.host_loss
 	$(BIN)/python -m tests.bench.local_reads
 

@@ -4,9 +4,10 @@ import json
 import subprocess
 import sys
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
+from meshctl.lab.hosts.cgroups import host_cgroup
 from meshctl.lab.image.guest import ON_HOSTS
 from tests.lab.conftest import ROOT, Lab
 
@@ -40,6 +41,12 @@ def until(lab, node, command, seconds):
     while (done := lab.there(node, command)).returncode:
         assert time.monotonic() < deadline, f"{command}: {done.stdout}{done.stderr}"
         time.sleep(1)
+
+
+def runs(lab, node, name):
+    with suppress(FileNotFoundError):
+        return "populated 1" in (host_cgroup(lab.name, node) / f"payload/lxc.payload.{name}/cgroup.events").read_text()
+    return False
 
 
 def instances(lab, node="node1"):

@@ -4,8 +4,8 @@ import json
 import time
 from contextlib import contextmanager
 
-from tests.lab.guests import IMAGE, until
-from tests.lab.test_healing import STATE, runs
+from tests.lab.guests import IMAGE, runs, until
+from tests.lab.test_healing import STATE
 
 NODES = ("node1", "node2", "node3")
 IDLE = "#!/bin/sh\ntrap exit PWR\nwhile :; do sleep 1; done\n"

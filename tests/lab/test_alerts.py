@@ -106,7 +106,7 @@ def query(lab, expression, node="node1"):
 
 def calm(lab):
     began = time.monotonic()
-    while left := query(lab, "ALERTS or meshctl:quiet or meshctl:host_away"):
+    while left := query(lab, "ALERTS or meshctl:quiet or meshctl:operated or meshctl:host_away"):
         assert time.monotonic() - began < 300, left
         time.sleep(5)
 

@@ -5,14 +5,14 @@ MESHCTL_TRIALS is the number of times for each way; the hosts take turns.
 
 import os
 import time
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from meshctl.lab.hosts.cgroups import host_cgroup
 from tests.lab.conftest import running_lab
-from tests.lab.guests import until
+from tests.lab.guests import runs, until
 from tests.lab.test_bootstrap import wait_until_healthy
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
@@ -83,12 +83,6 @@ def taken_over(lab, node):
         assert time.monotonic() - began < 300, lab.ssh(others(node)[0], "journalctl -u meshctl-healing -n 20")
         time.sleep(1)
     return time.monotonic() - began
-
-
-def runs(lab, node, name):
-    with suppress(FileNotFoundError):
-        return "populated 1" in (host_cgroup(lab.name, node) / f"payload/lxc.payload.{name}/cgroup.events").read_text()
-    return False
 
 
 def restored(lab, node):

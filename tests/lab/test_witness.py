@@ -10,9 +10,9 @@ import pytest
 
 from meshctl.lab.names import lab_namespace
 from tests.lab.conftest import ROOT, running_lab
-from tests.lab.guests import wait_for
+from tests.lab.guests import runs, wait_for
 from tests.lab.test_bootstrap import wait_until_healthy
-from tests.lab.test_healing import runs, without_power
+from tests.lab.test_healing import without_power
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
 

@@ -3,7 +3,7 @@
 import random
 from functools import partial
 
-from tests.life import crashes, failures, maintenance, overlaps
+from tests.life import crashes, failures, healing_events, maintenance, overlaps
 
 _ON_ONE_HOST = (
     maintenance.edit,
@@ -33,6 +33,8 @@ _WITH_A_WITNESS = (
     overlaps.loss_during_migration,
     overlaps.loss_during_reboot,
     overlaps.missed_upgrade,
+    healing_events.frozen_agent,
+    healing_events.loss_during_restore,
 )
 _POSSIBLE = {
     "single": (*_ON_ONE_HOST, maintenance.reboot, maintenance.upgrade),

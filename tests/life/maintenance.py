@@ -137,17 +137,23 @@ def restore_instance(cluster, random, name=""):
     """Delete an instance with its volumes, and get it back from the newest backup."""
     if not cluster.memory.backup:
         backup(cluster, random)
-    guest, saved = cluster.guests[name or random.choice(sorted(cluster.guests))], cluster.memory.backup
+    guest = cluster.guests[name or random.choice(sorted(cluster.guests))]
+    cluster.owner.operate(*delete_for_restore(cluster, guest))
+    start_restored(cluster, guest)
+
+
+def delete_for_restore(cluster, guest):
+    """Delete a guest with its volumes, and return the command that restores it."""
+    saved = cluster.memory.backup
     cluster.say(f"  incus delete {guest.name}")
     cluster.workload.incus(f"delete --force --project {guest.project} {guest.name}")
     for disk in guest.disks[1:]:
         cluster.workload.incus(f"storage volume delete --project {guest.project} remote {guest.name}_{disk}")
     cluster.workload.history.roll_back(guest.mac, saved.acknowledged)
-    cluster.owner.operate("restore-backup", saved.file, f"--only={guest.project}/{guest.name}")
-    _start_restored(cluster, guest)
+    return "restore-backup", saved.file, f"--only={guest.project}/{guest.name}"
 
 
-def _start_restored(cluster, guest):
+def start_restored(cluster, guest):
     if guest.name in cluster.memory.topology["incus"]["instances"]:
         cluster.apply_topology()  # This starts the instance, and repeats the edits that followed the backup.
     else:
@@ -162,7 +168,7 @@ def roll_back(cluster, random):
     guest, saved = cluster.guests[random.choice(sorted(cluster.guests))], cluster.memory.backup
     report = cluster.owner.operate("restore-backup", saved.file, f"--only={guest.project}/{guest.name}", "--roll-back")
     cluster.workload.history.roll_back(guest.mac, saved.acknowledged)
-    _start_restored(cluster, guest)
+    start_restored(cluster, guest)
     (kept,) = (note for note in report["notes"] if "before the rollback" in note)
     cluster.owner.follow(kept, cluster.hosts[0])
 
