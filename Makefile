@@ -98,7 +98,7 @@ test: setup test-packages ## Run the linters, the unit tests, the short lab test
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=20 tests/lab tests/life
 
 test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" or LONG="healing witness" (root)
-	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) rclone chromium libnss3-tools"
+	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev rclone chromium libnss3-tools"
 	$(BIN)/python -m tests.long $(LONG)
 
 test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)

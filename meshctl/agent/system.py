@@ -17,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import Future
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -285,6 +285,28 @@ class System:
                 raise OSError(f"ceph {command['prefix']}: {answer['error']}")
         outputs = (answer["output"] * ("format" in one) for one, answer in zip(commands, answers, strict=False))
         return [json.loads(output or "null") for output in outputs]
+
+    def ceph_daemon(self, daemon: str, *commands: dict[str, Any]) -> list[Any]:
+        """Send commands to the admin socket of a daemon, such as "osd.0", and return the responses as `ceph` does.
+
+        No process is started. All commands are sent before any response is read, so the daemon runs all of them in
+        order, even if this program times out or dies while it waits.
+        """
+        self.watchdog.expect_wait(self.stretched(ANSWER) * len(commands))
+        with ExitStack() as stack:
+            links = [stack.enter_context(socket.socket(socket.AF_UNIX)) for _ in commands]
+            for link in links:
+                link.settimeout(self.stretched(ANSWER))
+                link.connect(str(self.path(f"/run/ceph/ceph-{daemon}.asok")))
+            # The daemon serves the connections in turn, and so begins only when all commands have been sent.
+            for link, command in zip(links[::-1], commands[::-1], strict=True):
+                link.sendall(f"{json.dumps(command)}\0".encode())
+            streams = (stack.enter_context(link.makefile("rb")) for link in links)
+            outputs = [stream.read(int.from_bytes(stream.read(4), "big")) for stream in streams]
+        try:
+            return [json.loads(text) if "format" in one else None for one, text in zip(commands, outputs, strict=True)]
+        except ValueError as error:
+            raise OSError(f"{daemon} did not respond with JSON: {b' '.join(outputs)[:80]!r}") from error
 
     def frr(self, daemon: str, *commands: str) -> list[str]:
         """Send commands to an FRR daemon's vty socket and return the responses.

@@ -294,4 +294,4 @@ def _host_loss(topology: Topology, loss: HostLoss) -> Iterator[Check]:
     most = topology.timeouts.stretched(STALL if topology.fails_over_fast else STOCK_STALL)
     verdict = Verdict.PASS if loss.stall <= most else Verdict.WARN
     yield Check(None, where, "longest write", f"at most {most:g} s", f"{loss.stall:.1f} s", verdict,
-                f"{why} If a pool has a min_size of 1, the stall can last 20 s.")  # fmt: skip
+                f"{why} If a pool has a min_size of 1, or a disk is slow, the stall can last 20 s.")  # fmt: skip

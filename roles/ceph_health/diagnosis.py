@@ -38,6 +38,7 @@ def diagnose(ceph: CephState) -> Iterator[Finding]:
         )
     yield from _flags(ceph)
     yield from _strays(ceph)
+    yield from ceph.slow_disks
     for osd, waiting in stalled_groups(ceph).items():
         yield Finding(
             STALLED.name,

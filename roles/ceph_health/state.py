@@ -5,16 +5,18 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from meshctl.contract.condition import answer_or_error
+from meshctl.agent.failover.lease_fallback import READ_REPORT
+from meshctl.contract.condition import Finding, answer_or_error
 from meshctl.errors import HostError
 from meshctl.host.base import Host
-from meshctl.services.ceph import MGR_STAT, OSD_DUMP, OSD_TREE, STATUS, Command, ask
+from meshctl.services.ceph import CONFIG_DUMP, MGR_STAT, OSD_DUMP, OSD_TREE, STATUS, Command, ask
 from meshctl.services.ceph.fencing import blocklist
 from meshctl.services.ceph.osdmap import addresses, buckets, homes, strays
 from meshctl.services.parsing import parser
 from meshctl.topology import Node
 
 from . import parse
+from .slow_disk import slow_disk_findings
 
 FLAGS = frozenset(
     {
@@ -69,6 +71,7 @@ class CephState:
     """All placement groups, or None if no manager responds."""
     manager: str = ""
     blocklist: frozenset[str] = frozenset()
+    slow_disks: tuple[Finding, ...] = ()
 
 
 async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:
@@ -77,15 +80,16 @@ async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:
     The manager is queried separately, so that a failed manager does not delay the monitors' responses.
     """
     monitors, managers = await asyncio.gather(
-        ask(host, STATUS, OSD_DUMP, OSD_TREE, MGR_STAT), answer_or_error(ask(host, _PLACEMENT, _USAGE))
+        ask(host, STATUS, OSD_DUMP, OSD_TREE, MGR_STAT, CONFIG_DUMP, READ_REPORT),
+        answer_or_error(ask(host, _PLACEMENT, _USAGE)),
     )
-    status, dump, tree, manager = monitors
+    status, dump, tree, manager, config, keys = monitors
     used, total = status.read(capacity)
     crush = tree.read(buckets)
     where = homes(nodes, dump.read(addresses), crush)
     map_ = replace(dump.read(osds), hosts=where, strays=await strays(host, where, crush))
     seen = CephState(host.name, status.read(parse.status), used, total, map_, manager=manager.read(active_manager))
-    seen = replace(seen, blocklist=dump.read(blocklist))
+    seen = replace(seen, blocklist=dump.read(blocklist), slow_disks=slow_disk_findings(config, keys))
     if isinstance(managers, HostError):
         return seen
     placed, usage = managers

@@ -27,6 +27,7 @@ from meshctl.topology import Node, Topology
 from .diagnosis import FLAG_LEFT, FULL_OSD, PAUSED, STALLED, STRAY, diagnose, pause_flags, problems, stalled_groups
 from .kernel_clients import BLOCKED_CLIENT, blocked_clients
 from .osds_down import DEAD_DISK, FAILING_DISK, OSD_DOWN_CHECKS, STOPPED_OSD, down_osds, failing_disks
+from .slow_disk import SLOW_DISK
 from .state import CephState, read_state
 
 
@@ -149,5 +150,8 @@ def placement(ceph: CephState) -> tuple[PlacementGroup, ...]:
 
 STATUS = Status(
     condition=condition,
-    known_issues=(FLAG_LEFT, PAUSED, FULL_OSD, STALLED, STRAY, DEAD_DISK, FAILING_DISK, STOPPED_OSD, BLOCKED_CLIENT),
+    known_issues=(
+        *(FLAG_LEFT, PAUSED, FULL_OSD, STALLED, STRAY),
+        *(DEAD_DISK, FAILING_DISK, SLOW_DISK, STOPPED_OSD, BLOCKED_CLIENT),
+    ),
 )

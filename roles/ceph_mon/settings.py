@@ -2,7 +2,9 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from meshctl.agent.failover.election import LEASE
 from meshctl.agent.fencing import FENCED_FOR
+from meshctl.services import slow_hosts
 from meshctl.services.ceph import Command, Setting, read_lease
 from meshctl.topology import Topology
 
@@ -32,11 +34,20 @@ FOUNDING = (
 )
 """Temporary settings that speed up cluster creation. The `ceph_health` role removes them once Ceph is healthy."""
 
+_LEASE = Setting("mon", "mon_lease", f"{LEASE:f}")
+
+_LEASE_FACTORS = (
+    Setting("mon", "mon_accept_timeout_factor", "3.400000"),
+    Setting("mon", "mon_lease_ack_timeout_factor", "3.400000"),
+    Setting("mon", "mon_lease_renew_interval_factor", "0.330000"),
+)
+"""The factors that keep Ceph's own margins with the short lease: 10 s for a reply, and 2 s for a renewal."""
+
+_FORMER_TIMEOUT = Setting("mon", "mon_election_timeout", "2.000000")
+"""A setting of release 0.3.0, with which a slow disk can prevent the quorum."""
+
 _FAILOVER = (
-    # An election without the lost monitor lasts until this timeout. Two seconds suffice for a store that takes a second
-    # to sync. The lost monitor's lease must have ended by then, counted from the loss.
-    Setting("mon", "mon_election_timeout", "2.000000"),
-    Setting("mon", "mon_lease", "3.000000"),
+    _LEASE,
     # Ceph would otherwise wait longer for an OSD each time that it was marked down and came back.
     Setting("mon", "mon_osd_adjust_heartbeat_grace", "false"),
     # A client asks for a new OSD map only when a request is this old.
@@ -69,6 +80,7 @@ request. Monitors need no option here, because they prefer encryption by default
 MANAGED = frozenset(
     {
         *(setting.name for setting in (*_PERMANENT, *FOUNDING, *_FAILOVER, *_SINGLE, _REPORTERS, read_lease.SHORT)),
+        *(setting.name for setting in (*_LEASE_FACTORS, _FORMER_TIMEOUT)),
         *(*MODES, "osd_scrub_begin_hour", "osd_scrub_end_hour", "osd_pool_default_size", "osd_memory_target"),
     }
 )
@@ -134,10 +146,14 @@ def _copies(topology: Topology, present: Present) -> Iterator[Command]:
 def _failover(topology: Topology, present: Present) -> Iterator[Command]:
     """Yield the commands that set or remove the short timers. A value of the owner, in any section, is left alone."""
     names = {name for _, name in present}
-    for setting in _FAILOVER:
-        if topology.fails_over_fast and setting.name not in names:
+    leases = {value for (_, name), value in present.items() if name == _LEASE.name}
+    timers = slow_hosts.timers(topology)
+    short_lease = leases <= {_LEASE.value} and not timers.slow
+    wanted = (*_FAILOVER, *_LEASE_FACTORS * short_lease) if topology.fails_over_fast else ()
+    for setting in (*_FAILOVER, *_LEASE_FACTORS, _FORMER_TIMEOUT):
+        if setting in wanted and setting.name not in names:
             yield setting.set
-        elif not topology.fails_over_fast and present.get((setting.who, setting.name)) == setting.value:
+        elif setting not in wanted and present.get((setting.who, setting.name)) == setting.value:
             yield setting.remove
 
 

@@ -55,7 +55,7 @@ async def equalize(cluster: Cluster, running: Running, present: Present, changes
         commands = []
         for name, seconds in running.get(node.name, {}).items():
             wanted = timers.ceph_lease if timers.slow else _in_database(after, node, name)
-            if seconds != wanted and (timers.slow or seconds != _in_database(present, node, name)):
+            if seconds != wanted and (timers.slow or await _ignores_database(node, host, name)):
                 commands.append(
                     {"prefix": "config set", "var": name, "val": [str(wanted)], "to": mon_socket(node.name)}
                 )
@@ -63,6 +63,17 @@ async def equalize(cluster: Cluster, running: Running, present: Present, changes
             await tell(host, commands, reason="all monitors must have the same timers")
 
     await cluster.each(adjust, cluster.topology.voters)
+
+
+async def _ignores_database(node: Node, host: Host, name: str) -> bool:
+    """Return whether a monitor has a value from ceph.conf or from its admin socket."""
+    (answer,) = await ask(host, {"prefix": "config diff", "to": mon_socket(node.name)})
+    return name in answer.read(_local_options)
+
+
+@parser
+def _local_options(config_diff: str) -> set[str]:
+    return {name for name, sources in json.loads(config_diff)["diff"].items() if sources.keys() & {"file", "override"}}
 
 
 def _in_database(present: Present, node: Node, name: str) -> float:

@@ -111,6 +111,9 @@ class HostSystem(SimulatedSystem):
     def sql(self, statement):
         self._world.effects.append(f"sql {statement}")
 
+    def ceph_daemon(self, _daemon, command):
+        return [{"diff": {}}] if command["prefix"] == "config diff" else self.ceph(command)
+
     def ceph(self, *commands):
         world, reached = self._world, {to for source, to in self._world.routes if source == self._name}
         if commands[0]["prefix"] == "mon_status":

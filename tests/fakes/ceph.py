@@ -106,8 +106,15 @@ class World:
     def on_config_key_get(self, command: dict[str, Any]) -> tuple[int, str]:
         return (0, self.keys[command["key"]]) if command["key"] in self.keys else (-2, "")
 
+    def on_config_key_dump(self, command: dict[str, Any]) -> dict[str, str]:
+        return {key: value for key, value in self.keys.items() if key.startswith(command["key"])}
+
     def on_config_key_rm(self, command: dict[str, Any]) -> str:
         del self.keys[command["key"]]
+        return ""
+
+    def on_osd_set(self, command: dict[str, Any]) -> str:
+        assert command["key"] == "pglog_hardlimit", "only the flag that is always set is simulated"
         return ""
 
     def on_osd_dump(self, _: dict[str, Any]) -> dict[str, Any]:
@@ -374,6 +381,8 @@ class CephHost(FakeHost):
     def _by_socket(self, command):
         if command["prefix"] == "config set":
             self.overrides[command["var"]] = command["val"][0]
+        if command["prefix"] == "config diff":
+            return {"diff": {name: {"override": value} for name, value in self.overrides.items()}}
         if (name := command.get("var")) in {"mon_lease", "mon_election_timeout"}:
             return {name: self.overrides.get(name) or self.world.config.get(("mon", name), "5.000000")}
         return self.mon

@@ -177,7 +177,7 @@ def test_incus_commands_end_on_a_host_that_returns(lab, failure):
 
 
 def test_unequal_timers_are_reported_and_the_advice_repairs_them(lab):
-    lab.ssh("node1", "ceph config set mon.node2 mon_election_timeout 5")
+    lab.ssh("node1", "ceph config set mon.node2 mon_election_timeout 2")
     (problem,) = wait_for("the problem", lambda: doctor(lab, 60)["problems"], 60)
     assert (problem["host"], "different timers" in problem["what"]) == ("node2", True)
     follow(lab, "node1", problem["advice"], "--yes")

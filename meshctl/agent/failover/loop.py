@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from meshctl.agent.system import System
 
-from . import marking, monitor
+from . import lease_fallback, marking, monitor
 from .beacons import Beacons
 from .outage import Outage
 from .peer import Peer
@@ -68,6 +68,7 @@ def main(system: System, settings_file: str) -> None:
     settings = json.loads(system.path(settings_file).read_text())
     peers = [Peer(one["name"], one["address"], tuple(one["links"]), one["incus_port"]) for one in settings["peers"]]
     watch, last = RouteWatch(system, settings["name"], settings["address"], settings["delay"], peers), ""
+    lease_fallback.start(system, settings["name"])
     while True:
         try:
             watch.check()

@@ -10,19 +10,6 @@ _SLOW = 30
 """The age at which Ceph reports a request as slow, in seconds."""
 
 
-def call_election(system: System, own_name: str, lost: str) -> None:
-    """Call an election if a lost host is still in the quorum, before the lease has ended."""
-    status = _ask(system, own_name, "mon_status", format="json")
-    if status.get("state") in {"leader", "peon"}:
-        members = {one["name"] for one in status["monmap"]["mons"] if one["rank"] in status["quorum"]}
-        if lost in members:
-            _ask(system, own_name, "quorum enter")
-
-
-def is_electing(system: System, own_name: str) -> bool:
-    return _ask(system, own_name, "mon_status", format="json").get("state") == "electing"
-
-
 def drop_ignored_requests(system: System, own_name: str) -> None:
     """Close the sessions of OSDs whose request the leader has ignored. The OSDs reconnect at once.
 

@@ -7,7 +7,7 @@ from typing import Protocol
 from meshctl.agent import database, verdict
 from meshctl.agent.system import System
 
-from . import marking, monitor
+from . import election, marking, monitor
 from .beacons import Beacons
 from .peer import Peer
 
@@ -82,13 +82,13 @@ class Outage:
         return ballot if others and ballot.is_unanimous(self._system, [self._own_name, *others]) else None
 
     def _hurry_monitors(self) -> bool:
-        monitor.call_election(self._system, self._own_name, self._peer.name)
+        election.call(self._system, self._own_name, self._peer.name, self._network.routed())
         self._peer.disconnect(self._system, monitor.PORT)
         return True
 
     def _await_election(self) -> bool:
         """Wait, because a client that is rejected during the election pauses for up to 1.6 s before it tries again."""
-        return not monitor.is_electing(self._system, self._own_name)
+        return not election.is_pending(self._system, self._own_name, self._peer.name)
 
     def _mark(self) -> bool:
         if not (ballot := self._agreement()):

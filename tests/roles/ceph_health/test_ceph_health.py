@@ -13,7 +13,7 @@ from meshctl.roles.ceph_health import parse
 from meshctl.roles.ceph_health.role import CephHealthRole
 from meshctl.roles.ceph_mon.settings import FOUNDING
 from meshctl.services.ceph import FOUNDING_KEY
-from meshctl.services.ceph.read_lease import SHORT
+from meshctl.services.ceph.read_lease import FALLBACK, SHORT
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
@@ -22,6 +22,7 @@ from tests.roles import golden
 DATA = Path(__file__).parent / "data"
 HEALTHY: dict[str, Any] = json.loads((DATA / "status.json").read_text())
 DEGRADED: dict[str, Any] = json.loads((DATA / "status_degraded.json").read_text())
+LONG_LEASE = {(FALLBACK.who, FALLBACK.name): FALLBACK.value}
 SHORT_LEASE = {(SHORT.who, SHORT.name): SHORT.value}
 
 
@@ -116,6 +117,9 @@ async def test_after_the_founding_an_operators_settings_and_osds_stay(cluster: C
         (True, 1, {}, {}),
         (True, 1, SHORT_LEASE, {}),
         (False, 2, SHORT_LEASE, {}),
+        (True, 2, SHORT_LEASE | LONG_LEASE, SHORT_LEASE | LONG_LEASE),
+        (True, 2, LONG_LEASE, SHORT_LEASE | LONG_LEASE),
+        (False, 2, SHORT_LEASE | LONG_LEASE, {}),
         (True, 2, {("global", SHORT.name): "0.5"}, {("global", SHORT.name): "0.5"}),
         (True, 1, {("osd", SHORT.name): "0.5"}, {("osd", SHORT.name): "0.5"}),
     ],

@@ -20,7 +20,8 @@ from tests.fakes.ceph import CephHost, World, changes
 from tests.roles import golden
 
 DATA = Path(__file__).parent / "data"
-FAILOVER = {("mon", "mon_election_timeout"), ("mon", "mon_lease"), ("mon", "mon_osd_adjust_heartbeat_grace")}
+FAILOVER = {("mon", "mon_lease"), ("mon", "mon_osd_adjust_heartbeat_grace")}
+FAILOVER |= {("mon", f"mon_{name}_factor") for name in ("accept_timeout", "lease_ack_timeout", "lease_renew_interval")}
 FAILOVER |= {("client", "objecter_timeout")}
 LASTING = {("mgr", "mgr_disabled_modules"), ("mon", "mon_osd_blocklist_default_expire"), *FAILOVER}
 LEADER: dict[str, Any] = json.loads((DATA / "leader.json").read_text())
