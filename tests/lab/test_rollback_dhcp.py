@@ -18,6 +18,7 @@ ln -s /usr/bin/busybox /usr/sbin/udhcpc
 mkdir -p /etc/udhcpc
 cat >/etc/udhcpc/default.script <<'END'
 #!/bin/sh
+/bin/ip link set "$interface" up
 case $1 in bound | renew) /bin/ip address replace "$ip/24" dev "$interface" valid_lft 90 preferred_lft 90 ;; esac
 echo "$1" >>/run/dhcp-events
 END
