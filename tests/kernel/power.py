@@ -45,7 +45,6 @@ def panic(cluster):
 
 def hang(cluster):
     """The kernel halts, and the watchdog of the emulated chipset resets the host. Both settings survive the boot."""
-    cluster.move_writer(CONTAINERS[0])
     boot, announced = _boot_id(cluster), _count_on_console(cluster, "Rebooting in")
     cluster.on_kernel("sysctl kernel.panic=0")
     _crash(cluster)
@@ -55,7 +54,8 @@ def hang(cluster):
     assert _count_on_console(cluster, "Rebooting in") == announced
     assert cluster.on_kernel("sysctl -n kernel.panic") == "10\n"
     cluster.wait_for(KERNEL, "an active watchdog", f"{_WATCHDOG_STATE} | grep -x active")
-    cluster.check()
+    cluster.wait_until_healthy()
+    cluster.check_writer(restarted=True)
     return f"the watchdog reset the host after {seconds:.0f} s"
 
 

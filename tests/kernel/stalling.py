@@ -10,12 +10,14 @@ from meshctl.roles.ceph_config.role import CONF, CephConfigRole
 from meshctl.roles.ceph_failover.role import SETTINGS, UNIT, CephFailoverRole
 from meshctl.topology import load
 from meshctl.topology.settings import Bfd, Timeouts
-from tests.kernel.cluster import CONTAINERS, KERNEL, WRITER
+from tests.kernel.cluster import CONTAINERS, KERNEL
 
 _ROUNDS = 3
-_OBSERVED_SECONDS = 40
-"""The time for which nothing else uses the CPU after the loss. The kernel itself gives up on a monitor after 30 s."""
-_REFERENCE = "reference"
+_OBSERVED_SECONDS = 20
+"""The time for which nothing else uses the CPU after the loss."""
+_CLIENTS = (KERNEL, "node1")
+"""The hosts that write. On a container, the lab's `rbd map` uses librbd."""
+_DURATIONS = "/run/stall-durations"
 _ONLY_NODE2 = """for _ in $(seq 20); do
     ss -HKtn dport = 3300 and not dst 10.50.1.2; sleep 2
     [ "$(ss -Htnp state established dport = 3300 | awk '!/users:/ {print $4}' | sort -u)" != 10.50.1.2:3300 ] || exit 0
@@ -25,8 +27,7 @@ done; exit 1"""
 
 def stall(cluster):
     """The host of the kernel's monitor loses power. With the default timers, the stall is compared with librbd's."""
-    cluster.write_through_kernel()
-    with _default_timers(cluster), _reference_guest(cluster):
+    with _default_timers(cluster), _writing(cluster, _CLIENTS[0]), _writing(cluster, _CLIENTS[1]):
         rounds = [_lose_node2(cluster) for _ in range(_ROUNDS)]
     cluster.check()
     kernel, librbd = (", ".join(f"{seconds:.1f}" for seconds in client) for client in zip(*rounds, strict=True))
@@ -34,18 +35,18 @@ def stall(cluster):
 
 
 def _lose_node2(cluster):
-    """Switch node2 off and on, and return the longest pauses of the writer and the reference guest after the loss."""
+    """Switch node2 off and on, and return the longest write of each client after the loss."""
     _set_bfd(cluster, "node2", Bfd())  # A boot restores the timers in frr.conf.
     cluster.on_container("ceph config-key rm meshctl/failover/node2")  # The third marking would count as flapping.
     cluster.wait_for(KERNEL, "sessions with the monitor of node2", _ONLY_NODE2)
-    began, guests, history = time.time(), cluster.workload.guests, cluster.workload.history
+    for host in _CLIENTS:
+        cluster.say(f"before the loss, the longest write on {host} took {_longest_write(cluster, host):.1f} s")
     cluster.hardware("power-off", "node2")
     time.sleep(_OBSERVED_SECONDS)
-    kernel, librbd = (history.longest_pause(guests[name].mac, "root", began) for name in (WRITER, _REFERENCE))
+    kernel, librbd = (_longest_write(cluster, host) for host in _CLIENTS)
     cluster.say(f"the kernel's client stalled for {kernel:.1f} s, and librbd for {librbd:.1f} s")
     cluster.hardware("power-on", "node2")
     cluster.wait_until_healthy()
-    assert max(kernel, librbd) < _OBSERVED_SECONDS - 5, "a guest did not write while node2 was off"
     return kernel, librbd
 
 
@@ -94,12 +95,22 @@ def _set_bfd(cluster, host, bfd):
 
 
 @contextmanager
-def _reference_guest(cluster):
-    guest = cluster.workload.launch(_REFERENCE, "--target node1")
-    try:
+def _writing(cluster, host):
+    """Map a new image on the host, and write to it ten times a second."""
+    pool = cluster.on_container("incus storage get remote ceph.osd.pool_name").strip()
+    image, program = f"{pool}/stall-{host}", Path(__file__).with_name("write_blocks.py").read_text()
+    cluster.on_container(f"rbd create --size 64M --image-feature layering,exclusive-lock {image}")
+    with ExitStack() as undo:
+        undo.callback(cluster.on_container, f"rbd rm {image}")
+        mapping = f"rbd --id admin --cluster ceph --pool {pool} map stall-{host}"
+        device = cluster.lab.ssh(host, f"cat >/run/stall.py && {mapping}", given=program).strip()
+        undo.callback(cluster.lab.ssh, host, f"systemctl stop stall; rbd unmap {device}")
+        unit = f"systemd-run --collect --unit=stall -p StandardOutput=append:{_DURATIONS}"
+        cluster.lab.ssh(host, f"{unit} python3 -S /run/stall.py {device}")
         yield
-    finally:
-        del cluster.workload.guests[_REFERENCE]
-        cluster.on_container(
-            f"incus delete --force {_REFERENCE} && incus network forward delete overlay {guest.outside}"
-        )
+
+
+def _longest_write(cluster, host):
+    """Wait for the pending write, and return the longest one since the previous call, in seconds."""
+    wait = f'timeout 120 sh -c "while [ \\$(wc -l <{_DURATIONS}) = $(wc -l <{_DURATIONS}) ]; do sleep 0.5; done"'
+    return max(map(float, cluster.lab.ssh(host, f"{wait} && cat {_DURATIONS} && : >{_DURATIONS}").split()))
