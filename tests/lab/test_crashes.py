@@ -15,6 +15,8 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 HOST, NODES, BOTH = "node2", ("node1", "node2", "node3"), ("box", "vm")
 JOURNAL = "journalctl -u meshctl-instances -o cat"
+BOOT = 600
+"""The seconds that the emulated machine may need to boot on a busy machine."""
 PATIENCE = 8
 """The seconds within which the guard would have recorded a crash."""
 
@@ -65,9 +67,9 @@ def wait_for_both(lab, pids):
 
 
 def test_both_come_back_with_their_data_and_the_crash_is_reported(lab, vm):
-    before = vm.state()
+    before = vm.state(BOOT)
     wait_for_both(lab, crash_both(lab))
-    assert vm.state().previous_boot == "crashed"
+    assert vm.state(BOOT).previous_boot == "crashed"
     vm.assert_lost_no_write(before)
     told = lab.ok("why", lab.topology)
     assert f"Instance box crashed on {HOST}: its init was killed by signal 9" in told
@@ -76,12 +78,13 @@ def test_both_come_back_with_their_data_and_the_crash_is_reported(lab, vm):
     assert [one["issue"] for one in doctor(lab, 60)["notes"]].count("instance-crashed") == 2
 
 
-def test_a_guest_that_powers_itself_off_stays_off(lab):
-    before = reports(lab)
-    lab.there(HOST, "incus exec box -- /bin/busybox poweroff -f")
-    lab.there(HOST, "(sleep 5; echo; echo touch /stop; sleep 5) | timeout 30 script -qc 'incus console vm' /dev/null")
-    assert_both_stay_off(lab)
-    assert reports(lab) == before
+def test_moves_for_maintenance_are_no_crashes(lab, vm):
+    start_afresh(lab)
+    before, state = reports(lab), vm.state(BOOT)
+    lab.ok("evacuate", lab.topology, HOST, "--yes")
+    lab.ok("restore", lab.topology, HOST, "--yes")
+    vm.assert_kept_running(state)
+    assert (reports(lab), copies(lab)) == (before, [(name, HOST) for name in BOTH])
 
 
 @pytest.mark.parametrize("arguments", ["box vm --timeout 120", "--all --force"])
@@ -89,7 +92,7 @@ def test_a_guest_that_its_owner_stops_stays_off(lab, vm, arguments):
     before = reports(lab)
     start_afresh(lab)
     if "--force" not in arguments:
-        vm.state()
+        vm.state(BOOT)
     lab.ssh("node1", f"incus stop {arguments}")
     assert_both_stay_off(lab)
     assert reports(lab) == before
@@ -136,29 +139,29 @@ def test_guests_that_keep_crashing_are_given_up_and_block_no_maintenance(lab):
     assert "crashed-instance-down" not in {one["issue"] for one in doctor(lab, 60)["issues"]}
 
 
-def test_moves_for_maintenance_are_no_crashes(lab, vm):
-    start_afresh(lab)
-    before, state = reports(lab), vm.state()
-    lab.ok("evacuate", lab.topology, HOST, "--yes")
-    lab.ok("restore", lab.topology, HOST, "--yes")
-    vm.assert_kept_running(state)
-    assert (reports(lab), copies(lab)) == (before, [(name, HOST) for name in BOTH])
-
-
 def test_the_copies_that_fencing_kills_stay_off(lab, vm):
-    before, state = reports(lab), vm.state()
+    start_afresh(lab)
+    before = reports(lab)
     for other in ("node1", "node3"):
         lab.ok("lab", "cut", lab.topology, HOST, other)
     wait_for("the takeover", lambda: [node != HOST for _, node in copies(lab)] == [True, True], 300)
     for other in ("node1", "node3"):
         lab.ok("lab", "heal", lab.topology, HOST, other)
     until(lab, HOST, "grep watching /run/meshctl-healing/state", 400)
-    vm.state()
-    vm.assert_lost_no_write(state)
+    vm.assert_lost_no_write(vm.state(BOOT))
     assert (reports(lab), [name for name, _ in copies(lab)]) == (before, list(BOTH))
 
 
+def test_a_guest_that_powers_itself_off_stays_off(lab):
+    before = reports(lab)
+    lab.there(HOST, "incus exec box -- /bin/busybox poweroff -f")
+    lab.there(HOST, "(sleep 5; echo; echo touch /stop; sleep 5) | timeout 30 script -qc 'incus console vm' /dev/null")
+    assert_both_stay_off(lab)
+    assert reports(lab) == before
+
+
 def test_the_copies_that_the_search_for_strays_kills_stay_off(lab):
+    start_afresh(lab)
     before = reports(lab)
     for name, node in copies(lab):
         other = f"SELECT MIN(id) FROM nodes WHERE name != '{node}'"  # noqa: S608

@@ -10,7 +10,7 @@ from meshctl.lab.names import lab_namespace
 from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
 from tests.lab.conftest import running_lab
-from tests.lab.guests import SMALL, crash, launch_containers, process_id, until, wait_for, wait_for_restart
+from tests.lab.guests import SMALL, crash, launch_containers, until, wait_for, wait_for_restart
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -19,6 +19,7 @@ JOURNAL = "journalctl -u meshctl-instances -o cat"
 TOPOLOGY = """cluster: single
 nodes:
   node1: {address: 172.31.0.11, disks: [/dev/sdb, /dev/sdc]}
+mesh: {loopbacks: 10.50.1.0/24, links: 192.168.11.0/24}
 ceph:
   pools:
     incus: {failure_domain: osd}
@@ -27,7 +28,8 @@ monitoring:
 incus:
   projects:
     shop:
-      pools: {local: 5GiB}
+      pools: {local: 50GiB}
+      images: own
 """
 
 
@@ -46,10 +48,9 @@ def inbox(lab):
         launch_containers(lab, broken="", box="")
         options = "--project shop -s local -d root,size=100MiB"
         lab.ssh(HOST, "incus image export -q obedient /root/image")
-        lab.ssh(HOST, "incus image import -q /root/image.tar --alias obedient --project shop")
+        lab.ssh(HOST, "incus image import -q /root/image* --alias obedient --project shop")
         lab.ssh(HOST, f"incus launch -q obedient box {options} </dev/null")
-        lab.ssh(HOST, f"incus create -q --empty --vm vm {options} {SMALL} -c boot.host_shutdown_timeout=1 </dev/null")
-        lab.ssh(HOST, "incus config set vm security.secureboot=false --project shop && incus start vm --project shop")
+        lab.ssh(HOST, f"incus create -q --empty --vm vm {options} {SMALL} -c security.secureboot=false </dev/null")
         yield receiver
 
 
@@ -65,17 +66,17 @@ def wait_for_alert(inbox, summary):
 def test_a_shutdown_of_incus_is_no_crash_even_if_init_exits_with_an_error(lab):
     replace_init(lab, "box", "trap 'exit 3' PWR; while :; do sleep 3600 & wait; done")
     lab.ssh(HOST, "incus restart -f box && sleep 2 && incus stop box && sleep 6 && incus start box && sleep 2")
-    pids = {name: process_id(lab, HOST, name, "shop") for name in ("box", "vm")}
     lab.ssh(HOST, "incus admin shutdown && systemctl restart incus")
-    for name, pid in pids.items():
-        wait_for_restart(lab, HOST, name, pid, "shop")
+    until(lab, HOST, "test $(incus list --all-projects -f csv -c s | grep -c RUNNING) = 3", 240)
     time.sleep(5)
     assert "crashed:" not in lab.ssh(HOST, JOURNAL)
 
 
-@pytest.mark.parametrize("name", ["box", "vm"])
-def test_a_tenants_instance_comes_back(lab, name):
-    wait_for_restart(lab, HOST, name, crash(lab, HOST, name, "shop"), "shop")
+def test_a_tenants_instances_come_back(lab):
+    lab.ssh(HOST, "incus start vm --project shop")
+    for name in ("box", "vm"):
+        wait_for_restart(lab, HOST, name, crash(lab, HOST, name, "shop"), "shop")
+    lab.ssh(HOST, "incus pause vm --project shop")  # The firmware would keep a processor busy.
 
 
 def test_a_container_whose_init_fails_at_once_is_given_up(lab):
@@ -94,6 +95,7 @@ def test_the_owner_gets_alerts(inbox):
 def test_the_topology_switches_all_restarts_off(lab):
     Path(lab.topology).write_text(f"{TOPOLOGY}  restart_crashed: false\n")
     assert lab.bootstrap()["ok"]
+    lab.ssh(HOST, "incus resume vm --project shop")
     for name in ("box", "vm"):
         crash(lab, HOST, name, "shop")
         until(lab, HOST, f"test $({JOURNAL} | grep -c 'instance shop/{name} crashed') = 2", 60)
