@@ -14,8 +14,14 @@ from meshctl.services import incus as incusapi
 
 from . import presence
 
-RESTART = "systemctl kill -s KILL --kill-whom=main incus; systemctl reset-failed 'incus*'; systemctl start incus"
-"""The commands that restart a stopped, failed or hung Incus without stopping its instances."""
+RESTART = (
+    "systemctl kill -s KILL --kill-whom=main incus; systemctl reset-failed 'incus*'; "
+    "systemctl start --no-block incus; incus admin waitready --timeout=120"
+)
+"""The commands that restart a stopped, failed or hung Incus without stopping its instances.
+
+A blocking start would join an attempt that is already failing, and report an error although the next one succeeds.
+"""
 
 
 async def running_guests(host: Host, inventory: Inventory) -> list[Instance]:
