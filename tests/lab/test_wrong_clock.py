@@ -28,6 +28,7 @@ start() {
     chroot "$1.root" chronyd -x -l /log
 }
 await() { until chroot "$1.root" chronyc -c -n tracking | awk -F, "{ exit !($2) }"; do sleep 0.5; done; }
+await_update() { await "$1" "\$4 != $(chroot "$1.root" chronyc -c -n tracking | cut -d, -f4)"; }
 attempts() { grep -c 'Could not step' "$1.root/log" || :; }
 run_timer() {
     before=$(attempts "$1")
@@ -42,16 +43,17 @@ for host in $hosts; do
     start $host
 done
 for host in node2 node3; do
-    until [ "$(attempts $host)" -ge 3 ]; do sleep 0.5; done
     await $host '$3 > 10 && $5 < -3000'
+    for _ in 1 2 3; do await_update $host; done
     run_timer $host "without a server"
+    attempts $host >$host.attempts
 done
 mkdir -p server/etc/chrony
 printf 'local stratum 3\nallow\nbindaddress 192.0.2.1\n' >server/etc/chrony/chrony.conf
 start server
 for host in node2 node3; do
     await $host '$3 > 0 && $3 < 10 && $5 > 3000'
-    echo "by chronyd itself $host: $(($(attempts $host) - 3))"
+    echo "by chronyd itself $host: $(($(attempts $host) - $(cat $host.attempts)))"
     run_timer $host "with a server"
 done
 run_timer server "with the right time"
