@@ -145,7 +145,7 @@ MOVE = {"status": "Running", "description": moving.MIGRATING, "resources": {"ins
 
 @pytest.mark.parametrize(
     ("obstacle", "value"),
-    [("reserving", ["host node1"]), ("reserving", ["instance web"]), ("systemd", "stopping"), ("operations", [MOVE])],
+    [("reserving", ["host node3"]), ("reserving", ["instance web"]), ("systemd", "stopping"), ("operations", [MOVE])],
 )
 def test_a_restart_is_postponed_but_not_forgotten(host, obstacle, value):
     setattr(host, obstacle, value)
@@ -206,3 +206,9 @@ def test_an_exempt_instance_is_only_reported(host, enabled, config):
 def test_a_copied_or_malformed_record_starts_nothing(host, value):
     host.configure("web", {marks.POWER: "STOPPED", marks.CRASHES: value})
     assert (host.watch(), host.states()) == ([], {})
+
+
+def test_a_run_that_changes_another_host_postpones_no_restart(host):
+    host.reserving = ["host node1"]
+    host.end()
+    assert host.watch() == ["start web"]

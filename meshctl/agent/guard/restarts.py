@@ -124,7 +124,7 @@ class Restarts:
         return not (
             any(one["status"] == "Running" and one["description"] not in _HARMLESS for one in operations)
             or self._system.run("systemctl", "is-system-running", check=False).strip() == "stopping"
-            or self._system.operated()
+            or self._system.host_reserved(self._name)
             or self._system.reserved(instance.project, instance.name)
         )
 

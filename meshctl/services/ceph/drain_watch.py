@@ -7,7 +7,7 @@ from meshctl.agent.drained import REASON
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError
 from meshctl.host.base import Host
-from meshctl.services.systemd import agent
+from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.removal import present
 from meshctl.services.systemd.units import units
 from meshctl.topology import Node
@@ -31,7 +31,8 @@ async def start(node: Node, host: Host, cluster: Cluster) -> None:
     if running and peers and UNIT not in running:
         await host.put(agent.files())
         program = agent.command(cluster.topology, "watch-drained", node.name, peers, *running)
-        restart = ("--property=Restart=on-failure", "--property=RestartSec=3")
+        settings = ("Restart=on-failure", "RestartSec=3", *resident.watchdog_settings(cluster.topology).split())
+        restart = (f"--property={one}" for one in settings)
         await host.safeguard(["systemd-run", "--quiet", "--collect", f"--unit={UNIT}", *restart, *program])
 
 
