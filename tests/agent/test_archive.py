@@ -23,10 +23,11 @@ OWN_EFFECTS = {
     "exporter/server.py": {"http", "socket", "socketserver"},
     "exporter/messages.py": {"smtplib"},
     "exporter/host.py": {"os"},
+    "guard/exits.py": {"os"},
 }
 """The watchdog reports to systemd. The exporter serves HTTP, sends notifications and reads the free space itself.
 
-None of that changes the host.
+The guard reads the pipe to which LXC reports. None of that changes the host.
 """
 
 NEW = f"{agent.DIRECTORY}/{agent.archive()[0]}.pyz"

@@ -108,16 +108,13 @@ def test_a_profile_exempts_its_guests(lab):
     lab.ssh("node1", "incus profile unset default boot.autorestart")
 
 
-def test_a_restart_waits_for_the_maintenance_of_another_host(lab):
+def test_guests_that_crash_during_the_maintenance_of_another_host_come_back(lab):
     start_afresh(lab)
     with ThreadPoolExecutor() as pool:
         run = pool.submit(lab.ok, "evacuate", lab.topology, "node3", "--yes")
         until(lab, "node1", "incus cluster show node3 | grep -i 'status: evacuated'", 180)
-        pids = crash_both(lab)
+        wait_for_both(lab, crash_both(lab))
         run.result()
-    wait_for_both(lab, pids)
-    journal = lab.ssh(HOST, "journalctl -t meshctl-run -t meshctl-instances -o cat")
-    assert "instance-started" not in journal.rpartition("\nlocked ")[2].partition("\nunlocked ")[0]
     lab.ok("restore", lab.topology, "node3", "--yes")
 
 
