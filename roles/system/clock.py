@@ -7,9 +7,9 @@ import asyncio
 from dataclasses import dataclass
 from pathlib import Path
 
-from meshctl.host.base import File, Files, Host, text
+from meshctl.host.base import Files, Host, text
 from meshctl.services.systemd.units import Unit, start_units, units, unread
-from meshctl.services.templates import environment
+from meshctl.services.templates import environment, program
 from meshctl.topology import Node, Topology
 
 CHRONY = "/etc/chrony/conf.d/meshctl.conf"
@@ -54,7 +54,7 @@ def files(topology: Topology, node: Node) -> Files:
     }
     paths = {CHRONY: "chrony.conf.j2"} | {f"{_UNIT_DIRECTORY}/{name}": f"{name}.j2" for name in (_SERVICE, TIMER)}
     rendered = {path: text(_TEMPLATES.get_template(template).render(**values)) for path, template in paths.items()}
-    return {**rendered, STEP: File(Path(__file__).with_name("step-clock.sh").read_bytes(), mode=0o755)}
+    return {**rendered, STEP: text(program(Path(__file__).with_name("step-clock.sh")), mode=0o755)}
 
 
 async def read_clock(host: Host) -> Clock:
