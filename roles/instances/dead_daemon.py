@@ -16,7 +16,7 @@ from . import presence
 
 RESTART = (
     "systemctl kill -s KILL --kill-whom=main incus; systemctl reset-failed 'incus*'; "
-    "systemctl start --no-block incus; incus admin waitready --timeout=120"
+    "systemctl start --no-block incus; incus admin waitready --timeout={seconds}"
 )
 """The commands that restart a stopped, failed or hung Incus without stopping its instances.
 
@@ -57,9 +57,10 @@ async def _require_incus(host: Host, guests: Sequence[Instance], way_out: str) -
     try:
         await incusapi.read(host, "/1.0", incusapi.config)
     except (CommandError, CommandTimeout) as error:
+        restart = RESTART.format(seconds=host.patience(120))
         raise RefusedError(
             host.name,
             f"Incus does not answer, so it cannot move or stop {listed(map(str, guests))}: {error.message}",
-            advice=f"Run `{RESTART}` on {host.name}, which stops no instance, and then the same meshctl command again. "
+            advice=f"Run `{restart}` on {host.name}, which stops no instance, and then the same meshctl command again. "
             f"If Incus does not start, {way_out}.",
         ) from error
