@@ -42,6 +42,10 @@ class Announced(Operation):
     def __post_init__(self) -> None:
         self.recorded = self.operation.recorded
 
+    @property
+    def reserves(self) -> tuple[str, ...]:
+        return self.operation.reserves
+
     async def look(self, cluster: Cluster, emit: Callable[[Event], None]) -> Report | None:
         """Show the planned instance migrations and ask for confirmation."""
         self.moves = await self.foresee(cluster)

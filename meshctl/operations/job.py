@@ -107,7 +107,8 @@ async def _cluster_lock(
     holder = Holder.here(log.files[0].stem)
     async with locked(hosts, holder, say=job.options.say) as lease:
         log.note("locked", holder=str(holder))
-        async with cluster.reservations.published(hosts, holder, *[reserved.CLUSTER] * (job.command in _STOPPING)):
+        throughout = (reserved.CLUSTER,) if job.command in _STOPPING else job.operation.reserves
+        async with cluster.reservations.published(hosts, holder, *throughout):
             yield lease
     if lease.lost:
         log.note("lock_lost", error=str(lease.lost))

@@ -69,6 +69,11 @@ class Operation(ABC):
     recorded: bool = True
     """Whether the operation is recorded in the cluster's history."""
 
+    @property
+    def reserves(self) -> tuple[str, ...]:
+        """The things for which healing and alerts pause during the whole run, beyond what its steps reserve."""
+        return ()
+
     async def look(self, cluster: Cluster, emit: Callable[[Event], None]) -> Report | None:  # noqa: B027  (optional)
         """Run checks and prompts before the hosts are locked. Returning a report finishes the run early."""
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from meshctl.agent import reserved
 from meshctl.condition.gather import examine
 from meshctl.condition.hosts import AbsentHost
 from meshctl.condition.margin import may_fail
@@ -52,6 +53,11 @@ class RemoveHost(Operation):
     """The entries that the cluster still lists for the host although they no longer exist there, by role."""
     missing: HostError | None = None
     """The connection error if the host is unreachable."""
+
+    @property
+    def reserves(self) -> tuple[str, ...]:
+        """The host, whose instances this operation moves itself, and whose absence is no reason for an alert."""
+        return (reserved.host(self.node.name),)
 
     async def run(self, session: Session) -> Report:
         """Run the removal steps that are still needed, based on the current state of the host."""

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from meshctl.agent import reserved
 from meshctl.engine.events import Report
 from meshctl.operations.membership import check_new_host, rebuild_steps, remove_member_steps
 from meshctl.operations.operation import Operation, Parts, Session
@@ -17,6 +18,11 @@ class ReplaceHost(Operation):
     node: Node
     stale: Mapping[str, list[str]]
     """The entries that Ceph, OVN and Incus still have for the old machine, by role."""
+
+    @property
+    def reserves(self) -> tuple[str, ...]:
+        """The host, whose instances this operation moves itself, and whose absence is no reason for an alert."""
+        return (reserved.host(self.node.name),)
 
     async def run(self, session: Session) -> Report:
         """Check the new machine and then replace the host. Nothing is changed if the check fails."""

@@ -41,8 +41,9 @@ _RECORDED = {
     "meshctl:operated": "count(max_over_time(meshctl_locked[20s]) == 1"
     " unless sum_over_time(meshctl_locked[7h]) > 6 * 360)",
     "meshctl:reserved": "max by (host) (max_over_time(meshctl_host_reserved[20s])) and on () meshctl:operated",
-    # All alerts are suppressed while a run stops the cluster, and after a boot, when the host may have no routes yet.
+    # All alerts are suppressed while a run changes all hosts, and after a boot, when the host may have no routes yet.
     "meshctl:quiet": "count(max_over_time(meshctl_cluster_reserved[20s]) == 1 and on () meshctl:operated"
+    ' or count(meshctl:reserved) >= count(up{job="meshctl"})'
     ' or time() - meshctl_start_timestamp_seconds{host="HOST"} < 60)',
     "meshctl:in_maintenance": 'max by (host) (meshctl_incus_member{state="evacuated"})',
     "meshctl:host_away": 'count(min_over_time(up{job="meshctl"}[2m]) == 0'
@@ -102,7 +103,8 @@ def _rule(name: str, alert: Mapping[str, Any], checks: str) -> dict[str, Any]:
     found, firing = f"max by ({labels}) ({when})", f'ALERTS{{alertname="{name}", alertstate="firing"}}'
     hidden = "(meshctl:quiet or meshctl:operated or meshctl:host_away)"
     if alert.get("cause"):
-        hidden = "meshctl:quiet unless on (host) meshctl:reserved"
+        run = "on () meshctl:operated" if alert.get("after_run") else "on (host) meshctl:reserved"
+        hidden = f"meshctl:quiet unless {run}"
     return {
         "alert": name,
         "expr": f"{found} unless on () {hidden} or {found} and on ({labels}) {firing}",
