@@ -5,6 +5,8 @@ Hosts that share a cgroup see and stop each other's units, because each systemd 
 """
 
 import os
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from meshctl.lab.errors import LabError
@@ -97,14 +99,33 @@ async def kill(place: Path) -> None:
     """Kill everything in the cgroup at once, as a power loss would, and wait until nothing is left."""
 
     async def empty() -> bool:
-        if not processes(place):
-            return True
-        if (place / "cgroup.kill").exists():
+        try:
+            if "populated 0" in (place / "cgroup.events").read_text():
+                return True
             (place / "cgroup.kill").write_text("1")
+        except OSError:  # Another process is removing the cgroup.
+            return not processes(place)
         return False
 
-    if place.exists():
+    with _holding_mounts(place):
         await wait_until(f"the processes in {place} to exit", _KILL_SECONDS, empty)
+
+
+@contextmanager
+def _holding_mounts(place: Path) -> Iterator[None]:
+    """Keep the mount namespaces of a cgroup's processes alive.
+
+    The last process of a namespace unmounts its file systems while it exits. If that is the daemon behind a mapped
+    image (`image/rbd.sh`), it waits forever for its own answer.
+    """
+    with ExitStack() as stack:
+        held = set()
+        for namespace in (Path(f"/proc/{pid}/ns/mnt") for pid in processes(place)):
+            with suppress(OSError):  # The process has exited.
+                if (name := namespace.readlink()) not in held:
+                    stack.enter_context(namespace.open("rb"))
+                    held.add(name)
+        yield
 
 
 async def remove(place: Path) -> None:
