@@ -66,6 +66,10 @@ class ConnectError(HostError):
     """The host does not answer on its management address."""
 
 
+class LoginStalledError(ConnectError):
+    """The host accepts connections, but does not finish the login."""
+
+
 class HostKeyError(ConnectError):
     """The host's SSH key is unknown or differs from the recorded key. The connection is not retried."""
 

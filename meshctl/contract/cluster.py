@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from meshctl.errors import HostsError, MeshctlError
+from meshctl.errors import ConnectError, HostsError, MeshctlError
 from meshctl.host.base import Host
 from meshctl.host.reservations import Reservations
 from meshctl.state import StateFolder
@@ -70,13 +70,31 @@ class Cluster:
     """The hosts and instances for which this run pauses healing and alerts."""
 
     @property
+    def lacks_hosts(self) -> bool:
+        """Whether this run goes on without some hosts. A bootstrap then changes only instances."""
+        return len(self.hosts) < len(self.topology.nodes)
+
+    @property
+    def first_node(self) -> Node:
+        """The first node of the topology whose host takes part in this run."""
+        return next((node for node in self.topology.nodes if node.name in self.hosts), self.topology.nodes[0])
+
+    @property
     def leader(self) -> Host:
-        """The first host of the topology, on which clustered services are initialised."""
-        return self.hosts[self.topology.nodes[0].name]
+        """The first host of the run, on which clustered services are initialised."""
+        return self.hosts[self.first_node.name]
 
     def host(self, node: Node) -> Host:
         """Return the host of a node."""
         return self.hosts[node.name]
+
+    def member(self, name: str) -> Host:
+        """Return the host of an Incus member. Raises ConnectError if this run goes on without it."""
+        if name not in self.hosts:
+            raise ConnectError(
+                name, "the instance is on this host, which does not answer", advice="Switch the host on."
+            )
+        return self.hosts[name]
 
     def wiped(self, node: Node) -> tuple[str, ...]:
         """Return the disks of a node that this run may erase."""

@@ -10,7 +10,7 @@ from meshctl.contract.role import Role, Rollout, Scope
 from meshctl.engine.discovery import all_needs, needs
 from meshctl.engine.events import Step
 from meshctl.engine.limits import EVERYTHING, Limits
-from meshctl.engine.steps import apply, prepare, verify
+from meshctl.engine.steps import apply, in_turn, prepare, verify
 from meshctl.errors import MeshctlError
 from meshctl.topology import Node, Topology
 
@@ -84,6 +84,12 @@ def bootstrap_plan(topology: Topology, roles: Sequence[Role], limits: Limits = E
         else:
             steps.append(verify(role, _gates(needed[role.name] & chosen)))
     return Plan(steps)
+
+
+def workload_plan(roles: Sequence[Role], node: Node) -> Plan:
+    """Build a plan for the owner's instances alone. It omits the lower gates, which fail while a host is away."""
+    own = (role for role in roles if role.workload)
+    return Plan(step for role in own for step in in_turn(prepare(role), apply(role, node), verify(role)))
 
 
 def verify_plan(roles: Sequence[Role]) -> Plan:

@@ -85,6 +85,8 @@ class Host(ABC):
     """
 
     name: str
+    via: str = ""
+    """The neighbour through which the host is reached, if its management address does not answer."""
 
     @abstractmethod
     async def query(

@@ -15,7 +15,7 @@ from typing import Any
 import asyncssh
 from tenacity import AsyncRetrying, retry_if_exception_type, stop_before_delay, wait_random_exponential
 
-from meshctl.errors import AuthError, ConnectError, HostKeyError
+from meshctl.errors import AuthError, ConnectError, HostKeyError, LoginStalledError
 from meshctl.host import identity
 from meshctl.host.known_hosts import KnownHosts, Trust
 from meshctl.topology.model import Node
@@ -301,7 +301,7 @@ class Dialer:
         if "Too many authentication failures" in reason:
             return self._auth_error(node, f"{reason}; the agent may hold too many keys: set {self.stated.identity}")
         return _NotYetError(
-            ConnectError(
+            LoginStalledError(
                 node.name,
                 f"{node.management} accepted the connection but did not finish the login ({reason})",
                 advice="The host may be booting or out of memory. sshd may also be blocking this machine temporarily, "

@@ -82,6 +82,15 @@ class SshHost(Host):
         """Whether the connection is still considered open. A dead peer is detected within 8 seconds."""
         return not self._channels.connection.is_closed()
 
+    async def open_connection(
+        self, address: str, port: int
+    ) -> tuple[asyncssh.SSHReader[bytes], asyncssh.SSHWriter[bytes]]:
+        """Let the host's sshd open a TCP connection, as for `ssh -W`. Raises ConnectionError if it does not."""
+        try:
+            return await self._channels.connection.open_connection(address, port)
+        except asyncssh.Error as error:
+            raise ConnectionError(error.reason) from error
+
     async def query(
         self,
         argv: Sequence[str],

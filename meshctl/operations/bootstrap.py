@@ -1,19 +1,19 @@
 """The `bootstrap` command, which builds the cluster, and the `verify` command, which only checks its health."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.role import Problem
+from meshctl.contract.role import Problem, Role
 from meshctl.contract.trust import Entrance
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Event, Report
 from meshctl.engine.executor import Executor
 from meshctl.engine.foresight import list_creations, refusal_report
 from meshctl.engine.limits import EVERYTHING, Limits
-from meshctl.engine.plan import Plan, bootstrap_plan, verify_plan
+from meshctl.engine.plan import Plan, bootstrap_plan, verify_plan, workload_plan
 from meshctl.engine.preview import Preview, Previewer
 from meshctl.engine.settled import settled
 from meshctl.host.views import remembering
@@ -46,8 +46,11 @@ class Bootstrap(Operation):
         that it can foresee. Only after that is the operator asked to confirm, unless `--yes` was given. The preview
         needs no lock and sends each query to a host only once.
         """
-        self._edits, unused = await read_history_and_unused_roles(cluster)
-        self._unused = unused - self.limits.roles
+        if cluster.lacks_hosts:
+            self._edits = await EditHistory.read(cluster)
+        else:
+            self._edits, unused = await read_history_and_unused_roles(cluster)
+            self._unused = unused - self.limits.roles
         cluster = self._with_choices(cluster)
         async with remembering(cluster.hosts) as hosts:
             seen = replace(cluster, hosts=hosts)
@@ -67,8 +70,9 @@ class Bootstrap(Operation):
 
     async def run(self, session: Session) -> Report:
         """Configure the cluster layers in dependency order, and wait for each layer to pass its health check."""
-        plan = bootstrap_plan(session.cluster.topology, session.roles, self.limits).without(self._unused)
-        await self._edits.begin(session.cluster.leader)
+        plan = self._plan(session.cluster, session.roles)
+        if not session.cluster.lacks_hosts:  # The other layers have neither checked nor applied their edits.
+            await self._edits.begin(session.cluster.leader)
         report = await Executor(plan, self._with_choices(session.cluster), session.emit).run()
         if self._is_whole(report):
             await self._edits.complete(session.cluster.leader)
@@ -100,9 +104,12 @@ class Bootstrap(Operation):
         if self._is_whole(report):
             self.entrance = await trust_ability(cluster.topology).entrance(cluster)
 
-    def _plan(self, cluster: Cluster) -> Plan:
-        """Return a new bootstrap plan. It uses new role objects, because existing ones hold cached query results."""
-        return bootstrap_plan(cluster.topology, roles_of(cluster.topology), self.limits).without(self._unused)
+    def _plan(self, cluster: Cluster, roles: Sequence[Role] = ()) -> Plan:
+        """Return a new plan. By default it uses new role objects, because existing ones hold cached query results."""
+        roles = roles or roles_of(cluster.topology)
+        if cluster.lacks_hosts:
+            return workload_plan([role for role in roles if role.name in self.limits.roles], cluster.first_node)
+        return bootstrap_plan(cluster.topology, roles, self.limits).without(self._unused)
 
 
 @dataclass

@@ -9,8 +9,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from meshctl.errors import ConnectError, HostError, MeshctlError
+from meshctl.errors import AuthError, ConnectError, HostError, HostKeyError, MeshctlError
 from meshctl.host.connect import HostsUnreachableError, connect, connect_all
+from meshctl.host.detour import Detour
 from meshctl.host.dial import TCP_ATTEMPT, OpenSocket, open_socket
 from meshctl.host.known_hosts import Confirm, KnownHosts, StrangeKeyError
 from meshctl.host.ssh import SshHost
@@ -43,6 +44,7 @@ async def connect_all_hosts(
         hosts = await connector.to_all(known)
     except HostsUnreachableError as error:
         if (trusted := await operator.trust(topology.cluster, error.errors, known)) is None:
+            error.advice += _meanwhile(topology, error)
             raise
         hosts = await connector.to_all(trusted)
     try:
@@ -51,6 +53,16 @@ async def connect_all_hosts(
         raise await with_versions(error, hosts) from error.__cause__
     finally:
         await asyncio.gather(*(host.close() for host in hosts.values()))
+
+
+def _meanwhile(topology: Topology, error: HostsUnreachableError) -> str:
+    """Return the advice on what still works if a minority of the hosts is away."""
+    if 2 * len(error.errors) >= len(topology.nodes) or any(type(one) is not ConnectError for one in error.errors):
+        return ""
+    return (
+        "\nIn a running cluster, these commands work without that host: instance, backup, restore-backup, "
+        "and bootstrap --only incus_instances."
+    )
 
 
 @asynccontextmanager
@@ -106,8 +118,59 @@ async def probe_hosts(
     known = KnownHosts(state, accept_new=False, confirm=None)
     limit = {"connect_timeout": login}
     tasks = [connector.to(node, known, limit, knock) for node in connector.topology.nodes]
-    async with _gather_connections(tasks) as found:
+    async with (
+        _gather_connections(tasks) as direct,
+        _with_detours(connector, known, *direct, limit, knock / 2) as found,
+    ):
         yield found
+
+
+@asynccontextmanager
+async def connect_with_detours(
+    topology: Topology, operator: Operator, state: StateFolder, *, majority: bool
+) -> AsyncIterator[dict[str, SshHost]]:
+    """Connect to all hosts, or at least to a `majority`, if necessary through their neighbours.
+
+    A command that changes the network or reboots a host must not do so, because it would cut off its own connection.
+    """
+    connector, known = _connector(topology, operator, state), KnownHosts(state, accept_new=False, confirm=None)
+    async with (
+        connect_available_hosts(topology, operator, state) as direct,
+        _with_detours(connector, known, *direct, None, topology.timeouts.stretched(TCP_ATTEMPT)) as (hosts, errors),
+    ):
+        refused = any(isinstance(error, HostKeyError | AuthError) for error in errors)
+        if errors and (refused or not majority or len(hosts) <= len(errors)):
+            raise HostsUnreachableError(errors, len(topology.nodes))
+        for error in errors:
+            operator.say(f"skipping an unreachable host: {error}")
+        for host in (one for one in hosts.values() if one.via):
+            operator.say(f"{host.name} does not answer on its management address, and is reached through {host.via}")
+        yield hosts
+
+
+@asynccontextmanager
+async def _with_detours(  # noqa: PLR0917  (the result of the direct attempt is a pair)
+    connector: "_Connector",
+    known: KnownHosts,
+    hosts: dict[str, SshHost],
+    errors: tuple[HostError, ...],
+    limit: Mapping[str, float] | None,
+    knock: float,
+) -> AsyncIterator[tuple[dict[str, SshHost], tuple[HostError, ...]]]:
+    """Add the hosts that accept no direct connection, but one through the mesh. The others keep their first error."""
+
+    async def reach(node: Node) -> SshHost:
+        neighbour = hosts[next((port.peer for port in node.ports if port.peer in hosts), next(iter(hosts)))]
+        host = await connector.to(node, known, limit, knock, Detour(neighbour, str(node.loopback)))
+        host.via = neighbour.name
+        return host
+
+    nodes = connector.topology.nodes
+    silent = {error.host for error in errors if hosts and type(error) is ConnectError}
+    async with _gather_connections(reach(node) for node in nodes if node.name in silent) as (more, failed):
+        reached, rejected = hosts | more, {one.host: one for one in failed if isinstance(one, HostKeyError)}
+        left = tuple(rejected.get(error.host, error) for error in errors if error.host not in more)
+        yield {node.name: reached[node.name] for node in nodes if node.name in reached}, left
 
 
 def _single_attempt(node: Node, open_one: OpenSocket, seconds: float) -> OpenSocket:
@@ -158,7 +221,12 @@ class _Connector:
         return connect_all(self.topology, known, open_socket=self.open_socket, logins=self.logins)
 
     def to(
-        self, node: Node, known: KnownHosts, limit: Mapping[str, float] | None = None, knock: float | None = None
+        self,
+        node: Node,
+        known: KnownHosts,
+        limit: Mapping[str, float] | None = None,
+        knock: float | None = None,
+        detour: Detour | None = None,
     ) -> Coroutine[Any, Any, SshHost]:
         """Connect to one host.
 
@@ -167,7 +235,7 @@ class _Connector:
         """
         login = self.logins.get(node.name)
         ssh: Ssh = (login.ssh if login else self.topology.ssh).model_copy(update=limit)
-        opening = login.open_socket if login else self.open_socket
+        opening = detour or (login.open_socket if login else self.open_socket)
         if knock:  # A host behind a jump host gets the full login timeout.
             opening = _single_attempt(node, opening, ssh.connect_timeout if isinstance(opening, Tunnel) else knock)
         reach = partial(connect, node, ssh, open_socket=opening, timeouts=self.topology.timeouts)

@@ -53,7 +53,8 @@ async def refuse_changes(cluster: Cluster) -> None:
     Raises RefusedError for one such value, and HostsError for several. If Incus does not respond on a host, that host
     is skipped here and is checked later, when its roles are applied.
     """
-    answers = await cluster.each(lambda _node, host: answer_or_error(_read_identity(host)))
+    reached = [node for node in cluster.topology.nodes if node.name in cluster.hosts]
+    answers = await cluster.each(lambda _node, host: answer_or_error(_read_identity(host)), reached)
     found = {name: one for name, one in answers.items() if isinstance(one, Identity)}
     if refused := [*_cluster_name_refusals(cluster), *refusals(cluster.topology, found)] or await _layer_refusals(
         cluster
@@ -65,7 +66,7 @@ async def refuse_changes(cluster: Cluster) -> None:
 
 async def _layer_refusals(cluster: Cluster) -> list[RefusedError]:
     refused: dict[str, RefusedError] = {}
-    for layer in layers(roles_of(cluster.topology), Edits) if cluster.earlier else ():
+    for layer in layers(roles_of(cluster.topology), Edits) if cluster.earlier and not cluster.lacks_hosts else ():
         with suppress(CommandError):  # the layer does not exist yet, or this run must repair it
             async for one in layer.offers.refusals(cluster):
                 refused.setdefault(str(one), one)

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from dataclasses import KW_ONLY, dataclass, replace
 from pathlib import Path
 
@@ -28,6 +28,8 @@ Disks = frozenset[tuple[str, str]]
 
 _OMITTING = frozenset({"add", "disk replace", "evacuate", "reboot", "replace", "restore", "shutdown", "upgrade"})
 """The commands that omit unused layers. `bootstrap` does that itself. Those that delete data never do."""
+_WITH_DETOURS = frozenset({"evacuate", "restore"})
+"""The commands that need all hosts, but can reach one through a neighbour."""
 _STOPPING = frozenset({"destroy", "recover", "shutdown"})
 """The commands that stop the daemons of all hosts, and so pause all healing. In the others, each step decides."""
 
@@ -46,6 +48,8 @@ class Job:
     """Whether unknown SSH host keys are accepted without asking."""
     some: bool = False
     """Whether the job may run when some hosts are unreachable."""
+    majority: bool = False
+    """Whether the job needs only a majority of the hosts, because it changes nothing but instances."""
     wipe: Disks = frozenset()
     """The disks that may be wiped, as (node, path) pairs."""
     watch: tuple[Reader, ...] = ()
@@ -67,12 +71,16 @@ async def run_job(job: Job) -> tuple[Report, tuple[Path, ...]]:
         began, count = Holder.here(log.files[0].stem), len(job.topology.nodes)
         importing = asyncio.create_task(asyncio.to_thread(discover))  # The SSH logins proceed meanwhile.
         job.options.say(f"connecting to {count} host{'s' * (count != 1)}")
-        async with connection.connect_for_job(
-            job.topology, job.options, state, accept_new=job.accept_new, some=job.some
-        ) as hosts:
+        async with _connect(job, state) as hosts:
             await importing
             cluster = Cluster(job.topology, hosts, state, wipe=job.wipe)
             return await _look(job, cluster, log) or await _run(job, cluster, hosts, log, began), log.files
+
+
+def _connect(job: Job, state: StateFolder) -> AbstractAsyncContextManager[dict[str, SshHost]]:
+    if (job.majority or job.command in _WITH_DETOURS) and not job.accept_new:
+        return connection.connect_with_detours(job.topology, job.options, state, majority=job.majority)
+    return connection.connect_for_job(job.topology, job.options, state, accept_new=job.accept_new, some=job.some)
 
 
 async def _look(job: Job, cluster: Cluster, log: RunLog) -> Report | None:

@@ -39,7 +39,7 @@ class RestoreBackup(Operation):
         if self.roll_back:
             return await self._roll_back(session)
         notes: list[str] = []
-        lost, first = await self.survey(session.cluster, notes.append), session.cluster.topology.nodes[0]
+        lost, first = await self.survey(session.cluster, notes.append), session.cluster.first_node
         steps = [layer_step(name, "restore", first, for_cluster(one.restore)) for name, one in lost.items()]
         report = await Steps(in_turn(*map(with_healing, steps), self._completeness_steps(lost))).run(session)
         restored = {result.step.id for result in report.results if result.state.good} >= {step.id for step in steps}
@@ -55,7 +55,7 @@ class RestoreBackup(Operation):
             for one in (await self.survey(cluster, cluster.note)).values():
                 await one.restore(cluster)
 
-        first, aside = session.cluster.topology.nodes[0], await self.survey_rollback(session.cluster)
+        first, aside = session.cluster.first_node, await self.survey_rollback(session.cluster)
         steps = [layer_step(name, "set aside", first, for_cluster(one.restore)) for name, one in aside.items()]
         steps.append(layer_step("incus", "restore", first, for_cluster(restore)))
         return await Steps(in_turn(*(with_healing(step, *self.only) for step in steps))).run(session)

@@ -81,6 +81,7 @@ def bootstrap(
         arguments=words,
         verdicts=(f"{part} is configured", f"{part} is not fully configured") if limits.narrow else None,
         accept_new=accept_new,
+        majority=limits.roles == {"incus_instances"} and not limits.nodes,
         wipe=disks,
         page=RunReport(report, loaded.cluster, "bootstrap") if report else None,
     )

@@ -89,7 +89,7 @@ def restore_backup(
     operation = RestoreBackup([*bases(file, contents, envelope), saved], only, incomplete, roll_back)
     if asking and asyncio.run(_show(options, loaded, operation)):
         ask(options, loaded, f"Restore these items from the backup of {contents.at} in")
-    code = converge.run(converge.Job("restore-backup", loaded, options, operation, words, VERDICTS))
+    code = converge.run(converge.Job("restore-backup", loaded, options, operation, words, VERDICTS, majority=True))
     if operation.differences and not options.json:
         echo("\n  * ".join(("A rebuilt cluster differs from the original:", *operation.differences)))
     return code
@@ -99,7 +99,7 @@ async def _show(options: Options, topology: "Topology", operation: "RestoreBacku
     """List the archived items that the cluster lacks, and return whether there are any."""
     from meshctl.operations.job import inspect_cluster
 
-    async with inspect_cluster(options, topology) as cluster:
+    async with inspect_cluster(options, topology, some=True) as cluster:
         aside = await operation.survey_rollback(cluster) if operation.roll_back else {}
         if not (listed := [what for one in aside.values() for what in one.what]):
             await operation.survey(cluster, lambda text: echo(f"note: {one_line(text)}", err=True))

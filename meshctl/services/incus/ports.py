@@ -25,7 +25,7 @@ async def why_closed(cluster: Cluster, entry: Entry) -> str:
     )
     if state["status"] != "Running":
         return f"the instance is {state['status'].lower()}"
-    host = cluster.hosts[instance["location"]]
+    host = cluster.member(instance["location"])
     if instance["type"] == "container":
         probes = {address: _connect(host, state["pid"], address, entry) for address in _addresses(state)}
     else:

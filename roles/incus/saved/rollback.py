@@ -126,7 +126,7 @@ def _deletion(items: Sequence[Item]) -> str:
 
 async def _set_aside_all(plans: Sequence[_Rollback], cluster: Cluster) -> None:
     for plan in plans:
-        host, kept = cluster.hosts[plan.instance.body["location"]], plan.instance
+        host, kept = cluster.member(plan.instance.body["location"]), plan.instance
         if _renamed(plan):
             await _rename(host, plan)
             kept = _aside(plan.instance)
