@@ -83,6 +83,7 @@ nav:
       - explanation/routing.md
       - explanation/placement.md
       - explanation/healing.md
+      - explanation/half-dead.md
       - explanation/locking.md
       - explanation/reliability.md
   - Development:

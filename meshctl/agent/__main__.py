@@ -11,6 +11,8 @@ from .system import System
 PROGRAMS = {
     "heal": "healing.loop.main",
     "watch-routes": "failover.loop.main",
+    "observe": "observer.loop.main",
+    "time-writes": "observer.writes.time_writes",
     "guard": "guard.loop.main",
     "watch-gateway": "gateway.loop.main",
     "export": "exporter.server.main",

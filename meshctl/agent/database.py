@@ -160,6 +160,24 @@ UPLINK_CLAIMS = " UNION ALL ".join(
     )
 )
 """The query for the project, kind and name of each object that may use uplink addresses, with a key and its value."""
+_HAS_PORTS = "x.ports NOT IN ('', 'null', '[]')"
+OVN_OBJECTS = " UNION ALL ".join(
+    f"SELECT DISTINCT n.id, p.name, n.name, {columns} {_OF_NETWORK.format(table)} "
+    f"WHERE n.type = {OVN} AND n.state = 1 AND ({condition})"
+    for table, columns, condition in (
+        ("config", "'router', ''", "x.key LIKE 'ipv_.address' AND x.value NOT IN ('', 'none')"),
+        (
+            "forwards",
+            "'forward', x.listen_address",
+            (
+                f"{_HAS_PORTS} OR x.id IN "
+                "(SELECT network_forward_id FROM networks_forwards_config WHERE key = 'target_address')"
+            ),
+        ),
+        ("load_balancers", "'load-balancer', x.listen_address", _HAS_PORTS),
+    )
+)
+"""The query for the objects that OVN must have: the network's id, project and name, the kind, and any address."""
 
 
 def instances_elsewhere(member: str) -> str:

@@ -11,11 +11,13 @@ import math
 import os
 import signal
 import socket
+import struct
 import subprocess
 import sys
+import tempfile
 import threading
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
@@ -41,6 +43,7 @@ ANSWER = 5
 OPERATION = 1800
 """The timeout for moving or starting instances, in seconds."""
 _MOST_DATAGRAMS = 1000
+_ETH_P_ALL, _SO_ATTACH_FILTER = 3, 26
 
 
 @functools.cache
@@ -123,6 +126,16 @@ class System:
         finally:
             os.close(directory)
 
+    def write_synced(self, directory: str) -> None:
+        """Write one block to a nameless file in a directory, and wait until it is on the disk."""
+        with tempfile.TemporaryFile(dir=self.path(directory), buffering=0) as file:
+            file.write(bytes(4096))
+            os.fdatasync(file.fileno())
+
+    def die_after(self, seconds: int) -> None:
+        """Let the kernel end this process, even inside a library, unless this method is called again in time."""
+        signal.alarm(seconds)
+
     def kill(self, pid: int) -> None:
         os.kill(pid, signal.SIGKILL)
 
@@ -145,6 +158,10 @@ class System:
         """Run another program of the agent in a process of its own, and return its standard output."""
         return self.run(sys.executable, "-BS", sys.argv[0], program, str(self._slow), seconds=seconds)
 
+    def follow_program(self, program: str, *arguments: str) -> Iterator[str]:
+        """Yield the output of another program of the agent, which may import the host's Python packages."""
+        return self.follow(sys.executable, "-B", sys.argv[0], program, str(self._slow), *arguments)
+
     def follow(self, *argv: str) -> Iterator[str]:
         """Yield the lines of a command's standard output until it exits."""
         with subprocess.Popen(argv, stdout=subprocess.PIPE, encoding="utf-8") as process:
@@ -164,20 +181,57 @@ class System:
             return False
         return True
 
-    def send_datagram(self, address: str, port: int, text: str) -> None:
-        """Send text to a neighbour. A link-local address names its NIC after "%". Nothing is sent on a dead link."""
+    def send_datagram(self, address: str, port: int, text: str, *, routed: bool = False) -> None:
+        """Send text to a neighbour, unless it is `routed`. Nothing is sent on a dead link.
+
+        A link-local address names its NIC after "%".
+        """
         with suppress(OSError):
             family, kind, _, _, target = socket.getaddrinfo(address, port, type=socket.SOCK_DGRAM)[0]
             with socket.socket(family, kind) as sender:
-                sender.sendto(text.encode(), socket.MSG_DONTROUTE | socket.MSG_DONTWAIT, target)
+                sender.sendto(text.encode(), (0 if routed else socket.MSG_DONTROUTE) | socket.MSG_DONTWAIT, target)
 
     def datagrams(self, port: int) -> list[str]:
         """Return the texts that have arrived on a UDP port since the previous call."""
         texts: list[str] = []
         with suppress(BlockingIOError):
             while len(texts) < _MOST_DATAGRAMS:
-                texts.append(_listener(port).recv(256, socket.MSG_DONTWAIT).decode(errors="replace"))
+                texts.append(_listener(port).recv(4096, socket.MSG_DONTWAIT).decode(errors="replace"))
         return texts
+
+    def exchange_frames(
+        self, nic: str, frames: Sequence[bytes], bpf: Sequence[Sequence[int]], seconds: float
+    ) -> Iterator[bytes]:
+        """Send Ethernet frames, and yield those that arrive in time and pass a classic BPF program.
+
+        The socket listens for all protocols, because a port of Open vSwitch passes nothing to other listeners.
+        """
+        program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in bpf))
+        with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as link:
+            link.setsockopt(
+                socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HP", len(bpf), ctypes.addressof(program))
+            )
+            link.bind((nic, _ETH_P_ALL))
+            for frame in frames:
+                with suppress(OSError):  # The queue of a hung NIC is full, and the missing answer shows that.
+                    link.send(frame, socket.MSG_DONTWAIT)
+            deadline = self.monotonic() + self.stretched(seconds)
+            with suppress(TimeoutError):
+                while (left := deadline - self.monotonic()) > 0:
+                    link.settimeout(left)
+                    yield link.recv(256)
+
+    def greet(self, path: str, request: bytes) -> None:
+        """Send a request to a Unix socket, and wait until the daemon has answered and closed the connection."""
+        self.watchdog.expect_wait(self.stretched(ANSWER))
+        with socket.socket(socket.AF_UNIX) as link:
+            link.settimeout(self.stretched(ANSWER))
+            link.connect(str(self.path(path)))
+            link.sendall(request)
+            link.recv(1)
+            link.shutdown(socket.SHUT_WR)
+            while link.recv(4096):
+                pass
 
     def source_for(self, address: str) -> str:
         """Return the source address of the route to an address, or "" without a route. No packet is sent."""
@@ -314,6 +368,7 @@ class System:
         This avoids vtysh, which takes 0.1 s to start. Each response ends with three NUL bytes and a status byte.
         """
         answers = []
+        self.watchdog.expect_wait(self.stretched(ANSWER) * len(commands))
         with socket.socket(socket.AF_UNIX) as link:
             link.settimeout(self.stretched(ANSWER))
             link.connect(f"/run/frr/{daemon}.vty")

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from meshctl.condition.hosts import AbsentHost, ImpatientHost, with_deadline
 from meshctl.condition.layers import Ability, check_layers
+from meshctl.condition.management import management_condition
 from meshctl.condition.margin import Facts, collect_facts
 from meshctl.contract.activity import Activity, Fact
 from meshctl.contract.cluster import Cluster
@@ -19,6 +20,7 @@ from meshctl.contract.condition import (
     State,
     Status,
     answer_or_error,
+    late_hosts,
     why,
     worst,
 )
@@ -75,9 +77,8 @@ class Examination:
 
     @property
     def slowness(self) -> str:
-        """The explanation of late replies, or "" if all replies came in time."""
-        parts = (part for one in self.conditions.values() for part in one.nodes.values())
-        if not (self.timed_out or any(part.detail == TOO_SLOW for part in parts)):
+        """The explanation of late replies, or "" if all came in time or a finding explains them."""
+        if any(one.root_cause for one in self.findings) or not any(map(_late_without_reason, self.conditions.values())):
             return ""
         return f"{self.overload or 'Hosts or daemons are slow or hanging.'} Pass --timeout 30 to wait longer."
 
@@ -92,6 +93,11 @@ class Examination:
         """A sentence with the cluster's name and its overall state."""
         subject = "the state of " if self.verdict() == UNKNOWN else ""
         return f"{subject}{self.topology.cluster} is {self.verdict()}"
+
+    @property
+    def effect(self) -> str:
+        """What the instances suffer, or ""."""
+        return ", and ".join(one.effect for one in self.conditions.values() if one.effect)
 
     @property
     def timed_out(self) -> tuple[str, ...]:
@@ -112,7 +118,8 @@ class Examination:
     def findings(self) -> tuple[Finding, ...]:
         """The detected known issues, excluding advisories and the temporary settings of an active run."""
         found = (finding for condition in self.conditions.values() for finding in condition.findings)
-        return tuple(finding for finding in found if not (finding.advisory or (finding.leftover and self.locks)))
+        faults = (finding for finding in found if not (finding.advisory or (finding.leftover and self.locks)))
+        return tuple(sorted(faults, key=lambda finding: not finding.root_cause))
 
     @property
     def advisories(self) -> tuple[Finding, ...]:
@@ -139,6 +146,11 @@ class Examination:
 
 def _timed_out(condition: Condition) -> bool:
     return condition.state is State.BROKEN and TOO_SLOW in {condition.unknown, condition.detail}
+
+
+def _late_without_reason(condition: Condition) -> bool:
+    late = late_hosts(condition.nodes)
+    return bool(late - {one.host for one in condition.findings if not one.advisory}) if late else _timed_out(condition)
 
 
 async def examine(
@@ -172,6 +184,7 @@ async def examine(
         )
     finally:
         await asyncio.gather(*(host.close() for host in hosts.values()))
+    found = management_condition(cluster) | found
     away |= {name: host.lost for name, host in asked.items() if host.lost}
     held = {name: lock for name, lock in locks.items() if isinstance(lock, Shown)}
     return Examination(cluster.topology, found, away, held, time.monotonic() - began, facts, unread, slow)

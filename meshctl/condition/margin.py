@@ -42,6 +42,8 @@ class Facts:
     """The hosts whose reply for a layer did not arrive in time. They count as lost for that layer."""
     unchecked: frozenset[str] = frozenset()
     """The late hosts of the layers whose state is unknown. Nothing may rely on them, but they may be drained."""
+    unreliable: Mapping[str, str] = field(default_factory=dict)
+    """The hosts whose copies and votes do not count, each with its faulty part."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +79,7 @@ def collect_facts(topology: Topology, up: Collection[str], conditions: Mapping[s
         },
         frozenset(name for condition in conditions.values() for name in late_hosts(condition.nodes)),
         frozenset(name for one in conditions.values() if one.detail == TOO_SLOW for name in late_hosts(one.nodes)),
+        {name: part for condition in conditions.values() for name, part in condition.unreliable.items()},
     )
 
 
@@ -93,6 +96,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
         *(Reason(layer, f"fault tolerance is unknown: {why}") for layer, why in facts.unknown.items()),
         *(reason for quorum in facts.quorums if (reason := _quorum(quorum, gone))),
         *_placement(facts.placement, gone),
+        *_unreliable_survivors(facts, gone),
         *_links(facts, gone, frozenset()),
         *_instance_hosts(facts, gone),
         *_unready_successors(facts, gone),
@@ -134,6 +138,13 @@ def _quorum(quorum: Quorum, gone: Collection[str]) -> Reason | None:
         return None
     text = f"{len(left)} of {len(quorum.voters)} voters would be left, {quorum.needed} are needed"
     return Reason(quorum.name, text)
+
+
+def _unreliable_survivors(facts: Facts, gone: frozenset[str]) -> Iterator[Reason]:
+    for name in sorted(facts.unreliable.keys() - gone):
+        without = gone.union(facts.unreliable)
+        if any(_placement(facts.placement, without)) or any(_quorum(quorum, without) for quorum in facts.quorums):
+            yield Reason("Ceph's data", f"it would depend on {name}, where {facts.unreliable[name]} is faulty")
 
 
 def _instance_hosts(facts: Facts, gone: frozenset[str]) -> Iterator[Reason]:

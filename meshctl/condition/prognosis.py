@@ -45,6 +45,8 @@ def prognosis(found: Examination) -> Prognosis:
 def problems_by_cause(found: Examination) -> tuple[list[tuple[str, Problem]], list[tuple[str, Problem]]]:
     """Split the problems into root causes (in the lowest unhealthy layers) and consequences (in dependent layers)."""
     others = list(problems(found))
+    if any(finding.root_cause for finding in found.findings):
+        return [], others
     lowest = roots({layer for layer, _ in others}, discover())
     return [one for one in others if one[0] in lowest], [one for one in others if one[0] not in lowest]
 

@@ -61,6 +61,8 @@ class Finding:
     """The meshctl command that fixes the issue, if any. `meshctl status` shows it instead of the longer `fix` text."""
     advisory: bool = False
     """Whether the issue is only informational, so that the cluster still counts as healthy."""
+    root_cause: bool = False
+    """Whether the part makes other layers fail or wait. The finding then comes first, and their problems follow."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +145,10 @@ class Condition:
     """The hosts that can act as the instances' gateway. The set is empty if this role has no data on gateways."""
     successors: Callable[[Collection[str]], Collection[str]] | None = None
     """Return the hosts that might have to start the instances of the given hosts."""
+    effect: str = ""
+    """What the instances suffer, such as "instances on node1 cannot write". Reports begin with it."""
+    unreliable: Mapping[str, str] = field(default_factory=dict)
+    """The hosts whose copies and votes do not count although their daemons are up, each with its faulty part."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

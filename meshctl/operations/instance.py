@@ -1,12 +1,17 @@
 """The steps of `instance restart` and `instance delete`."""
 
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from meshctl.contract.cluster import Cluster
-from meshctl.engine.events import Step
+from meshctl.engine.events import Report
 from meshctl.engine.steps import for_cluster, host_step, with_healing
 from meshctl.errors import CommandError, HostError, RefusedError, UsageError
+from meshctl.operations import aborted_volumes
 from meshctl.operations.disk_watchers import watchers
+from meshctl.operations.operation import Operation, Session, Steps
 from meshctl.roles.incus_instances import changes
 from meshctl.roles.incus_instances.refusals import refuse
 from meshctl.roles.incus_instances.survey import read_instances, read_survey
@@ -33,49 +38,68 @@ async def find_instance(cluster: Cluster, entry: Entry) -> Json:
     return found[str(entry)]
 
 
-def restart_step(topology: Topology, entry: Entry) -> Step:
-    """Return the step that stops an instance, applies its entry, starts it and waits for its port."""
+@dataclass
+class ChangeInstance(Operation):
+    """The operation that does `work` on one instance, from the first host that answers. `verb` names its step."""
 
-    async def restart(cluster: Cluster) -> None:
-        host, instance = cluster.leader, await find_instance(cluster, entry)
-        survey = await read_survey(host)
+    verb: str
+    entry: Entry
+    work: Callable[[Entry, Cluster], Awaitable[None]]
+
+    async def run(self, session: Session) -> Report:
+        """Run the step. Healing leaves the instance alone meanwhile."""
+        work, shown = for_cluster(partial(self.work, self.entry)), f"{self.verb} {self.entry}"
+        step = host_step(session.cluster.first_node, self.verb, work, shown=shown)
+        return await Steps([with_healing(step, str(self.entry))]).run(session)
+
+
+async def restart_instance(entry: Entry, cluster: Cluster) -> None:
+    """Stop an instance, apply its entry if the topology has one, start it, and wait for its port."""
+    host, instance = cluster.leader, await find_instance(cluster, entry)
+    survey = await read_survey(host) if configured_entry(cluster.topology, str(entry)) else None
+    if survey:
         refuse(cluster, [entry], survey)
-        if instance["status"] != "Stopped":
-            await changes.require_unique_addresses(host, entry, RefusedError)
-            await changes.stop(host, entry, instance, f"restart {entry}")
-        try:
+    await _stop_and_recover(cluster, entry, instance)
+    try:
+        if survey:
             await changes.update(host, cluster, entry, survey.with_stopped(entry))
-        finally:  # If Incus rejects the change, the instance runs again with its old settings.
-            await changes.start(host, entry)
-        if entry.section.port:
-            what, timeout = f"port {entry.section.port} of {entry}", topology.timeouts.packages
-            await host.until(what, lambda: ports.why_closed(cluster, entry), timeout=timeout, every=2)
-
-    step = host_step(topology.nodes[0], "restart", for_cluster(restart), shown=f"restart {entry}")
-    return with_healing(step, str(entry))
+    finally:  # If Incus rejects the change, the instance runs again with its old settings.
+        await changes.start(host, entry)
+    if entry.section.port:
+        what, timeout = f"port {entry.section.port} of {entry}", cluster.topology.timeouts.packages
+        await host.until(what, lambda: ports.why_closed(cluster, entry), timeout=timeout, every=2)
 
 
-def delete_step(topology: Topology, entry: Entry) -> Step:
-    """Return the step that deletes an instance with its root disk and snapshots. Its other volumes are kept."""
-
-    async def delete(cluster: Cluster) -> None:
-        host, instance = cluster.leader, await find_instance(cluster, entry)
-        protection = "security.protection.delete"
-        if (instance.get("expanded_config") or {}).get(protection, "").lower() in {"true", "1", "yes", "on"}:
-            advice = f"On a host, run `{' '.join(entry.command('config', 'set'))} {protection}=false` first."
-            raise RefusedError(host.name, f"{entry} is protected against deletion", advice=advice)
-        if instance["status"] == "Running" and _attached_volumes(instance) and not instance["ephemeral"]:
-            await changes.stop(host, entry, instance, "its volumes must be left in a clean state")
-        await _delete_instance(cluster, entry, instance)
-        for pool, name in _attached_volumes(instance):
-            command = f"incus storage volume delete {pool} {name} --project {entry.project}"
-            cluster.note(f"the volume {name} is kept; `{command}` deletes it")
-
-    step = host_step(topology.nodes[0], "delete", for_cluster(delete), shown=f"delete {entry}")
-    return with_healing(step, str(entry))
+async def _stop_and_recover(cluster: Cluster, entry: Entry, instance: Json) -> None:
+    home = cluster.member(instance["location"])
+    aborted = await aborted_volumes.find_volumes(home, str(entry))
+    if instance["status"] != "Stopped":
+        await changes.require_unique_addresses(cluster.leader, entry, RefusedError)
+        try:
+            await changes.stop(cluster.leader, entry, instance, f"restart {entry}")
+        except HostError:  # Incus cannot clean up on a read-only file system, although the instance has stopped.
+            if not aborted or (await find_instance(cluster, entry))["status"] != "Stopped":
+                raise
+    if aborted:
+        await aborted_volumes.recover_volumes(home, aborted)
 
 
-async def _delete_instance(cluster: Cluster, entry: Entry, instance: Json) -> None:
+async def delete_instance(entry: Entry, cluster: Cluster) -> None:
+    """Delete an instance with its root disk and snapshots. Its other volumes are kept."""
+    host, instance = cluster.leader, await find_instance(cluster, entry)
+    protection = "security.protection.delete"
+    if (instance.get("expanded_config") or {}).get(protection, "").lower() in {"true", "1", "yes", "on"}:
+        advice = f"On a host, run `{' '.join(entry.command('config', 'set'))} {protection}=false` first."
+        raise RefusedError(host.name, f"{entry} is protected against deletion", advice=advice)
+    if instance["status"] == "Running" and _attached_volumes(instance) and not instance["ephemeral"]:
+        await changes.stop(host, entry, instance, "its volumes must be left in a clean state")
+    await _force_deletion(cluster, entry, instance)
+    for pool, name in _attached_volumes(instance):
+        command = f"incus storage volume delete {pool} {name} --project {entry.project}"
+        cluster.note(f"the volume {name} is kept; `{command}` deletes it")
+
+
+async def _force_deletion(cluster: Cluster, entry: Entry, instance: Json) -> None:
     host = cluster.leader
     try:
         await host.run(entry.command("delete", "--force"), reason=f"delete {entry}", timeout=_DELETE_TIMEOUT)

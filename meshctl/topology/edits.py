@@ -92,7 +92,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "Ceph": _refused("pool", "Add a pool, and move the instances.")
     | _kept("pools filesystems", _DATA, noted=False)
     | _applied("gateway", "If the key is deleted, the gateways stop and the objects are kept.")
-    | _applied("classes osd_memory_target scrub fast_failover")
+    | _applied("classes osd_memory_target scrub fast_failover bypass_disks")
     | _restart("local_reads", "An instance reads in the new way from its next start or move.")
     | _kept("replicas", "To reduce the number of replicas, configure the number explicitly.")
     | _restart("encryption", "Run `meshctl reboot` to restart the Ceph daemons."),

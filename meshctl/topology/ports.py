@@ -147,6 +147,7 @@ DIRECTIONS = (
                 purpose="Incus cluster traffic, database and API, over TLS",
                 closed="mesh",
             ),
+            Use(protocol="UDP", port="3791", purpose="The observers' measurements of disks and uplinks", closed="all"),
             Use(
                 protocol="TCP",
                 port=f"{EXPORTER}-{GOSSIP}",

@@ -218,6 +218,11 @@ class Ceph(Section):
         description="Whether a lost host's OSDs are marked down as soon as routing has lost the host. `false` restores "
         "Ceph's own timers, with which all instances wait about 30 s. See docs/explanation/healing.md.",
     )
+    bypass_disks: bool = Field(
+        True,
+        description="Whether an OSD is kept down if its disk hangs or is far slower than the others. With `false`, the "
+        "disk is only reported. See docs/explanation/half-dead.md.",
+    )
     local_reads: bool = Field(
         False,
         description="Whether instances read from the copy on their own host instead of from the primary OSD. "

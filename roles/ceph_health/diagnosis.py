@@ -69,7 +69,7 @@ def pause_flags(ceph: CephState) -> list[str]:
 
 def _flags(ceph: CephState) -> Iterator[Finding]:
     for flag, where in ceph.osds.flags:
-        if flag in _PAUSES:
+        if flag in _PAUSES or (flag == "noup" and where in ceph.bypassed):
             continue
         unset = f"ceph osd unset {flag}" if where == "the cluster" else f"ceph osd unset-group {flag} {where}"
         if flag == "noup" and where in ceph.osds.hosts.values():

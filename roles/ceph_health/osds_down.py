@@ -71,6 +71,7 @@ def _command(topology: object, node: str, path: str) -> str:
 
 def _down_uuids(node: Node, ceph: CephState) -> dict[int, str]:
     own = (osd for osd, name in ceph.osds.hosts.items() if name == node.name)
+    own = (osd for osd in own if ("noup", f"osd.{osd}") not in ceph.osds.flags)  # Its disk may hang every reader.
     return {osd: ceph.osds.uuids.get(osd, "") for osd in sorted(own) if osd not in ceph.osds.up}
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from meshctl.agent.failover.lease_fallback import READ_REPORT
+from meshctl.agent.observer.bypass import READ_CLAIMS, claims_in
 from meshctl.contract.condition import Finding, answer_or_error
 from meshctl.errors import HostError
 from meshctl.host.base import Host
@@ -72,6 +73,8 @@ class CephState:
     manager: str = ""
     blocklist: frozenset[str] = frozenset()
     slow_disks: tuple[Finding, ...] = ()
+    bypassed: frozenset[str] = frozenset()
+    """The names of the OSDs whose flag `noup` an observer has set, and reports itself."""
 
 
 async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:
@@ -80,20 +83,26 @@ async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:
     The manager is queried separately, so that a failed manager does not delay the monitors' responses.
     """
     monitors, managers = await asyncio.gather(
-        ask(host, STATUS, OSD_DUMP, OSD_TREE, MGR_STAT, CONFIG_DUMP, READ_REPORT),
+        ask(host, STATUS, OSD_DUMP, OSD_TREE, MGR_STAT, CONFIG_DUMP, READ_REPORT, READ_CLAIMS),
         answer_or_error(ask(host, _PLACEMENT, _USAGE)),
     )
-    status, dump, tree, manager, config, keys = monitors
+    status, dump, tree, manager, config, keys, claims = monitors
     used, total = status.read(capacity)
     crush = tree.read(buckets)
     where = homes(nodes, dump.read(addresses), crush)
     map_ = replace(dump.read(osds), hosts=where, strays=await strays(host, where, crush))
     seen = CephState(host.name, status.read(parse.status), used, total, map_, manager=manager.read(active_manager))
     seen = replace(seen, blocklist=dump.read(blocklist), slow_disks=slow_disk_findings(config, keys))
+    seen = replace(seen, bypassed=claims.read(_claimed_osds))
     if isinstance(managers, HostError):
         return seen
     placed, usage = managers
     return replace(seen, utilization=usage.read(utilization), groups=placed.read(groups))
+
+
+@parser
+def _claimed_osds(config_key_dump: str) -> frozenset[str]:
+    return frozenset(f"osd.{osd}" for osd in claims_in(json.loads(config_key_dump)))
 
 
 @parser

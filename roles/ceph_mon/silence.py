@@ -10,6 +10,7 @@ from meshctl.topology import Node
 _DAMAGED = re.compile(
     r"corruption|checksum mismatch|error opening mon data|missing files|not an sstable", re.IGNORECASE
 )
+_UNWRITABLE = re.compile("Read-only file system|No space left on device")
 
 
 async def read_failure(node: Node, host: Host) -> UnitFailure:
@@ -30,6 +31,10 @@ def problem(node: Node, failure: UnitFailure, topology: str) -> Problem:
 
 
 def _advice(node: Node, failure: UnitFailure, topology: str) -> str:
+    if _UNWRITABLE.search(str(failure)):
+        return (
+            f"The monitor cannot write to the system disk. Leave its store alone, and run `meshctl doctor {topology}`."
+        )
     if not _DAMAGED.search(str(failure)):
         return f"journalctl -u ceph-mon@{node.name}"
     store = f"/var/lib/ceph/mon/ceph-{node.name}"

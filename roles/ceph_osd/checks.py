@@ -53,6 +53,8 @@ def osd_problems(node: Node, disk: Disk, seen: DiskFacts, osds: Mapping[str, Osd
 
 
 def _advice(osd: Osd) -> str:
+    if osd.held:
+        return f"The OSD is kept down. Replace its disk, or return it to service with `ceph osd rm-noup {osd.id}`"
     return (
         f"journalctl -u ceph-osd@{osd.id}"
         if not osd.up

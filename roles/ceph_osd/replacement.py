@@ -72,6 +72,10 @@ async def retire(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
     reason = f"{disk.path} is being replaced"
     await stop_osds(node, host, found)
     await purge.purge(host, found.numbers, reason=reason, keep=found.numbers)
+    if held := [f"osd.{osd.id}" for osd in found.osds if osd.held]:
+        await tell(
+            host, [{"prefix": "osd unset-group", "flags": "noup", "who": held}], reason="the new OSD must come up"
+        )
 
 
 async def _failure_signs(host: Host, found: DiskOsds) -> tuple[str, ...]:
@@ -85,6 +89,7 @@ async def _failure_signs(host: Host, found: DiskOsds) -> tuple[str, ...]:
     faults, seen = await asyncio.gather(smart_faults(host, [found.disk.path]), units(host, *services))
     signs = [f"SMART: {fault}" for fault in faults.get(found.disk.path, ())]
     signs += [f"{name} fails whenever it starts" for unit, name in services.items() if seen[unit].state == "failed"]
+    signs += [f"osd.{osd.id} is kept down" for osd in found.osds if osd.held]
     return (*signs, *(f"osd.{osd.id} was marked out" for osd in found.osds if not osd.in_))
 
 

@@ -4,6 +4,7 @@
 #   mesh SOURCE VOTER...   a majority of the voters' loopbacks answers
 #   incus ADDRESS:PORT     Incus answers a request that needs no database
 #   s3 PORT                the gateway listens, which it does only after it has connected to Ceph
+#   uplink RECORD          the observer's current record does not call the uplink silent
 check=$1
 shift
 case $check in
@@ -19,5 +20,6 @@ incus)
         grep -q '^HTTP/1\.. 200 '
     ;;
 s3) ss -Hltn "sport = :$1" | grep -q . ;;
+uplink) ! find "$1" -mmin -1 -exec cat {} + 2>/dev/null | grep -qF '"issue": "uplink-silent"' ;;
 *) exit 2 ;;
 esac

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from meshctl.agent.observer import record
 from meshctl.host.base import Files, text
 from meshctl.host.managed import HEADER
 from meshctl.services.ceph.gateway_hosts import runs_gateway
@@ -43,6 +44,8 @@ def checks(topology: Topology, node: Node) -> list[Check]:
     ]
     if (gateway := topology.ceph.gateway) and runs_gateway(topology, node):
         found.append(Check("s3", 25, (str(gateway.port),), "the S3 gateway does not listen"))
+    if topology.uplink:  # Without a weight, a failure releases the address even if no other host is heard.
+        found.append(Check("uplink", 0, (record.FILE,), "the uplink is silent"))
     return found
 
 

@@ -2,8 +2,9 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
-from meshctl.agent.gateway.loop import DOWN
+from meshctl.agent.observer.uplink import DOWN, SILENT
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     Condition,
@@ -18,6 +19,7 @@ from meshctl.contract.condition import (
 )
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
+from meshctl.services.observations import read_observation
 from meshctl.topology import Node, Topology
 from meshctl.topology.duties import full_hosts
 
@@ -36,21 +38,25 @@ async def condition(cluster: Cluster) -> Condition | None:
     if cluster.topology.uplink is None:
         return None
     looks, silent = split(
-        await cluster.each(lambda node, host: answer_or_error(_read_uplink(node, host)), full_hosts(cluster.topology))
+        await cluster.each(
+            lambda node, host: answer_or_error(_read_uplink(cluster.topology, node, host)), full_hosts(cluster.topology)
+        )
     )
     if not looks:
         return None
-    if late_hosts(silent) and not any(carrier for carrier, _ in looks.values()):
+    if late_hosts(silent) and not any(carrier for carrier, _, _ in looks.values()):
         return no_answer(silent)
-    problems = [one for _, own in looks.values() for one in own]
-    return derive_condition(cluster.topology, {name: carrier for name, (carrier, _) in looks.items()}, problems)
+    problems = [one for _, _, own in looks.values() for one in own]
+    found = derive_condition(cluster.topology, {name: carrier for name, (carrier, _, _) in looks.items()}, problems)
+    return replace(found, uplinks=found.uplinks - {name for name, (_, is_silent, _) in looks.items() if is_silent})
 
 
-async def _read_uplink(node: Node, host: Host) -> tuple[bool, list[Problem]]:
-    state, problems = await asyncio.gather(
-        host.read(f"/sys/class/net/{node.uplink_plug}/operstate"), role.problems(host)
+async def _read_uplink(topology: Topology, node: Node, host: Host) -> tuple[bool, bool, list[Problem]]:
+    """Return whether the uplink has a carrier, whether it is silent all the same, and the service's problems."""
+    state, seen, problems = await asyncio.gather(
+        host.read(f"/sys/class/net/{node.uplink_plug}/operstate"), read_observation(topology, host), role.problems(host)
     )
-    return state is not None and state.strip() not in DOWN, problems
+    return state is not None and state.strip() not in DOWN, bool(seen.record and seen.record.has(SILENT)), problems
 
 
 def derive_condition(topology: Topology, carriers: Mapping[str, bool], problems: Sequence[Problem]) -> Condition:

@@ -117,8 +117,7 @@ def _no_router(host: str, found: nb.Routers, network: Routed, command: str) -> P
         f"a router port with {network.address}",
         _list(found.ports) or "no port",
         command,
-        "If OVN's database was lost, restore it from a backup (docs/how-to/backup.md). Otherwise Incus uses "
-        "a different database, or the network's address was edited: run bootstrap.",
+        "Run bootstrap, which makes Incus create the router again.",
     )
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from meshctl.agent.instances.tunnels import is_witness_entry
+from meshctl.agent.observer import networks
 from meshctl.host.base import Host
 from meshctl.services.parsing import parser
 from meshctl.services.tls import CA, CERTIFICATE, KEY
@@ -34,6 +35,11 @@ def routers_command(host: Host, topology: Topology, without: str = "") -> list[s
 def objects_command(host: Host, topology: Topology) -> list[str]:
     """Return the command that lists the OVN objects that implement Incus forwards, load balancers and ACLs."""
     return [*_listing(host, topology), *_BALANCERS, "--", *_PORT_GROUPS]
+
+
+def attachments_command(host: Host, topology: Topology) -> list[str]:
+    """Return the command that lists the routers with their forwards, as the observer does."""
+    return [*_listing(host, topology), *networks.LIST]
 
 
 def acl_command(host: Host, topology: Topology) -> list[str]:

@@ -17,7 +17,20 @@ from meshctl.services.parsing import parser
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
 
-from . import acl_ports, bgp, certificate, checks, declaring, default_nic, deleted, gateways, nb, uplinks, wanted
+from . import (
+    acl_ports,
+    bgp,
+    certificate,
+    checks,
+    declaring,
+    default_nic,
+    deleted,
+    gateways,
+    nb,
+    rebuilding,
+    uplinks,
+    wanted,
+)
 from .checks import Answers
 from .creation import ensure_network
 
@@ -87,6 +100,7 @@ class IncusNetworkRole(Role):
         await default_nic.converge(host, cluster, seen.devices)
         await deleted.unset_settings(host, cluster)
         await uplinks.apply_edits(host, cluster)
+        await rebuilding.converge(host, self.topology)
         await acl_ports.converge(host, self.topology)
         await self._gateways(host, cluster)
 

@@ -42,9 +42,7 @@ class HostFacts:
     running: frozenset[str] = frozenset()
     """The directory names of the instances that have processes on the host."""
     oversized: Mapping[str, int] = field(default_factory=dict)
-    """The instance ports whose MTU is too large for the cables. Only `status` collects this field and the next two."""
-    ports: frozenset[str] | None = None
-    """The instance ports in Open vSwitch, or None if it does not answer."""
+    """The instance ports whose MTU is too large for the cables. Only `status` collects this field and the next."""
     unmet: tuple[Problem, ...] = ()
     """The problems that would prevent an instance from starting on the host."""
 

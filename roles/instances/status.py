@@ -14,7 +14,7 @@ from meshctl.contract.condition import Condition, Finding, KnownIssue, State, St
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services.apt.distributions import MACHINES
-from meshctl.services.incus import lost_ports, oversized_mtu, virtualization
+from meshctl.services.incus import oversized_mtu, virtualization
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.systemd import agent
 from meshctl.topology import Node, Topology
@@ -80,10 +80,8 @@ async def _read_hosts_and_database(
 
 
 async def _read_host_facts(topology: Topology, node: Node, host: Host) -> HostFacts:
-    facts, oversized, ports = await asyncio.gather(
-        role.read_host_facts(node, host), oversized_mtu.ports_on(topology, host), lost_ports.ports_on(host)
-    )
-    return replace(facts, oversized=oversized, ports=ports)
+    facts, oversized = await asyncio.gather(role.read_host_facts(node, host), oversized_mtu.ports_on(topology, host))
+    return replace(facts, oversized=oversized)
 
 
 def build_condition(
@@ -111,7 +109,6 @@ def build_condition(
     findings += (
         one for facts in hosts.values() for one in oversized_mtu.findings(topology, inventory, facts.oversized)
     )
-    findings += (one for facts in hosts.values() for one in lost_ports.findings(inventory, facts.running, facts.ports))
     details = [presence.count_summary(inventory, running, hosts), _memory_detail(inventory, short)]
     if topology.incus.virtual_machines:
         used = {name: facts for name, facts in hosts.items() if topology.node(name).runs_instances}
@@ -326,7 +323,6 @@ STATUS = Status(
         crashed.CRASHED,
         WOULD_NOT_START,
         oversized_mtu.TOO_LARGE,
-        lost_ports.DISCONNECTED,
         NO_VMS,
         VENDORS,
         THREADS,

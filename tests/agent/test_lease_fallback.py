@@ -29,7 +29,8 @@ class OsdHost(SimulatedSystem):
     def ceph_daemon(self, daemon, _command):
         if daemon == "osd.0":
             raise ConnectionRefusedError
-        return [{} if daemon == "osd.1" else {"bluestore": {"txc_commit_lat": self.commits, "kv_sync_lat": self.syncs}}]
+        counters = {"commit_lat": self.commits, "state_prepare_lat": self.commits, "kv_sync_lat": self.syncs}  # Ceph 16
+        return [{} if daemon == "osd.1" else {"bluestore": counters}]
 
     def ceph(self, *commands):
         self.sessions += 1

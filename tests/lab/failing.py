@@ -55,11 +55,12 @@ def failing(lab: Lab) -> Failed:
 
 @contextmanager
 def stopped(lab: Lab, nodes: tuple[str, ...], daemon: str) -> Iterator[None]:
-    """A daemon that neither answers nor goes away."""
+    """A daemon that neither answers nor goes away. The observer would restart it."""
     for node in nodes:
-        lab.ssh(node, f"kill -STOP $(pidof {daemon})")
+        lab.ssh(node, f"systemctl stop meshctl-observer; kill -STOP $(pidof {daemon})")
     try:
         yield
     finally:
         for node in nodes:
             lab.ssh(node, f"kill -CONT $(pidof {daemon})")
+            lab.there(node, "systemctl start meshctl-observer")  # A partly built cluster has none.

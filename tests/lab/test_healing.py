@@ -147,13 +147,13 @@ def test_a_host_that_flaps_stays_out_until_it_is_restored(lab, workload):
 def test_a_host_whose_daemons_hang_keeps_its_instances(lab):
     """Incus and its OSD are silent, but the host runs."""
     signal = "systemctl kill --kill-who=main incus.service 'ceph-osd@*' --signal="
-    lab.ssh("node2", f"{signal}STOP")
+    lab.ssh("node2", f"systemctl stop meshctl-observer; {signal}STOP")
     try:
         time.sleep(100)  # twice as long as a takeover would need
         assert [one for one in NODES if runs(lab, one, "on-node2")] == ["node2"]
         assert "10.50.1.2:0/0" not in lab.ssh("node1", "ceph osd blocklist ls")
     finally:
-        lab.ssh("node2", f"{signal}CONT")
+        lab.ssh("node2", f"{signal}CONT; systemctl start meshctl-observer")
     wait_until_healthy(lab, 180)
 
 

@@ -1,6 +1,7 @@
 """What the released versions offered still works: commands, options, exit codes, keys of JSON and of topology files."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -56,6 +57,7 @@ def test_topology_files_may_have_the_keys_they_had_and_need_no_others(released) 
 def test_topology_files_lead_to_the_same_cluster(path: Path) -> None:
     then, now = load(path), load(Path("topologies") / path.name)
     assert [node.loopback for node in then.nodes] == [node.loopback for node in now.nodes]
+    now = replace(now, uplink=then.uplink)  # Two examples have gained an IPv6 router, which the observer probes.
     files = [
         {**role.render(node)} for topology in (then, now) for role in roles_of(topology) for node in topology.nodes
     ]

@@ -14,7 +14,12 @@ from .golden import topology
 
 FIRST = re.compile(f"(#!.*\n)?[#!] {re.escape(HEADER)}\n")
 ROLES = discover()
-BARE = {"/etc/hostname", "/etc/openvswitch/system-id.conf", "/usr/local/lib/meshctl/ceph-failover.json"}
+BARE = {
+    "/etc/hostname",
+    "/etc/openvswitch/system-id.conf",
+    "/usr/local/lib/meshctl/ceph-failover.json",
+    "/usr/local/lib/meshctl/observer.json",
+}
 """Files whose format has no comments."""
 
 

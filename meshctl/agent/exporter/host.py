@@ -7,7 +7,8 @@ from contextlib import suppress
 
 from meshctl.agent import database, reserved
 from meshctl.agent.healing import states
-from meshctl.agent.instances import conflicts, crashes, expected, marks, moving, mtu, placement, ports, readiness
+from meshctl.agent.instances import conflicts, crashes, expected, marks, moving, mtu, placement, readiness
+from meshctl.agent.observer import guests, record
 from meshctl.agent.system import System
 
 from .sample import Settings, sample
@@ -54,8 +55,22 @@ def instances(settings: Settings, system: System) -> Iterator[str]:
         yield sample("instance_not_running", 1, name=one)
     for one, size in mtu.instances(found, mtu.ports(system.run(*mtu.command(settings["mtu"])))):
         yield sample("instance_oversized_mtu", size, name=one)
-    for name in {str(one) for one, _ in ports.missing(found, running, mtu.ports(system.run(*ports.COMMAND)))}:
-        yield sample("instance_disconnected", 1, name=name)
+
+
+def observations(_settings: Settings, system: System) -> Iterator[str]:
+    """Report the observer's record, from which `status` takes the same faults."""
+    found = record.current(system)
+    yield sample("observer_silent", not found and system.path(f"/etc/systemd/system/{record.UNIT}").exists())
+    if not found:
+        return
+    for fault in found.faults:
+        yield sample("fault", 1, issue=fault.issue, part=fault.part)
+        if fault.issue == guests.DISCONNECTED:
+            yield sample("instance_disconnected", 1, name=fault.part)
+    if "write_seconds" in found.figures:
+        yield sample("write_seconds", found.figures["write_seconds"])
+    for osd, seconds in found.figures.get("osd_seconds", {}).items():
+        yield sample("osd_commit_seconds", seconds, osd=f"osd.{osd}")
 
 
 def start_needs(settings: Settings, system: System) -> Iterator[str]:

@@ -28,6 +28,7 @@ EVERY: dict[Subject, int] = {
     **dict.fromkeys((network.links, network.frr, network.ovn, storage.ceph, host.incus), 20),
     host.instances: 20,
     host.start_needs: 60,
+    host.observations: 5,
     host.ups: 10,
     host.names: 60,
     host.certificates: 600,

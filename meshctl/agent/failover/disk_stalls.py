@@ -19,6 +19,8 @@ class Sample:
     commits: int
     commit_seconds: float
     sync_seconds: float
+    pending: bool = False
+    """Whether a transaction waits for its commit."""
 
     def stall_since(self, before: "Sample") -> float:
         """Return a lower bound for the longest wait for the disk that has ended since an earlier sample.
@@ -42,25 +44,31 @@ class DiskStalls:
 
     def slow_osds(self) -> list[str]:
         """Read the counters once, and return the names of the OSDs whose disks are slow."""
-        sockets = sorted(self._system.path("/run/ceph").glob("ceph-osd.*.asok"))
-        return [osd for osd in (one.stem.removeprefix("ceph-") for one in sockets) if self._count_stalls(osd) >= STALLS]
+        return [osd for osd in local_osds(self._system) if self._count_stalls(osd) >= STALLS]
 
     def _count_stalls(self, osd: str) -> int:
         stalls = [then for then in self._stalls.get(osd, ()) if self._system.monotonic() - then < PERIOD]
-        if sample := self._read_sample(osd):
+        if sample := read_sample(self._system, osd):
             if sample.stall_since(self._samples.get(osd, sample)) >= self._system.stretched(STALL):
                 stalls.append(sample.time)
             self._samples[osd] = sample
         self._stalls[osd] = stalls
         return len(stalls)
 
-    def _read_sample(self, osd: str) -> Sample | None:
-        """Return the counters, or None if the OSD is starting, has crashed or hangs. Ceph reports such an OSD."""
-        try:
-            counters = self._system.ceph_daemon(osd, _COUNTERS)[0].get("bluestore")
-        except OSError:
-            return None
-        if not counters:
-            return None
-        commits, syncs = counters["txc_commit_lat"], counters["kv_sync_lat"]
-        return Sample(self._system.monotonic(), commits["avgcount"], commits["sum"], syncs["sum"])
+
+def local_osds(system: System) -> list[str]:
+    """Return the names of the OSDs that have an admin socket on this host."""
+    return sorted(one.stem.removeprefix("ceph-") for one in system.path("/run/ceph").glob("ceph-osd.*.asok"))
+
+
+def read_sample(system: System, osd: str) -> Sample | None:
+    """Return the counters, or None if the OSD is starting, has crashed or hangs. Ceph reports such an OSD."""
+    try:
+        counters = system.ceph_daemon(osd, _COUNTERS)[0].get("bluestore")
+    except OSError:
+        return None
+    if not counters:
+        return None
+    commits = counters.get("txc_commit_lat") or counters["commit_lat"]  # The second name is that of Ceph 16.
+    pending = counters["state_prepare_lat"]["avgcount"] > commits["avgcount"]
+    return Sample(system.monotonic(), commits["avgcount"], commits["sum"], counters["kv_sync_lat"]["sum"], pending)

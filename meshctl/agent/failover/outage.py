@@ -95,17 +95,23 @@ class Outage:
             return False
         osds, name = ", ".join(f"osd.{number}" for number in ballot.running_osds()), self._peer.name
         if osds and (obstacle := ballot.obstacle()):
-            _log.warning("%s is lost, but its OSDs are left to Ceph, because %s", name, obstacle)
-        elif osds:
+            if not self.disconnected:
+                _log.warning("%s is lost, but its OSDs are left to Ceph, because %s", name, obstacle)
+                self._give_up()
+            return False  # A bypassed or drained OSD may be about to return.
+        if osds:
             voters = ", ".join(sorted([self._own_name, *self._others()]))
             record = marking.mark_down(self._system, ballot)
             _log.warning("marked %s of %s down: %s have no route to it, and hear no beacon", osds, name, voters)
             if record.held:
                 _log.warning("%s is flapping, so its OSDs stay down until its routes are stable", name)
             marking.replace_metadata_server(self._system, name)
+        self._give_up()
+        return True
+
+    def _give_up(self) -> None:
         self._peer.disconnect(self._system)
         self.disconnected = True
-        return True
 
     def _report_to_incus(self) -> bool:
         """Let the peer's heartbeat expire, so that healing begins.

@@ -1,1 +1,1 @@
-"""`meshctl-gateway-watch.service` moves the OVN gateway away from a host whose uplink has no carrier."""
+"""`meshctl-gateway-watch.service` moves the OVN gateway away from a host whose uplink has failed."""

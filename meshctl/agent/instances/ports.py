@@ -2,11 +2,7 @@
 
 from collections.abc import Collection, Iterator
 
-from . import mtu
 from .inventory import Instance, Inventory
-
-COMMAND = mtu.command(0)
-"""The command that lists all of a host's Open vSwitch interfaces. `mtu.ports` parses its output."""
 
 
 def missing(found: Inventory, running: Collection[str], present: Collection[str]) -> Iterator[tuple[Instance, str]]:

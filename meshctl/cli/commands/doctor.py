@@ -94,7 +94,7 @@ def lines(
 ) -> Iterator[str]:
     """Yield the lines of the text report."""
     headline = style(found.headline, COLOURS[found.verdict()])
-    yield from hanging(f"{headline}: ", str(expected), columns)
+    yield from hanging(f"{headline}: ", "; ".join(filter(None, (found.effect, str(expected)))), columns)
     for name in found.unreachable:
         yield from _unreachable_lines(found, name, (power or {}).get(name), columns)
     for name, reasons in expected.nodes.items():
@@ -169,6 +169,7 @@ def as_json(found: "Examination", expected: "Prognosis", power: "PowerStates | N
     return {
         "cluster": found.topology.cluster,
         "state": found.state,
+        "effect": found.effect,
         "margin": {
             "hosts": expected.hosts,
             "nodes": {

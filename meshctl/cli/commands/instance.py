@@ -2,7 +2,7 @@
 """The `instance` commands, which do what a bootstrap never does to an instance."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -41,25 +41,32 @@ group.add_command(import_)
 def restart(options: Options, topology: Path, name: str, *, yes: bool) -> int:
     """Shut an instance down, apply the changes in its entry that need a restart, and start it again.
 
-    If the entry has a `port`, the command waits until that port answers.
+    If the entry has a `port`, the command waits until that port answers. A file system of the instance that has become
+    read-only is checked before the start. The instance needs no entry, and a minority of the hosts may be down.
     """
+    import asyncio
+
     from meshctl.cli import converge
     from meshctl.errors import UsageError
-    from meshctl.operations.instance import configured_entry, restart_step
-    from meshctl.operations.operation import Steps
+    from meshctl.operations.instance import ChangeInstance, configured_entry, restart_instance
     from meshctl.topology import load
-    from meshctl.topology.instances import entries
+    from meshctl.topology.instances import Entry, Instance
 
     loaded = load(topology)
     if (entry := configured_entry(loaded, name)) is None:
-        known = ", ".join(map(str, entries(loaded.incus.instances))) or "none"
-        raise UsageError(f"{topology} has no instance {name}", advice=f"Instances in the file: {known}.")
+        entry = Entry(name, Instance())
+        asyncio.run(_find(options, loaded, entry))
     if not entry.section.running:
         raise UsageError(f"{entry} has `running: false`", advice="Run bootstrap to apply its entry.")
     if not yes:
         ask(options, loaded, f"Restart {entry} in")
-    operation, verdicts = Steps([restart_step(loaded, entry)]), (f"{entry} is restarted", f"restarting {entry} failed")
-    return converge.run(converge.Job("instance restart", loaded, options, operation, f" {entry}", verdicts))
+    operation, verdicts = (
+        ChangeInstance("restart", entry, restart_instance),
+        (f"{entry} is restarted", f"restarting {entry} failed"),
+    )
+    return converge.run(
+        converge.Job("instance restart", loaded, options, operation, f" {entry}", verdicts, majority=True)
+    )
 
 
 @group.command(short_help="Delete an instance and its root disk.", epilog=examples("instance delete web"))
@@ -75,23 +82,33 @@ def delete(options: Options, topology: Path, name: str, *, yes: str | None) -> i
     import asyncio
 
     from meshctl.cli import converge
-    from meshctl.operations.instance import delete_step
-    from meshctl.operations.operation import Steps
+    from meshctl.operations.instance import ChangeInstance, delete_instance
     from meshctl.topology import load
     from meshctl.topology.instances import Entry, Instance
 
     loaded, entry = load(topology), Entry(name, Instance())
     asyncio.run(_confirm_deletion(options, loaded, entry, yes))
-    operation, verdicts = Steps([delete_step(loaded, entry)]), (f"{entry} is deleted", f"{entry} is not deleted")
-    return converge.run(converge.Job("instance delete", loaded, options, operation, f" {entry}", verdicts))
+    operation, verdicts = (
+        ChangeInstance("delete", entry, delete_instance),
+        (f"{entry} is deleted", f"{entry} is not deleted"),
+    )
+    return converge.run(
+        converge.Job("instance delete", loaded, options, operation, f" {entry}", verdicts, majority=True)
+    )
+
+
+async def _find(options: Options, topology: "Topology", entry: "Entry") -> Any:
+    from meshctl.operations.instance import find_instance
+    from meshctl.operations.job import inspect_cluster
+
+    async with inspect_cluster(options, topology, some=True) as cluster:
+        return await find_instance(cluster, entry)
 
 
 async def _confirm_deletion(options: Options, topology: "Topology", entry: "Entry", yes: str | None) -> None:
-    from meshctl.operations.instance import configured_entry, find_instance
-    from meshctl.operations.job import inspect_cluster
+    from meshctl.operations.instance import configured_entry
 
-    async with inspect_cluster(options, topology) as cluster:
-        instance = await find_instance(cluster, entry)
+    instance = await _find(options, topology, entry)
     state = f"{instance['status'].lower()} on {instance['location']}"
     echo(f"{entry} is {state}. Its root disk and its snapshots will be lost.", err=True)
     if configured_entry(topology, str(entry)):

@@ -114,6 +114,8 @@ def lines(found: "Examination", *, style: Style, columns: int | None, doctor: st
     """Yield the lines of the status screen."""
     nodes, away = found.topology.nodes, found.unreachable
     yield style(found.headline, COLOURS[found.verdict()]) + f"  {len(nodes) - len(away)} of {len(nodes)} hosts answer"
+    if found.effect:
+        yield from hanging("  effect: ", found.effect, columns)
     layers = {name: one for name, one in found.conditions.items() if one.detail or one.state != "healthy"}
     wide = max(map(len, layers), default=0)
     for layer, condition in layers.items():
@@ -169,6 +171,7 @@ def as_json(found: "Examination") -> dict[str, Any]:
     return {
         "cluster": found.topology.cluster,
         "state": found.state,
+        "effect": found.effect,
         "seconds": round(found.seconds, 3),
         "layers": {name: {"state": one.state, "detail": one.detail} for name, one in found.conditions.items()},
         "timed_out": list(found.timed_out),

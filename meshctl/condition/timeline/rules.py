@@ -49,6 +49,11 @@ def _health_rule(checks: str, kind: str, text: str, depends: str = "", affects: 
     return Rule(CEPH, pattern, kind, text, "{check}", depends, affects)
 
 
+def _observer_rule(issues: str, kind: str, depends: str = "", affects: str = "", part: str = "") -> Rule:
+    pattern = rf"^found (?P<issue>{issues}) \[(?P<part>{part}.*?)\]: (?P<evidence>.*)"
+    return Rule(_OBSERVER, pattern, kind, "On {host}, {evidence}", "{issue}:{part}:{host}", depends, affects)
+
+
 # Drivers word this differently: "eno1: NIC Link is Down", "eth0 NIC Link is Down", "ens1f0np0: Link down".
 _KERNEL_LINK = r"(?P<nic>[\w.-]+):? (?:NIC )?(?:Copper |SerDes )?[Ll]ink (?:is )?"
 _OSPF = r"AdjChg: Nbr (?P<peer>[\d.]+).* on (?:[\d.]+%)?(?P<nic>[\w.-]+):\S* "
@@ -59,7 +64,7 @@ _LIFECYCLE = ", ".join(
     rf'"{key}": "(?:[^"\\\x00-\x1f]|\\["\\bfnrt]|\\u[0-9a-f]{{4}})*"'
     for key in ("action", "project", "name", "location", "user", "protocol", "timestamp")
 )
-_HEALING, _FAILOVER = "meshctl-healing", "meshctl-ceph-failover"
+_HEALING, _FAILOVER, _OBSERVER = "meshctl-healing", "meshctl-ceph-failover", "meshctl-observer"
 
 # fmt: off
 _LINKS = (
@@ -133,7 +138,7 @@ _CEPH = (
     _health_rule("POOL_FULL", "ceph-blocked", "Ceph blocked writes: {summary}", "space"),
     _health_rule("OSD_OUT_OF_ORDER_FULL", "detail", "Ceph reported: {summary}", "space"),
     _health_rule(r"\w+FULL", "ceph-warning", "Ceph reported: {summary}", "space"),
-    _health_rule("OSD_FLAGS|OSDMAP_FLAGS", "ceph-flag", "OSD flags were set: {summary}", "run"),
+    _health_rule("OSD_FLAGS|OSDMAP_FLAGS", "ceph-flag", "OSD flags were set: {summary}", "flags run"),
     _health_rule("PG_AVAILABILITY", "ceph-blocked", "Ceph reported: {summary}", "*ceph run"),
     _health_rule(r"PG_DEGRADED|SLOW_OPS|OSD_SLOW_PING\w+|MGR_DOWN|MDS_\w+|FS_\w+|MON_CLOCK_SKEW|RECENT_CRASH",
                  "ceph-warning", "Ceph reported: {summary}", "*ceph run"),
@@ -165,9 +170,25 @@ _INSTANCES = (
          depends="host:{host}"),
     Rule(_HEALING, r"^(?P<host>\S+) is restored", "recovery", "{host} returned to service", "fence:{host}"),
 )
+
+_OBSERVED = (
+    _observer_rule(r"system-disk-\w+", "part-failed", "disk:{host}", "host:{host} *ceph *ovn"),
+    _observer_rule(r"disk-\w+", "part-failed", "disk:{host}", "osd.{id} flags *ceph", r"osd\.(?P<id>\d+)"),
+    _observer_rule("daemon-hung", "part-failed", "memory:{host} run", "host:{host} links:{host} *ceph *ovn"),
+    _observer_rule("uplink-silent", "nic-down", "host:{host} run", "uplink:{host}"),
+    _observer_rule(r"instance-[\w-]+", "observed-effect", "host:{host} *ceph *ovn run", part=r"(?P<instances>[^\]]+)"),
+    _observer_rule("writes-stalled", "ceph-blocked", "host:{host} space flags *ceph run"),
+    _observer_rule("router-silent|network-incomplete|address-conflict", "observed-effect", "host:{host} run"),
+    Rule(_OBSERVER, r"^cleared (?P<issue>\S+) \[(?P<part>.*)\]", "recovery", "On {host}, {issue} ended for {part}",
+         "{issue}:{part}:{host}"),
+    Rule(_OBSERVER, r"^restarting (?P<name>\S+),", "detail", "meshctl restarted {name} on {host}",
+         depends="host:{host}"),
+    Rule(_OBSERVER, r"^(?P<name>osd\.\d+) may come up again, because (?P<reason>.*)", "detail",
+         "meshctl let {name} come up again, because {reason}", depends="{name}"),
+)
 # fmt: on
 
-RULES = (*_LINKS, *_SYSTEM, *_CEPH, *_INSTANCES)
+RULES = (*_LINKS, *_SYSTEM, *_CEPH, *_INSTANCES, *_OBSERVED)
 """The first rule that matches a message applies."""
 
 PATTERNS = {source: [one.pattern for one in RULES if one.source == source] for source in {one.source for one in RULES}}

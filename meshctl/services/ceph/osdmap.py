@@ -22,13 +22,15 @@ class Osd:
     up: bool
     in_: bool
     new: bool
+    held: bool = False
+    """Whether the OSD has the flag `noup`."""
 
 
 @parser
 def osds_by_uuid(osd_dump: str) -> dict[str, Osd]:
     """Return the OSDs in the output of `ceph osd dump` by UUID. Destroyed OSDs have no UUID and are omitted."""
     return {
-        osd["uuid"]: Osd(osd["osd"], bool(osd["up"]), bool(osd["in"]), "new" in osd["state"])
+        osd["uuid"]: Osd(osd["osd"], bool(osd["up"]), bool(osd["in"]), "new" in osd["state"], "noup" in osd["state"])
         for osd in json.loads(osd_dump)["osds"]
         if "destroyed" not in osd["state"]
     }

@@ -3,7 +3,8 @@
 import json
 
 from meshctl.agent.gateway import neighbours, witnesses
-from meshctl.agent.gateway.loop import changes, has_carrier
+from meshctl.agent.gateway.loop import changes
+from meshctl.agent.observer.uplink import has_carrier
 from meshctl.condition.margin import collect_facts, may_fail
 from meshctl.contract.condition import State
 from meshctl.roles.gateway_watch import status

@@ -13,7 +13,7 @@ from meshctl.engine.plan import bootstrap_plan
 from meshctl.errors import HostError, RefusedError
 from meshctl.host.fake import FakeHost
 from meshctl.operations.gates import Gates
-from meshctl.operations.instance import configured_entry, delete_step, restart_step
+from meshctl.operations.instance import configured_entry, delete_instance, restart_instance
 from meshctl.roles.incus_instances.definition import wanted_settings
 from meshctl.roles.incus_instances.differences import differences
 from meshctl.roles.incus_instances.importing import importable_instances
@@ -144,22 +144,22 @@ async def test_an_instance_starts_again_if_its_change_is_rejected():
     host = Incus(instance()).on("incus config edit *", status=1, stderr="Error: Unknown key")
     cluster = host.cluster("web: {config: {typo: 1}}")
     with pytest.raises(HostError, match="Unknown key"):
-        await restart_step(cluster.topology, configured_entry(cluster.topology, "web")).do(cluster)
+        await restart_instance(configured_entry(cluster.topology, "web"), cluster)
     assert host.ran[-1] == "incus start -q web"
 
 
 @pytest.mark.parametrize(
     ("step", "found"),
     [
-        (restart_step, instance(ephemeral=True)),
-        (delete_step, instance({"security.protection.delete": "true"})),
-        (delete_step, instance({"user.meshctl": "true"})),
+        (restart_instance, instance(ephemeral=True)),
+        (delete_instance, instance({"security.protection.delete": "true"})),
+        (delete_instance, instance({"user.meshctl": "true"})),
     ],
 )
 async def test_protected_instances_are_not_stopped(step, found):
     cluster = (host := Incus(found)).cluster("web: {}")
     with pytest.raises(HostError):
-        await step(cluster.topology, configured_entry(cluster.topology, "web")).do(cluster)
+        await step(configured_entry(cluster.topology, "web"), cluster)
     assert host.ran == []
 
 
@@ -203,7 +203,7 @@ async def test_a_restart_stops_nothing_if_a_copy_has_the_fixed_address():
     host.on("*volatile.uuid*/internal/sql", daemons.internal_sql(json.dumps({"query": ";".join(INVENTORY)})))
     cluster = host.cluster("app: {}")
     with pytest.raises(RefusedError, match="app cannot start, because app-test also has its fixed address") as raised:
-        await restart_step(cluster.topology, configured_entry(cluster.topology, "app")).do(cluster)
+        await restart_instance(configured_entry(cluster.topology, "app"), cluster)
     assert (host.ran, raised.value.advice.split("`")[1]) == ([], "incus config device set app-test eth0 ipv4.address=")
 
 
@@ -321,7 +321,7 @@ async def test_a_failed_deletion_names_the_host_that_has_the_disk_open(address, 
     host.on("rbd status incus/container_web", f"Watchers:\n\twatcher={address}:0/2718 client.4151 cookie=1\n")
     cluster = host.cluster("web: {}")
     with pytest.raises(HostError) as raised:
-        await delete_step(cluster.topology, configured_entry(cluster.topology, "web")).do(cluster)
+        await delete_instance(configured_entry(cluster.topology, "web"), cluster)
     assert raised.value.message == f"web is in use: {client} has incus/container_web open"
 
 

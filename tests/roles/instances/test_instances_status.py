@@ -7,14 +7,13 @@ import pytest
 from meshctl.agent import database
 from meshctl.agent.instances import marks, moving, mtu
 from meshctl.agent.instances.capacity import GIB
-from meshctl.agent.instances.inventory import NIC, Device
 from meshctl.condition import planned_margin
 from meshctl.condition.margin import collect_facts, may_fail
 from meshctl.contract.condition import State
 from meshctl.contract.role import Problem
 from meshctl.roles.instances import presence, role, status
 from meshctl.roles.instances.role import HostFacts, InstancesRole
-from meshctl.services.incus import lost_ports, virtualization
+from meshctl.services.incus import virtualization
 from meshctl.services.incus.virtualization import Support
 from meshctl.services.systemd.units import Unit
 from meshctl.topology.settings import Incus
@@ -223,18 +222,6 @@ def test_an_instance_with_the_mtu_of_earlier_cables_is_named(daemons):
     listed = '{"data": [[65000, ["map", []]], [8942, ["map", [["iface-id", "incus-net2-instance-1234-eth0"]]]]]}'
     (finding,) = judged(daemons, node3=replace(ABLE, oversized=mtu.ports(listed))).findings
     assert finding.evidence == "db has an MTU of 8942, but the cables allow only 1442"
-
-
-def test_a_running_instance_without_its_port_is_named(daemons):
-    daemons.configure("db", {"volatile.uuid": "1234", "volatile.eth0.host_name": "tap1"})
-    inventory = moving.read_inventory(daemons)
-    next(one for one in inventory.instances if one.name == "db").devices["eth0"] = Device(NIC, {"network": "service"})
-    inventory.ovn_networks = [("default", "service")]
-    assert not list(lost_ports.findings(inventory, ["db"], ["incus-net2-instance-1234-eth0"]))
-    assert not list(lost_ports.findings(inventory, ["db"], None))
-    assert not list(lost_ports.findings(inventory, [], []))
-    (finding,) = lost_ports.findings(inventory, ["db"], ["incus-net2-instance-5678-eth0"])
-    assert (finding.issue, finding.evidence) == ("instance-disconnected", "eth0 of db has no port in br-int")
 
 
 def test_a_host_may_not_fail_if_its_instances_might_move_to_one_that_cannot_start_them(daemons):

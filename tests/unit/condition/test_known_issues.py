@@ -10,6 +10,7 @@ ON_FAKES_ALONE = {
     "mixed-cpu-vendors",  # the lab's hosts share one CPU
     "weak-cpu",  # the lab's hosts share one CPU
     "untested-incus",  # Debian has only the tested versions
+    "system-disk-full",  # the lab's hosts share the machine's file system
     "nic-hangs",  # the lab has no Intel NIC
     "blocked-ceph-client",  # the lab's containers do not use the kernel's clients
     "fenced-host",  # needs a host whose disks stay open although its agent has killed the instances
@@ -17,5 +18,7 @@ ON_FAKES_ALONE = {
 
 
 def test_every_known_issue_is_looked_for_in_the_lab():
-    tests = "".join(path.read_text() for path in (*LAB.glob("test_*.py"), *LAB.glob("../life/*.py")))
+    tests = "".join(
+        path.read_text() for path in (*LAB.glob("test_*.py"), *LAB.glob("../life/*.py"), *LAB.glob("../faults/*.py"))
+    )
     assert {name for name in known_issues() if f'"{name}"' not in tests} == ON_FAKES_ALONE

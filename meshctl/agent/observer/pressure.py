@@ -1,0 +1,19 @@
+"""Tell a daemon that is starved by its host from one that is faulty, by the kernel's pressure stall information."""
+
+import re
+
+from meshctl.agent.system import System
+
+_STARVED = 50
+"""The percentage of the last ten seconds for which a starved daemon has waited for a resource."""
+
+
+def is_starved(system: System, unit: str, *resources: str) -> bool:
+    """Return whether a unit has mostly waited for "cpu", "memory" or "io". A kernel may lack these figures."""
+    template, at, _ = unit.partition("@")
+    parent = "system-" + template.replace("-", r"\x2d") + ".slice/" if at else ""
+    try:
+        texts = [system.read(f"/sys/fs/cgroup/system.slice/{parent}{unit}/{one}.pressure") for one in resources]
+    except OSError:
+        return False
+    return any(float(share) > _STARVED for share in re.findall(r"some avg10=(\S+)", "".join(texts)))

@@ -1,0 +1,49 @@
+"""The one ladder of remedies for a faulty daemon: restart it, restore its files, and replace its host."""
+
+from meshctl.topology import Topology
+
+_PACKAGES = {
+    "ceph-mds": "ceph-mds",
+    "ceph-mgr": "ceph-mgr",
+    "ceph-mon": "ceph-mon",
+    "ceph-osd": "ceph-osd",
+    "ceph-radosgw": "radosgw",
+    "chrony": "chrony",
+    "frr": "frr",
+    "incus": "incus-base",
+    "ovn-controller": "ovn-host",
+    "ovn-": "ovn-central",
+    "ovs": "openvswitch-switch",
+}
+"""The package with the program of the units that begin with each prefix."""
+
+
+def ladder(topology: Topology, host: str, unit: str) -> str:
+    """Return the remedies for a unit, from the mildest to the last resort."""
+    name = unit.removesuffix(".service")
+    package = next((package for prefix, package in _PACKAGES.items() if name.startswith(prefix)), "")
+    installed = f"$(dpkg-query -W {package} | tr '\\t' =)"  # Without its version, apt would upgrade this host alone.
+    steps = [
+        f"On {host}, run `{_restart(name)}`. Instances keep running.",
+        *[f"If its program is damaged, run `apt-get install -y --reinstall {installed}` there."] * bool(package),
+        f"Run `meshctl bootstrap {topology.source}` to restore its configuration and its data.",
+    ]
+    if package and not topology.is_single_host:
+        replace = f"meshctl replace {topology.source} {host}"
+        steps.append(f"{switch_off(topology, host)} Install a new system, and run `{replace}`.")
+    return " ".join(["Try these steps in turn.", *(f"({number}) {step}" for number, step in enumerate(steps, 1))])
+
+
+def _restart(name: str) -> str:
+    """Return the commands that restart a hung or failed unit. The instances are further processes of Incus' unit."""
+    whom, related = ("--kill-who=main ", "'incus*'") if name == "incus" else ("", name)
+    kill = f"systemctl kill -s KILL {whom}{name}; sleep 1"
+    return f"{kill}; systemctl reset-failed {related}; systemctl start --no-block {name}"
+
+
+def switch_off(topology: Topology, host: str) -> str:
+    """Return the way to empty a host that cannot move its instances itself."""
+    how = f"switch {host} off with `systemctl poweroff` or its power button"
+    if not topology.heals:
+        return f"When its instances may stop, {how}."
+    return f"If the other hosts are healthy, {how}; healing then starts its instances on Ceph elsewhere."
