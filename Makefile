@@ -19,7 +19,7 @@ PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 n
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
 TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso e2fsprogs
 
-.PHONY: help setup packages images demo test test-long test-life fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
+.PHONY: help setup packages images demo test test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
 	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
 
 help: ## Show this list
@@ -104,6 +104,10 @@ test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" o
 test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)
 	@$(MAKE) packages PACKAGES="mtools qemu-utils rclone"
 	$(BIN)/python -m tests.life $(LIFE)
+
+test-faults: setup ## Run or resume the table of faults, which takes hours; FAULTS="--list" or FAULTS="osd-disk/hung" (root)
+	@$(MAKE) packages PACKAGES="strace"
+	set -f; $(BIN)/python -m tests.faults $(FAULTS)
 
 test-unit: $(READY) test-packages ## Run the tests that need no lab
 	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB) --durations=10

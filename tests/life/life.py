@@ -84,14 +84,21 @@ class Life:
             yield Cluster(workload, memory, inbox, self.say)
 
     def _live(self, cluster):
-        memory = cluster.memory
-        if memory.guests:
-            cluster.may_restart = set(memory.guests)
-            cluster.apply_topology()  # The code may have changed since the failure.
+        if cluster.guests:
+            self.recover(cluster)
         else:
             self.say(f"building the {self.layout} cluster")
             cluster.build()
+            cluster.check()
+        self.run_events(cluster)
+
+    def recover(self, cluster):
+        cluster.may_restart = set(cluster.guests)
+        cluster.apply_topology()  # The code may have changed since the failure.
         cluster.check()
+
+    def run_events(self, cluster):
+        memory = cluster.memory
         for number, (name, event) in list(enumerate(self.events, 1))[memory.finished_events :]:
             self.say(f"event {number} of {len(self.events)}: {name}")
             began = time.monotonic()

@@ -1,0 +1,48 @@
+"""The table of faults. Each cell takes the cluster and a host, and is named ROW/COLUMN."""
+
+import random
+from functools import partial
+
+from tests.faults import daemons, disks, guests, network
+from tests.life import failures
+
+
+def _event(event):
+    return lambda cluster, host: event(cluster, random.Random(host))  # noqa: S311  (the choices must repeat)
+
+
+def _daemon_cells():
+    for name, row in daemons.ROWS.items():
+        for column in (daemons.killed, daemons.hung, daemons.slow):
+            yield f"{name}/{column.__name__}", partial(column, row)
+        if not row.is_ours:  # Their program is the host's Python or shell.
+            yield f"{name}/no-program", partial(daemons.missing, row, "")
+        for what in ("configuration", "state"):
+            if path := getattr(row, what):
+                yield f"{name}/no-{what}", partial(daemons.missing, row, path)
+
+
+CELLS = {
+    "osd-disk/hung": disks.hung,
+    "osd-disk/slow": disks.slow,
+    "osd-disk/missing": _event(failures.replace_disk),
+    "osd-disk/needed-again": disks.needed_again,
+    "osd-disk/no-spare": disks.hung_without_spare,
+    "system-disk/read-only": disks.read_only_system_disk,
+    "uplink/hung": network.silent_uplink,
+    "management-nic/hung": network.silent_management_port,
+    "mesh-nic/killed": _event(failures.cut_cable),
+    "mesh-nic/hung": _event(failures.silent_cable),
+    "router/missing": network.missing_router,
+    "router/address-taken": network.taken_address,
+    "guest/read-only-root": partial(guests.read_only, "files", "containers/files"),
+    "guest/read-only-volume": partial(guests.read_only, "files", "custom/default_files_data"),
+    "guest/no-port": guests.unbound_port,
+    "host/away": guests.host_away,
+    "observer/stopped": guests.unobserved,
+    "false-alarm/all-disks-slow": disks.all_slow,
+    "false-alarm/other-class": disks.other_class,
+    "false-alarm/busy": disks.busy,
+    "false-alarm/router-off": network.router_off,
+    **dict(_daemon_cells()),
+}
