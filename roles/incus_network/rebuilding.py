@@ -1,5 +1,6 @@
 """Make Incus write a router or a forward again that OVN has lost. Incus does that only when a setting changes."""
 
+import asyncio
 from functools import partial
 from typing import Any
 
@@ -16,12 +17,20 @@ _NETWORK_KEY, _FORWARD_KEY = "security.acls.default.ingress.logged", "user.meshc
 """The keys that are changed and restored. A network ignores a change of `user.*`."""
 
 
+async def find_missing(host: Host, topology: Topology) -> list[Missing]:
+    """Return the missing objects of all networks, routers first. If OVN does not answer, the gate reports that."""
+    rows, listing = await asyncio.gather(
+        select(host, database.OVN_OBJECTS), host.query(nb.attachments_command(host, topology), ok=None)
+    )
+    if not (rows and listing.ok):
+        return []
+    return parse_output(host.name, listing.argv, partial(_parse_missing, rows), listing.stdout)
+
+
 async def converge(host: Host, topology: Topology) -> None:
-    """Rebuild the missing objects of all networks, routers first. If OVN does not answer, the gate reports that."""
-    rows = await select(host, database.OVN_OBJECTS)
-    if rows and (listing := await host.query(nb.attachments_command(host, topology), ok=None)).ok:
-        for one in parse_output(host.name, listing.argv, partial(_parse_missing, rows), listing.stdout):
-            await _rebuild(host, one)
+    """Rebuild the objects that are missing now."""
+    for one in await find_missing(host, topology):
+        await _rebuild(host, one)
 
 
 @parser

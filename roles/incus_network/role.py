@@ -69,10 +69,9 @@ class IncusNetworkRole(Role):
         Raises RefusedError if an existing network has the same name but a different type, or is Errored and in use.
         """
         del node
-        ca, client, key, seen, outdated, _ = await asyncio.gather(
-            _pem(host, CA),
-            _pem(host, CERTIFICATE),
-            _pem(host, KEY),
+        (ca, client, key), missing, seen, outdated, _ = await asyncio.gather(
+            asyncio.gather(_pem(host, CA), _pem(host, CERTIFICATE), _pem(host, KEY)),
+            rebuilding.find_missing(host, self.topology),
             _read_state(host),
             certificate.outdated_members(cluster),
             oversized_mtu.note_restarts(cluster),
@@ -100,7 +99,8 @@ class IncusNetworkRole(Role):
         await default_nic.converge(host, cluster, seen.devices)
         await deleted.unset_settings(host, cluster)
         await uplinks.apply_edits(host, cluster)
-        await rebuilding.converge(host, self.topology)
+        if missing:
+            await rebuilding.converge(host, self.topology)
         await acl_ports.converge(host, self.topology)
         await self._gateways(host, cluster)
 
