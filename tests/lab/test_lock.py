@@ -1,5 +1,6 @@
 """Two operators on one cluster: real processes that race, die and stop."""
 
+import asyncio
 import json
 import selectors
 import signal
@@ -13,7 +14,10 @@ from typing import Any
 
 import pytest
 
+from meshctl.host.clusterlock import locked
+from meshctl.host.holder import Holder
 from tests.lab.conftest import ROOT, Lab
+from tests.lab.failing import inside
 
 pytestmark = pytest.mark.lab
 
@@ -109,12 +113,18 @@ def test_looking_goes_on_meanwhile(cluster: Lab) -> None:
 def test_a_run_with_nothing_to_do_needs_no_lock(cluster: Lab) -> None:
     assert cluster.report("bootstrap", cluster.topology, *BOOTSTRAP)["ok"]
     drift(cluster)
-    with bootstrap(cluster) as run:
-        run.until_says("preflight")
-        run.signal(signal.SIGSTOP)
+
+    def run_twice():
         assert cluster.call("bootstrap", cluster.topology, *BOOTSTRAP).returncode == 5
         cluster.ssh("node1", "sed", "-i", f"'/{DRIFT}/d'", CONF)
         assert cluster.report("bootstrap", cluster.topology, *BOOTSTRAP)["changed"] == 0
+
+    async def hold_lock(connected):
+        # The lease of a stopped run could expire before the others have started.
+        async with locked(connected.hosts, Holder.here("test"), say=print):
+            await asyncio.to_thread(run_twice)
+
+    inside(cluster, hold_lock)
 
 
 def test_a_killed_run_holds_up_nobody(cluster: Lab) -> None:
