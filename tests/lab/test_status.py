@@ -53,7 +53,8 @@ def test_a_healthy_cluster(cluster: Lab) -> None:
     assert "3/3 in quorum" in layer(report, "ceph_mon")
     assert "; 3 of 3 OSDs up" in layer(report, "ceph_health")  # a busy machine leaves warnings of what was
     assert "3 of 3 members online" in layer(report, "incus")
-    assert all(node["reachable"] and len(node["layers"]) == 12 for node in report["nodes"].values())
+    assert "a synced write takes" in layer(report, "observer")
+    assert all(node["reachable"] and len(node["layers"]) == 13 for node in report["nodes"].values())
     assert report["lock"] == report["issues"] == []
 
 
