@@ -27,6 +27,7 @@ def debian12() -> Iterator[Lab]:
     yield from running_lab(f"old{os.getpid()}", "--release", "bookworm")
 
 
+@pytest.mark.long
 def test_debian_12_becomes_a_cluster_and_stays_one(debian12: Lab) -> None:
     live(debian12, "Debian 12", founded, again)
 
