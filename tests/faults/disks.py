@@ -53,7 +53,7 @@ def slow(cluster, host):
     with delayed_syncs(cluster, host, 0.7):
         steps.wait_until_observed(cluster, host, "disk-bypassed", 240)
         cluster.say(f"  bypassed after {time.monotonic() - began:.0f} s")
-        time.sleep(max(0, began + 120 - time.monotonic()))
+        time.sleep(max(0, began + 120 - time.monotonic()))  # The figure is taken after two minutes.
         cluster.say(f"  median write: {normal} s before, and {_median_write(cluster, host)} s after two minutes")
         advice = steps.check_named(cluster, host, r"disk-bypassed: osd\.\d on /dev/sd", "degraded")
     cluster.owner.follow(steps.commands(advice)[0], host)
@@ -82,7 +82,7 @@ def all_slow(cluster, _host):
     with steps.without_bypass(cluster), ExitStack() as stack:
         for host in cluster.servers:
             stack.enter_context(delayed_syncs(cluster, host, 0.7))
-        time.sleep(90)
+        time.sleep(90)  # A slow disk would be bypassed after a minute.
 
 
 def other_class(cluster, host):
@@ -92,7 +92,7 @@ def other_class(cluster, host):
     change = f"ceph osd crush rm-device-class {osd} && ceph osd crush set-device-class {{}} {osd}".format
     with steps.on_host(cluster, host, change("archive"), change(before)), steps.without_bypass(cluster):
         with delayed_syncs(cluster, host, 0.3):
-            time.sleep(90)
+            time.sleep(90)  # A slow disk would be bypassed after a minute.
         steps.wait_for_writes(cluster)
 
 
