@@ -49,7 +49,6 @@ _SERVICES = {
     "resident": "systemd.resident",
     "routers": "network.routers",
     "segments": "network.segments",
-    "series": "backups.series",
     "software": "apt.software",
     "storagepools": "incus.storagepools",
     "storagepools.access": "incus.storagepools.access",
@@ -73,6 +72,12 @@ _MOVED = {
     **{f"meshctl.services.instances.{name}": f"meshctl.agent.instances.{name}" for name in _RULES},
     "meshctl.services.instances": "meshctl.agent.instances",
     "meshctl.services.onhost": "meshctl.agent.system",
+    "meshctl.services.series": "meshctl.backup.archives.series",
+    "meshctl.services.ceph.restore_marks": "meshctl.backup.restore_marks",
+    **{
+        f"meshctl.services.backups{name}": f"meshctl.backup.archives{name}"
+        for name in ("", ".offsite", ".series", ".streams")
+    },
 }
 """The current name of each module that has moved since release a87a43d6."""
 

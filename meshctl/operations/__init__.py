@@ -1,1 +1,1 @@
-"""Operations on a cluster: bootstrap, maintenance, upgrades, host replacement, backups and teardown."""
+"""Operations on a cluster: bootstrap, maintenance, upgrades, host replacement and teardown."""

@@ -4,9 +4,9 @@ import re
 from collections.abc import AsyncIterator
 from typing import Any
 
+from meshctl.backup.incus import catalog
+from meshctl.backup.incus.volumes import OSD_POOL
 from meshctl.contract.cluster import Cluster
-from meshctl.roles.incus.saved import catalog
-from meshctl.roles.incus.saved.volumes import OSD_POOL
 from meshctl.topology import Topology
 
 Json = Any

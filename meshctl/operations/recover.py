@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from meshctl.backup.operations.to_archive import BackupCluster
 from meshctl.condition.hosts import AbsentHost
 from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
@@ -21,7 +22,6 @@ from meshctl.engine.plan import Plan
 from meshctl.engine.steps import host_step, in_turn, layer_step
 from meshctl.errors import ConnectError, RefusedError
 from meshctl.host.base import Host
-from meshctl.operations.backup import BackupCluster
 from meshctl.operations.operation import Operation, Session
 from meshctl.topology import Node, Topology, endpoint
 

@@ -1,9 +1,9 @@
 """Remove the metadata server from a host. The CephFS files themselves are stored on the OSDs."""
 
+from meshctl.backup.archives.streams import LISTINGS
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.host.base import Host
-from meshctl.services.backups.streams import LISTINGS
 from meshctl.services.systemd.removal import erase, present, stop
 from meshctl.topology import Node
 

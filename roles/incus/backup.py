@@ -1,24 +1,24 @@
 """Back up the Incus database as SQL, together with the server and cluster certificates.
 
 The SQL is written by the `.dump` command of incus-admin-sql(1), for reading with SQLite. Incus does not start if it is
-given the dump as `patch.global.sql`. `meshctl restore-backup` recreates the objects through the API (see `saved/`),
+given the dump as `patch.global.sql`. `meshctl restore-backup` recreates the objects through the API,
 which also works with a different Incus version.
 """
 
 from collections.abc import AsyncIterator
 
+from meshctl.backup.incus import catalog
+from meshctl.backup.incus.exports import IMAGES, LOCAL, exports, images
+from meshctl.backup.incus.left_out import left_out
+from meshctl.backup.incus.restore_plan import plan_restore
+from meshctl.backup.incus.rollback import plan_rollback
+from meshctl.backup.incus.volumes import volumes
 from meshctl.contract.backup import Backup, Piece, files, output, piece
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.topology import Node
 
 from .census import HOME
-from .saved import catalog
-from .saved.exports import IMAGES, LOCAL, exports, images
-from .saved.left_out import left_out
-from .saved.restore_plan import plan_restore
-from .saved.rollback import plan_rollback
-from .saved.volumes import volumes
 
 _SQL = ("incus", "admin", "sql")
 _LEADERLESS = 20.0

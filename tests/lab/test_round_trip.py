@@ -10,7 +10,7 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from meshctl.roles.incus.saved import restore_plan
+from meshctl.backup.incus import restore_plan
 from tests.lab import filled
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import IMAGE, wait_for

@@ -29,7 +29,7 @@ NO_HOST = (
     "meshctl/host/",
     "meshctl/cli/prompt/asking.py",
     "meshctl/engine/executor.py",
-    "meshctl/services/backups/offsite.py",
+    "meshctl/backup/archives/offsite.py",
 )
 """The layer that keeps the deadlines (`tests/ssh`), the operator's key press, and steps and rclone, with their own."""
 

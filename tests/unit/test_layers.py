@@ -10,10 +10,10 @@ ROOT = Path(__file__).parents[2]
 ORDER: tuple[str, ...] = ("agent", "errors", "reminders textfile", "secrets", "topology", "state", "pki", "host")
 ORDER += (
     "contract",
-    "services roles",
+    "services backup roles",
     "engine condition",
     "certify diagrams discover installer",
-    "lab operations",
+    "lab operations backup.operations",
     "cli",
     "__main__",
 )
@@ -75,7 +75,7 @@ def allowed_in_role(imported: str, role: str) -> bool:
     if imported.startswith("meshctl.roles."):
         return f"{imported}.".startswith(f"{role}.")
     layer = imported.removeprefix("meshctl.")
-    return layer in CONTRACT or layer.split(".")[0] in {"agent", "topology", "pki", "contract", "services"}
+    return layer in CONTRACT or layer.split(".")[0] in {"agent", "topology", "pki", "contract", "services", "backup"}
 
 
 def test_the_layers_are_all_there() -> None:

@@ -6,13 +6,13 @@ from pathlib import Path
 import pyrage
 import pytest
 
+from meshctl.backup.archives import series
+from meshctl.backup.archives.archive import Archive, Contents
+from meshctl.backup.envelope import DamagedError, Envelope
+from meshctl.backup.operations.restore import bases, open_archive
 from meshctl.cli.main import run
 from meshctl.contract.backup import piece
-from meshctl.operations.archive import Archive, Contents
-from meshctl.operations.envelope import DamagedError, Envelope
-from meshctl.operations.restore import bases, open_archive
 from meshctl.secrets import Seal
-from meshctl.services.backups import series
 from meshctl.topology import load
 from meshctl.topology.standalone import standalone
 from tests.unit.cli.schemas import check

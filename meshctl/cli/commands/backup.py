@@ -18,10 +18,10 @@ from meshctl.cli.view.output import columns, emit_json, one_line
 from meshctl.cli.view.wrapping import echo, echo_lines
 
 if TYPE_CHECKING:
-    from meshctl.operations.archive import Contents
-    from meshctl.operations.backup import BackupCluster
-    from meshctl.operations.envelope import DamagedError, Envelope
-    from meshctl.services.backups.offsite import Location
+    from meshctl.backup.archives.archive import Contents
+    from meshctl.backup.archives.offsite import Location
+    from meshctl.backup.envelope import DamagedError, Envelope
+    from meshctl.backup.operations.to_archive import BackupCluster
     from meshctl.topology import Topology
 
 VERDICTS = ("the backup is written", "the backup is NOT complete; the archive lists what is missing")
@@ -95,9 +95,9 @@ def backup(
     The archive is encrypted with a passphrase or with the public keys in the topology's secrets.age_recipients. It is
     never stored unencrypted. The cluster keeps running. Instance data is included only with --volumes.
     """
-    from meshctl.operations.backup import BackupCluster
-    from meshctl.operations.backup_target import archive_location, destination, new_archive
-    from meshctl.services.backups.series import prune
+    from meshctl.backup.archives.series import prune
+    from meshctl.backup.archives.target import archive_location, destination, new_archive
+    from meshctl.backup.operations.to_archive import BackupCluster
     from meshctl.topology import load
 
     loaded = load(topology)
@@ -132,9 +132,9 @@ def _write(options: Options, topology: "Topology", operation: "BackupCluster", k
 
 
 def _verify(options: Options, topology: "Topology", path: "Location", envelope: "Envelope") -> int:
+    from meshctl.backup.archives.archive import inspect
+    from meshctl.backup.operations.restore import bases, incomplete_error
     from meshctl.errors import UsageError
-    from meshctl.operations.archive import inspect
-    from meshctl.operations.restore import bases, incomplete_error
 
     contents = inspect(path, envelope)
     if contents.cluster != topology.cluster:
@@ -152,7 +152,7 @@ def _verify(options: Options, topology: "Topology", path: "Location", envelope: 
 
 def warn_if_incomplete(path: "Location", contents: "Contents") -> "DamagedError | None":
     """Print what an incomplete archive lacks, and return its error. Return None for a complete archive."""
-    from meshctl.operations.restore import incomplete_error
+    from meshctl.backup.operations.restore import incomplete_error
 
     if not contents.missing:
         return None
@@ -171,8 +171,8 @@ def envelope_of(
     `again` is true for a new archive, whose passphrase must be typed twice. If neither keys nor a passphrase file are
     available, the operator is prompted. Raises UsageError if there is no terminal for the prompt.
     """
+    from meshctl.backup.envelope import Envelope
     from meshctl.errors import UsageError
-    from meshctl.operations.envelope import Envelope
     from meshctl.secrets import Seal
 
     known = Envelope(Seal(tuple(topology.secrets.age_recipients if topology else ()), options.age_identity))

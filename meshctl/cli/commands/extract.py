@@ -37,9 +37,9 @@ def extract(options: Options, topology: Path, *, archive: Path, name: str, path:
     NAME is an instance or volume ([PROJECT/]NAME), cephfs:NAME or s3:BUCKET. No host is contacted. A disk is first
     rebuilt in an unnamed, unencrypted temporary file in the output directory, which must have room for the disk's data.
     """
-    from meshctl.operations.backup_target import archive_location
-    from meshctl.operations.extract import Extraction
-    from meshctl.operations.restore import base_files, open_archive
+    from meshctl.backup.archives.extract import Extraction
+    from meshctl.backup.archives.target import archive_location
+    from meshctl.backup.operations.restore import base_files, open_archive
     from meshctl.topology import load
 
     loaded = load(topology) if topology.exists() else None

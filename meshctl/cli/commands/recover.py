@@ -56,9 +56,9 @@ def recover(
     """
     import asyncio
 
+    from meshctl.backup.archives.target import new_archive_path
+    from meshctl.backup.operations.to_archive import BackupCluster
     from meshctl.cli import converge
-    from meshctl.operations.backup import BackupCluster
-    from meshctl.operations.backup_target import new_archive_path
     from meshctl.operations.recover import RecoverCluster
     from meshctl.topology import load
 

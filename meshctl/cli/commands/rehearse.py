@@ -131,9 +131,9 @@ def _upgrade_arguments(chosen: Mapping[str, Any]) -> list[str] | None:
 
 
 def _backup_source(options: Options, topology: "Topology", archive: Path, only: Sequence[str]) -> "BackupSource":
+    from meshctl.backup.archives.target import archive_location
+    from meshctl.backup.envelope import Envelope
     from meshctl.errors import UsageError
-    from meshctl.operations.backup_target import archive_location
-    from meshctl.operations.envelope import Envelope
     from meshctl.operations.rehearsal.backup_contents import BackupSource
     from meshctl.secrets import Seal
 
@@ -192,9 +192,9 @@ async def _rehearse(options: Options, lab: str, original: "Original", request: "
     import asyncio
     import signal
 
+    from meshctl.backup.archives.offsite import RemotePath
     from meshctl.operations.rehearsal import run
     from meshctl.operations.run_log import RunLog
-    from meshctl.services.backups.offsite import RemotePath
 
     began = time.monotonic()
 

@@ -17,8 +17,8 @@ from meshctl.cli.view.output import emit_json, one_line
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:
+    from meshctl.backup.operations.restore import RestoreBackup
     from meshctl.contract.backup import Saved
-    from meshctl.operations.restore import RestoreBackup
     from meshctl.topology import Topology
 
 VERDICTS = ("the backup is restored", "the backup is NOT restored completely")
@@ -64,10 +64,10 @@ def restore_backup(
     """
     import asyncio
 
+    from meshctl.backup.archives.target import archive_location
+    from meshctl.backup.operations.restore import RestoreBackup, bases, open_archive
     from meshctl.cli import converge
     from meshctl.errors import UsageError
-    from meshctl.operations.backup_target import archive_location
-    from meshctl.operations.restore import RestoreBackup, bases, open_archive
     from meshctl.topology import load
 
     if roll_back and not only:

@@ -9,15 +9,15 @@ from pathlib import Path
 
 from meshctl.agent.instances.capacity import GIB, MIB, limit_in_bytes, shown
 from meshctl.agent.instances.inventory import VM_MEMORY
+from meshctl.backup.archives import streams
+from meshctl.backup.archives.offsite import Location
+from meshctl.backup.envelope import DamagedError, Envelope
+from meshctl.backup.incus import catalog, layers
+from meshctl.backup.incus.catalog import Item
+from meshctl.backup.operations.restore import bases, open_archive
 from meshctl.contract.backup import Saved
 from meshctl.errors import MeshctlError, UsageError
 from meshctl.lab.names import LABS
-from meshctl.operations.envelope import DamagedError, Envelope
-from meshctl.operations.restore import bases, open_archive
-from meshctl.roles.incus.saved import catalog, layers
-from meshctl.roles.incus.saved.catalog import Item
-from meshctl.services.backups import streams
-from meshctl.services.backups.offsite import Location
 from meshctl.topology import Topology
 
 _DATA_KINDS = frozenset({"instance", "volume", "image", "image alias", "bucket", "bucket key"})

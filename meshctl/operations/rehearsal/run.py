@@ -6,9 +6,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from meshctl.agent.instances.capacity import GIB, shown
+from meshctl.backup.envelope import DamagedError
 from meshctl.lab import capabilities, plan, running
 from meshctl.lab.releases import BACKPORTS, RELEASES
-from meshctl.operations.envelope import DamagedError
 from meshctl.topology import Topology
 from meshctl.topology.standalone import standalone
 

@@ -7,14 +7,16 @@ from pathlib import Path
 from typing import Any
 
 from meshctl.agent.system import System
+from meshctl.backup.archives import series
+from meshctl.backup.archives.offsite import Location, location
+from meshctl.backup.archives.target import new_archive
+from meshctl.backup.envelope import Envelope
+from meshctl.backup.operations.to_archive import BackupCluster
 from meshctl.contract.maintenance import Move, refuse_what_does_not_fit
 from meshctl.errors import LockedError, MeshctlError, single
-from meshctl.operations.backup import BackupCluster
-from meshctl.operations.backup_target import new_archive
 from meshctl.operations.bootstrap import Verify
 from meshctl.operations.certificate_list import list_certificates
 from meshctl.operations.certificates import renewal_steps
-from meshctl.operations.envelope import Envelope
 from meshctl.operations.forecast import Announced
 from meshctl.operations.job import Job, run_job
 from meshctl.operations.operation import Operation, Steps
@@ -25,8 +27,6 @@ from meshctl.operations.window import Window
 from meshctl.roles.timers.files import KEY, SSH_CONFIG, STATE
 from meshctl.secrets import Seal
 from meshctl.services import tls
-from meshctl.services.backups import series
-from meshctl.services.backups.offsite import Location, location
 from meshctl.topology import Topology
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
 

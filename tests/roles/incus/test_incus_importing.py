@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from meshctl.backup.incus.permissions import importing
 from meshctl.errors import RefusedError
 from meshctl.host.fake import FakeHost
-from meshctl.roles.incus.saved.permissions import importing
 from tests.roles import golden
 
 

@@ -4,10 +4,10 @@ import base64
 import io
 import struct
 
+from meshctl.backup.archives.disk_files import apply_diff
+from meshctl.backup.incus import layers, reader
 from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
-from meshctl.operations.disk_files import apply_diff
-from meshctl.roles.incus.saved import layers, reader
 
 SIZE = 4
 CONTENTS = {0: bytes(SIZE), 1: b"aaaa", 2: b"bbaa", 3: b"b\0ac"}

@@ -5,11 +5,11 @@ from dataclasses import asdict
 
 import pytest
 
+from meshctl.backup.incus import catalog, layers, restore_plan, rollback
+from meshctl.backup.incus.catalog import Item
 from meshctl.contract.backup import Saved
 from meshctl.errors import RefusedError
 from meshctl.host.fake import FakeHost
-from meshctl.roles.incus.saved import catalog, layers, restore_plan, rollback
-from meshctl.roles.incus.saved.catalog import Item
 from tests.clusters import cluster_of
 from tests.roles import golden
 

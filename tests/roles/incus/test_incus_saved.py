@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
+from meshctl.backup.archives.streams import Stream
+from meshctl.backup.incus import merging
+from meshctl.backup.incus.catalog import Item
+from meshctl.backup.incus.dependencies import with_dependencies
+from meshctl.backup.incus.exports import importer
+from meshctl.backup.incus.restoring import Work, restore
+from meshctl.backup.incus.snapshot_groups import group_items
 from meshctl.host.fake import FakeHost
-from meshctl.roles.incus.saved import merging
-from meshctl.roles.incus.saved.catalog import Item
-from meshctl.roles.incus.saved.dependencies import with_dependencies
-from meshctl.roles.incus.saved.exports import importer
-from meshctl.roles.incus.saved.restoring import Work, restore
-from meshctl.roles.incus.saved.snapshot_groups import group_items
-from meshctl.services.backups.streams import Stream
 from meshctl.topology.settings import Incus
 from tests.clusters import cluster_of
 from tests.roles import golden

@@ -8,19 +8,19 @@ import tarfile
 import pyrage
 import pytest
 
+from meshctl.backup.archives import series
+from meshctl.backup.archives.archive import Archive, Contents
+from meshctl.backup.archives.extract import Extraction
+from meshctl.backup.envelope import DamagedError, Envelope
+from meshctl.backup.incus import catalog
+from meshctl.backup.incus.restore_plan import plan_restore
+from meshctl.backup.operations.restore import RestoreBackup, open_archive
 from meshctl.cli.converge import exit_code
 from meshctl.cli.main import run
 from meshctl.contract.backup import Lost, piece
 from meshctl.errors import UsageError
 from meshctl.host.fake import FakeHost
-from meshctl.operations.archive import Archive, Contents
-from meshctl.operations.envelope import DamagedError, Envelope
-from meshctl.operations.extract import Extraction
-from meshctl.operations.restore import RestoreBackup, open_archive
-from meshctl.roles.incus.saved import catalog
-from meshctl.roles.incus.saved.restore_plan import plan_restore
 from meshctl.secrets import Seal
-from meshctl.services.backups import series
 from tests.clusters import cluster_of
 from tests.roles import golden
 from tests.unit.cli.schemas import check

@@ -10,6 +10,10 @@ from pathlib import Path
 import pyrage
 import pytest
 
+from meshctl.backup.archives.archive import MANIFEST, Archive, Contents, inspect
+from meshctl.backup.archives.target import new_archive_path
+from meshctl.backup.envelope import DamagedError, Envelope
+from meshctl.backup.operations.to_archive import BackupCluster
 from meshctl.cli.commands.backup import VERDICTS, as_json, envelope_of, lines, passphrase_in
 from meshctl.cli.options import Options
 from meshctl.contract import backup as contract
@@ -20,10 +24,6 @@ from meshctl.engine.discovery import discover
 from meshctl.engine.events import Event
 from meshctl.errors import HostError, MeshctlError, SecretsError, UsageError
 from meshctl.host.fake import FakeHost
-from meshctl.operations.archive import MANIFEST, Archive, Contents, inspect
-from meshctl.operations.backup import BackupCluster
-from meshctl.operations.backup_target import new_archive_path
-from meshctl.operations.envelope import DamagedError, Envelope
 from meshctl.operations.report import as_json as report_json
 from meshctl.secrets import PLAIN, Seal
 from tests.clusters import cluster_of

@@ -8,6 +8,8 @@ from typing import Any
 import pytest
 
 from meshctl.agent import database
+from meshctl.backup.envelope import Envelope
+from meshctl.backup.operations.to_archive import BackupCluster
 from meshctl.cli.commands.recover import forget_keys, show, verdicts
 from meshctl.cli.options import Options
 from meshctl.contract.cluster import Cluster
@@ -20,8 +22,6 @@ from meshctl.engine.events import Event, RunFinished
 from meshctl.engine.plan import Plan
 from meshctl.errors import ConnectError, ParseError, RefusedError, UsageError
 from meshctl.host.fake import FakeHost
-from meshctl.operations.backup import BackupCluster
-from meshctl.operations.envelope import Envelope
 from meshctl.operations.recover import RecoverCluster, RecoveryState, remove_lost_member_action, steps, survey
 from meshctl.operations.report import as_json
 from meshctl.roles.ceph_health.role import CephHealthRole

@@ -6,10 +6,11 @@ import pyrage
 import pytest
 
 from meshctl.agent.instances.capacity import GIB, MIB
+from meshctl.backup.archives.archive import Archive, Contents
+from meshctl.backup.envelope import DamagedError, Envelope
+from meshctl.backup.incus import catalog
 from meshctl.contract.backup import piece
 from meshctl.errors import UsageError
-from meshctl.operations.archive import Archive, Contents
-from meshctl.operations.envelope import DamagedError, Envelope
 from meshctl.operations.rehearsal.backup_contents import (
     BackupSource,
     DoesNotFitError,
@@ -17,7 +18,6 @@ from meshctl.operations.rehearsal.backup_contents import (
     check_fit,
     select_contents,
 )
-from meshctl.roles.incus.saved import catalog
 from meshctl.secrets import Seal
 from tests.roles import golden
 

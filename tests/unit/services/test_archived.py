@@ -4,9 +4,9 @@ import json
 
 import pytest
 
+from meshctl.backup.archives import streams as archived
 from meshctl.contract.backup import Saved
 from meshctl.errors import UsageError
-from meshctl.services.backups import streams as archived
 
 
 def archive(**streams):

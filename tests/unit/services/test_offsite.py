@@ -2,7 +2,7 @@
 
 import pytest
 
-from meshctl.services.backups.offsite import RemotePath
+from meshctl.backup.archives.offsite import RemotePath
 
 
 @pytest.mark.parametrize(("configured", "used"), [(None, "/var/tmp"), ("/srv/spool", "/srv/spool")])

@@ -15,7 +15,7 @@ _SECTOR = 512
 def apply_diff(disk: IO[bytes], content: bytes) -> None:
     """Apply one compressed RBD diff to a disk image, ignoring the diff's snapshot records.
 
-    The diffs are written by `roles/incus/saved/reader.py`.
+    The diffs are written by `meshctl/backup/incus/reader.py`.
     """
     diff = io.BytesIO(gzip.decompress(content))
     diff.readline()

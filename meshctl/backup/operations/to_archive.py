@@ -5,6 +5,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from dataclasses import asdict, dataclass, replace
 from typing import Any
 
+from meshctl.backup.archives import series
+from meshctl.backup.archives.archive import Archive, Contents, inspect
+from meshctl.backup.archives.offsite import Location
+from meshctl.backup.archives.series import Entry
+from meshctl.backup.envelope import Envelope
 from meshctl.contract.ability import OnHost
 from meshctl.contract.backup import Backup, Data, Piece, piece
 from meshctl.contract.cluster import Cluster
@@ -16,12 +21,7 @@ from meshctl.engine.plan import Plan
 from meshctl.engine.steps import in_turn, layer_step, with_healing
 from meshctl.host.base import Host
 from meshctl.host.holder import Holder
-from meshctl.operations.archive import Archive, Contents, inspect
-from meshctl.operations.envelope import Envelope
 from meshctl.operations.operation import Operation, Session
-from meshctl.services.backups import series
-from meshctl.services.backups.offsite import Location
-from meshctl.services.backups.series import Entry
 from meshctl.topology import Node
 from meshctl.topology.standalone import standalone
 

@@ -18,8 +18,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cache, partial
 
+from meshctl.backup.archives.offsite import Location, reading, size_of
 from meshctl.errors import MeshctlError
-from meshctl.services.backups.offsite import Location, reading, size_of
 
 LONGEST = 7
 """The maximum length of a chain of incremental archives. A damaged archive makes all later ones unusable."""

@@ -6,6 +6,10 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
+from meshctl.backup.archives import series
+from meshctl.backup.archives.archive import Contents, compressed_members, inspect
+from meshctl.backup.archives.offsite import Location
+from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.contract.backup import Backup, Lost, Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
@@ -13,11 +17,7 @@ from meshctl.engine.abilities import layers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Patience, Report, Step
 from meshctl.engine.steps import for_cluster, gate, in_turn, layer_step, with_healing
-from meshctl.operations.archive import Contents, compressed_members, inspect
-from meshctl.operations.envelope import DamagedError, Envelope
 from meshctl.operations.operation import Operation, Session, Steps
-from meshctl.services.backups import series
-from meshctl.services.backups.offsite import Location
 
 
 @dataclass

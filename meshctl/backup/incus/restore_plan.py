@@ -6,12 +6,12 @@ from dataclasses import replace
 from functools import partial
 
 from meshctl.agent.instances.marks import CREATION
+from meshctl.backup.archives import streams
+from meshctl.backup.restore_marks import PREFIXES
 from meshctl.contract.backup import Lost, Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, RefusedError, UsageError
 from meshctl.host.base import Host
-from meshctl.services.backups import streams
-from meshctl.services.ceph.restore_marks import PREFIXES
 
 from . import catalog, layers, merging
 from .catalog import Item

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from meshctl.agent import database
+from meshctl.backup.archives import streams
 from meshctl.contract.backup import Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, HostsError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.backups import streams
 from meshctl.services.incus.database import execute_secretly
 from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology.instances import entries

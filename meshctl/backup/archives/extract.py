@@ -14,18 +14,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
+from meshctl.backup.archives import disk_files
+from meshctl.backup.archives import streams as archived
+from meshctl.backup.archives.archive import compressed_members
+from meshctl.backup.archives.offsite import Location
+from meshctl.backup.envelope import DamagedError, Envelope
+from meshctl.backup.incus import catalog, layers
+from meshctl.backup.incus.catalog import Item
+from meshctl.backup.incus.dependencies import attached_volumes
+from meshctl.backup.restore_marks import CEPHFS, PREFIXES
+from meshctl.backup.worker.objects import HEADER
 from meshctl.contract.backup import Saved
 from meshctl.errors import UsageError
-from meshctl.operations import disk_files
-from meshctl.operations.archive import compressed_members
-from meshctl.operations.envelope import DamagedError, Envelope
-from meshctl.roles.ceph_gateway.objects import HEADER
-from meshctl.roles.incus.saved import catalog, layers
-from meshctl.roles.incus.saved.catalog import Item
-from meshctl.roles.incus.saved.dependencies import attached_volumes
-from meshctl.services.backups import streams as archived
-from meshctl.services.backups.offsite import Location
-from meshctl.services.ceph.restore_marks import CEPHFS, PREFIXES
 
 
 @dataclass(frozen=True)

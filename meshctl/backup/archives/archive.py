@@ -18,10 +18,10 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import IO, Any, Self
 
+from meshctl.backup.archives.offsite import Location, reading, size_of, writing
+from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.contract.backup import Piece
 from meshctl.errors import MeshctlError, UsageError
-from meshctl.operations.envelope import DamagedError, Envelope
-from meshctl.services.backups.offsite import Location, reading, size_of, writing
 
 MANIFEST = "MANIFEST.json"
 _BLOCK = 512
@@ -47,7 +47,7 @@ class Contents:
     members: tuple[Member, ...]
     missing: tuple[str, ...] = ()
     stamp: str = ""
-    """The timestamp that identifies a `--volumes` archive in its series (`meshctl/services/backups/series.py`)."""
+    """The timestamp that identifies a `--volumes` archive in its series (`meshctl/backup/archives/series.py`)."""
     base: str = ""
     left_out: tuple[str, ...] = ()
     """The cluster data that this kind of backup deliberately omits."""
@@ -68,7 +68,7 @@ class Archive:
     one_stream: asyncio.Lock = field(default_factory=asyncio.Lock)
     """The lock that lets only one data stream at a time write to the archive, so that its chunks stay together.
 
-    See `meshctl/services/backups/streams.py`.
+    See `meshctl/backup/archives/streams.py`.
     """
     _adding: asyncio.Lock = field(default_factory=asyncio.Lock)
     _failure: MeshctlError | None = None

@@ -7,12 +7,12 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from meshctl.agent import database
+from meshctl.backup.archives import streams
 from meshctl.contract.backup import Piece
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.backups import streams
 from meshctl.services.ceph.usage import size
 from meshctl.services.incus.database import select
 from meshctl.services.incus.images import SYNCING

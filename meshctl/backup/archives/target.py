@@ -3,10 +3,10 @@
 import re
 from pathlib import Path
 
+from meshctl.backup.archives.offsite import Location, RemotePath, location
+from meshctl.backup.archives.series import Entry, next_entry, now
+from meshctl.backup.envelope import Envelope
 from meshctl.errors import UsageError
-from meshctl.operations.envelope import Envelope
-from meshctl.services.backups.offsite import Location, RemotePath, location
-from meshctl.services.backups.series import Entry, next_entry, now
 from meshctl.textfile import check_new
 from meshctl.topology import Topology
 from meshctl.topology.named_files import named_files

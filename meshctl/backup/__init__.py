@@ -1,0 +1,1 @@
+"""Backups and restores, to restic repositories and to archives. See docs/development/backup.md."""

@@ -1,0 +1,111 @@
+"""Back up and restore the files in CephFS, using ceph-fuse and tar on a host."""
+
+import json
+from collections.abc import AsyncIterator, Collection, Sequence
+from functools import partial
+from pathlib import Path
+
+from meshctl.backup import restore_marks
+from meshctl.backup.archives import streams
+from meshctl.backup.restore_marks import CEPHFS
+from meshctl.contract.backup import Lost, Piece, Saved
+from meshctl.contract.cluster import Cluster
+from meshctl.errors import CommandError, HostsError, RefusedError
+from meshctl.host.base import Host
+from meshctl.services.apt.distributions import FUSE
+from meshctl.services.apt.software import installed
+from meshctl.services.ceph.usage import size, stored
+from meshctl.topology.cephpools import filesystem_pools
+
+DIFFERENCES = (
+    "CephFS snapshots, quotas and directory layouts are not restored, because tar does not save them.",
+    "Ceph has a new identity and new keys, so clients outside of Incus need a new ceph.conf and keyring.",
+)
+_SCRIPT = Path(__file__).with_name("files.sh").read_text()
+_MOUNT = 330.0
+"""The mount timeout in seconds, slightly longer than ceph-fuse's own `client_mount_timeout`."""
+
+
+def _command(*words: str) -> list[str]:
+    return [
+        "unshare",
+        "--mount",
+        "--pid",
+        "--fork",
+        "--mount-proc",
+        "--kill-child",
+        "bash",
+        "-c",
+        _SCRIPT,
+        "bash",
+        *words,
+    ]
+
+
+async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece | str]:
+    """Back up each file system, from a snapshot if snapshots are allowed.
+
+    If one file system fails, the remaining file systems are still saved.
+    """
+    filesystems, host = cluster.topology.ceph.filesystems, next(iter(cluster.hosts.values()))
+    if filesystems and not await installed(host, FUSE):
+        for line in await left_out(cluster, ()):
+            yield f"{line}: {host.name} lacks {FUSE}; run bootstrap to install it"
+        return
+    failures = []
+    for name, section in filesystems.items():
+        argv = _command("save", name, json.dumps(section.snapshots))
+        try:
+            async for one in streams.changes(host, f"{CEPHFS}/{name}", argv, stamp, base):
+                yield one
+        except CommandError as error:
+            failures.append(error)
+    if failures:
+        raise HostsError(failures)
+
+
+async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
+    """List the file systems that the backup does not include, with their sizes."""
+    names = () if CEPHFS in included else cluster.topology.ceph.filesystems
+    used = await stored(next(iter(cluster.hosts.values()))) if names else {}
+    pools = {name: filesystem_pools(cluster.topology, name)[1].name for name in names}
+    return [f"the files in the CephFS {name} ({size(used.get(pool, 0))})" for name, pool in pools.items()]
+
+
+async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) -> Lost:
+    """Find the file systems that need to be restored from the backup.
+
+    A file system needs to be restored if it is empty in the cluster, or if an earlier restore was interrupted.
+    """
+    host, lacking = cluster.leader, []
+    saved = [one.partition("/")[2] for one in streams.directories(chain[-1], f"{CEPHFS}/")]
+    for name in restore_marks.chosen(CEPHFS, saved, only):
+        streams.first(chain, f"{CEPHFS}/{name}")
+        if name not in cluster.topology.ceph.filesystems:
+            cluster.note(f"the CephFS {name} is not restored: add it to `ceph.filesystems`, and run bootstrap")
+        elif await _is_empty(host, name) or name in await restore_marks.unfinished(host, CEPHFS):
+            lacking.append(name)
+        else:
+            cluster.note(
+                f"the CephFS {name} is not empty, so it is not overwritten; "
+                "use `meshctl extract` to get individual files"
+            )
+    return Lost([f"files of the CephFS {name}" for name in lacking], partial(_restore, chain, lacking), DIFFERENCES)
+
+
+async def _is_empty(host: Host, name: str) -> bool:
+    if not await installed(host, FUSE):
+        raise RefusedError(
+            host.name, f"restoring a CephFS needs {FUSE}", advice="Run bootstrap to install the package."
+        )
+    return not (await host.query(_command("first", name), timeout=_MOUNT)).stdout
+
+
+async def _restore(chain: Sequence[Saved], names: Sequence[str], cluster: Cluster) -> None:
+    async def load(name: str, stream: streams.Stream) -> None:
+        await cluster.leader.send(
+            _command("load", name), stream.with_removed(), reason=f"restoring the files of {name}"
+        )
+
+    async with restore_marks.marked(cluster.leader, CEPHFS, names):
+        await streams.replay(chain, {f"{CEPHFS}/{name}": partial(load, name) for name in names})

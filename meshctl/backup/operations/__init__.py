@@ -1,0 +1,1 @@
+"""The operations behind `backup` and `restore-backup`."""
