@@ -17,9 +17,10 @@ READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyprojec
 # The Debian packages that the lab needs, and those that only checks and tests need.
 PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 nftables apt-utils busybox-static \
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
-TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso e2fsprogs
+TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso e2fsprogs \
+	rclone restic fuse3 fuse2fs python3-fusepy
 
-.PHONY: help setup packages images demo test test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
+.PHONY: help setup packages images demo test test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
 	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
 
 help: ## Show this list
@@ -98,11 +99,11 @@ test: setup test-packages ## Run the linters, the unit tests, the short lab test
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=20 tests/lab tests/life
 
 test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" or LONG="healing witness" (root)
-	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev rclone chromium libnss3-tools"
+	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev age chromium libnss3-tools"
 	$(BIN)/python -m tests.long $(LONG)
 
 test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)
-	@$(MAKE) packages PACKAGES="mtools qemu-utils rclone"
+	@$(MAKE) packages PACKAGES="mtools qemu-utils rclone strace"
 	$(BIN)/python -m tests.life $(LIFE)
 
 test-faults: setup ## Run or resume the table of faults, which takes hours; FAULTS="--list" or FAULTS="osd-disk/hung" (root)
@@ -197,6 +198,9 @@ bench-drain: setup ## Compare draining a host by meshctl and by Incus (root)
 
 bench-status: setup ## Compare `status` with 600 stopped instances and with none (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/status.py
+
+bench-backup: setup test-packages ## Measure backups, `status` and the observer with fifty guests (root)
+	$(BIN)/python -m tests.bench.fifty_guests
 
 bench-soak: setup ## Check that fast BFD keeps its sessions for ten minutes with every core busy (root)
 	PYTHONPATH=. $(BIN)/python tests/bench/soak.py

@@ -75,6 +75,7 @@ nav:
       - reference/ports.md
       - reference/installed.md
       - reference/security.md
+      - reference/repositories.md
       - reference/archives.md
       - reference/benchmarks.md
       - reference/glossary.md
@@ -93,6 +94,7 @@ nav:
       - development/testing.md
       - development/benchmarks.md
       - development/life.md
+      - development/backup.md
       - development/lab.md
       - development/installer.md
       - development/vagrant.md

@@ -1,4 +1,4 @@
-"""Back up and restore the files in CephFS, using ceph-fuse and tar on a host."""
+"""Back up and restore the files in CephFS, using ceph-fuse on a host."""
 
 import json
 from collections.abc import AsyncIterator, Collection, Sequence
@@ -7,6 +7,9 @@ from pathlib import Path
 
 from meshctl.backup import restore_marks
 from meshctl.backup.archives import streams
+from meshctl.backup.repository.inventory import tags
+from meshctl.backup.repository.stored import Stored
+from meshctl.backup.repository.upload import Part, Upload
 from meshctl.backup.restore_marks import CEPHFS
 from meshctl.contract.backup import Lost, Piece, Saved
 from meshctl.contract.cluster import Cluster
@@ -15,10 +18,11 @@ from meshctl.host.base import Host
 from meshctl.services.apt.distributions import FUSE
 from meshctl.services.apt.software import installed
 from meshctl.services.ceph.usage import size, stored
+from meshctl.services.together import together
 from meshctl.topology.cephpools import filesystem_pools
 
 DIFFERENCES = (
-    "CephFS snapshots, quotas and directory layouts are not restored, because tar does not save them.",
+    "CephFS snapshots, quotas and directory layouts are not restored, because only the files are saved.",
     "Ceph has a new identity and new keys, so clients outside of Incus need a new ceph.conf and keyring.",
 )
 _SCRIPT = Path(__file__).with_name("files.sh").read_text()
@@ -30,6 +34,7 @@ def _command(*words: str) -> list[str]:
     return [
         "unshare",
         "--mount",
+        "--propagation=slave",  # The namespace must not keep the disk of a stopped instance mounted.
         "--pid",
         "--fork",
         "--mount-proc",
@@ -62,6 +67,26 @@ async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece |
             failures.append(error)
     if failures:
         raise HostsError(failures)
+
+
+async def save_to_repository(upload: Upload, cluster: Cluster) -> None:
+    """Back up each selected file system, from a snapshot if snapshots are allowed."""
+    filesystems = cluster.topology.ceph.filesystems
+
+    async def save_one(name: str) -> None:
+        last = upload.parents.get(directory := f"{CEPHFS}/{name}")
+        saved = await upload.transfer(
+            cluster,
+            f"the CephFS {name}",
+            "save_filesystem",
+            tags=[*upload.tags, *tags(source=directory)],
+            name=name,
+            snapshot=f"meshctl-backup-{upload.key}" * filesystems[name].snapshots,
+            parent=last and (last.id, float(last.value("began"))),
+        )
+        upload.parts[directory] = Part(directory, [saved["id"]])
+
+    await together(*map(save_one, upload.select(CEPHFS, filesystems)))
 
 
 async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
@@ -107,5 +132,15 @@ async def _restore(chain: Sequence[Saved], names: Sequence[str], cluster: Cluste
             _command("load", name), stream.with_removed(), reason=f"restoring the files of {name}"
         )
 
+    async def download(saved: Stored, name: str) -> None:
+        async with (
+            saved.reader(cluster, cluster.leader) as worker,
+            restore_marks.marked(cluster.leader, CEPHFS, [name]),
+        ):
+            await worker.call("restore_filesystem", name=name, snapshot=saved.snapshots[f"{CEPHFS}/{name}"][0])
+
+    if isinstance(chain[-1], Stored):
+        await restore_marks.restore_each(CEPHFS, names, partial(download, chain[-1]))
+        return
     async with restore_marks.marked(cluster.leader, CEPHFS, names):
         await streams.replay(chain, {f"{CEPHFS}/{name}": partial(load, name) for name in names})

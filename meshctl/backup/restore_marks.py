@@ -1,10 +1,10 @@
 """Select the file systems and buckets to restore, and record in Ceph which restores are unfinished."""
 
 import json
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import asynccontextmanager
 
-from meshctl.errors import UsageError
+from meshctl.errors import HostError, HostsError, UsageError
 from meshctl.host.base import Host
 from meshctl.services import ceph
 from meshctl.services.parsing import parser
@@ -54,3 +54,15 @@ async def marked(host: Host, kind: str, names: Collection[str]) -> AsyncIterator
         await ceph.tell(
             host, [{"prefix": "config-key rm", "key": key} for key in keys], reason="the restore is complete"
         )
+
+
+async def restore_each(kind: str, names: Collection[str], restore: Callable[[str], Awaitable[None]]) -> None:
+    """Restore one after another, and raise HostsError with the names of those that have failed."""
+    errors = []
+    for name in names:
+        try:
+            await restore(name)
+        except HostError as error:
+            errors.append(HostError(error.host, f"{kind}:{name}: {error.message}", advice=error.advice))
+    if errors:
+        raise HostsError(errors)

@@ -1,7 +1,8 @@
 """Back up and restore S3 users, buckets and objects through the gateway of one host (see `objects.py`)."""
 
 import json
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -9,6 +10,10 @@ from typing import Any
 
 from meshctl.backup import restore_marks
 from meshctl.backup.archives import streams
+from meshctl.backup.repository.inventory import tags
+from meshctl.backup.repository.progress import Progress
+from meshctl.backup.repository.stored import Stored
+from meshctl.backup.repository.upload import Part, Upload
 from meshctl.backup.restore_marks import S3
 from meshctl.contract.backup import Lost, Piece, Saved, piece
 from meshctl.contract.cluster import Cluster
@@ -20,6 +25,7 @@ from meshctl.services.ceph.gateway_hosts import runs_gateway
 from meshctl.services.ceph.usage import size, stored
 from meshctl.services.parsing import parse_output, parser
 from meshctl.services.tls import CA
+from meshctl.services.together import together
 from meshctl.topology.cephpools import BUCKETS
 
 from .worker import objects
@@ -80,14 +86,11 @@ async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece |
     if not await installed(gateway.host, BOTO):
         yield f"{(await left_out(cluster, ()))[0]}: {gateway.host.name} lacks {BOTO}; run bootstrap to install it"
         return
-    described, failures = b"".join([one async for one in gateway.host.receive(gateway.command("describe"))]), []
+    described, failures = await _describe(gateway), []
     yield piece(FILE, described)
-    for name, bucket in json.loads(described)["buckets"].items():
-        if "/" in name:
-            yield f"the S3 bucket {name}, which belongs to a tenant of the gateway ({size(bucket['size'])})"
-            continue
-        if bucket["versions"] > 0:
-            yield f"earlier versions of the objects in the S3 bucket {name} ({size(bucket['versions'])})"
+    for line in _omissions(buckets := json.loads(described)["buckets"]):
+        yield line
+    for name in (name for name in buckets if "/" not in name):
         try:
             async for one in streams.changes(gateway.host, f"{S3}/{name}", gateway.command("save", name), stamp, base):
                 yield one
@@ -95,6 +98,45 @@ async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece |
             failures.append(error)
     if failures:
         raise HostsError(failures)
+
+
+async def _describe(gateway: Gateway) -> bytes:
+    return b"".join([one async for one in gateway.host.receive(gateway.command("describe"))])
+
+
+def _omissions(buckets: Mapping[str, Any]) -> Iterator[str]:
+    for name, bucket in buckets.items():
+        if "/" in name:
+            yield f"the S3 bucket {name}, which belongs to a tenant of the gateway ({size(bucket['size'])})"
+        elif bucket["versions"] > 0:
+            yield f"earlier versions of the objects in the S3 bucket {name} ({size(bucket['versions'])})"
+
+
+async def save_to_repository(upload: Upload, cluster: Cluster) -> None:
+    """Back up the S3 users and the selected buckets."""
+    only = upload.selection.only
+    if (only and not any(name.startswith(f"{S3}:") for name in only)) or (gateway := _gateway(cluster)) is None:
+        return
+    upload.configuration.files[FILE] = described = await _describe(gateway)
+    upload.configuration.left_out += _omissions(buckets := json.loads(described)["buckets"])
+    names = upload.select(S3, [name for name in buckets if "/" not in name])
+    await together(*(_save_bucket(upload, cluster, gateway, name) for name in names))
+
+
+async def _save_bucket(upload: Upload, cluster: Cluster, gateway: Gateway, name: str) -> None:
+    index = upload.parents.get(directory := f"{S3}/{name}")
+    data = index and index.value("objects") and upload.inventory.find(index.value("objects"))
+    saved = await upload.transfer(
+        cluster,
+        f"the S3 bucket {name}",
+        "save_bucket",
+        gateway.host.name,
+        tags=[*upload.tags, *tags(source=directory)],
+        gateway=(gateway.endpoint, gateway.ca),
+        name=name,
+        parent=(data.id, index.id) if index and data else None,
+    )
+    upload.parts[directory] = Part(directory, [one["id"] for one in saved])
 
 
 async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
@@ -188,11 +230,26 @@ async def _restore(
             gateway.command("load", name), stream.with_removed(), reason=f"restoring the objects of {name}"
         )
 
+    async def download(saved: Stored, name: str) -> None:
+        place = {"gateway": (gateway.endpoint, gateway.ca), "snapshots": saved.snapshots[f"{S3}/{name}"]}
+        async with saved.reader(cluster, gateway.host) as worker, _recreated(gateway, {name: buckets[name]}):
+            await worker.call("restore_bucket", Progress(cluster.progress).listener(name), name=name, **place)
+
     await gateway.change("users", keys, given=users, reason="restoring the S3 keys that clients use")
+    if isinstance(chain[-1], Stored):
+        await restore_marks.restore_each(S3, buckets, partial(download, chain[-1]))
+        return
+    async with _recreated(gateway, buckets):
+        await streams.replay(chain, {f"{S3}/{name}": partial(load, name) for name in buckets})
+
+
+@asynccontextmanager
+async def _recreated(gateway: Gateway, buckets: Mapping[str, Any]) -> AsyncIterator[None]:
+    """Create the buckets, and apply their settings after the block has uploaded the objects."""
     async with restore_marks.marked(gateway.host, S3, buckets):
         for name, bucket in buckets.items():
             await gateway.change("create", name, given=bucket, reason=f"the cluster lacks the S3 bucket {name}")
-        await streams.replay(chain, {f"{S3}/{name}": partial(load, name) for name in buckets})
+        yield
         for name, bucket in buckets.items():
             await gateway.change(
                 "configure", name, given=bucket, reason=f"restoring the settings of the S3 bucket {name}"

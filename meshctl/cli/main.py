@@ -39,6 +39,7 @@ from meshctl.cli.commands import (
     rehearse,
     remove,
     replace,
+    repository,
     restore,
     shutdown,
     state,
@@ -92,7 +93,14 @@ TASKS: dict[str, tuple[click.Command, ...]] = {
         unlock.unlock,
     ),
     "Add and remove hardware": (add.add, replace.replace, remove.remove, disk.group, destroy.destroy),
-    "Back up and recover": (backup.backup, restore.restore_backup, extract.extract, recover.recover, state.group),
+    "Back up and recover": (
+        backup.backup,
+        restore.restore_backup,
+        extract.extract,
+        repository.group,
+        recover.recover,
+        state.group,
+    ),
     "Tools for this machine": (lab.group, topology.schema, completion.completion, man.man),
 }
 """All commands, grouped by task as `--help` and the manual page list them."""

@@ -60,7 +60,7 @@ def _words(value: object) -> tuple[str, ...]:
 
 def _starts_with_topology(words: list[str], arguments: list[click.Argument]) -> bool:
     """Return whether the first word is a topology. The file is looked at only if the number of words is ambiguous."""
-    if not words:
+    if not words or words[0].startswith("restic:"):
         return False
     first = Path(words[0])
     if first.suffix in {".yaml", ".yml"} or (len(words) == len(arguments) and arguments[-1].nargs > 0):

@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from meshctl.errors import CommandError
+from meshctl.errors import CommandError, HostError, shown
 from meshctl.host.wait import REST, until
 
 QUERY_TIMEOUT = 20.0
@@ -164,6 +164,13 @@ class Host(ABC):
         If `chunks` raises an exception, the command sees a premature end of file.
         """
         await self.run(argv, reason=reason, stdin=b"".join([one async for one in chunks]), timeout=STREAM_SILENCE)
+
+    def converse(self, argv: Sequence[str], requests: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+        """Yield the output of a command as it arrives, while the command reads `requests`.
+
+        The command may outlast the cluster lock, and must exit at the end of its input. Raises as `receive` does.
+        """
+        raise HostError(self.name, f"`{shown(argv)}` is not allowed in a read-only step")
 
     async def read(self, path: str) -> str | None:
         """Return the text of a file, or None if the file does not exist."""

@@ -144,10 +144,13 @@ class SshHost(Host):
         with waiting_for(f"{argv[0]} on {self.name}", lambda: reason, timeout=seconds):
             return self._judge(argv, await self._change(argv, stdin or b"", seconds), ok)
 
-    async def receive(self, argv: Sequence[str]) -> AsyncGenerator[bytes, None]:
+    def receive(self, argv: Sequence[str]) -> AsyncGenerator[bytes, None]:
         """Stream the output of a command."""
+        return self.converse(argv, None)
+
+    async def converse(self, argv: Sequence[str], requests: AsyncIterator[bytes] | None) -> AsyncGenerator[bytes, None]:
         commands = self._commands
-        async with commands.change_slots, commands.slots, aclosing(streams.receive(commands, argv)) as chunks:
+        async with commands.change_slots, commands.slots, aclosing(streams.receive(commands, argv, requests)) as chunks:
             async for chunk in chunks:
                 yield chunk
 

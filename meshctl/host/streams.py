@@ -12,7 +12,9 @@ from meshctl.host.commands import Commands
 _CHUNK = 1 << 20
 
 
-async def receive(commands: Commands, argv: Sequence[str]) -> AsyncGenerator[bytes, None]:
+async def receive(
+    commands: Commands, argv: Sequence[str], requests: AsyncIterator[bytes] | None = None
+) -> AsyncGenerator[bytes, None]:
     """Yield a command's output in chunks. On failure, raise CommandError, CommandTimeout or ConnectionLost."""
     buffer, ready = bytearray(), asyncio.Event()
 
@@ -20,10 +22,11 @@ async def receive(commands: Commands, argv: Sequence[str]) -> AsyncGenerator[byt
         buffer.extend(data)
         if len(buffer) >= _CHUNK:
             dialogue.pause()
+        if requests or len(buffer) >= _CHUNK:
             ready.set()
 
     dialogue = await _start(commands, argv, (), collect)
-    dialogue.close_input()
+    feeding = asyncio.create_task(_feed(dialogue, requests))
     dialogue.closed.add_done_callback(lambda _closed: ready.set())
     try:
         while buffer or not dialogue.closed.done():
@@ -38,9 +41,17 @@ async def receive(commands: Commands, argv: Sequence[str]) -> AsyncGenerator[byt
     except TimeoutError:
         raise CommandTimeout(commands.channels.host, argv, STREAM_SILENCE) from None
     finally:
+        feeding.cancel()
         await dialogue.end(0)
     if status := _status(commands, argv, dialogue):
         raise CommandError(commands.channels.host, argv, status, dialogue.stderr)
+
+
+async def _feed(dialogue: Dialogue, requests: AsyncIterator[bytes] | None) -> None:
+    if requests:
+        async for request in requests:
+            dialogue.write(request)
+    dialogue.close_input()
 
 
 async def send(

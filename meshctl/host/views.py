@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
 
-from meshctl.errors import CommandError, HostError
+from meshctl.errors import CommandError, HostError, shown
 from meshctl.host.base import QUERY_TIMEOUT, RUN_TIMEOUT, File, Files, Host, HostChange, Record, Result, kind_of
 
 
@@ -101,6 +101,10 @@ class RecordingHost(ReadOnlyHost):
         """Record the command as a change and stream `chunks` to it."""
         self._record(HostChange(self.name, kind_of(argv), " ".join(argv), reason))
         await self._host.send(argv, chunks, reason=reason)
+
+    def converse(self, argv: Sequence[str], requests: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+        self._record(HostChange(self.name, "command", shown(argv), "data is transferred"))
+        return self._host.converse(argv, requests)
 
     async def put(self, files: Files) -> frozenset[str]:
         """Write the files that differ and record each one as a change."""

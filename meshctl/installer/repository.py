@@ -33,7 +33,8 @@ def cluster_packages(topology: Topology) -> set[str]:
         (topology.monitoring and topology.monitoring.zabbix, distributions.ZABBIX),
         (topology.ups, (distributions.NUT_CLIENT, distributions.NUT_SERVER)),
         (topology.floating, (distributions.KEEPALIVED,)),
-        (topology.backup, (distributions.RCLONE,)),
+        (topology.backup_timers, (distributions.RCLONE,)),
+        (topology.repositories, distributions.RESTIC),
     )
     return {*software.wanted(topology, RELEASE), *(name for used, names in sections if used for name in names)}
 

@@ -2,8 +2,9 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext, suppress
 from dataclasses import KW_ONLY, dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from meshctl.agent import reserved
@@ -95,23 +96,18 @@ async def _look(job: Job, cluster: Cluster, log: RunLog) -> Report | None:
 
 
 async def _run(job: Job, cluster: Cluster, hosts: Mapping[str, SshHost], log: RunLog, began: Holder) -> Report:
-    async with _cluster_lock(job, cluster, hosts, log) as lease, job.options.progress() as show:
+    lock = partial(_cluster_lock, job, cluster, hosts, log)
+    async with lock() if job.operation.changes else nullcontext() as lease, job.options.progress() as show:
         emit, roles = _to_all(log.take, *job.watch, show), roles_of(job.topology)
         unused = await unused_roles(roles, cluster) if job.command in _OMITTING else frozenset()
-        report = await job.operation.run(Session(cluster, roles, emit, hosts, lease, unused))
+        report = await job.operation.run(Session(cluster, roles, emit, hosts, lease, unused, lock))
         if job.operation.recorded and (why := await history.record_run(hosts, job.command, began, report)):
             log.note("not_in_the_history", why=why)
     return replace(report, stopped=lease.lost) if lease else report
 
 
 @asynccontextmanager
-async def _cluster_lock(
-    job: Job, cluster: Cluster, hosts: Mapping[str, SshHost], log: RunLog
-) -> AsyncIterator[locked | None]:
-    """Hold the cluster lock if the job changes hosts. Read-only jobs take no lock."""
-    if not job.operation.changes:
-        yield None
-        return
+async def _cluster_lock(job: Job, cluster: Cluster, hosts: Mapping[str, SshHost], log: RunLog) -> AsyncIterator[locked]:
     holder = Holder.here(log.files[0].stem)
     async with locked(hosts, holder, say=job.options.say) as lease:
         log.note("locked", holder=str(holder))

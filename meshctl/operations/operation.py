@@ -3,7 +3,7 @@
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -55,6 +55,8 @@ class Session:
     """The cluster lock, or None for operations that change nothing."""
     unused: frozenset[str] = frozenset()
     """The roles whose steps this run omits."""
+    lock: Callable[[], AbstractAsyncContextManager[Any]] = nullcontext
+    """Take the cluster lock, for an operation that needs it only for a while and has set `changes` to false."""
 
     def plan(self, steps: Sequence[Step]) -> Plan:
         """Return a plan of the steps, without those of unused roles."""
@@ -117,7 +119,7 @@ class Parts:
     def __init__(self, session: Session, parts: Sequence[Part]) -> None:
         self._session = session
         self._parts = parts
-        self._results: list[StepResult] = []
+        self.results: list[StepResult] = []
         self._path: list[StepResult] = []
         self._interrupted = False
         self._began = time.monotonic()
@@ -138,11 +140,17 @@ class Parts:
                 return False
         return True
 
+    async def despite_failures(self, parts: Sequence[Part]) -> None:
+        """Run the given lists of steps in order, unless the run is interrupted."""
+        for part in parts:
+            if not self._interrupted:
+                await self.one(part)
+
     async def one(self, part: Part, cluster: Cluster | None = None) -> bool:
         """Run one list of steps and return whether it succeeded. If given, `cluster` replaces the session's cluster."""
         whole = cluster or self._session.cluster
         report = await Executor(self._session.plan(part), whole, self._pass_on, began=self._began).run()
-        self._results += report.results
+        self.results += report.results
         self._path += report.critical_path
         self.notes |= dict.fromkeys(report.notes)
         self._interrupted = self._interrupted or report.interrupted
@@ -152,7 +160,7 @@ class Parts:
         """Finish the run and return the combined report of all steps that ran."""
         report = report_of(
             self._session.cluster.topology.cluster,
-            self._results,
+            self.results,
             wall_s=time.monotonic() - self._began,
             path=tuple(self._path),
             notes=self.notes,

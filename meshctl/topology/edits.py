@@ -75,13 +75,14 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
         "segment", "To move from the management NIC to cables, add the cables in one run and delete it in the next."
     )
     | _applied("cables mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups")
-    | _applied("reboot backup renewal smoke secrets packages certify timeouts floating ntp")
+    | _applied("reboot backup backups renewal smoke secrets packages certify timeouts floating ntp")
     | _applied("install", _INSTALL)
     | _applied("voters", "Each run must keep one current voter, and cannot reduce the voters to fewer than three.")
     | {"uplink": Edit(deleted=Effect.REFUSED, remark=_ISOLATED)},
     "AclSection": _applied("ingress egress"),
     "BackupTimer": _applied("every window rclone_config keep volumes without")
-    | _applied("to", "Earlier archives stay where they are."),
+    | _applied("exclude limit check append_only secret ssh_key known_hosts ca_certificate")
+    | _applied("to", "Earlier backups stay where they are."),
     "BalancerSection": _applied("ports config"),
     "Bfd": _applied("profile interval multiplier"),
     "BgpSection": _applied("asn hosts hosts6 providers announce vrrp"),
@@ -197,6 +198,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("groups", "Running instances stay where they are."),
     "ProviderSection": _applied("address address6 asn bfd"),
     "RebootTimer": _applied("every window if_needed"),
+    "Retention": _applied("last days weeks months years", "The next backup deletes what is no longer kept."),
     "Routing": _applied("protocol"),
     "RuleSection": _applied("action protocol source destination source_port destination_port")
     | _applied("icmp_type icmp_code state description"),

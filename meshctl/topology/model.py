@@ -20,7 +20,7 @@ from meshctl.topology.interfaces import LAN_BRIDGE, vlan_parent
 from meshctl.topology.machines import Bmc, NodeInstall
 from meshctl.topology.settings import Settings
 from meshctl.topology.storage import Disk
-from meshctl.topology.timers import Timer
+from meshctl.topology.timers import BackupTimer, Timer
 from meshctl.topology.values import RendererName
 
 
@@ -307,5 +307,14 @@ class Topology(Settings):
     @property
     def timers(self) -> dict[str, Timer]:
         """The configured scheduled jobs, by topology key, in the order in which the hosts run them."""
-        timers = {"backup": self.backup, "renewal": self.renewal, "reboot": self.reboot}
+        timers = {**self.backup_timers, "renewal": self.renewal, "reboot": self.reboot}
         return {name: timer for name, timer in timers.items() if timer}
+
+    @property
+    def backup_timers(self) -> dict[str, BackupTimer]:
+        named = {f"backups.{name}": one for name, one in (self.backups or {}).items()}
+        return {"backup": self.backup, **named} if self.backup else named
+
+    @property
+    def repositories(self) -> dict[str, BackupTimer]:
+        return {name: one for name, one in self.backup_timers.items() if one.is_repository}

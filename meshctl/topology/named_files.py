@@ -8,7 +8,6 @@ from pathlib import Path
 from meshctl import textfile
 from meshctl.topology.instances import Entry
 from meshctl.topology.model import Topology
-from meshctl.topology.timers import BackupTimer
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,8 +47,8 @@ def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]
             yield ("monitoring", name, "url_file"), endpoint.url_file if endpoint else None
         yield ("monitoring", "zabbix", "secret"), monitoring.zabbix.secret if monitoring.zabbix else None
     yield from ((("nodes", node.name, "bmc", "secret"), node.bmc.secret) for node in topology.nodes if node.bmc)
-    backup = topology.timers.get("backup")
-    yield ("backup", "rclone_config"), backup.rclone_config if isinstance(backup, BackupTimer) else None
+    for name, timer in topology.backup_timers.items():
+        yield from (((*name.split("."), key), file) for key, file in timer.files.items())
     yield ("ups", "secret"), topology.ups.secret if topology.ups else None
 
 

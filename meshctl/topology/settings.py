@@ -407,6 +407,10 @@ class Settings:
     ntp: TimeServers = ()
     reboot: RebootTimer | None = None
     backup: BackupTimer | None = None
+    backups: Annotated[
+        dict[Name, BackupTimer] | None,
+        Field(max_length=16, description="Several repositories, by names that you choose."),
+    ] = None
     renewal: Timer | None = None
     smoke: Smoke = Smoke()
     secrets: Secrets = Secrets()

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 from datetime import datetime, time, timedelta
-from typing import Literal, get_args
+from typing import Annotated, Literal, get_args
 
 from pydantic import Field
 
-from meshctl.topology.section import Section
-from meshctl.topology.values import Destination, Window
+from meshctl.topology.section import Section, short_form
+from meshctl.topology.values import Bandwidth, Destination, Window
 
 SSH = 9486
 """The SSH port on the loopback addresses through which scheduled jobs log in to the hosts."""
@@ -69,34 +69,96 @@ class RebootTimer(Timer):
     )
 
 
+Count = Annotated[int, Field(ge=0, le=10000)]
+FileName = Annotated[str, Field(min_length=1, max_length=255)]
+
+
+class Retention(Section):
+    """The backups that are kept of each guest. A period counts only if the guest has a backup in it, by UTC."""
+
+    last: int = Field(
+        3, ge=1, le=10000, description="The number of newest backups to keep. Archives have only this key."
+    )
+    days: Count = Field(0, description="The number of days whose last backup is kept.")
+    weeks: Count = Field(0, description="The number of weeks whose last backup is kept.")
+    months: Count = Field(0, description="The number of months whose last backup is kept.")
+    years: Count = Field(0, description="The number of years whose last backup is kept.")
+
+    @classmethod
+    def of(cls, keep: "int | Retention") -> "Retention":
+        return cls.model_construct(last=keep) if isinstance(keep, int) else keep
+
+    @property
+    def has_periods(self) -> bool:
+        return any((self.days, self.weeks, self.months, self.years))
+
+    def __str__(self) -> str:
+        return ",".join(f"{name}={count}" for name, count in self if count)
+
+
 class BackupTimer(Timer):
-    """Scheduled backups, written by one host and encrypted to `secrets.age_recipients`. See docs/how-to/timers.md."""
+    """Scheduled backups to one destination, for `secrets.age_recipients`. See docs/how-to/backup.md."""
 
     to: Destination = Field(
-        description="The destination: `rclone:REMOTE:PATH` for S3 or SFTP, or a directory on external storage that "
-        "is mounted on the hosts."
+        description="A repository: `restic:` followed by a directory that is mounted on the hosts, `sftp:…`, `s3:…`, "
+        "`rest:…` or `rclone:…`. For archives, such a directory alone, or `rclone:REMOTE:PATH`."
     )
-    rclone_config: str | None = Field(
-        None,
-        min_length=1,
-        max_length=255,
-        description="The rclone configuration file that defines the remote, relative to the topology file.",
-    )
-    keep: int = Field(
-        14,
-        ge=1,
-        le=10000,
-        description="The number of archives to keep. "
+    keep: Annotated[Retention, short_form("last", Annotated[int, Field(ge=1, le=10000)] | Retention)] = Field(
+        Retention.of(14),
+        description="The backups to keep, or their number, which is 14 by default. "
         "An older archive is also kept if one of these archives depends on it or holds fewer kinds of data.",
     )
     volumes: bool = Field(
-        default=False, description="Whether backups include the data of instances, volumes, images, CephFS and S3."
+        default=False,
+        description="Whether archives include the data of instances, volumes, images, CephFS and S3. "
+        "A repository always does.",
     )
     without: list[Literal["local", "images", "cephfs", "s3"]] = Field(
-        default_factory=list, max_length=4, description="The kinds of data to exclude if `volumes` is true."
+        default_factory=list, max_length=4, description="The kinds of data to exclude."
+    )
+    exclude: list[FileName] = Field(
+        default_factory=list,
+        max_length=1000,
+        description="The instances, volumes, `cephfs:NAME` and `s3:BUCKET` that a repository does not get.",
+    )
+    limit: Bandwidth | None = Field(None, description="The rate at which all hosts together upload, such as `40Mbit`.")
+    check: int = Field(
+        2,
+        ge=0,
+        le=100,
+        description="The percentage of a repository that each run reads back and compares with the disks.",
+    )
+    append_only: bool = Field(
+        default=False, description="Whether the hosts may delete nothing, so that you prune the repository yourself."
+    )
+    rclone_config: FileName | None = Field(
+        None, description="The rclone configuration file that defines the remote, relative to the topology file."
+    )
+    secret: FileName | None = Field(
+        None, description="A file with the login for S3 or a rest-server, as `AWS_…=` or `RESTIC_REST_…=` lines."
+    )
+    ssh_key: FileName | None = Field(None, description="A file with the private key for SFTP, without a passphrase.")
+    known_hosts: FileName | None = Field(None, description="A file with the host key of the SFTP server.")
+    ca_certificate: FileName | None = Field(
+        None, description="A file with the CA certificate of the S3 server or rest-server."
     )
 
     @property
     def remote(self) -> bool:
-        """Whether the destination is an rclone remote."""
-        return not self.to.startswith("/")
+        """Whether archives are written to an rclone remote."""
+        return self.to.startswith("rclone:")
+
+    @property
+    def is_repository(self) -> bool:
+        return self.to.startswith("restic:")
+
+    @property
+    def files(self) -> dict[str, str]:
+        """The files with credentials, by key."""
+        keys = ("rclone_config", "secret", "ssh_key", "known_hosts", "ca_certificate")
+        return {key: file for key in keys if (file := getattr(self, key))}
+
+    @property
+    def oldest(self) -> float:
+        """The age in seconds from which a guest's last backup is too old, which is a day after the next was due."""
+        return timedelta(days=2 if self.every == "day" else 8).total_seconds()

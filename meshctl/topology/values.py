@@ -117,10 +117,24 @@ PoolSource = Annotated[
 ]
 REMOTE = r"rclone:[A-Za-z0-9_][A-Za-z0-9_.-]*:[^\x00-\x1f]*"
 """The pattern for an rclone remote and a path on that remote."""
+REPOSITORY = (
+    r"restic:(/[^\x00-\x1f/]|sftp:[^\x00-\x20-]|rclone:[A-Za-z0-9_][A-Za-z0-9_.-]*:)[^\x00-\x1f]*"
+    r"|restic:(s3:|rest:https?://)[^\x00-\x20@]+"
+)
+"""The pattern for a restic repository. A URL has no login, because topologies and command lines are not secret."""
+Bandwidth = Annotated[
+    int,
+    pattern_parser(
+        "([1-9][0-9]{0,8})(k|M|G)bit",
+        lambda count, unit: int(count) * 125 * 1000 ** "kMG".index(unit),
+        "a rate like 40Mbit expected",
+    ),
+]
+"""A rate in bytes per second."""
 Destination = Annotated[
     str,
-    StringConstraints(pattern=rf"^((/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+/?|{REMOTE})$", max_length=255),
-    _like("a directory like /mnt/nas, or a remote like rclone:nas:backups"),
+    StringConstraints(pattern=rf"^((/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+/?|{REMOTE}|{REPOSITORY})$", max_length=255),
+    _like("a repository like restic:/mnt/nas/home, a directory like /mnt/nas, or a remote like rclone:nas:backups"),
 ]
 _TIME = "([01][0-9]|2[0-3]):[0-5][0-9]"
 Window = Annotated[str, StringConstraints(pattern=f"^{_TIME}-{_TIME}$"), _like("a time range like 02:00-05:00")]

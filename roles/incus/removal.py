@@ -3,6 +3,7 @@
 from ipaddress import ip_address
 
 from meshctl.agent import database
+from meshctl.backup.archives.streams import LISTINGS
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.errors import HostError, RefusedError
@@ -58,6 +59,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     del node
     reason = "the cluster is being destroyed"
     await stop(host, ceph_wait.UNIT, api_service.UNIT, reason=reason)  # even if Incus was already removed
+    await erase(host, LISTINGS, reason=reason)
     if not await _is_member(host, cluster):
         return
     if (await host.query(_RUNNING, ok=(0, 1))).stdout:

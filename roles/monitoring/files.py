@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from meshctl.backup.repository.access import key_of
 from meshctl.host.base import File, Files, text
 from meshctl.host.managed import HEADER
 from meshctl.services import tls
@@ -78,7 +79,7 @@ def _yaml(content: Mapping[str, Any]) -> File:
 
 def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
     routers = _ROUTERS[topology.routing.protocol] if node.ports else {}
-    settings = {
+    settings: dict[str, object] = {
         "host": node.name,
         "address": str(node.loopback),
         "port": EXPORTER,
@@ -96,6 +97,8 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "certificates": [tls.CA, tls.CERTIFICATE, "/var/lib/incus/cluster.crt"],
         "channels": {name: one.model_dump(mode="json", exclude=_PRIVATE) for name, one in section.channels.items()},
     }
+    if topology.repositories:
+        settings["repositories"] = {name: [key_of(one.to), one.oldest] for name, one in topology.repositories.items()}
     path = f"{FOLDER}/exporter/settings.json"
     command = [" ".join(agent.command(topology, "export", path, SECRETS))]
     lines = ("SyslogIdentifier=meshctl-exporter", resident.watchdog_settings(topology))

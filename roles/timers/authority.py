@@ -23,9 +23,9 @@ async def wanted_ca_file(host: Host, cluster: Cluster, key: str) -> bytes | None
     topology, ca = cluster.topology, Authority.load(cluster.state)
     current = await host.read(PATH) or ""
     if not topology.renewal:
-        if topology.backup and ca and ca.sealed and cluster.state.read_secret(KEY_FILE) is None:
+        if topology.backup_timers and ca and ca.sealed and cluster.state.read_secret(KEY_FILE) is None:
             return cluster.state.read_secret(CA_FILE)
-        return None if topology.backup and key not in current else b""
+        return None if topology.backup_timers and key not in current else b""
     if ca is None or ca.is_shared(current, key):
         return None
     if not ca.made_here:

@@ -15,7 +15,7 @@ from meshctl.services.systemd.units import units
 from meshctl.topology import Node, Topology
 from meshctl.topology.standalone import standalone
 
-from . import authority, files, program, remote
+from . import authority, files, program, remote, repositories
 from .files import DIRECTORY, KEY, RUNNER, SOCKET, SSH_CONFIG, STATE, TIMER
 from .record import DUMP, Record, records, remove_command
 from .removal import retire
@@ -51,6 +51,7 @@ class TimersRole(Role):
     async def foresee(self, cluster: Cluster) -> None:
         """Check that the rclone configuration, the CA key and the Python libraries are available where needed."""
         remote.configuration(self.topology, cluster.leader.name)
+        repositories.credentials(self.topology, cluster.leader.name)
         await self.prepare(cluster)
         for name, keys in self._keys.items():
             await authority.wanted_ca_file(cluster.hosts[name], cluster, keys[0])
@@ -82,6 +83,7 @@ class TimersRole(Role):
         await program.install(host)
         await self._remove_stale_records(node, host)
         await remote.converge(host, cluster)
+        await repositories.converge(host, cluster)
         for problem in (
             await remote.remote_problems(host, self.topology) if await present(host, files.RCLONE_CONFIG) else ()
         ):

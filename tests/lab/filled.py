@@ -1,6 +1,10 @@
 # ruff: noqa: E501  (one command on each line)
 """Scripts for a host that fill a cluster with everything that Incus and Ceph can hold, and that describe all of it."""
 
+import json
+
+from meshctl.backup.incus import restore_plan
+
 SECTIONS = """
 ceph:
   filesystems: {shared: {}}
@@ -145,3 +149,47 @@ s3 = of("app")
 print(s3.get_bucket_policy(Bucket="photos")["Policy"], s3.get_bucket_cors(Bucket="photos")["CORSRules"])
 print(s3.get_bucket_lifecycle_configuration(Bucket="photos")["Rules"])
 """
+
+OF_THE_MOMENT = {"last_used_at", "uploaded_at", "used_by", "locations", "members"}
+"""Times of use, and lists whose order varies. What the lists name is compared by itself, or follows from it."""
+ALLOWED = {
+    "volatile.eth0.host_name": "each start gives the NIC another name on the host",
+    "volatile.network.ipv4.address": restore_plan.DIFFERENCES[0],
+    "update_source": restore_plan.DIFFERENCES[4],
+}
+
+
+def run(lab, shell, files, objects):
+    return [
+        lab.ssh("node1", shell),
+        lab.ssh("node1", MOUNTED + files),
+        lab.ssh("node1", "python3 -", given=S3 + objects),
+    ]
+
+
+def flat(value, path=""):
+    if not isinstance(value, dict):
+        return {path: value}
+    allocated = {"size"} if "/snapshots/" in path and "stateful" in value else set()  # DIFFERENCES[5]
+    kept = (key for key in value if key not in {*OF_THE_MOMENT, *ALLOWED, *allocated})
+    return {name: one for key in kept for name, one in flat(value[key], f"{path} {key}").items()}
+
+
+def everything(lab):
+    settings = flat(json.loads(lab.ssh("node1", "python3 -", given=INCUS)))
+    return settings, "".join(run(lab, CONTENTS, ALL_FILES, ALL_OBJECTS)).splitlines()
+
+
+def check_same(lab, settings, contents):
+    now, contents_now = everything(lab)
+    differences = {
+        key: (settings.get(key), now.get(key)) for key in {*settings, *now} if settings.get(key) != now.get(key)
+    }
+    print(
+        f"{len(settings)} values and {len(contents)} lines of contents are compared",
+        *sorted(differences.items()),
+        *sorted(set(contents) ^ set(contents_now)),
+        sep="\n",
+    )
+    assert contents_now == contents
+    assert differences == {}

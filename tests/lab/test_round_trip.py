@@ -1,7 +1,6 @@
 """A full cluster is backed up over SFTP, loses all hosts, and is restored. Everything is compared."""
 
 import hashlib
-import json
 import os
 import socket
 import subprocess
@@ -12,8 +11,10 @@ import pytest
 
 from meshctl.backup.incus import restore_plan
 from tests.lab import filled
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import running_lab
+from tests.lab.filled import check_same, everything, run
 from tests.lab.guests import IMAGE, wait_for
+from tests.lab.nas import write_topology
 from tests.unit.cli.schemas import check
 
 pytestmark = [
@@ -22,13 +23,6 @@ pytestmark = [
 ]
 
 REMOTE = "rclone:nas:backups/home"
-OF_THE_MOMENT = {"last_used_at", "uploaded_at", "used_by", "locations", "members"}
-"""Times of use, and lists whose order varies. What the lists name is compared by itself, or follows from it."""
-ALLOWED = {
-    "volatile.eth0.host_name": "each start gives the NIC another name on the host",
-    "volatile.network.ipv4.address": restore_plan.DIFFERENCES[0],
-    "update_source": restore_plan.DIFFERENCES[4],
-}
 IMPORT_BY_HAND = r"""set -eo pipefail; cd /var/tmp/archives
 volume=$(dirname $(cd 0; grep -l "\"$1\"" volumes/*/*/image.json))
 rbd create -s 1 incus/by-hand
@@ -41,11 +35,7 @@ rbd snap purge --no-progress incus/by-hand; rbd rm --no-progress incus/by-hand
 
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory):
-    made, identity = tmp_path_factory.mktemp("trip"), pyrage.x25519.Identity.generate()
-    (made / "key").touch(0o600)
-    (made / "key").write_text(str(identity))
-    recipients = f"secrets: {{age_recipients: [{identity.to_public()}]}}"
-    (made / "my.yaml").write_text((ROOT / TRIANGLE).read_text() + recipients + filled.SECTIONS)
+    write_topology(made := tmp_path_factory.mktemp("trip"), filled.SECTIONS)
     return made
 
 
@@ -73,27 +63,6 @@ def lab(directory):
     for lab in running_lab(f"trip{os.getpid()}", topology=str(directory / "my.yaml")):
         lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={directory}/key")
         yield lab
-
-
-def run(lab, shell, files, objects):
-    return [
-        lab.ssh("node1", shell),
-        lab.ssh("node1", filled.MOUNTED + files),
-        lab.ssh("node1", "python3 -", given=filled.S3 + objects),
-    ]
-
-
-def flat(value, path=""):
-    if not isinstance(value, dict):
-        return {path: value}
-    allocated = {"size"} if "/snapshots/" in path and "stateful" in value else set()  # DIFFERENCES[5]
-    kept = (key for key in value if key not in {*OF_THE_MOMENT, *ALLOWED, *allocated})
-    return {name: one for key in kept for name, one in flat(value[key], f"{path} {key}").items()}
-
-
-def everything(lab):
-    settings = flat(json.loads(lab.ssh("node1", "python3 -", given=filled.INCUS)))
-    return settings, "".join(run(lab, filled.CONTENTS, filled.ALL_FILES, filled.ALL_OBJECTS)).splitlines()
 
 
 @pytest.fixture(scope="module")
@@ -168,18 +137,7 @@ def test_the_restored_cluster_is_the_same(lab, saved, directory):
     print(told := lab.ok("restore-backup", *archive, "--yes"))
     assert all(line in told for line in restore_plan.DIFFERENCES)
     lab.ssh("node1", "incus start scratch web && incus start draft post --project blog")
-    now, contents_now = everything(lab)
-    differences = {
-        key: (settings.get(key), now.get(key)) for key in {*settings, *now} if settings.get(key) != now.get(key)
-    }
-    print(
-        f"{len(settings)} values and {len(contents)} lines of contents are compared",
-        *sorted(differences.items()),
-        *sorted(set(contents) ^ set(contents_now)),
-        sep="\n",
-    )
-    assert contents_now == contents
-    assert differences == {}
+    check_same(lab, settings, contents)
     lab.ssh("node1", "incus snapshot restore web third && incus file pull -q web/root/c - | grep -x third")
     assert lab.report("restore-backup", *archive, "--yes")["lacking"] == []
     lab.ok("verify", lab.topology, f"--age-identity={directory}/key")

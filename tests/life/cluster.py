@@ -46,6 +46,7 @@ class Cluster:
         self.owner, self.checker = Owner(self.lab, self.directory, say), Checker(workload)
         self.hosts = list(memory.topology["nodes"])
         self.servers = [name for name, node in memory.topology["nodes"].items() if not node.get("witness")]
+        self.destination = self.directory / "backups"
         self.may_restart = set()
         """The guests that the current event is allowed to restart before the next check."""
 

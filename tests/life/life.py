@@ -12,6 +12,7 @@ from meshctl.lab.names import lab_namespace, paths
 from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
 from tests.lab.conftest import Lab
+from tests.lab.nas import Nas
 from tests.life import topologies
 from tests.life.cluster import Cluster, Memory
 from tests.life.workload import running_workload
@@ -28,6 +29,9 @@ class Life:
     events: list
     all_features: bool = True
     """Whether the cluster has a virtual machine, alerts and scheduled backups, which take the most time."""
+    to_repository: bool = False
+    """Whether the owner backs up to a repository instead of archives."""
+    image: str = "full"
 
     @property
     def lab(self):
@@ -44,7 +48,7 @@ class Life:
         memory = self._load_memory() if resume else self._create_memory()
         try:
             if not resume:
-                self.lab.ok("lab", "up", self.lab.topology, timeout=1200)
+                self.lab.ok("lab", "up", self.lab.topology, f"--image={self.image}", timeout=1200)
             with self._surroundings(memory) as cluster:
                 self._live(cluster)
             keep = False
@@ -81,7 +85,11 @@ class Life:
                 receiver = call_in(lab_namespace(self.name), lambda: Inbox(topologies.ROUTER, (80, 25)))
                 inbox = stack.enter_context(receiver)
             workload = stack.enter_context(running_workload(self.lab, self.directory, memory.history, memory.guests))
-            yield Cluster(workload, memory, inbox, self.say)
+            cluster = Cluster(workload, memory, inbox, self.say)
+            if self.to_repository:
+                stack.enter_context((nas := Nas(self.lab, self.directory)).serving())
+                cluster.destination = nas.url("life")
+            yield cluster
 
     def _live(self, cluster):
         if cluster.guests:

@@ -104,8 +104,8 @@ def renew_certificates(cluster, random):
 
 
 def backup_options(cluster):
-    (directory := cluster.directory / "backups").mkdir(exist_ok=True)
-    return "--volumes", f"--out={directory}", "--keep=3"
+    (cluster.directory / "backups").mkdir(exist_ok=True)
+    return "--volumes", f"--out={cluster.destination}", "--keep=3"
 
 
 def backup(cluster, random):

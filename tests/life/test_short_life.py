@@ -22,4 +22,6 @@ EVENTS = [
 
 
 def test_guests_and_their_data_survive_a_short_life():
-    Life(f"life{os.getpid()}", ROOT / "build/life-short", "triangle", 1, EVENTS, all_features=False).run()
+    Life(
+        f"life{os.getpid()}", ROOT / "build/life-short", "triangle", 1, EVENTS, all_features=False, to_repository=True
+    ).run()

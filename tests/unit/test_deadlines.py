@@ -99,6 +99,7 @@ def test_above_the_hosts_nobody_sleeps() -> None:
                 "meshctl/cli/",
                 "meshctl/operations/rehearsal/writer.py",
                 "meshctl/agent/",
+                "meshctl/backup/worker/",
                 "meshctl/operations/scheduled/runner.py",
             )
         )

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator
 
-from meshctl.agent import release
+from meshctl.agent import backup_state, release
 from meshctl.agent.system import TIMERS, System
 
 from .sample import Settings, sample
@@ -43,9 +43,19 @@ def ceph(settings: Settings, system: System) -> Iterator[str]:
     hosts = {osd: one["name"] for one in tree["nodes"] if one["type"] == "host" for osd in one["children"]}
     for osd in (one for one in tree["nodes"] if one["type"] == "osd"):
         yield sample("ceph_osd_up", osd["status"] == "up", osd=osd["name"], host=hosts.get(osd["id"], "no host"))
+    yield from _scheduled_jobs(settings.get("repositories", {}), timers, system)
+
+
+def _scheduled_jobs(repositories: Settings, timers: dict[str, str], system: System) -> Iterator[str]:
+    """Report the timers. `repositories` has the key and the highest age of a backup, by timer."""
+    stored, running = backup_state.states(system.ceph(backup_state.DUMP)[0]) if repositories else {}, {}
+    for timer, (key, oldest) in repositories.items():
+        state = stored.get(key, backup_state.BackupState())
+        running[timer], guests = state.running_until, ", ".join(state.outdated(system.date(), oldest))
+        yield sample("backup_outdated", bool(guests), timer=timer, guests=guests)
     for key, value in timers.items():
         record, timer = json.loads(value), key.removeprefix(TIMERS)
-        yield sample("timer_due_timestamp_seconds", record["due"], timer=timer)
+        yield sample("timer_due_timestamp_seconds", max(record["due"], running.get(timer, 0)), timer=timer)
         yield sample("timer_failed", bool(record["failure"]), timer=timer, why=record["failure"])
 
 

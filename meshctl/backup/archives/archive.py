@@ -181,7 +181,7 @@ def inspect(path: Location, envelope: Envelope, files: dict[str, bytes] | None =
             raise DamagedError(f"{path} is damaged: {error}", advice="Use a different archive.") from error
     if listed is None:
         raise DamagedError(f"{path} has no {MANIFEST}: it is not a meshctl backup, or it is truncated")
-    contents = _contents(path, listed)
+    contents = parse_manifest(path, listed)
     if tuple(seen) != contents.members:
         wrong = sorted({one.name for one in set(seen) ^ set(contents.members)})
         raise DamagedError(
@@ -222,7 +222,7 @@ def _walk(plain: IO[bytes], files: dict[str, bytes] | None) -> tuple[list[Member
     return seen, listed
 
 
-def _contents(path: Location, listed: bytes) -> Contents:
+def parse_manifest(path: Location | str, listed: bytes) -> Contents:
     try:
         manifest: dict[str, Any] = json.loads(listed)
         members = tuple(Member(one["name"], one["size"], one["sha256"]) for one in manifest["members"])

@@ -7,7 +7,6 @@ import posixpath
 import shutil
 import tarfile
 import tempfile
-from collections import Counter
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -19,10 +18,10 @@ from meshctl.backup.archives import streams as archived
 from meshctl.backup.archives.archive import compressed_members
 from meshctl.backup.archives.offsite import Location
 from meshctl.backup.envelope import DamagedError, Envelope
-from meshctl.backup.incus import catalog, layers
+from meshctl.backup.incus import layers
 from meshctl.backup.incus.catalog import Item
-from meshctl.backup.incus.dependencies import attached_volumes
-from meshctl.backup.restore_marks import CEPHFS, PREFIXES
+from meshctl.backup.locating import export_name, image_of, is_disk, locate
+from meshctl.backup.restore_marks import CEPHFS
 from meshctl.backup.worker.objects import HEADER
 from meshctl.contract.backup import Saved
 from meshctl.errors import UsageError
@@ -39,52 +38,23 @@ class Extraction:
     incomplete: DamagedError | None = None
     """The error that explains missing data, if the newest archive is incomplete."""
 
-    def names(self) -> dict[str, str | Item]:
-        """Return the items that can be extracted from the newest archive, by name.
-
-        An instance or volume maps to its catalog entry. A CephFS file system or S3 bucket maps to its directory in the
-        archive.
-        """
-        newest = self.chain[-1]
-        streams, images = archived.directories(newest), {(one.pool, one.name) for one in layers.images(newest).values()}
-        items = (one for one in catalog.decode(newest.files.get(catalog.FILE, b"[]")) if one.images)
-        saved = [one for one in items if one.export in streams or (one.pool, one.images[-1]) in images]
-        uses = Counter(one.full_name for one in saved)
-        found: dict[str, str | Item] = {_label(one, uses[one.full_name]): one for one in saved}
-        return found | {name: one for one in streams if (name := one.replace("/", ":", 1)).startswith(PREFIXES)}
-
     def extract(self, name: str, path: str, out: IO[bytes]) -> None:
         """Write a file to `out`, or the whole disk if `path` is empty.
 
         Raises UsageError if the backup does not contain the file or disk, and DamagedError if the reason may be that
         the backup is incomplete.
         """
-        names = self.names()
-        if (source := names.get(name.removeprefix("default/"))) is None:
-            if self.incomplete:
-                message = (
-                    f"{self.incomplete.message}; it has no data for {name}, only for: {', '.join(names) or 'nothing'}"
-                )
-                raise DamagedError(message, advice=self.incomplete.advice)
-            known = ", ".join(names) or "none, because the backup was written without --volumes"
-            raise UsageError(f"the archive has no data for {name}", advice=f"Names in the archive: {known}.")
-        inside = posixpath.normpath(f"/{path.lstrip('/')}")
-        if not path and (isinstance(source, str) or not _is_disk(source, self.chain[-1])):
-            raise UsageError(f"{name} is not a disk", advice="Add the path of the file or object to extract.")
-        if isinstance(source, Item) and path:
-            self._from_item(
-                *_follow_mount(source, inside, [one for one in names.values() if isinstance(one, Item)]), out
-            )
-        elif isinstance(source, Item):
-            self._from_item(source, "", out)
-        elif not self._from_streams(source, f".{inside}" if source.startswith(CEPHFS) else path, out):
+        source, inside = locate(self.chain[-1], name, path, self.incomplete)
+        if isinstance(source, Item):
+            self._from_item(source, inside, out)
+        elif not self._from_streams(source, f".{inside}" if source.startswith(CEPHFS) else inside, out):
             raise UsageError(f"{name} has no {path} in this archive", advice="An older archive may have it.")
 
     def _from_item(self, item: Item, path: str, out: IO[bytes]) -> None:
         inside = f"/rootfs{path}" if item.body["type"] == "container" else path
         advice = "Specify a regular file, not a directory or a link."
-        if not _is_disk(item, self.chain[-1]):
-            found = self._from_streams(item.export, f"backup/{_export_name(item)}{inside}", out)
+        if not is_disk(item, self.chain[-1]):
+            found = self._from_streams(item.export, f"backup/{export_name(item)}{inside}", out)
         elif not path:
             found = self._disk(item, out)
         else:
@@ -96,9 +66,9 @@ class Extraction:
 
     def _disk(self, item: Item, disk: IO[bytes]) -> bool:
         if item.export in archived.directories(self.chain[-1]):
-            return self._from_streams(item.export, f"backup/{_export_name(item)}.img", disk)
+            return self._from_streams(item.export, f"backup/{export_name(item)}.img", disk)
         images = [layers.images(one) for one in self.chain]
-        image = next(one for one in images[-1].values() if (one.pool, one.name) == (item.pool, item.images[-1]))
+        image = image_of(item, self.chain[-1])
         if (first := layers.newest_full_backup(images, image)) is None:
             raise UsageError(
                 f"a base archive of this backup has no data for the {item}", advice="Use an older archive."
@@ -136,48 +106,6 @@ class Extraction:
         return (
             content for name, content in compressed_members(file, self.envelope) if name.rpartition("/")[0] == directory
         )
-
-
-def _follow_mount(item: Item, path: str, saved: Sequence[Item]) -> tuple[Item, str]:
-    """Return the instance or attached volume that holds a path, and the path within it.
-
-    Raises UsageError if the path is on a disk whose data is not in the archive.
-    """
-    disks = (one for one in (item.body.get("expanded_devices") or {}).values() if one.get("type") == "disk")
-    mounts = {posixpath.normpath(f"/{one.get('path', '').lstrip('/')}"): one for one in disks}
-    mount = max((one for one in mounts if f"{path}/".startswith(f"{one}/")), key=len, default=None)
-    if mount is None:
-        return item, path
-    name, _, directory = mounts[mount].get("source", "").partition("/")
-    for volume in attached_volumes(item, saved):
-        if (volume.pool, volume.name) == (mounts[mount].get("pool"), name):
-            return volume, posixpath.normpath(posixpath.join("/", directory, posixpath.relpath(path, mount)))
-    raise UsageError(
-        f"{path} of the {item} is on {mounts[mount].get('source')}, which is not a volume with data in this archive",
-        advice="For a volume on CephFS, extract from cephfs:NAME. Directories of a host are not backed up.",
-    )
-
-
-def _label(item: Item, uses: int) -> str:
-    """Return the name of an instance or volume.
-
-    If a volume's name is not unique, its storage pool and cluster member are appended.
-    """
-    place = f"@{item.pool}/{item.member}".rstrip("/")
-    return item.full_name + (place if item.kind == "volume" and uses > 1 else "")
-
-
-def _is_disk(item: Item, saved: Saved) -> bool:
-    """Return whether an instance or volume is archived as a disk image.
-
-    An Incus export of a container or a filesystem volume contains individual files instead.
-    """
-    files = item.body["type"] == "container" or item.body.get("content_type") == "filesystem"
-    return not (files and item.export in archived.directories(saved))
-
-
-def _export_name(item: Item) -> str:
-    return "volume" if item.kind == "volume" else str(item.body["type"])
 
 
 def _name(member: tarfile.TarInfo) -> str:

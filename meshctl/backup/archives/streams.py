@@ -21,6 +21,8 @@ An incremental backup compares the files with such a listing. If the listing is 
 """
 
 _INDEX, _REMOVED = "stream.json", "removed"
+WHOLE = (_INDEX, json.dumps({"base": ""}).encode())
+"""The name and content of the index of a stream that has no base."""
 _PART = 16 << 20
 _PREPARE = 'umask 077; mkdir -p "$1" && find "$1" -type f ! -name "$2" -delete && if [ -f "$1/$2" ]; then echo yes; fi'
 

@@ -15,6 +15,8 @@ from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import select
 
 FILE = "incus/objects.json"
+EXCLUDED = "incus/excluded.json"
+"""The file with the instances and volumes whose data the owner has excluded from a backup."""
 
 _KINDS = (
     *("group", "project", "ACL", "zone", "record", "network", "peer", "forward", "load balancer"),

@@ -2,12 +2,14 @@
 
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import nullcontext
+from contextlib import asynccontextmanager, nullcontext
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from meshctl.agent import database
 from meshctl.backup.archives import streams
+from meshctl.backup.repository.stored import Stored
+from meshctl.backup.repository.workers import TaskError
 from meshctl.contract.backup import Piece
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, HostsError, RefusedError
@@ -20,7 +22,7 @@ from meshctl.services.parsing import parse_output
 
 from . import catalog
 from .catalog import Item
-from .permissions import importing, lift_restriction
+from .permissions import Lock, importing, lift_restriction
 from .sizes import LOCAL_DRIVERS, export_size, free_for_exports
 
 LOCAL, IMAGES = "local", "images"
@@ -53,7 +55,18 @@ async def exports(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Pi
 
 
 async def _export(cluster: Cluster, item: Item) -> AsyncIterator[Piece | str]:
-    """Export one instance or volume, or yield the reason why it was skipped.
+    """Export one instance or volume, or yield the reason why it was skipped."""
+    if reason := await lack_of_space(cluster, item):
+        yield reason
+        return
+    host = cluster.hosts[item.body["location"]]
+    async with exported(host, item, _NAME, "gzip", nullcontext) as file:
+        async for one in streams.whole(host, item.export, ["cat", file]):
+            yield one
+
+
+async def lack_of_space(cluster: Cluster, item: Item) -> str:
+    """Return why an export must be skipped, or "". Raises HostError if its host is unreachable.
 
     Incus first writes the whole export to the member's disk. An export that would nearly fill the disk is skipped,
     because the Ceph monitor on that host stops when less than 5 % of the disk is free.
@@ -62,18 +75,22 @@ async def _export(cluster: Cluster, item: Item) -> AsyncIterator[Piece | str]:
     if (host := cluster.hosts.get(member)) is None:
         raise HostError(member, f"the {item} cannot be read, because its host is unreachable")
     needed, free = await export_size(cluster, item), await free_for_exports(host)
-    if needed > free:
-        advice = "set the Incus option storage.backups_volume on that host"
-        yield f"the {item} ({size(needed)}): its export needs more than the {size(free)} free on {member}; {advice}"
-        return
-    backup = _on_member(item, f"{item.path}/backups/{_NAME}")
+    if needed <= free:
+        return ""
+    advice = "set the Incus option storage.backups_volume on that host"
+    return f"the {item} ({size(needed)}): its export needs more than the {size(free)} free on {member}; {advice}"
+
+
+@asynccontextmanager
+async def exported(host: Host, item: Item, name: str, compression: str, lock: Lock) -> AsyncIterator[str]:
+    """Yield the path of a temporary export on the item's host."""
+    backup = _on_member(item, f"{item.path}/backups/{name}")
     await incusapi.change(
         host, "DELETE", backup, None, reason="an interrupted backup may have left an export", ok=(0, 1)
     )
-    await _write_export(host, item)
+    await _write_export(host, item, {"name": name, "compression_algorithm": compression}, lock)
     try:
-        async for one in streams.whole(host, item.export, ["cat", _file(item)]):
-            yield one
+        yield f"{_directory(item)}/{name}"
     finally:
         await incusapi.change(host, "DELETE", backup, None, reason="the temporary export is no longer needed")
 
@@ -82,10 +99,10 @@ def _on_member(item: Item, path: str) -> str:
     return item.url(path) + (f"&target={item.member}" if item.member else "")
 
 
-async def _write_export(host: Host, item: Item) -> None:
-    body = {"name": _NAME, "compression_algorithm": "gzip", "expires_at": (datetime.now(UTC) + _LONGEST).isoformat()}
+async def _write_export(host: Host, item: Item, options: dict[str, str], lock: Lock) -> None:
+    body = {**options, "expires_at": (datetime.now(UTC) + _LONGEST).isoformat()}
     argv = ["incus", "query", "-X", "POST", "-d", json.dumps(body), _on_member(item, f"{item.path}/backups")]
-    async with lift_restriction(host, item.project, "backups"):
+    async with lift_restriction(host, item.project, "backups", lock):
         result = await host.run(argv, reason=f"the {item} is on a local pool")
     operation = parse_output(host.name, argv, lambda output: str(json.loads(output)["id"]), result.stdout)
     failure = await incusapi.read(host, f"/1.0/operations/{operation}/wait", _failure, timeout=_LONGEST.total_seconds())
@@ -97,46 +114,60 @@ def _failure(operation: Any) -> str:
     return str(operation["err"])
 
 
-def _file(item: Item) -> str:
-    """Return the path at which Incus writes the export (see cmd/incusd/backup.go).
+def _directory(item: Item) -> str:
+    """Return the directory in which Incus writes the export (see cmd/incusd/backup.go).
 
     meshctl reads the file directly, because the Incus client would load the whole export into memory.
     """
     name = f"{item.project}_{item.name}"
     if item.kind == "volume":
-        return f"{_HOME}/backups/custom/{item.pool}/{name}/{_NAME}"
-    return f"{_HOME}/backups/instances/{item.name if item.project == 'default' else name}/{_NAME}"
+        return f"{_HOME}/backups/custom/{item.pool}/{name}"
+    return f"{_HOME}/backups/instances/{item.name if item.project == 'default' else name}"
 
 
 async def images(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece | str]:
     """Save the images that were imported or published, from a member that has their files."""
-    first = next(iter(cluster.hosts.values()))
-    holders = {
-        image: cluster.hosts[name]
-        for image, name in await select(first, database.IMAGE_HOLDERS)
-        if name in cluster.hosts
-    }
-    for item in (one for one in await catalog.list_objects(first) if one.kind == "image"):
+    holders = await image_holders(cluster)
+    for item in (one for one in await catalog.list_objects(cluster.leader) if one.kind == "image"):
         if item.name not in holders:
-            yield f"the {item} ({size(item.body['size'])}): no reachable host has its files"
+            yield without_holder(item)
             continue
-        async for one in streams.whole(holders[item.name], item.export, ["bash", "-c", _PACK_IMAGE, "bash", item.name]):
+        async for one in streams.whole(holders[item.name], item.export, pack_command(item)):
             yield one
 
 
-def importer(cluster: Cluster, item: Item, refusals: dict[Item, str]) -> Callable[[streams.Stream], Awaitable[None]]:
-    """Return a function that imports the item from a stream, on its original member if that still exists.
+async def image_holders(cluster: Cluster) -> dict[str, Host]:
+    rows = await select(cluster.leader, database.IMAGE_HOLDERS)
+    return {image: cluster.hosts[name] for image, name in rows if name in cluster.hosts}
+
+
+def without_holder(image: Item) -> str:
+    return f"the {image} ({size(image.body['size'])}): no reachable host has its files"
+
+
+def pack_command(image: Item) -> list[str]:
+    return ["bash", "-c", _PACK_IMAGE, "bash", image.name]
+
+
+def importer(
+    cluster: Cluster, item: Item, refusals: dict[Item, str]
+) -> Callable[[streams.Stream | Stored], Awaitable[None]]:
+    """Return a function that imports the item from a backup, on its original member if that still exists.
 
     The import is atomic. If Incus rejects it, the error message is stored in `refusals`.
     """
     host = cluster.hosts.get(item.body.get("location", ""), cluster.leader)
 
-    async def load(stream: streams.Stream) -> None:
+    async def load(source: streams.Stream | Stored) -> None:
         try:
             async with importing(host, cluster.topology, item) if item.kind == "instance" else nullcontext():
-                await host.send(_import(item, host), stream.chunks, reason=f"the cluster lacks the {item}")
-        except RefusedError as error:
-            refusals[item] = f"{error.message}. {error.advice}"
+                if isinstance(source, Stored):
+                    await source.pipe(cluster, host, item.export, _import(item, host))
+                else:
+                    await host.send(_import(item, host), source.chunks, reason=f"the cluster lacks the {item}")
+        except (RefusedError, TaskError) as error:
+            if SYNCING not in error.message:
+                refusals[item] = f"{error.message}. {error.advice}"
         except CommandError as error:
             if SYNCING not in error.stderr:
                 refusals[item] = error.stderr.strip().removeprefix("Error: ") or error.message

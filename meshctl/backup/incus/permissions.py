@@ -1,7 +1,7 @@
 """Temporarily allow backups, snapshots and imports in a restricted project, which forbids them even for root."""
 
-from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from urllib.parse import quote
 
 from meshctl.errors import RefusedError
@@ -14,22 +14,26 @@ from .catalog import Item
 
 _WATCHDOG = "restriction"
 
+Lock = Callable[[], AbstractAsyncContextManager[object]]
+"""A function that takes the cluster lock, which a watchdog needs, for a run that does not hold it."""
+
 
 @asynccontextmanager
-async def lift_restriction(host: Host, project: str, what: str) -> AsyncIterator[None]:
+async def lift_restriction(host: Host, project: str, what: str, lock: Lock = nullcontext) -> AsyncIterator[None]:
     """Lift one project restriction for the duration of the context. If meshctl dies, a watchdog restores it."""
     config, key = await incusapi.read(host, f"/1.0/projects/{quote(project)}", incusapi.config), f"restricted.{what}"
     if not _forbids(config, what):
         yield
         return
     undo = ["incus", "project", "set", project, f"{key}={config.get(key, '')}"]
-    await watchdog.start(host, _WATCHDOG, undo)
-    try:
-        await host.run(["incus", "project", "set", project, f"{key}=allow"], reason=f"{project} forbids {what}")
-        yield
-    finally:
-        await host.run(undo, reason=f"{project} forbids {what} again")
-        await watchdog.stop(host, _WATCHDOG)
+    async with lock():
+        await watchdog.start(host, _WATCHDOG, undo)
+        try:
+            await host.run(["incus", "project", "set", project, f"{key}=allow"], reason=f"{project} forbids {what}")
+            yield
+        finally:
+            await host.run(undo, reason=f"{project} forbids {what} again")
+            await watchdog.stop(host, _WATCHDOG)
 
 
 def _forbids(config: Mapping[str, str], what: str) -> bool:

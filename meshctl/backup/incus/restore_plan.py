@@ -16,8 +16,9 @@ from meshctl.host.base import Host
 from . import catalog, layers, merging
 from .catalog import Item
 from .dependencies import attached_volumes, with_dependencies
+from .drafts import Disk
 from .layers import Image
-from .restoring import ADDRESSES, UNFINISHED, Disk, Work, restore
+from .restoring import ADDRESSES, UNFINISHED, Work, restore
 from .volumes import OSD_POOL
 
 Pools = Mapping[str, Mapping[str, str]]
@@ -72,6 +73,7 @@ async def plan_restore(cluster: Cluster, chain: Sequence[Saved], only: Sequence[
     await _refuse_unknown(cluster.leader, [disk for item, own in disks.items() if item not in existing for disk in own])
     descriptions = [f"settings of the {one}" if one in merged else str(one) for one in (*disks, *imports)]
     work = Work(disks, imports, frozenset(existing))
+    with_data.update(excluded_items(chain[-1]))
     without_data = [str(one) for one in lacking if one not in with_data and _needs_own_data(one, drivers)]
     return Lost(descriptions, partial(restore, chain, work), DIFFERENCES, without_data)
 
@@ -117,13 +119,14 @@ def _refuse_recreated(cluster: Cluster, wanted: Sequence[Item], existing: Mappin
 
 def can_restore(chain: Sequence[Saved], item: Item, pools: Pools) -> bool:
     """Return whether the archives have the data of an instance or volume. Raises UsageError if a base lacks a part."""
+    return item.export in streams.directories(chain[-1]) or bool(saved_disks(chain, item, pools))
+
+
+def saved_disks(chain: Sequence[Saved], item: Item, pools: Pools) -> list[Disk]:
+    """Return the RBD images of an instance or volume, or none if the backup lacks one."""
     images = [layers.images(one) for one in chain]
     newest = {(one.pool, one.name): one for one in images[-1].values()}
-    if item.export in streams.directories(chain[-1]):
-        return True
-    return _has_data(item, newest, ()) and all(
-        _disk(item, newest[item.pool, name], images, pools) for name in item.images
-    )
+    return [_disk(item, newest[item.pool, name], images, pools) for name in item.images if _has_data(item, newest, ())]
 
 
 def _has_data(item: Item, newest: Mapping[tuple[str, str], Image], present: Sequence[Item]) -> bool:
@@ -185,6 +188,10 @@ def archived_items(saved: Saved) -> list[Item]:
         )
         raise UsageError(f"the archive has no {catalog.FILE}", advice=advice)
     return catalog.decode(saved.files[catalog.FILE])
+
+
+def excluded_items(saved: Saved) -> list[Item]:
+    return catalog.decode(saved.files.get(catalog.EXCLUDED, b"[]"))
 
 
 def selected_items(items: Sequence[Item], only: Sequence[str]) -> list[Item]:

@@ -1,6 +1,6 @@
-"""Restore Incus objects from an archive.
+"""Restore Incus objects from a backup.
 
-The archived data is first written to temporary RBD images. Incus then creates each instance or volume with an empty
+The saved data is first written to temporary RBD images. Incus then creates each instance or volume with an empty
 image. Finally, meshctl replaces each empty image with the matching temporary image.
 """
 
@@ -11,6 +11,7 @@ from typing import Any
 
 from meshctl.agent import database
 from meshctl.backup.archives import streams
+from meshctl.backup.repository.stored import Stored
 from meshctl.contract.backup import Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, HostsError
@@ -22,9 +23,10 @@ from meshctl.topology.instances import entries
 
 from . import snapshots
 from .catalog import Item
+from .dependencies import attached_volumes
+from .drafts import REMOVE, REMOVING, Disk, write_drafts
 from .exports import importer
-from .layers import SECONDS, Image
-from .volumes import OSD_POOL
+from .layers import SECONDS
 
 UNFINISHED = "user.meshctl.restoring"
 """The key that marks an instance or volume whose data has not been restored yet."""
@@ -45,32 +47,8 @@ _READ_ONLY_FIELDS = (
     *("used_by", "location", "locations", "status", "status_code", "expanded_config", "expanded_devices"),
     *("stateful", "snapshots"),
 )
-_REMOVE = 'if rbd info "$1" >/dev/null 2>&1; then { rbd snap purge "$1" && rbd rm --no-progress "$1"; } || exit; fi; '
 # Incus leaves a new block volume mapped where /sys doesn't list it, as in a lab.
-_REPLACE = f'rbd unmap "$1" 2>/dev/null; {_REMOVE}rbd rename "$2" "$1"'
-_IMPORT = 'gunzip | rbd import-diff --no-progress - "$1"'
-_REMOVING = 3600.0
-
-
-@dataclass(frozen=True, slots=True)
-class Disk:
-    """An RBD image to restore."""
-
-    image: Image
-    first: int
-    """The index of the archive in the backup chain that has a full copy of the image."""
-    pool: Mapping[str, str]
-    """The settings of the Incus storage pool."""
-
-    @property
-    def final(self) -> str:
-        """The RBD path at which Incus expects the image."""
-        return f"{self.pool[OSD_POOL]}/{self.image.name}"
-
-    @property
-    def draft(self) -> str:
-        """The temporary RBD path of the image while it is being restored."""
-        return f"{self.pool[OSD_POOL]}/meshctl-restoring_{self.image.name}"
+_REPLACE = f'rbd unmap "$1" 2>/dev/null; {REMOVE}rbd rename "$2" "$1"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,19 +67,21 @@ async def restore(chain: Sequence[Saved], work: Work, cluster: Cluster) -> None:
 
     A rejected object is retried after the others, because it may refer to them.
     """
-    host, disks = cluster.leader, work.disks
-    await _write_images(host, chain, [disk for own in disks.values() for disk in own])
+    host, unread = cluster.leader, await write_drafts(cluster, chain, work.disks)
+    for one in (one for one in work.disks if one.kind == "instance" and attached_volumes(one, list(unread))):
+        unread.setdefault(one, "one of its volumes cannot be restored")
+    disks = {one: own for one, own in work.disks.items() if one not in unread}
     later = [one for one in disks if one.kind in {"instance", "image alias"}]
     left = await _create_objects(cluster, work, [one for one in disks if one not in later])
     refused = await _import_all(cluster, chain, work.imports)
-    left = await _create_objects(cluster, work, [*left, *later]) | refused
+    left = await _create_objects(cluster, work, [*left, *later]) | refused | unread
     if restored := [one for one in (*disks, *work.imports) if one.kind == "instance" and one not in left]:
         _note_stopped(cluster, restored)
     for disk in (disk for one in left for disk in disks.get(one, ())):
         await host.run(
-            ["sh", "-c", _REMOVE, "sh", disk.draft],
+            ["sh", "-c", REMOVE, "sh", disk.draft],
             reason="Incus rejected the image's instance or volume",
-            timeout=_REMOVING,
+            timeout=REMOVING,
         )
     if left:
         advice = "Fix the cause, then run the same command again to restore the rest."
@@ -138,7 +118,11 @@ async def _create_objects(cluster: Cluster, work: Work, items: Sequence[Item]) -
 async def _import_all(cluster: Cluster, chain: Sequence[Saved], items: Sequence[Item]) -> dict[Item, str]:
     """Import the exported objects, and return the error for each object that Incus rejects."""
     refused: dict[Item, str] = {}
-    await streams.replay(chain, {one.export: importer(cluster, one, refused) for one in items})
+    if isinstance(chain[-1], Stored):
+        for one in items:
+            await importer(cluster, one, refused)(chain[-1])
+    else:
+        await streams.replay(chain, {one.export: importer(cluster, one, refused) for one in items})
     for item in (one for one in items if one not in refused):
         if item.kind == "image":
             await incusapi.change(cluster.leader, *_update(item), reason=f"restoring the properties of the {item}")
@@ -147,22 +131,6 @@ async def _import_all(cluster: Cluster, chain: Sequence[Saved], items: Sequence[
         elif item.kind == "instance":
             await _execute(cluster.leader, item, _instance_statements(item))
     return refused
-
-
-async def _write_images(host: Host, chain: Sequence[Saved], disks: Sequence[Disk]) -> None:
-    for disk in disks:
-        options = [
-            f"--image-feature={one.strip()}" for one in disk.pool.get("ceph.rbd.features", "layering").split(",")
-        ]
-        options += [f"--data-pool={pool}"] if (pool := disk.pool.get("ceph.osd.data_pool_name")) else []
-        argv = ["sh", "-c", f'{_REMOVE}rbd create "$@"', "sh", disk.draft, "--size=0", *options]
-        await host.run(argv, reason="the archived data needs a temporary image", timeout=_REMOVING)
-    for number, saved in enumerate(chain):
-        if drafts := {one.image.folder: one.draft for one in disks if one.first <= number}:
-            async for name, content in saved.parts():
-                if draft := drafts.get(name.rpartition("/")[0]):
-                    argv = ["bash", "-o", "pipefail", "-c", _IMPORT, "bash", draft]
-                    await host.run(argv, stdin=content, reason=name, timeout=SECONDS)
 
 
 async def _create_object(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: bool) -> str:
@@ -196,7 +164,7 @@ async def _complete(host: Host, item: Item, disks: Sequence[Disk]) -> None:
         await snapshots.create(host, item, saved)
     for disk in disks:
         argv = ["sh", "-c", _REPLACE, "sh", disk.final, disk.draft]
-        await host.run(argv, reason="the restored data replaces the empty image", timeout=_REMOVING)
+        await host.run(argv, reason="the restored data replaces the empty image", timeout=REMOVING)
     owner, created = object_id(item), item.body["created_at"]
     first = [
         one for each in saved for one in database.complete_snapshot(item.kind, owner, snapshots.name_of(each), each)

@@ -10,15 +10,17 @@ from functools import partial
 
 from meshctl.agent import database
 from meshctl.agent.instances import marks, moving
+from meshctl.backup.repository.stored import Stored
 from meshctl.contract.backup import Lost, Saved
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import RefusedError, UsageError
+from meshctl.errors import HostError, HostsError, RefusedError, UsageError
 from meshctl.host.base import Host
 from meshctl.services.incus.database import execute
 
 from . import restore_plan
 from .catalog import Item
 from .dependencies import attached_volumes
+from .drafts import Disk, write_drafts
 from .restoring import ADDRESS_KEYS, object_id
 
 SUFFIX = "-old"
@@ -50,17 +52,26 @@ async def plan_rollback(cluster: Cluster, chain: Sequence[Saved], only: Sequence
     restorable = [
         one for one in archived if drivers.get(one.pool) != "cephfs" and one.body.get("content_type") != "iso"
     ]
-    plans = []
+    plans, needed, excluded = [], [], restore_plan.excluded_items(chain[-1])
     for one in instances:
         if present := _present_state(cluster, one, existing):
-            volumes = attached_volumes(one, restorable)
+            volumes = [volume for volume in attached_volumes(one, restorable) if volume not in excluded]
             plans.append(plan := _plan(present, one.name, volumes, existing))
-            missing = [volume for volume in volumes if volume not in existing]
-            _refuse_without_data(cluster, chain, [one, *plan.volumes, *missing], pools)
+            needed += [one, *plan.volumes, *(volume for volume in volumes if volume not in existing)]
+    _refuse_without_data(cluster, chain, needed, pools)
     renamed = [one for plan in plans for one in _renamed(plan)]
     _refuse_taken_names(cluster, renamed, existing)
     what = [f"{one} (its present state is kept as {one.name}{SUFFIX})" for one in renamed]
-    return Lost(what, partial(_set_aside_all, plans))
+    disks = {one: restore_plan.saved_disks(chain, one, pools) for one in needed}
+    return Lost(what, partial(_set_aside_all, plans, chain[-1], disks))
+
+
+async def _fetch_first(cluster: Cluster, saved: Stored, disks: Mapping[Item, Sequence[Disk]]) -> None:
+    """Download the disks while the instances still run, so that damage or a slow line does not keep them stopped."""
+    if unread := await write_drafts(cluster, [saved], disks):
+        raise HostsError([HostError(cluster.leader.name, f"{one} is unchanged: {why}") for one, why in unread.items()])
+    for export in (one for one, own in disks.items() if not own):
+        await saved.pipe(cluster, cluster.hosts.get(export.body["location"], cluster.leader), export.export, ["cat"])
 
 
 def _aside(item: Item) -> Item:
@@ -124,7 +135,11 @@ def _deletion(items: Sequence[Item]) -> str:
     return " && ".join(" ".join(_command(one, "delete")) for one in items)
 
 
-async def _set_aside_all(plans: Sequence[_Rollback], cluster: Cluster) -> None:
+async def _set_aside_all(
+    plans: Sequence[_Rollback], saved: Saved, disks: Mapping[Item, Sequence[Disk]], cluster: Cluster
+) -> None:
+    if isinstance(saved, Stored):
+        await _fetch_first(cluster, saved, disks)
     for plan in plans:
         host, kept = cluster.member(plan.instance.body["location"]), plan.instance
         if _renamed(plan):

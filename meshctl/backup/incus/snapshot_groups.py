@@ -1,14 +1,15 @@
 """Group the RBD images that need simultaneous snapshots, and freeze their instances during the snapshots."""
 
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 
+from meshctl.errors import HostError, HostsError
 from meshctl.host.base import Host
 from meshctl.services.systemd import watchdog
 from meshctl.services.together import together
 
-from .catalog import Item
+from .catalog import Item, list_objects
 
 _WATCHDOG = "backup"
 
@@ -61,3 +62,46 @@ async def frozen(host: Host, instances: Sequence[Item]) -> AsyncIterator[None]:
     finally:
         await host.run(["sh", "-c", _RESUME, "sh", *names], reason="the snapshots have been taken")
         await watchdog.stop(host, _WATCHDOG)
+
+
+class Failures(dict[Item, HostError]):
+    """The error of each object that could not be saved. One failure does not stop the backup of the others."""
+
+    async def attempt(self, items: Sequence[Item], work: Awaitable[None]) -> None:
+        try:
+            await work
+        except HostError as error:
+            self.update(dict.fromkeys(items, error))
+
+    async def drop_deleted(self, host: Host, note: Callable[[str], object]) -> list[Item]:
+        """Forget and return the objects that no longer exist. A renamed one has kept its time of creation."""
+        deleted = []
+        with suppress(HostError):  # All failures stand if Incus cannot be asked.
+            existing = await list_objects(host) if self else []
+            created = {one.body.get("created_at") for one in existing}
+            deleted = [one for one in self if one not in existing and one.body.get("created_at", "") not in created]
+        for item in deleted:
+            del self[item]
+            note(f"the {item} was deleted during the backup, and is not in it")
+        return deleted
+
+    def raise_all(self) -> None:
+        if self:
+            raise HostsError(list(dict.fromkeys(self.values())))
+
+
+async def take_snapshots(
+    host: Host, items: Sequence[Item], take: Callable[[Sequence[Item]], Awaitable[None]], failures: Failures
+) -> None:
+    """Call `take` for each group while it is frozen, and once for all that need no freeze."""
+
+    async def take_frozen(group: SnapshotGroup) -> None:
+        async with frozen(host, group.frozen):
+            await take(group.items)
+
+    failures |= {one: HostError(one.body["location"], f"{one} cannot be read") for one in items if not one.pool}
+    groups = group_items([one for one in items if one.pool])
+    for group in (one for one in groups if one.frozen):
+        await failures.attempt(group.items, take_frozen(group))
+    others = [one for group in groups if not group.frozen for one in group.items]
+    await failures.attempt(others, take(others))

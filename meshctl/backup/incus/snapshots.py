@@ -27,6 +27,9 @@ async def name_layers(host: Host, draft: str, image: Image, wanted: Sequence[str
     argv = ["rbd", "snap", "ls", "--format=json", draft]
     kept = set()
     for layer in parse_output(host.name, argv, _names, (await host.query(argv)).stdout):
+        if layer.startswith(INCUS):  # An interrupted restore has renamed it.
+            kept.add(layer.removeprefix(INCUS))
+            continue
         name = image.snapshots.get(layer.removeprefix(LAYER), "")
         verb = (
             ["rename", f"{draft}@{layer}", f"{draft}@{INCUS}{name}"] if name in wanted else ["rm", f"{draft}@{layer}"]

@@ -2,21 +2,22 @@
 
 import asyncio
 import json
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import asdict
 from functools import partial
 from itertools import count
 
 from meshctl.contract.backup import Piece, piece
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import CommandError, HostError, HostsError
+from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output
 from meshctl.services.together import together
 
 from . import catalog
+from .catalog import Item
 from .layers import INDEX, READER, SECONDS, Image, ImageSnapshot, diffs
-from .snapshot_groups import SnapshotGroup, frozen, group_items
+from .snapshot_groups import Failures, take_snapshots
 
 OSD_POOL = "ceph.osd.pool_name"
 
@@ -28,39 +29,34 @@ async def volumes(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piec
     """
     hosts = list(cluster.hosts.values())
     items, pools = await asyncio.gather(catalog.list_objects(hosts[0]), catalog.rbd_pools(hosts[0]))
-    failures = [
-        HostError(one.body["location"], f"{one} cannot be read") for one in items if one.images and not one.pool
-    ]
-    images = []
-    for moment in group_items([one for one in items if one.pool in pools]):
-        try:
-            images += await _snapshots(hosts[0], moment, pools, base)
-        except CommandError as error:
-            failures.append(error)
-    for image in images:
+    failures, images = Failures(), list[tuple[Item, ImageSnapshot]]()
+
+    async def take_one(item: Item, name: str) -> None:
+        images.append((item, await _snapshot(hosts[0], item.pool, pools[item.pool][OSD_POOL], name, base)))
+
+    async def take(group: Sequence[Item]) -> None:
+        await together(*(failures.attempt([one], take_one(one, name)) for one in group for name in one.images))
+
+    await take_snapshots(hosts[0], [one for one in items if one.images and one.pool in {"", *pools}], take, failures)
+    if whole := sorted({item.full_name for item, image in images if base and not image.since}):
+        cluster.note(
+            f"saved in full, because they are new or an archive was written elsewhere meanwhile: {', '.join(whole)}. "
+            "For several destinations, use repositories"
+        )
+    for item, image in images:
         try:
             async for one in _pieces(hosts, image, stamp):
                 yield one
-        except CommandError as error:
-            failures.append(error)
-    if failures:
-        raise HostsError(failures)
+        except HostError as error:
+            failures[item] = error
+    await failures.drop_deleted(hosts[0], cluster.note)
+    failures.raise_all()
 
 
-async def _snapshots(
-    host: Host, moment: SnapshotGroup, pools: Mapping[str, Mapping[str, str]], base: str
-) -> list[ImageSnapshot]:
-    images = []
-
-    async def take_snapshot(pool: str, name: str) -> None:
-        osd_pool = pools[pool][OSD_POOL]
-        argv = ["python3", "-", "begin", osd_pool, name, base]
-        result = await host.run(argv, stdin=READER, reason="the backup reads from a snapshot", timeout=SECONDS)
-        images.append(parse_output(host.name, argv, partial(_parse_snapshot, pool, osd_pool, name), result.stdout))
-
-    async with frozen(host, moment.frozen):
-        await together(*(take_snapshot(item.pool, name) for item in moment.items for name in item.images))
-    return images
+async def _snapshot(host: Host, pool: str, osd_pool: str, name: str, base: str) -> ImageSnapshot:
+    argv = ["python3", "-", "begin", osd_pool, name, base]
+    result = await host.run(argv, stdin=READER, reason="the backup reads from a snapshot", timeout=SECONDS)
+    return parse_output(host.name, argv, partial(_parse_snapshot, pool, osd_pool, name), result.stdout)
 
 
 def _parse_snapshot(pool: str, osd_pool: str, name: str, output: str) -> ImageSnapshot:

@@ -10,13 +10,14 @@ load BUCKET                reads the length of a list of removed keys, that list
 configure BUCKET           reads a bucket's entry from `describe`, and applies its settings
 """
 
+import fcntl
 import gzip
 import json
 import subprocess
 import sys
 import tarfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,8 @@ OWN_USERS = frozenset({"meshctl", ADMIN, "incus-admin"})
 """The internal S3 users that meshctl and Incus create. They hold none of the operator's data."""
 HEADER = "MESHCTL.object"
 """The name of the extended tar (pax) header that stores an object's key and HTTP headers."""
+GATEWAY: list[str] = []
+"""The endpoint and the CA file of the gateway that this process uses."""
 
 _HEADERS = ("CacheControl", "ContentDisposition", "ContentEncoding", "ContentLanguage", "ContentType", "Metadata")
 _SETTINGS = {
@@ -64,20 +67,23 @@ def client(user: Any) -> Any:
             f"create one with: radosgw-admin key create --uid={user['user_id']}"
         )
     session = boto3.Session(keys[0]["access_key"], keys[0]["secret_key"], region_name="us-east-1")
-    return session.client("s3", endpoint_url=sys.argv[1], verify=sys.argv[2] or None)
+    return session.client("s3", endpoint_url=GATEWAY[0], verify=GATEWAY[1] or None)
 
 
 @contextmanager
 def as_admin() -> Iterator[Any]:
-    """Yield a client that may use every bucket."""
-    exists = ADMIN in admin("user", "list")
-    verb = ("info",) if exists else ("create", f"--display-name={ADMIN}", "--admin")
-    try:
-        yield client(admin("user", *verb, f"--uid={ADMIN}"))
-    finally:
-        for bucket in admin("bucket", "list", f"--uid={ADMIN}"):  # empty buckets left by an interrupted `create`
-            admin("bucket", "rm", f"--bucket={bucket}")
-        admin("user", "rm", f"--uid={ADMIN}")
+    """Yield a client that may use every bucket. The last of several backups that run at once removes its user."""
+    with Path(f"/run/{ADMIN}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_SH)
+        verb = ("info",) if ADMIN in admin("user", "list") else ("create", f"--display-name={ADMIN}", "--admin")
+        try:
+            yield client(admin("user", *verb, f"--uid={ADMIN}"))
+        finally:
+            with suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                for bucket in admin("bucket", "list", f"--uid={ADMIN}"):  # An interrupted `create` leaves empty ones.
+                    admin("bucket", "rm", f"--bucket={bucket}")
+                admin("user", "rm", f"--uid={ADMIN}")
 
 
 def as_owner(bucket: str) -> Any:
@@ -110,11 +116,13 @@ def describe() -> None:
             size = one["usage"].get("rgw.main", {}).get("size", 0)
             buckets[name] = {"owner": one["owner"], "size": size, "quota": one["bucket_quota"], "settings": settings}
             versioned = settings.get("bucket_versioning")
-            buckets[name]["versions"] = size - sum(entry["Size"] for entry in _objects(s3, name)) if versioned else 0
+            buckets[name]["versions"] = (
+                size - sum(entry["Size"] for entry in list_objects(s3, name)) if versioned else 0
+            )
     json.dump({"users": users, "buckets": buckets}, sys.stdout, default=str)
 
 
-def _objects(s3: Any, bucket: str) -> Iterator[Any]:
+def list_objects(s3: Any, bucket: str) -> Iterator[Any]:
     for page in s3.get_paginator("list_objects_v2").paginate(Bucket=bucket):
         yield from page.get("Contents", ())
 
@@ -131,7 +139,7 @@ def save(bucket: str, old: str, new: str) -> None:
         gzip.GzipFile(fileobj=sys.stdout.buffer, mode="wb", compresslevel=1) as compressed,
         tarfile.open(fileobj=compressed, mode="w|", format=tarfile.PAX_FORMAT) as tar,
     ):
-        for entry in _objects(s3, bucket):
+        for entry in list_objects(s3, bucket):
             key, version = entry["Key"], f"{entry['ETag']} {entry['LastModified']}"
             if before.get(key) == version or _add(tar, key, response_or_none(s3, "get_object", Bucket=bucket, Key=key)):
                 listed[key] = version
@@ -139,11 +147,15 @@ def save(bucket: str, old: str, new: str) -> None:
     Path(f"{new}.removed").write_bytes(b"".join(f"{key}\0".encode() for key in before if key not in listed))
 
 
+def headers_of(answer: Any) -> dict[str, Any]:
+    return {name: answer[name] for name in _HEADERS if answer.get(name)}
+
+
 def _add(tar: tarfile.TarFile, key: str, answer: Any) -> bool:
     if answer:
         info = tarfile.TarInfo(key)
         info.size, info.mtime = answer["ContentLength"], int(answer["LastModified"].timestamp())
-        info.pax_headers = {HEADER: json.dumps([key, {name: answer[name] for name in _HEADERS if answer.get(name)}])}
+        info.pax_headers = {HEADER: json.dumps([key, headers_of(answer)])}
         tar.addfile(info, answer["Body"])
     return bool(answer)
 
@@ -220,6 +232,7 @@ def main() -> None:
     from botocore.exceptions import BotoCoreError, ClientError  # type: ignore[import-not-found]  # noqa: PLC0415
 
     verbs: dict[str, Any] = {one.__name__: one for one in (describe, save, users, create, load, configure)}
+    GATEWAY[:] = sys.argv[1:3]
     try:
         verbs[sys.argv[3]](*sys.argv[4:])
     except (BotoCoreError, ClientError, OSError, EOFError, tarfile.TarError) as error:

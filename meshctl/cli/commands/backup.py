@@ -1,5 +1,5 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
-"""The `backup` command, which writes or verifies an encrypted archive of the cluster."""
+"""The `backup` command, which writes or verifies an encrypted backup of the cluster."""
 
 import shlex
 import sys
@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from meshctl.cli.backup_options import Place, bandwidth, refuse_for_archive, retention
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -39,20 +40,24 @@ recipient_option = click.option(
 
 @click.command(
     short_help="Write or verify an encrypted backup.",
-    epilog=examples("backup --out /srv/backups", "backup --volumes --out /srv/backups --keep 7"),
+    epilog=examples("backup --out restic:/mnt/nas/home", "backup --volumes --out /srv/backups --keep 7"),
 )
 @topology_argument
 @click.option(
     "--out",
-    type=click.Path(path_type=Path),
-    help="New file, directory, or rclone:REMOTE:DIRECTORY for S3 or SFTP (default: the current directory).",
+    type=Place(dir_okay=True),
+    help="restic:REPOSITORY, which the hosts write. For an archive, a new file, a directory or rclone:REMOTE:DIRECTORY "
+    "(default: the current directory).",
 )
 @click.option(
     "--keep",
-    type=click.IntRange(1),
+    type=retention,
     metavar="N",
-    help="After a complete backup, delete each archive in --out that N newer ones with the same kinds of data replace.",
+    help="After a complete backup, keep the last N with the same data. A repository also takes days=7,months=12.",
 )
+@click.option("--only", multiple=True, metavar="NAME", help="Save only this guest to the repository; may be repeated.")
+@click.option("--exclude", multiple=True, metavar="NAME", help="Leave this guest or volume out; may be repeated.")
+@click.option("--limit", type=bandwidth, metavar="RATE", help="Upload to the repository at this rate, such as 40Mbit.")
 @recipient_option
 @passphrase_option
 @click.option(
@@ -63,8 +68,8 @@ recipient_option = click.option(
 @click.option(
     "--volumes",
     is_flag=True,
-    help="Include instances, volumes, snapshots, images, CephFS and S3. Only the changes since "
-    "the last archive in --out are saved.",
+    help="Include instances, volumes, snapshots, images, CephFS and S3, as a repository always does. Only the changes "
+    "since the last backup in --out are saved.",
 )
 @click.option(
     "--without",
@@ -75,8 +80,8 @@ recipient_option = click.option(
 @click.option(
     "--verify",
     "archive",
-    type=click.Path(path_type=Path, dir_okay=False),
-    help="Do not write a backup. Check this archive and the archives that it depends on, and list its contents.",
+    type=Place(),
+    help="Do not write a backup. Read back this repository, or this archive and those that it depends on.",
 )
 @click.pass_obj
 def backup(
@@ -84,29 +89,43 @@ def backup(
     /,
     topology: Path,
     *,
-    out: Path | None,
-    mon_store: bool,
+    out: Path | str | None,
     volumes: bool,
-    archive: Path | None,
+    archive: Path | str | None,
     **settings: Any,
 ) -> int:
-    """Back up Ceph's keys, configuration and maps, the OVN and Incus databases, the CA and the topology.
+    """Back up the guests' data, Ceph's keys and maps, the OVN and Incus databases, the CA and the topology.
 
-    The archive is encrypted with a passphrase or with the public keys in the topology's secrets.age_recipients. It is
-    never stored unencrypted. The cluster keeps running. Instance data is included only with --volumes.
+    The backup is encrypted for the public keys in the topology's secrets.age_recipients, and the cluster keeps running.
+    A backup to a repository resumes when it is repeated. An archive has the guests' data only with --volumes.
     """
-    from meshctl.backup.archives.series import prune
-    from meshctl.backup.archives.target import archive_location, destination, new_archive
-    from meshctl.backup.operations.to_archive import BackupCluster
+    from meshctl.backup.archives.target import archive_location
+    from meshctl.cli.commands import backup_repository
     from meshctl.topology import load
 
     loaded = load(topology)
+    if isinstance(archive, str):
+        return backup_repository.verify(options, loaded, archive)
     if archive:
         found = archive_location(archive, loaded)
         return _verify(options, loaded, found, key_for(options, loaded, found, settings["passphrase_file"]))
+    if isinstance(out, str):
+        return backup_repository.write(options, loaded, out, settings)
+    return _write_archive(options, loaded, out, settings, volumes=volumes)
+
+
+def _write_archive(
+    options: Options, loaded: "Topology", out: Path | None, settings: dict[str, Any], *, volumes: bool
+) -> int:
+    from meshctl.backup.archives.series import prune
+    from meshctl.backup.archives.target import destination, new_archive
+    from meshctl.backup.operations.to_archive import BackupCluster
+
+    periods = {"keep with periods": not isinstance(settings["keep"], int | None)}
+    refuse_for_archive(**{key: settings[key] for key in ("only", "exclude", "limit")}, **periods)
     envelope = envelope_of(options, loaded, settings["recipients"], settings["passphrase_file"], again=True)
     file, entry = new_archive(destination(out, loaded), loaded, envelope, volumes=volumes)
-    operation = BackupCluster(file, envelope, mon_store, entry, settings["without"])
+    operation = BackupCluster(file, envelope, settings["mon_store"], entry, settings["without"])
     code = _write(options, loaded, operation, settings["keep"])
     if settings["keep"] and not code:
         for file in prune(operation.path.parent, loaded.cluster, settings["keep"]):
@@ -124,11 +143,15 @@ def _write(options: Options, topology: "Topology", operation: "BackupCluster", k
     contents = operation.contents
     if contents and not options.json:
         echo(f"{path}: {len(contents.members)} files, {operation.size / 1e6:.1f} MB encrypted")
-        for line in contents.missing:
-            echo(f"missing: {line}")
-        for line in contents.left_out:
-            echo(f"{LEFT_OUT}{one_line(line)}")
+        show_omissions(contents)
     return code or (UNHEALTHY if contents and contents.missing else 0)
+
+
+def show_omissions(contents: "Contents") -> None:
+    for line in contents.missing:
+        echo(f"missing: {line}")
+    for line in contents.left_out:
+        echo(f"{LEFT_OUT}{one_line(line)}")
 
 
 def _verify(options: Options, topology: "Topology", path: "Location", envelope: "Envelope") -> int:
@@ -244,7 +267,7 @@ def lines(path: "Location", contents: "Contents") -> Iterator[str]:
     yield from (f"{LEFT_OUT}{one_line(line)}" for line in contents.left_out)
 
 
-def as_json(path: "Location", contents: "Contents") -> dict[str, Any]:
+def as_json(path: "Location | str", contents: "Contents") -> dict[str, Any]:
     """Return the JSON output of `backup --verify`, without the `schema` key."""
     return {
         "ok": not contents.missing,

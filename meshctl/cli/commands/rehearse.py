@@ -3,13 +3,14 @@
 
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from meshctl.cli.backup_options import Place, at_option, refuse_for_archive
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -35,7 +36,10 @@ _EXIT_CODES = {"passed": 0, "failed": UNHEALTHY, "inconclusive": 1}
     epilog=examples("rehearse --apply new.yaml", "rehearse --failures --report failures.html"),
 )
 @topology_argument
-@click.option("--backup", type=_FILE, metavar="ARCHIVE", help="Restore this archive and start its instances.")
+@click.option(
+    "--backup", type=Place(), metavar="BACKUP", help="Restore this repository or archive, and start its instances."
+)
+@at_option
 @click.option("--only", multiple=True, metavar="[PROJECT/]NAME", help="Restore only this instance; may be repeated.")
 @click.option("--apply", type=_FILE, help="Plan and apply this topology file, which may be TOPOLOGY itself.")
 @click.option("--upgrade", is_flag=True, help="Install the updates of FRR, OVN, Ceph and Incus.")
@@ -106,14 +110,14 @@ def _request(options: Options, topology: "Topology", chosen: Mapping[str, Any]) 
     from meshctl.operations.rehearsal.run import Request
     from meshctl.topology import load
 
-    for option, needed in (("only", "backup"), ("host_release", "offline")):
+    for option, needed in (("only", "backup"), ("at", "backup"), ("host_release", "offline")):
         if chosen[option] and not chosen[needed]:
             raise UsageError(f"--{option.replace('_', '-')} can be used only with --{needed}")
     upgrade = _upgrade_arguments(chosen)
     if upgrade is None and not (chosen["backup"] or chosen["apply"] or chosen["failures"]):
         advice = "Add --apply FILE, --upgrade, --release NAME, --backports, --backup ARCHIVE or --failures."
         raise UsageError("there is nothing to rehearse", advice=advice)
-    backup = chosen["backup"] and _backup_source(options, topology, chosen["backup"], chosen["only"])
+    backup = chosen["backup"] and _backup_source(options, topology, chosen)
     return Request(backup, chosen["apply"] and load(chosen["apply"]), upgrade, chosen["failures"], chosen["keep"])
 
 
@@ -130,17 +134,29 @@ def _upgrade_arguments(chosen: Mapping[str, Any]) -> list[str] | None:
     return [] if chosen["upgrade"] else None
 
 
-def _backup_source(options: Options, topology: "Topology", archive: Path, only: Sequence[str]) -> "BackupSource":
+def _backup_source(options: Options, topology: "Topology", chosen: Mapping[str, Any]) -> "BackupSource":
     from meshctl.backup.archives.target import archive_location
     from meshctl.backup.envelope import Envelope
+    from meshctl.backup.repository.access import access_for
     from meshctl.errors import UsageError
+    from meshctl.lab.names import LABS
     from meshctl.operations.rehearsal.backup_contents import BackupSource
+    from meshctl.operations.rehearsal.repository_copy import RepositoryCopy
     from meshctl.secrets import Seal
 
     if not options.age_identity:
         advice = "Pass --age-identity. An archive with a passphrase cannot be rehearsed, because it has no volumes."
         raise UsageError("there is no key to decrypt the archive with", advice=advice)
-    return BackupSource(archive_location(archive, topology), Envelope(Seal((), options.age_identity)), only)
+    envelope, directory = (
+        Envelope(Seal((), options.age_identity)),
+        LABS.parent / f"rehearsed-{options.lab or topology.cluster}",
+    )
+    if isinstance(place := chosen["backup"], str):
+        return BackupSource(
+            RepositoryCopy(access_for(place, topology), chosen["at"], directory), envelope, chosen["only"]
+        )
+    refuse_for_archive(at=chosen["at"])
+    return BackupSource(archive_location(place, topology), envelope, chosen["only"])
 
 
 @contextmanager
@@ -194,6 +210,7 @@ async def _rehearse(options: Options, lab: str, original: "Original", request: "
 
     from meshctl.backup.archives.offsite import RemotePath
     from meshctl.operations.rehearsal import run
+    from meshctl.operations.rehearsal.repository_copy import RepositoryCopy
     from meshctl.operations.run_log import RunLog
 
     began = time.monotonic()
@@ -208,4 +225,8 @@ async def _rehearse(options: Options, lab: str, original: "Original", request: "
             twin.environment = {"RCLONE_CONFIG": archive.config}
         task = asyncio.create_task(run.rehearse(original, request, twin, progress))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)  # CI cancels jobs with SIGTERM.
-        return await task
+        try:
+            return await task
+        finally:
+            if request.backup and isinstance(request.backup.archive, RepositoryCopy):
+                request.backup.archive.remove()

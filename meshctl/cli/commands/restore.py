@@ -1,12 +1,14 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
-"""The `restore-backup` command, which restores the topology file or the cluster's contents from an archive."""
+"""The `restore-backup` command, which restores the topology file or the cluster's contents from a backup."""
 
 import shlex
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
+from meshctl.cli.backup_options import Place, at_option, in_repository, refuse_for_archive
 from meshctl.cli.commands.backup import LEFT_OUT, key_for, warn_if_incomplete
 from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
@@ -17,7 +19,11 @@ from meshctl.cli.view.output import emit_json, one_line
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:
+    from meshctl.backup.archives.archive import Contents
     from meshctl.backup.operations.restore import RestoreBackup
+    from meshctl.backup.repository.inventory import Inventory
+    from meshctl.backup.repository.stored import Stored
+    from meshctl.backup.repository.workers import Worker
     from meshctl.contract.backup import Saved
     from meshctl.topology import Topology
 
@@ -29,10 +35,11 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 @click.command(
     "restore-backup",
     short_help="Restore missing instances and data from a backup.",
-    epilog=examples("restore-backup backup.tar.age --only web1"),
+    epilog=examples("restore-backup restic:/mnt/nas/home --only web1", "restore-backup backup.tar.age"),
 )
 @future_topology_argument
-@click.argument("archive", metavar="ARCHIVE", type=_FILE)
+@click.argument("archive", metavar="BACKUP", type=Place())
+@at_option
 @click.option(
     "--only",
     multiple=True,
@@ -50,8 +57,9 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 def restore_backup(
     options: Options,
     topology: Path,
-    archive: Path,
+    archive: Path | str,
     *,
+    at: datetime | None,
     only: tuple[str, ...],
     roll_back: bool,
     passphrase_file: Path | None,
@@ -59,13 +67,14 @@ def restore_backup(
 ) -> int:
     """Restore instances, volumes, networks, projects, CephFS and S3 into a working cluster. Nothing is overwritten.
 
+    BACKUP is restic:REPOSITORY or an archive. An interrupted restore continues when it is repeated.
+
     If the file TOPOLOGY does not exist, the command restores only that file and the cluster's CA, without contacting
     any host. In that case, run `meshctl bootstrap --skip-instances` and then run this command again.
     """
     import asyncio
 
-    from meshctl.backup.archives.target import archive_location
-    from meshctl.backup.operations.restore import RestoreBackup, bases, open_archive
+    from meshctl.backup.operations.restore import RestoreBackup
     from meshctl.cli import converge
     from meshctl.errors import UsageError
     from meshctl.topology import load
@@ -74,25 +83,61 @@ def restore_backup(
         raise UsageError("--roll-back needs --only", advice="Name each instance that must be rolled back with --only.")
     loaded = load(topology) if topology.exists() else None
     asking = loaded and must_ask(options, yes=yes)
-    envelope = key_for(options, loaded, file := archive_location(archive, loaded), passphrase_file)
-    contents, saved = open_archive(file, envelope)
-    incomplete = warn_if_incomplete(file, contents)
-    for line in contents.left_out:
-        echo(f"{LEFT_OUT}{one_line(line)}", err=True)
     more = [f"--only={name}" for name in only] + ([f"--passphrase-file={passphrase_file}"] if passphrase_file else [])
     more += ["--roll-back"] * roll_back
-    words = f" {shlex.join([str(archive), *more])}"
+    if isinstance(archive, str):
+        saved = _open_repository(options, loaded, archive, only, at)
+        contents, operation = saved.contents, RestoreBackup([saved], incomplete=saved.incomplete)
+        more.append(f"--at={saved.point}")
+    else:
+        refuse_for_archive(at=at)
+        contents, operation = _open_archive(options, loaded, archive, passphrase_file)
+    for line in contents.left_out:
+        echo(f"{LEFT_OUT}{one_line(line)}", err=True)
+    words, operation.only, operation.roll_back = f" {shlex.join([str(archive), *more])}", only, roll_back
     if loaded is None:
-        return _unpack(options, topology, saved, words)
-    if contents.cluster != loaded.cluster:
-        raise UsageError(f"{archive} is a backup of {contents.cluster}, not of {loaded.cluster}")
-    operation = RestoreBackup([*bases(file, contents, envelope), saved], only, incomplete, roll_back)
+        return _unpack(options, topology, operation.chain[-1], words)
     if asking and asyncio.run(_show(options, loaded, operation)):
         ask(options, loaded, f"Restore these items from the backup of {contents.at} in")
     code = converge.run(converge.Job("restore-backup", loaded, options, operation, words, VERDICTS, majority=True))
     if operation.differences and not options.json:
         echo("\n  * ".join(("A rebuilt cluster differs from the original:", *operation.differences)))
     return code
+
+
+def _open_archive(
+    options: Options, topology: "Topology | None", archive: Path, passphrase_file: Path | None
+) -> "tuple[Contents, RestoreBackup]":
+    from meshctl.backup.archives.target import archive_location
+    from meshctl.backup.operations.restore import RestoreBackup, bases, open_archive
+    from meshctl.errors import UsageError
+
+    envelope = key_for(options, topology, file := archive_location(archive, topology), passphrase_file)
+    contents, saved = open_archive(file, envelope)
+    incomplete = warn_if_incomplete(file, contents)
+    if topology and contents.cluster != topology.cluster:
+        raise UsageError(f"{archive} is a backup of {contents.cluster}, not of {topology.cluster}")
+    return contents, RestoreBackup([*(bases(file, contents, envelope) if topology else ()), saved], (), incomplete)
+
+
+def _open_repository(
+    options: Options, topology: "Topology | None", place: str, only: tuple[str, ...], at: datetime | None
+) -> "Stored":
+    from meshctl.backup.repository.stored import open_point
+
+    async def read(worker: "Worker", inventory: "Inventory") -> "Stored":
+        echo(f"using the backup of {(point := inventory.choose(only, at))}", err=True)
+        later = {name for one in inventory.points if one.stamp > point.stamp for name in one.guests if name and not at}
+        if newer := sorted(later.intersection(name.removeprefix("default/") for name in only or later)):
+            echo(
+                f"note: these have a newer backup, which --only selects for one at a time: {', '.join(newer)}", err=True
+            )
+        return await open_point(worker, inventory, options.age_identity, point)
+
+    saved = in_repository(options, topology, place, read)
+    for line in () if only else saved.contents.missing:
+        echo(f"missing in the backup: {one_line(line)}", err=True)
+    return saved
 
 
 async def _show(options: Options, topology: "Topology", operation: "RestoreBackup") -> bool:

@@ -17,6 +17,7 @@ from meshctl.services.apt.distributions import (
     NUT_CLIENT,
     NUT_SERVER,
     RCLONE,
+    RESTIC,
     ZABBIX,
 )
 
@@ -32,7 +33,7 @@ STACK = (
     *("frr", "frr-pythontools"),
     *("openvswitch-switch", "ovn-central", "ovn-host"),
     *("ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume", "ceph-common", "lvm2"),
-    *("radosgw", FUSE, BOTO, RCLONE),
+    *("radosgw", FUSE, BOTO, RCLONE, *RESTIC),
     *("python3", "python3-bcrypt", "python3-cherrypy3", "python3-dateutil", "python3-openssl"),
     *("python3-prettytable", "python3-requests", "python3-yaml"),
     *("incus", "incus-client", "dnsmasq-base", "btrfs-progs"),

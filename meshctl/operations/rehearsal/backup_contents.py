@@ -3,22 +3,30 @@
 import re
 import shutil
 import zlib
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from meshctl.agent.instances.capacity import GIB, MIB, limit_in_bytes, shown
 from meshctl.agent.instances.inventory import VM_MEMORY
 from meshctl.backup.archives import streams
+from meshctl.backup.archives.archive import Contents
 from meshctl.backup.archives.offsite import Location
 from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.backup.incus import catalog, layers
 from meshctl.backup.incus.catalog import Item
+from meshctl.backup.incus.restore_plan import excluded_items
+from meshctl.backup.operations.reaching import open_repository
 from meshctl.backup.operations.restore import bases, open_archive
+from meshctl.backup.repository.stored import open_point
 from meshctl.contract.backup import Saved
 from meshctl.errors import MeshctlError, UsageError
 from meshctl.lab.names import LABS
+from meshctl.operations.operator import Operator
 from meshctl.topology import Topology
+
+from .repository_copy import RepositoryCopy
 
 _DATA_KINDS = frozenset({"instance", "volume", "image", "image alias", "bucket", "bucket key"})
 _CONTAINER_MEMORY = 256 * MIB
@@ -45,7 +53,7 @@ class Resources:
 class BackupSource:
     """The archive to restore, its key, and the names of the instances that the operator selected."""
 
-    archive: Location
+    archive: Location | RepositoryCopy
     envelope: Envelope
     only: Sequence[str] = ()
 
@@ -84,15 +92,50 @@ def check_fit(topology: Topology, instances: Resources, free: Resources) -> None
 
 
 async def select_contents(source: BackupSource, cluster: str, free: Resources) -> Selection:
-    """Verify the archive and its base archives. Raises DamagedError if they cannot restore the selected instances."""
+    """Verify the backup. Raises DamagedError if it cannot restore the selected instances."""
+    if isinstance(source.archive, RepositoryCopy):
+        return await _select_from_repository(source, source.archive, cluster, free)
     contents, saved = open_archive(source.archive, source.envelope)
+    _check_cluster(source, contents, cluster)
+    chain = [*bases(source.archive, contents, source.envelope), saved]
+    return await _select(source, contents, saved, free, partial(_unpacked_size, chain, limit=free.disk))
+
+
+def _check_cluster(source: BackupSource, contents: Contents, cluster: str) -> None:
     if contents.cluster != cluster:
         raise UsageError(f"{source.archive} is a backup of {contents.cluster}, not of {cluster}")
-    chain = [*bases(source.archive, contents, source.envelope), saved]
+
+
+async def _select_from_repository(
+    source: BackupSource, copy: RepositoryCopy, cluster: str, free: Resources
+) -> Selection:
+    async def download(directories: Collection[str]) -> int:
+        snapshots = [one for directory in directories or saved.snapshots for one in saved.snapshots[directory]]
+        size = int(await worker.call("measure_snapshots", snapshots=[saved.record, *snapshots]))
+        if 2 * size < free.disk:  # Otherwise `check_fit` refuses.
+            await copy.download(worker, saved, snapshots)
+        return size
+
+    identity = source.envelope.seal.identity
+    async with open_repository(Operator(age_identity=identity), None, copy.access) as (worker, inventory):
+        saved = await open_point(worker, inventory, identity, inventory.choose(source.only, copy.at))
+        _check_cluster(source, saved.contents, cluster)
+        return await _select(source, saved.contents, saved, free, download)
+
+
+async def _select(
+    source: BackupSource,
+    contents: Contents,
+    saved: Saved,
+    free: Resources,
+    read: Callable[[Collection[str]], Awaitable[int]],
+) -> Selection:
+    """Select the instances. `read` returns the size of these directories, or of all if it gets none."""
     if (contents.missing and not source.only) or catalog.FILE not in saved.files:
         missing = "; ".join(contents.missing) or catalog.FILE
         raise DamagedError(f"{source.archive} is incomplete; it lacks {missing}", advice="Create a new backup.")
-    items = catalog.decode(saved.files[catalog.FILE])
+    excluded = excluded_items(saved)
+    items = [one for one in catalog.decode(saved.files[catalog.FILE]) if one not in excluded]
     chosen = _with_dependencies(items, source.only) if source.only else items
     instances = [item for item in chosen if item.kind == "instance"]
     if lacking := [str(item) for item in (*instances, *_volumes(items, instances)) if _lacks_data(item, saved)]:
@@ -100,7 +143,7 @@ async def select_contents(source: BackupSource, cluster: str, free: Resources) -
         raise DamagedError(f"{source.archive} lacks the data of: {', '.join(lacking)}", advice=advice)
     names = list(dict.fromkeys(item.full_name for item in chosen)) if source.only else []
     directories = {one for item in items if item.full_name in names for one in _directories(item, saved)}
-    size = await _unpacked_size(chain, directories, free.disk)
+    size = await read(directories)
     differences = [f"not in the backup: {line}" for line in (*contents.missing, *contents.left_out)]
     differences += [f"only these instances are restored: {', '.join(source.only)}"] if source.only else []
     return Selection(
@@ -109,7 +152,7 @@ async def select_contents(source: BackupSource, cluster: str, free: Resources) -
             f"--age-identity={source.envelope.seal.identity}",
             *(f"--only={name}" for name in names),
             "--",
-            str(source.archive),
+            f"restic:{source.archive.directory}" if isinstance(source.archive, RepositoryCopy) else str(source.archive),
         ],
         Resources(sum(_memory(item, free.memory) for item in instances), size),
         differences,

@@ -18,6 +18,7 @@ from .failures import try_failures
 from .instances import entries_with_ports
 from .load import Load
 from .original import Original
+from .repository_copy import RepositoryCopy
 from .result import Issue, Result
 from .stage import PhaseFailedError, Stage
 from .stalls import MESH, OVERLAY, WRITES, longest_stall
@@ -129,6 +130,8 @@ async def _boot(stage: Stage, blueprint: Blueprint) -> None:
 async def _run_trials(stage: Stage, blueprint: Blueprint, request: Request) -> None:
     # The test containers start after the restore. They would take the addresses of restored instances, and a restore
     # keeps the settings of any network in which an instance has run.
+    if request.backup and isinstance(request.backup.archive, RepositoryCopy):
+        request.backup.archive.share(stage.twin.name, (node.name for node in stage.twin.topology.nodes))
     if blueprint.selection:
         stage.ports = entries_with_ports(blueprint.original.topology, blueprint.selection.instances)
         await trials.try_restore(stage, blueprint.selection)

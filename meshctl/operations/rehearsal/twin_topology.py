@@ -23,7 +23,7 @@ _OMITTED = {
         *("ntp", "monitoring/*", "nodes/*/bmc", "smoke/image", "incus/oidc", "incus/users"),
         *(f"incus/config/{prefix}*" for prefix in ("acme.", "core.proxy_", "logging.", "loki.", "openfga.")),
     ),
-    "the twin runs no scheduled jobs": ("backup", "reboot", "renewal"),
+    "the twin runs no scheduled jobs": ("backup", "backups", "reboot", "renewal"),
     "the twin's hosts use the lab's image": (
         "packages/*",
         "install",

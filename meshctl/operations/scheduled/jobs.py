@@ -1,17 +1,23 @@
 """The scheduled jobs. They run the ordinary operations, with the same safety checks as for an operator."""
 
 import asyncio
+import json
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from meshctl.agent import backup_state
 from meshctl.agent.system import System
 from meshctl.backup.archives import series
 from meshctl.backup.archives.offsite import Location, location
 from meshctl.backup.archives.target import new_archive
 from meshctl.backup.envelope import Envelope
 from meshctl.backup.operations.to_archive import BackupCluster
+from meshctl.backup.operations.to_repository import BackupToRepository
+from meshctl.backup.repository.access import Access
+from meshctl.backup.selection import Selection
 from meshctl.contract.maintenance import Move, refuse_what_does_not_fit
 from meshctl.errors import LockedError, MeshctlError, single
 from meshctl.operations.bootstrap import Verify
@@ -24,7 +30,7 @@ from meshctl.operations.operator import Operator
 from meshctl.operations.reboot import RebootHosts
 from meshctl.operations.report import as_json, not_started
 from meshctl.operations.window import Window
-from meshctl.roles.timers.files import KEY, SSH_CONFIG, STATE
+from meshctl.roles.timers.files import KEY, REPOSITORIES, SSH_CONFIG, STATE
 from meshctl.secrets import Seal
 from meshctl.services import tls
 from meshctl.topology import Topology
@@ -36,7 +42,7 @@ RENEW = 90
 Renewal must happen while more than 60 days remain. After that, the `pki` health check fails and blocks every reboot.
 """
 LONGEST = 23 * 3600
-"""The timeout for one operation, in seconds."""
+"""The timeout for one operation, in seconds. Only a lack of progress ends a backup to a repository."""
 
 _OPERATOR = Operator(state_dir=Path(STATE), ssh_config=Path(SSH_CONFIG))
 _INSIDE = ("ceph", "fuse.ceph", "tmpfs", "/dev/rbd")
@@ -60,8 +66,9 @@ class Outcome:
 
 def run_operation(job: Job) -> dict[str, Any]:
     """Run a job and return its report, as the command would print it. Raises BusyError if another run has the lock."""
+    seconds = None if isinstance(job.operation, BackupToRepository) else LONGEST
     try:
-        report = as_json(asyncio.run(asyncio.wait_for(run_job(job), LONGEST))[0])
+        report = as_json(asyncio.run(asyncio.wait_for(run_job(job), seconds))[0])
     except MeshctlError as error:
         if error.exit_code == LockedError.exit_code:
             raise BusyError from error
@@ -106,6 +113,8 @@ class Jobs:
         left = [node.name for node in self.topology.nodes if node.name not in {*done, self.host}]
         if not left:
             return None
+        if self._is_uploading():
+            raise BusyError
         members = self.daemons.incus("GET", "/1.0/cluster/members?recursion=1", seconds=60)
         for name in (
             one["server_name"] for one in members if one["status"] in {"Evacuated", "Evacuating", "Restoring"}
@@ -131,10 +140,30 @@ class Jobs:
         The name of the backup directory includes the Ceph fsid. A rebuilt cluster with the same name therefore uses a
         new directory and never prunes the archives of its predecessor.
         """
+        if timer.is_repository:
+            return self._upload(timer)
         if not timer.remote:
             self._check_outside(timer.to)
         (ceph,) = self.daemons.ceph({"prefix": "fsid", "format": "json"})
         return self._write(timer, location(timer.to) / f"meshctl-{self.topology.cluster}-{ceph['fsid'][:8]}")
+
+    def _upload(self, timer: BackupTimer) -> Outcome:
+        """Write to a repository. Until a backup has been recorded, each attempt in the window resumes it."""
+        operation = BackupToRepository(
+            Access(**json.loads(self.daemons.read(REPOSITORIES))[timer.to]),
+            Envelope(Seal(tuple(self.topology.secrets.age_recipients), None)),
+            Selection((), timer.exclude, timer.without),
+            None if timer.append_only else timer.keep,
+            timer.check,
+        )
+        report = self._operate("backup", operation, some=True)
+        advice = "".join(f". {one['advice']}" for one in report.get("problems", ())[:1] if one.get("advice"))
+        failure = "; ".join(report["missing"]) or _failure(report) + advice
+        return Outcome(bool(report["file"]), failure, left_out=tuple(report["left_out"]))
+
+    def _is_uploading(self) -> bool:
+        dump = self.daemons.ceph(backup_state.DUMP)[0] if self.topology.repositories else {}
+        return any(one.running_until > time.time() for one in backup_state.states(dump).values())
 
     def _write(self, timer: BackupTimer, directory: Location) -> Outcome:
         directory.mkdir(mode=0o700, exist_ok=True)
@@ -147,7 +176,7 @@ class Jobs:
             return Outcome(bool(report.get("steps")), "; ".join(report.get("missing", ())) or _failure(report))
         for file in drafts:
             file.unlink(missing_ok=True)
-        series.prune(directory, self.topology.cluster, timer.keep)
+        series.prune(directory, self.topology.cluster, timer.keep.last)
         return Outcome(over=True, left_out=tuple(report.get("left_out", ())))
 
     def _check_outside(self, directory: str) -> None:

@@ -6,7 +6,7 @@ import os
 import sys
 import time
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 
 from meshctl.agent.system import System
@@ -40,7 +40,7 @@ def attempt_job(jobs: Jobs, name: str, now: datetime) -> None:
     timer = jobs.topology.timers[name]
     if (opened := timer.opened(now)) is None:
         return
-    record = arm(jobs, name, now)
+    record, began = arm(jobs, name, now), time.monotonic()
     # Keep the window's first failure, because each new reason would send another notification.
     reported = record.failure if record.window == str(opened) else ""
     if record.window != str(opened):
@@ -55,7 +55,8 @@ def attempt_job(jobs: Jobs, name: str, now: datetime) -> None:
         _log.warning(
             "%s: %s", name, outcome.failure or ("done" if outcome.over else "another host will finish the job")
         )
-        due = timer.due(now).timestamp() if outcome.over and not outcome.failure else record.due
+        ended = now + timedelta(seconds=time.monotonic() - began)  # A backup may take days.
+        due = timer.due(ended).timestamp() if outcome.over and not outcome.failure else record.due
         done, failure = (*record.done, *outcome.done), outcome.failure[:_LINE]
         if not (reported and failure) or outcome.over or outcome.done:
             record = replace(record, due=due, over=outcome.over, done=done, failure=failure, host=jobs.host)
@@ -74,13 +75,15 @@ def main() -> None:
         if jobs.busy():
             return
         time.sleep(WRITING)  # Otherwise this host could repeat a job that another host has just finished.
-    try:
-        for name in topology.timers:
+    for name in topology.timers:
+        try:
             (attempt_job if verb == "run" else arm)(jobs, name, datetime.now())  # noqa: DTZ005  (windows are in local time)
-    except BusyError:
-        _log.warning("another run holds the lock")
-    except OSError as error:
-        sys.exit(str(error))
+        except BusyError:
+            _log.warning("%s: another run holds the lock", name)
+            if name not in topology.repositories or jobs.busy():  # A long upload delays no other destination.
+                return
+        except OSError as error:
+            sys.exit(str(error))
 
 
 if __name__ == "__main__":

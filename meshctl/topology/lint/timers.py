@@ -6,6 +6,8 @@ from datetime import timedelta
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
 
+_OF_ARCHIVES = {"every", "window", "to", "rclone_config", "keep", "volumes", "without"}
+
 
 @rule(Severity.ERROR)
 def short_window(topology: Topology) -> Iterator[Hit]:
@@ -16,7 +18,7 @@ def short_window(topology: Topology) -> Iterator[Hit]:
     """
     for name, timer in topology.timers.items():
         if timer.length < timedelta(minutes=30):
-            yield (name, "window"), f"the window {timer.window} is shorter than 30 minutes"
+            yield (*name.split("."), "window"), f"the window {timer.window} is shorter than 30 minutes"
 
 
 @rule(Severity.ERROR)
@@ -36,9 +38,9 @@ def backup_without_recipient(topology: Topology) -> Iterator[Hit]:
     Encryption with a passphrase would require storing the passphrase on the hosts. An intruder on one host could then
     decrypt all earlier backups.
     """
-    if topology.backup and not topology.secrets.age_recipients:
+    if topology.backup_timers and not topology.secrets.age_recipients:
         yield (
-            ("backup",),
+            ("backup" if topology.backup else "backups",),
             (
                 "scheduled backups need secrets.age_recipients; add the public key that `age-keygen` prints, or your "
                 "public SSH key"
@@ -52,11 +54,33 @@ def backup_remote(topology: Topology) -> Iterator[Hit]:
 
     The hosts have no rclone configuration of their own, so meshctl copies the file named in that key to them.
     """
-    if topology.backup and topology.backup.remote and not topology.backup.rclone_config:
-        yield (
-            ("backup", "to"),
-            "add `rclone_config: rclone.conf`, and create that file with `rclone --config rclone.conf config`",
-        )
+    for name, timer in topology.backup_timers.items():
+        if timer.to.removeprefix("restic:").startswith("rclone:") and not timer.rclone_config:
+            yield (
+                (*name.split("."), "to"),
+                "add `rclone_config: rclone.conf`, and create that file with `rclone --config rclone.conf config`",
+            )
+
+
+@rule(Severity.ERROR)
+def backup_destination(topology: Topology) -> Iterator[Hit]:
+    """Check that each destination is named once, and has only the keys that apply to its kind.
+
+    Archives would ignore the keys of repositories, and two schedules would delete each other's backups.
+    """
+    seen = set()
+    for name, timer in topology.backup_timers.items():
+        where, given = tuple(name.split(".")), timer.model_fields_set
+        if timer.to.rstrip("/") in seen:
+            yield (*where, "to"), f"{timer.to} is named twice; give each destination one schedule"
+        seen.add(timer.to.rstrip("/"))
+        if not timer.is_repository:
+            keys = (given - _OF_ARCHIVES).union(["keep"] * timer.keep.has_periods, ["to"] * (name != "backup"))
+            yield from (
+                ((*where, key), f"this needs a repository; write `to: restic:{timer.to}`") for key in sorted(keys)
+            )
+        elif "volumes" in given and not timer.volumes:
+            yield (*where, "volumes"), "a repository always has the volumes; use `exclude` or `without`"
 
 
 @rule(Severity.WARNING)
@@ -67,6 +91,6 @@ def timer_unheard(topology: Topology) -> Iterator[Hit]:
     """
     if topology.timers and not topology.monitoring:
         yield (
-            (next(iter(topology.timers)),),
+            tuple(next(iter(topology.timers)).split(".")),
             "without `monitoring`, a failed scheduled run is reported only by `meshctl status`",
         )

@@ -1,0 +1,164 @@
+"""List the backups in a repository from the tags of its snapshots, which needs neither its index nor its data.
+
+A backup counts only once its record exists. That is a snapshot with the configuration, whose tags name the snapshots of
+each guest that was saved whole. A guest is an instance with its volumes, a volume, a CephFS or a bucket.
+"""
+
+import json
+import re
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import cached_property
+from urllib.parse import quote, unquote
+
+from meshctl.errors import UsageError
+
+from .workers import Worker
+
+FORMAT = "1"
+IMAGES = ""
+"""The name under which a record lists the images of Incus, which belong to no guest."""
+_SHORT = 16
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """A restic snapshot. A copy in another repository has another `id`, but the same `name`."""
+
+    id: str
+    name: str
+    tags: Sequence[str]
+
+    def values(self, key: str) -> list[str]:
+        return [unquote(tag[len(key) + 1 :]) for tag in self.tags if tag.startswith(f"{key}=")]
+
+    def value(self, key: str) -> str:
+        return next(iter(self.values(key)), "")
+
+
+def tags(**values: object) -> list[str]:
+    return [f"{key}={quote(str(value), '/:@')}" for key, value in values.items()]
+
+
+def record_tags(guests: Mapping[str, Iterable[str]], *, whole: bool, complete: bool) -> list[str]:
+    parts = (tag for guest, names in guests.items() for name in names for tag in tags(part=f"{name}:{guest}"))
+    return [*tags(record=FORMAT), *["whole"] * whole, *["complete"] * complete, *parts]
+
+
+@dataclass(frozen=True)
+class Point:
+    """One backup. `guests` has the snapshots of each guest whose data is still in the repository."""
+
+    stamp: str
+    records: Sequence[Snapshot]
+    guests: Mapping[str, Sequence[str]]
+    whole: bool
+    """Whether it is a backup of the cluster, and not only of some guests."""
+    complete: bool
+    pruned: Sequence[str]
+    """The guests that it had, but whose data is gone."""
+
+    @property
+    def time(self) -> datetime:
+        return datetime.fromisoformat(self.stamp)
+
+    def __str__(self) -> str:
+        return f"{self.time:%Y-%m-%dT%H:%M:%SZ}"
+
+
+@dataclass(frozen=True)
+class Inventory:
+    """The snapshots that meshctl has written, by name, oldest first."""
+
+    snapshots: Mapping[str, Snapshot]
+
+    @classmethod
+    async def read(cls, worker: Worker, cluster: str = "") -> "Inventory":
+        """Raise UsageError if the repository belongs to another cluster or to a later meshctl."""
+        listed = json.loads(await worker.restic("snapshots", "--no-lock", "--json")) or []
+        found = (Snapshot(one["id"], one.get("original", one["id"])[:_SHORT], one.get("tags", ())) for one in listed)
+        inventory = cls({one.name: one for one in found if one.value("cluster")})
+        if cluster and inventory.cluster not in {"", cluster}:
+            message = f"{worker.access} has the backups of {inventory.cluster}, not of {cluster}"
+            raise UsageError(message, advice="Give each cluster a repository of its own.")
+        if any(one.value("record") != FORMAT for one in inventory.tagged("record")):
+            raise UsageError(f"{worker.access} was written by a later meshctl", advice="Install that version.")
+        return inventory
+
+    @property
+    def cluster(self) -> str:
+        return next((one.value("cluster") for one in self.snapshots.values()), "")
+
+    @property
+    def repairs(self) -> int:
+        """The number of repairs. A snapshot from before the last one may lack data, so no backup builds on it."""
+        return len(self.tagged("repair"))
+
+    def tagged(self, key: str) -> list[Snapshot]:
+        return [one for one in self.snapshots.values() if one.value(key)]
+
+    def find(self, prefix: str) -> Snapshot | None:
+        """Return the newest snapshot whose id begins like this. restic 0.14 reports only eight digits."""
+        return next((one for one in reversed([*self.snapshots.values()]) if one.id.startswith(prefix)), None)
+
+    @cached_property
+    def points(self) -> list[Point]:
+        """The backups, newest first."""
+        records = defaultdict(list)
+        for one in self.tagged("record"):
+            records[one.value("run")].append(one)
+        return [self._point(stamp, records[stamp]) for stamp in sorted(records, reverse=True)]
+
+    def _point(self, stamp: str, records: Sequence[Snapshot]) -> Point:
+        guests = defaultdict(list)
+        for name, _, guest in (part.partition(":") for part in records[0].values("part")):
+            guests[guest].append(name)
+        present = {guest: names for guest, names in guests.items() if all(name in self.snapshots for name in names)}
+        return Point(
+            stamp,
+            records,
+            present,
+            "whole" in records[0].tags,
+            "complete" in records[0].tags,
+            sorted(guests.keys() - present.keys()),
+        )
+
+    @cached_property
+    def finished(self) -> set[str]:
+        """The snapshots that a record names."""
+        return {part.partition(":")[0] for one in self.tagged("record") for part in one.values("part")}
+
+    @property
+    def counts(self) -> Counter[str]:
+        """The number of backups of each guest."""
+        return Counter(guest for point in self.points for guest in point.guests if guest != IMAGES)
+
+    @property
+    def guests(self) -> list[str]:
+        return sorted(self.counts)
+
+    def without(self, snapshots: Iterable[Snapshot]) -> "Inventory":
+        names = {one.name for one in snapshots}
+        return Inventory({name: one for name, one in self.snapshots.items() if name not in names})
+
+    def choose(self, names: Collection[str], until: datetime | None) -> Point:
+        """Return the newest backup that has these guests, or of the whole cluster. Raises UsageError if none does."""
+        wanted = {name.removeprefix("default/").partition("@")[0] for name in names}.intersection(self.guests)
+        fitting = [one for one in self.points if (wanted <= one.guests.keys() if wanted else one.whole)]
+        if point := next((one for one in fitting if not until or one.time <= until), None):
+            return point
+        what = " and ".join(sorted(wanted)) or "the whole cluster"
+        message = (
+            f"the oldest backup of {what} is that of {fitting[-1]}" if fitting else f"there is no backup of {what}"
+        )
+        raise UsageError(message, advice="`meshctl repository list` shows the backups of each guest.")
+
+
+def parse_moment(text: str) -> datetime:
+    """Return the end of a day or minute, in UTC unless it has an offset. Raises ValueError for other text."""
+    if not (found := re.fullmatch(r"(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d)?(Z|[+-]\d\d:\d\d)?)?", text)):
+        raise ValueError("a date like 2027-01-31 or 2027-01-31T14:30 expected")
+    day, minute, second, zone = found.groups()
+    return datetime.fromisoformat(f"{day}T{minute or '23:59'}{second or ':59'}{zone or 'Z'}").astimezone(UTC)

@@ -1,0 +1,144 @@
+"""Open and create repositories, and keep their passwords.
+
+The password is random. The cluster keeps it in Ceph's config-key store. The repository has a copy that is encrypted
+with age, in a second, tiny repository with a public password, which restic can read on every kind of destination.
+"""
+
+import errno
+import json
+import re
+import secrets
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field, replace
+from enum import Enum, auto
+
+from meshctl.errors import HostError, SecretsError, UsageError
+from meshctl.host.base import Host
+from meshctl.secrets import Seal, encrypt_secret
+from meshctl.services import ceph
+
+from .access import Access
+from .workers import TaskError, Worker
+
+OLDEST = (0, 14)
+"""The first restic with compression, which Debian 12 has."""
+_DIRECTORY, _PUBLIC, _FILE = "meshctl-key", "meshctl", "password.age"
+_KEYS = "meshctl/repositories/"
+_REACHING = 45
+_ABSENT = re.compile(r"(repository does not exist|unable to open config file).*(does not exist|no such file|not found)")
+
+
+class Found(Enum):
+    """The results of an attempt to open a repository."""
+
+    OPENED = auto()
+    OTHER_PASSWORD = auto()
+    NOTHING = auto()
+
+
+@dataclass(frozen=True)
+class Password:
+    """The password of a repository, and the encrypted copy that was last stored for these recipients."""
+
+    text: str = field(default_factory=lambda: secrets.token_hex(32), repr=False)
+    recipients: list[str] = field(default_factory=list)
+    sealed: str = ""
+
+
+async def restic_version(worker: Worker, oldest: tuple[int, int] = OLDEST) -> tuple[int, ...]:
+    """Return the version of restic. Raises HostError if it is too old."""
+    text = (await worker.restic("version")).decode(errors="replace")
+    if (version := tuple(map(int, re.findall(r"\d+", text)[:2]))) < oldest:
+        message = f"restic {oldest[0]}.{oldest[1]} or later is needed, but this is {' '.join(text.split()[:2])}"
+        raise HostError(worker.name, message, advice="Put a newer restic from restic.net into /usr/local/bin.")
+    return version
+
+
+async def probe(worker: Worker, access: Access) -> Found:
+    """Try to open a repository. Raises HostError if its destination cannot be reached."""
+    try:
+        await worker.restic("cat", "--no-lock", "config", access=access, stall=worker.patience(_REACHING))
+    except TaskError as error:
+        if "wrong password" in error.message:
+            return Found.OTHER_PASSWORD
+        if _ABSENT.search(error.message):
+            return Found.NOTHING
+        advice = error.advice or "Check the address and the credentials, and that the server runs."
+        raise HostError(worker.name, f"{access} cannot be reached: {error.message}", advice=advice) from None
+    return Found.OPENED
+
+
+def _key_store(access: Access) -> Access:
+    separator = "" if access.location.endswith(":") else "/"
+    return replace(access, location=f"{access.location}{separator}{_DIRECTORY}", password=_PUBLIC)
+
+
+async def _sealed_passwords(worker: Worker) -> AsyncIterator[bytes]:
+    """Yield the copies that can be read, newest first. An earlier one may be for an earlier key of the owner."""
+    store = _key_store(worker.access)
+    if await probe(worker, store) is Found.OPENED:
+        for one in reversed(json.loads(await worker.restic("snapshots", "--no-lock", "--json", access=store)) or []):
+            with suppress(TaskError):
+                yield await worker.restic("dump", "--no-lock", one["id"], _FILE, access=store)
+
+
+async def unlock(worker: Worker, seal: Seal) -> None:
+    """Give the worker the password that the repository itself has. Raises SecretsError for a wrong age key."""
+    access, failures = worker.access, []
+    async for sealed in _sealed_passwords(worker):
+        try:
+            worker.access = replace(access, password=seal.decrypt(sealed, f"the password of {access}").decode())
+        except SecretsError as error:
+            failures.append(error)
+        else:
+            if await probe(worker, worker.access) is Found.OPENED:
+                return
+    if failures:
+        advice = "Pass --age-identity with the key of one of the repository's secrets.age_recipients."
+        raise SecretsError(failures[0].message, advice=advice)
+    if await probe(worker, replace(access, password=_PUBLIC)) is Found.NOTHING:
+        raise HostError(worker.name, f"there is no repository at {access}", advice="Check the path and the mounts.")
+    raise UsageError(
+        f"{access} was not created by meshctl, or its directory {_DIRECTORY} is damaged",
+        advice="Give meshctl a directory of its own. The next backup of the cluster repairs one that it has created.",
+    )
+
+
+async def read_password(host: Host, access: Access) -> Password | None:
+    (answer,) = await ceph.ask(host, {"prefix": "config-key get", "key": _KEYS + access.key}, ok=(0, -errno.ENOENT))
+    return None if answer.status else Password(**json.loads(answer.output))
+
+
+async def keep_password(host: Host, access: Access, password: Password) -> None:
+    await ceph.keep_copy(host, _KEYS + access.key, json.dumps(asdict(password)).encode())
+
+
+async def publish_password(worker: Worker, password: Password, recipients: tuple[str, ...]) -> Password:
+    """Make sure that the repository has a readable copy of its password for these recipients."""
+    store = _key_store(worker.access)
+    if password.sealed and set(recipients) <= set(password.recipients):
+        with suppress(TaskError):  # The copy is written again.
+            if await worker.restic("dump", "--no-lock", "latest", _FILE, access=store) == password.sealed.encode():
+                return password
+    for _ in range(2):  # Each copy gets a pack of its own, so that one damaged file does not lose the password.
+        await store_sealed(worker, worker.access, sealed := encrypt_secret(password.text.encode(), recipients))
+    return Password(password.text, list(recipients), sealed.decode())
+
+
+async def store_sealed(worker: Worker, access: Access, sealed: bytes) -> None:
+    store = _key_store(access)
+    try:
+        if await probe(worker, store) is Found.NOTHING:
+            await worker.restic("init", access=store, stall=worker.patience(_REACHING))
+        await worker.store([], _FILE, sealed, store)
+    except TaskError as error:
+        advice = (
+            "Check that it may be written, and delete it if it is damaged. On a rest-server, use a path of one level."
+        )
+        raise HostError(worker.name, f"{store}: {error.message}", advice=error.advice or advice) from None
+
+
+async def copy_passwords(worker: Worker, target: Access) -> None:
+    async for sealed in _sealed_passwords(worker):
+        await store_sealed(worker, target, sealed)

@@ -1,0 +1,145 @@
+"""Open a repository for a backup, and share the transfers among the workers of the hosts."""
+
+import asyncio
+import re
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
+from dataclasses import replace
+from typing import Any
+
+from meshctl.errors import HostError, LockedError, SecretsError
+from meshctl.host.base import Host
+from meshctl.secrets import Seal
+
+from . import keys
+from .access import Access
+from .inventory import Inventory
+from .keys import Found, Password
+from .workers import FULL, LOCKED, Listener, TaskError, Worker
+
+
+class Team:
+    """The workers of one backup. The others take over from one that loses its host or the destination."""
+
+    def __init__(self, hosts: Mapping[str, Host], access: Access) -> None:
+        self._hosts, self.workers = hosts, [Worker(host, access) for host in hosts.values()]
+        self._busy: Counter[Worker] = Counter()
+        self._change = asyncio.Condition()
+
+    @property
+    def first(self) -> Worker:
+        return self._working("")[0]
+
+    @property
+    def host(self) -> Host:
+        """A host that has not been lost."""
+        return self._hosts[next((one for one in self.workers if not one.failure), self.workers[0]).name]
+
+    def _working(self, host: str) -> list[Worker]:
+        able = [one for one in self.workers if host in {"", one.name}]
+        if working := [one for one in able if not one.failure]:
+            return working
+        raise next((one.failure for one in able if one.failure), HostError(host, "the host is unreachable"))
+
+    async def start(self, stack: AsyncExitStack) -> None:
+        """Start the workers. Raises LockedError if another backup writes to this repository."""
+        for worker in self.workers:
+            try:
+                await stack.enter_async_context(worker.running())
+                await keys.restic_version(worker)
+                free = await worker.call("claim", key=worker.access.key)
+            except HostError as error:
+                worker.failure = error
+                continue
+            if not free:
+                advice = "Wait for its end, or back up to another destination."
+                raise LockedError(worker.name, f"another backup to {worker.access} is running", advice=advice)
+
+    async def open(self, cluster: str, seal: Seal) -> Inventory:
+        """Open the repository, or create it. The password is stored before anything is encrypted with it."""
+        known = await keys.read_password(self.host, self.first.access)
+        password = known or Password()
+        found = await self._probe(password)
+        if found is Found.OTHER_PASSWORD:
+            password = await self._adopt(seal)
+        inventory = Inventory({}) if found is Found.NOTHING else await Inventory.read(self.first, cluster)
+        self._use(password)
+        if (password := await keys.publish_password(self.first, password, seal.recipients)) != known:
+            await keys.keep_password(self.host, self.first.access, password)
+        await self.first.restic("init" if found is Found.NOTHING else "unlock")
+        return inventory
+
+    def _use(self, password: Password) -> None:
+        for worker in self.workers:
+            worker.access = replace(worker.access, password=password.text)
+
+    async def _probe(self, password: Password) -> Found:
+        self._use(password)
+        while True:
+            worker = self.first
+            try:
+                await _check_outside(worker)
+                return await keys.probe(worker, worker.access)
+            except HostError as error:
+                worker.failure = error
+
+    async def _adopt(self, seal: Seal) -> Password:
+        try:
+            await keys.unlock(self.first, seal)
+        except SecretsError as error:
+            if seal.identity:
+                raise
+            command = f"meshctl backup --out {self.first.access} --age-identity KEY"
+            message = f"this cluster lacks the password of the repository; after any restore, run `{command}` once"
+            raise SecretsError(message) from error
+        return Password(self.first.access.password)
+
+    async def call(self, task: str, **arguments: Any) -> Any:
+        """Run a short task on any worker."""
+        while True:
+            worker = self.first
+            try:
+                return await worker.call(task, **arguments)
+            except HostError:
+                if not worker.failure:
+                    raise
+
+    async def transfer(self, task: str, listen: Listener, host: str, arguments: Mapping[str, Any]) -> Any:
+        """Run a long task on the next free worker, or on that of `host`."""
+        while True:
+            async with self._change:
+                worker = (await self._change.wait_for(lambda: self._free(host)))[0]
+                self._busy[worker] += 1
+            try:
+                return await worker.call(task, listen, **arguments)
+            except HostError as error:
+                worker.failure = worker.failure or await _general_failure(worker, error)
+                if not worker.failure:
+                    raise
+            finally:
+                async with self._change:
+                    self._busy[worker] -= 1
+                    self._change.notify_all()
+
+    def _free(self, host: str) -> Sequence[Worker]:
+        """Each restic holds the index in memory, so a host runs one. A bandwidth limit applies to each, too."""
+        working, each = self._working(host), 1 if self.workers[1:] else 2
+        return [one for one in working if self._busy[one] < each and not (one.access.limit and self._busy.total())]
+
+
+async def _check_outside(worker: Worker) -> None:
+    """Refuse an unmounted share. The backup would fill the system disk, which stops the Ceph monitor."""
+    if worker.access.is_directory and not await worker.call("is_outside", directory=worker.access.location):
+        message = f"no external storage is mounted at {worker.access.location}"
+        raise HostError(worker.name, message, advice="The hosts write there themselves. Mount it on all of them.")
+
+
+async def _general_failure(worker: Worker, error: HostError) -> HostError | None:
+    """Return the reason for which all further transfers of a worker would fail too, if there is one."""
+    if isinstance(error, TaskError) and re.search(f"{FULL}|{LOCKED}|is not installed", error.message):
+        return error
+    try:
+        return None if await keys.probe(worker, worker.access) is Found.OPENED else error
+    except HostError as unreachable:
+        return unreachable

@@ -1,0 +1,98 @@
+"""Mount the ext2, ext3 and ext4 file systems of a saved disk, and download only the blocks that are read."""
+
+import errno
+import multiprocessing
+import os
+import shutil
+import stat
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Protocol
+
+from . import mounts
+from .events import TaskError
+from .restic import STALL
+from .virtual_files import FileSystem
+
+_SECTOR = 512
+_MAGIC, _MAGIC_OFFSET = b"\x53\xef", 1080
+_CORRECTED = 3
+"""The highest exit code with which e2fsck has left no errors."""
+
+
+class Blocks(Protocol):
+    """A disk that can be read at any offset."""
+
+    size: int
+
+    def read(self, offset: int, length: int) -> bytes: ...
+
+
+class _Overlay(FileSystem):
+    """A directory in which the file N is the disk from its sector N on. Writes stay in memory."""
+
+    def __init__(self, disk: Blocks) -> None:
+        self._disk = disk
+        self._written: dict[int, bytes] = {}
+
+    def getattr(self, path: str, _handle: object = None) -> dict[str, int]:
+        if path == "/":
+            return {"st_mode": stat.S_IFDIR | 0o700, "st_nlink": 2}
+        if not path[1:].isdecimal():
+            raise OSError(errno.ENOENT, "")
+        return {"st_mode": stat.S_IFREG | 0o600, "st_nlink": 1, "st_size": self._disk.size - int(path[1:]) * _SECTOR}
+
+    def read(self, path: str, length: int, offset: int, _handle: int) -> bytes:
+        first, skip = divmod(int(path[1:]) * _SECTOR + offset, _SECTOR)
+        return bytes(self._sectors(first, -(-(skip + length) // _SECTOR))[skip : skip + length])
+
+    def _sectors(self, first: int, count: int) -> bytearray:
+        written = [number for number in range(count) if first + number in self._written]
+        data = bytearray(
+            count * _SECTOR if len(written) == count else self._disk.read(first * _SECTOR, count * _SECTOR)
+        )
+        for number in written:
+            data[number * _SECTOR : (number + 1) * _SECTOR] = self._written[first + number]
+        return data
+
+    def write(self, path: str, data: bytes, offset: int, _handle: int) -> int:
+        first, skip = divmod(int(path[1:]) * _SECTOR + offset, _SECTOR)
+        count = -(-(skip + len(data)) // _SECTOR)
+        whole = bytearray(data) if len(data) == count * _SECTOR else self._sectors(first, count)
+        whole[skip : skip + len(data)] = data
+        self._written |= {first + at: bytes(whole[at * _SECTOR : (at + 1) * _SECTOR]) for at in range(count)}
+        return len(data)
+
+
+def _run(*argv: object) -> "subprocess.CompletedProcess[str]":
+    return subprocess.run(list(map(str, argv)), capture_output=True, text=True, timeout=STALL, check=False)
+
+
+@contextmanager
+def partitions(disk: Blocks) -> Iterator[list[Path]]:
+    """Yield a file for each ext file system. Another process serves them, or a killed task would wait for itself."""
+    if lacking := [name for name in ("partx", "e2fsck", "fuse2fs") if not shutil.which(name)]:
+        raise TaskError(f"{lacking[0]} is not installed")
+    with mounts.mount_point() as point:
+        serve = _Overlay(disk).server(point, nothreads=True, direct_io=True)
+        server = multiprocessing.get_context("fork").Process(target=lambda: (os.dup2(2, 1), serve()))
+        server.start()
+        if not mounts.wait_for_mount(point, server.is_alive):
+            raise TaskError("FUSE cannot mount; check that /dev/fuse exists")
+        whole = disk.read(_MAGIC_OFFSET, 2) == _MAGIC
+        starts = ["0"] if whole else _run("partx", "-rgo", "START", point / "0").stdout.split()
+        yield [point / start for start in starts if disk.read(int(start) * _SECTOR + _MAGIC_OFFSET, 2) == _MAGIC]
+
+
+@contextmanager
+def mounted(partition: Path) -> Iterator[Path]:
+    """Yield the root of a file system, after its journal has been replayed."""
+    if (replay := _run("e2fsck", "-p", "-E", "journal_only", partition)).returncode > _CORRECTED:
+        raise TaskError(f"the journal cannot be replayed: {' '.join((replay.stderr + replay.stdout).split())[:400]}")
+    with (
+        mounts.mount_point() as point,
+        mounts.served(["fuse2fs", str(partition), str(point), "-f", "-o", "ro,fakeroot,nosuid,nodev"], point),
+    ):
+        yield point

@@ -1,0 +1,173 @@
+"""Run restic with the credentials of a repository, and end it when it makes no progress."""
+
+import hashlib
+import json
+import os
+import re
+import shlex
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO, Any, cast
+from urllib.parse import quote
+
+from . import mounts
+from .events import TaskError
+
+STALL = 1800
+"""The seconds after which a lack of progress ends a task. restic itself repeats a failed request for 15 minutes."""
+_PROGRESS = 1 << 18
+"""The number of bytes that a process must read to count as making progress."""
+_SSH = ("/usr/bin/ssh", "-oBatchMode=yes", "-oConnectTimeout=20", "-oServerAliveInterval=30")
+_SSH_FILES = {"ssh_key": "-oIdentityFile=", "known_hosts": "-oUserKnownHostsFile="}
+
+
+@dataclass
+class Restic:
+    """The restic command for one repository."""
+
+    options: list[str]
+    environment: dict[str, str]
+    cache: Path
+    stall: float = STALL
+
+    @contextmanager
+    def running(self, *words: str, stdin: IO[bytes] | None = None, within: object = "/") -> Iterator[IO[bytes]]:
+        """Yield the output of a command. Raises TaskError unless it succeeds, also for an incomplete snapshot."""
+        # Python's own `cwd` could wait for a FUSE server in this process while it holds the interpreter's lock.
+        argv, stalled = ["env", "-C", str(within), "restic", *self.options, *words], threading.Event()
+        with (
+            tempfile.TemporaryFile() as errors,
+            subprocess.Popen(argv, stdin=stdin, stdout=subprocess.PIPE, stderr=errors, env=self.environment) as process,
+        ):
+            threading.Thread(target=_end_if_stalled, args=(process, self.stall, stalled), daemon=True).start()
+            try:
+                yield cast("IO[bytes]", process.stdout)
+            except BaseException:
+                process.send_signal(signal.SIGINT)
+                process.communicate(timeout=60)  # restic removes its lock meanwhile.
+                raise
+            if process.communicate(timeout=STALL) and process.returncode:
+                errors.seek(0)
+                why = f"made no progress for {self.stall:g} s" if stalled.is_set() else "failed"
+                raise ResticError(f"restic {words[0]} {why}", errors.read().decode(errors="replace"))
+
+    def run(self, *words: str) -> bytes:
+        with self.running(*words) as output:
+            return output.read()
+
+    def read_json(self, snapshot: str, path: str) -> Any:
+        return json.loads(self.run("dump", "--no-lock", snapshot, path))
+
+    def backup(
+        self, tags: Sequence[str], *words: str, watch: Callable[[Mapping[str, Any]], object] = bool, **where: Any
+    ) -> dict[str, Any]:
+        """Write a snapshot, and return its id and size. `watch` receives each of restic's reports."""
+        summary: dict[str, Any] = {}
+        with self.running("backup", "--json", *(f"--tag={tag}" for tag in tags), *words, **where) as output:
+            for event in (json.loads(line) for line in output if line.startswith(b"{")):
+                watch(event)
+                summary = event if event["message_type"] == "summary" else summary
+        added = summary.get("data_added_packed", summary["data_added"])
+        return {"id": summary["snapshot_id"], "size": summary["total_bytes_processed"], "added": added}
+
+    def store(self, tags: Sequence[str], name: str, content: bytes) -> dict[str, Any]:
+        """Write a snapshot that has one small file."""
+        with tempfile.TemporaryFile() as file:
+            file.write(content)
+            file.seek(0)
+            return self.backup(tags, "--stdin", f"--stdin-filename={name}", "--force", stdin=file)
+
+    @contextmanager
+    def mounted(self) -> Iterator[Path]:
+        """Yield a directory that has each snapshot under its full id. Only the parts that are read are downloaded."""
+        with mounts.mount_point() as point:
+            argv = ["restic", *self.options, "mount", "--no-lock", "--no-default-permissions", "--path-template=%I"]
+            with mounts.served([*argv, str(point)], point, self.environment) as process:
+                threading.Thread(target=_end_if_stalled, args=(process, STALL, threading.Event()), daemon=True).start()
+                yield point
+
+
+class ResticError(TaskError):
+    """restic has failed. `log` has all its messages."""
+
+    def __init__(self, what: str, log: str) -> None:
+        self.log = re.sub(r"(://[^/:@\s]*):[^@\s]*@", r"\1:***@", log)
+        lines = (_message(line) for line in self.log.splitlines() if not re.match(r"\s|$|[\w./*()-]+$", line))
+        super().__init__(f"{what}: {' / '.join(list(dict.fromkeys(lines))[:3])[:600]}".removesuffix(": "))
+
+
+def _message(line: str) -> str:
+    with suppress(ValueError, KeyError, TypeError, AttributeError):  # Only some of restic's errors are JSON.
+        event = json.loads(line)
+        line = event.get("message") or event["error"]["message"]
+    return " ".join(re.sub(r", retrying after \S+:", ":", line).split())
+
+
+def _end_if_stalled(process: "subprocess.Popen[bytes]", seconds: float, stalled: threading.Event) -> None:
+    """Watch how much a process reads. An upload counts too, because restic reads each pack from a temporary file."""
+    mark, since = 0, time.monotonic()
+    with suppress(OSError):  # The process has ended.
+        while process.returncode is None:
+            if (read := int(Path(f"/proc/{process.pid}/io").read_text().split()[1])) > mark + _PROGRESS:
+                mark, since = read, time.monotonic()
+            elif time.monotonic() - since > seconds:
+                stalled.set()
+                process.kill()
+            time.sleep(1)
+
+
+def _url(location: str, variables: Mapping[str, str]) -> str:
+    """Add the login of a rest-server to its URL, because restic before 0.16.1 ignores these variables."""
+    login = [quote(variables.get(f"RESTIC_REST_{name}", ""), safe="") for name in ("USERNAME", "PASSWORD")]
+    return location.replace("://", f"://{':'.join(login)}@", 1) if login[0] and location[:5] == "rest:" else location
+
+
+def _write_files(files: Mapping[str, str], private: Path, cache: Path) -> dict[str, str]:
+    """Write the files with credentials, and return the variables that lead to them."""
+    for name, content in files.items():
+        (private / name).write_text(content)
+    options = (f"{option}{private / name}" for name, option in _SSH_FILES.items() if name in files)
+    ssh = f'#!/bin/sh\nexec {shlex.join(_SSH)} $MESHCTL_SSH_OPTIONS "$@"\n'
+    path = f"{_cached(cache, 'ssh', ssh).parent}:{os.environ['PATH']}"  # /run may forbid programs.
+    variables = {"PATH": path, "MESHCTL_SSH_OPTIONS": " ".join(options)}
+    if config := files.get("rclone_config"):  # rclone saves renewed tokens in this copy.
+        variables["RCLONE_CONFIG"] = str(_cached(cache, "rclone.conf", config))
+    return variables
+
+
+def _cached(cache: Path, name: str, content: str) -> Path:
+    file = cache / hashlib.sha256(content.encode()).hexdigest()[:16] / name
+    if not file.exists():
+        file.parent.mkdir(parents=True, exist_ok=True)
+        draft = file.with_suffix(f".{os.getpid()}")
+        draft.write_text(content)
+        draft.chmod(0o700)
+        draft.replace(file)
+    return file
+
+
+@contextmanager
+def connect(access: Mapping[str, Any]) -> Iterator[Restic]:
+    """Yield the command for the `Access` of `meshctl/backup/repository/access.py`."""
+    cache = Path(os.environ["MESHCTL_CACHE"])
+    with tempfile.TemporaryDirectory(prefix="meshctl-restic-") as private:
+        environment = {
+            **{name: value for name, value in os.environ.items() if not name.startswith("RESTIC_")},
+            **access["variables"],
+            **_write_files(access["files"], Path(private), cache),
+            "RESTIC_REPOSITORY": _url(access["location"], access["variables"]),
+            "RESTIC_PASSWORD": access["password"],
+            "RESTIC_CACHE_DIR": str(cache / "restic"),
+            "RESTIC_PROGRESS_FPS": "1",
+            "TMPDIR": str(cache),
+        }
+        options = [f"--cacert={private}/ca_certificate"] * ("ca_certificate" in access["files"])
+        options += [f"--limit-upload={max(1, access['limit'] >> 10)}"] * bool(access["limit"])
+        yield Restic(options, environment, cache)

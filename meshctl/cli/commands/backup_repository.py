@@ -1,0 +1,78 @@
+"""The part of the `backup` command that writes to a repository or verifies one."""
+
+import shlex
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from meshctl.backup.archives.archive import Contents
+from meshctl.backup.operations.to_repository import BackupToRepository
+from meshctl.backup.repository import upkeep
+from meshctl.backup.repository.access import access_for, configured
+from meshctl.backup.repository.inventory import Inventory
+from meshctl.backup.repository.stored import open_point
+from meshctl.backup.repository.workers import Worker
+from meshctl.backup.selection import Selection
+from meshctl.cli import converge
+from meshctl.cli.backup_options import in_repository
+from meshctl.cli.commands.backup import as_json, envelope_of, show_omissions
+from meshctl.cli.exits import UNHEALTHY
+from meshctl.cli.options import Options
+from meshctl.cli.view.output import counted, emit_json
+from meshctl.cli.view.wrapping import echo
+from meshctl.errors import UsageError
+from meshctl.services.ceph.usage import size
+from meshctl.topology import Topology
+from meshctl.topology.timers import Retention
+
+VERDICTS = ("the backup is written", "the backup has NOT succeeded in full")
+
+
+def _operation(options: Options, topology: Topology, place: str, given: Mapping[str, Any]) -> BackupToRepository:
+    """Add the limit and the exclusions that the topology has for this destination."""
+    if given["passphrase_file"] or not (topology.secrets.age_recipients or given["recipients"]):
+        advice = "Create a key with `age-keygen -o KEY`, and add its public key to secrets.age_recipients."
+        raise UsageError("a repository needs a public key, and cannot use a passphrase", advice=advice)
+    access, timer = access_for(place, topology), configured(topology, place)
+    exclude, without = (timer.exclude, timer.without) if timer else ([], [])
+    return BackupToRepository(
+        replace(access, limit=given["limit"] or access.limit),
+        envelope_of(options, topology, given["recipients"], None, again=True),
+        Selection(given["only"], [*exclude, *given["exclude"]], [*without, *given["without"]]),
+        given["keep"] and Retention.of(given["keep"]),
+        standstill=given["mon_store"],
+    )
+
+
+def write(options: Options, topology: Topology, place: str, given: Mapping[str, Any]) -> int:
+    operation = _operation(options, topology, place, given)
+    words = [f"--out={place}", *(f"--{key}={one}" for key in ("only", "exclude", "without") for one in given[key])]
+    words += [f"--to={one}" for one in given["recipients"]] + [f"--keep={given['keep']}"] * bool(given["keep"])
+    words += [f"--limit={given['limit'] // 125}kbit"] if given["limit"] else []
+    code = converge.run(
+        converge.Job("backup", topology, options, operation, f" {shlex.join(words)}", VERDICTS, some=True)
+    )
+    if (contents := operation.contents) and operation.upload and not options.json:
+        echo(
+            f"{place}: saved {counted(len(operation.saved), 'guest')}, with {size(operation.upload.added)} of new data"
+        )
+        show_omissions(contents)
+    return code or (UNHEALTHY if contents and contents.missing else 0)
+
+
+def verify(options: Options, topology: Topology, place: str) -> int:
+    """Read all data back, and decrypt the newest backup."""
+
+    async def read(worker: Worker, inventory: Inventory) -> Contents:
+        if damage := await upkeep.find_damage(worker, inventory):
+            raise damage.error(worker, inventory)
+        newest = next(iter(sorted(inventory.points, key=lambda one: not one.whole)), None) or inventory.choose((), None)
+        return (await open_point(worker, inventory, options.age_identity, newest)).contents
+
+    contents = in_repository(options, topology, place, read)
+    if options.json:
+        emit_json("backup-verify", as_json(place, contents))
+    else:
+        echo(f"{place} is intact. The backup of {contents.at} is {'INCOMPLETE' if contents.missing else 'complete'}.")
+        show_omissions(contents)
+    return UNHEALTHY if contents.missing else 0

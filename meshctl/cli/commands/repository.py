@@ -1,0 +1,181 @@
+# ruff: noqa: PLC0415  (imports happen where they are needed)
+"""The `repository` commands, which list, prune and repair the backups in a restic repository."""
+
+import sys
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from meshctl.cli.backup_options import in_repository, retention
+from meshctl.cli.helptext import examples
+from meshctl.cli.options import Group, Options
+from meshctl.cli.prompt.consent import DECLINED
+from meshctl.cli.topology_path import future_topology_argument
+from meshctl.cli.view.output import columns, counted, emit_json, one_line
+from meshctl.cli.view.wrapping import echo
+
+if TYPE_CHECKING:
+    from meshctl.backup.repository.inventory import Inventory, Snapshot
+    from meshctl.backup.repository.workers import Worker
+    from meshctl.topology import Topology
+    from meshctl.topology.timers import Retention
+
+_repository_argument = click.argument("place", metavar="REPOSITORY")
+_yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation before deleting backups.")
+
+
+@click.group(
+    "repository",
+    cls=Group,
+    short_help="List, prune or repair the backups in a repository.",
+    epilog=examples("repository list restic:/mnt/nas/home"),
+)
+def group() -> None:
+    """Work on a restic repository with your age key. restic runs on this machine if it can, and otherwise on a host."""
+
+
+def _load(topology: Path) -> "Topology | None":
+    from meshctl.topology import load
+
+    return load(topology) if topology.exists() else None
+
+
+def _known_guests(inventory: "Inventory", given: Sequence[str]) -> list[str]:
+    from meshctl.errors import UsageError
+
+    names = [name.removeprefix("default/") for name in given]
+    if unknown := [name for name in names if name not in inventory.guests]:
+        raise UsageError(
+            f"there is no backup of {unknown[0]}", advice=f"There are: {', '.join(inventory.guests) or 'none'}."
+        )
+    return names
+
+
+@group.command("list", short_help="List the backups.", epilog=examples("repository list restic:/mnt/nas/home web"))
+@future_topology_argument
+@_repository_argument
+@click.argument("name", metavar="[NAME]", default="")
+@click.pass_obj
+def list_backups(options: Options, topology: Path, place: str, name: str) -> int:
+    """List the guests in a repository, or the backups of the guest NAME. `--at` accepts the times that are shown."""
+
+    async def read(_worker: "Worker", inventory: "Inventory") -> "Inventory":
+        return inventory
+
+    inventory = in_repository(options, _load(topology), place, read)
+    names = _known_guests(inventory, [name] * bool(name))
+    points = [one for one in inventory.points if one.guests.keys() >= {*names}]
+    if options.json:
+        facts = ((one, sorted(filter(None, one.guests))) for one in points)
+        listed = [{"at": str(one), "whole": one.whole, "complete": one.complete, "guests": own} for one, own in facts]
+        emit_json("repository-list", {"ok": True, "backups": listed})
+    elif name:
+        click.echo(columns([[str(one), "with the cluster" if one.whole else "alone"] for one in points], ""))
+    else:
+        click.echo(_table(inventory) if points else "The repository has no backup yet.")
+    return 0
+
+
+def _table(inventory: "Inventory") -> str:
+    series = {"(whole cluster)": [one for one in inventory.points if one.whole and one.complete and not one.pruned]}
+    series |= {name: [one for one in inventory.points if name in one.guests] for name in inventory.guests}
+    rows = [[one_line(name), str(len(own)), str(own[-1]), str(own[0])] for name, own in series.items() if own]
+    return columns([["GUEST", "BACKUPS", "OLDEST", "NEWEST"], *rows], "")
+
+
+@group.command(
+    short_help="Delete old backups.", epilog=examples("repository prune restic:/mnt/nas/home --keep days=7,months=12")
+)
+@future_topology_argument
+@_repository_argument
+@click.option("--keep", type=retention, metavar="N|PERIOD=N,…", help="The backups to keep (default: the topology's).")
+@click.option(
+    "--forget", multiple=True, metavar="NAME", help="Instead, delete all backups of this guest; may be repeated."
+)
+@_yes_option
+@click.pass_obj
+def prune(
+    options: Options, topology: Path, place: str, *, keep: "int | Retention | None", forget: tuple[str, ...], yes: bool
+) -> int:
+    """Delete the backups that are no longer retained, and free their space. Each guest's backups count separately."""
+    from meshctl.backup.repository.access import configured
+    from meshctl.backup.repository.retention import of_guests, surplus
+    from meshctl.errors import UsageError
+    from meshctl.topology.timers import Retention
+
+    timer = configured(loaded := _load(topology), place)
+    policy = keep or (timer.keep if timer and not forget else None)
+    if bool(policy) == bool(forget):
+        raise UsageError("either --keep or --forget is needed", advice="For example, add --keep days=7,months=12.")
+
+    async def delete(worker: "Worker", inventory: "Inventory") -> dict[str, int]:
+        if policy:
+            return await _delete(
+                worker, inventory, surplus(inventory, Retention.of(policy), datetime.now(UTC)), yes=yes
+            )
+        return await _delete(worker, inventory, of_guests(inventory, _known_guests(inventory, forget)), yes=yes)
+
+    deleted = in_repository(options, loaded, place, delete)
+    if options.json:
+        emit_json("repository-prune", {"ok": True, "deleted": deleted})
+    else:
+        echo(f"{place}: deleted {counted(sum(deleted.values()), 'backup')} of {counted(len(deleted), 'guest')}")
+    return 0
+
+
+async def _delete(
+    worker: "Worker", inventory: "Inventory", snapshots: "Sequence[Snapshot]", *, yes: bool
+) -> dict[str, int]:
+    """Show what would remain, ask, and return the number of deleted backups of each guest."""
+    from meshctl.backup.repository import upkeep
+    from meshctl.cli.prompt.asking import typed_line
+    from meshctl.errors import UsageError
+
+    deleted = inventory.counts - (rest := inventory.without(snapshots)).counts
+    if deleted and not yes:
+        click.echo(f"These backups would remain:\n{_table(rest)}", err=True)
+        if not sys.stdin.isatty():
+            raise UsageError("there is no terminal to ask for confirmation", advice="Pass --yes.")
+        click.echo(
+            f"Delete {counted(deleted.total(), 'backup')} of {counted(len(deleted), 'guest')}? [y/N]: ",
+            err=True,
+            nl=False,
+        )
+        if (await typed_line()).strip().lower() not in {"y", "yes"}:
+            raise UsageError(DECLINED)
+    await upkeep.prune(worker, snapshots)
+    return dict(deleted)
+
+
+@group.command(short_help="Remove damaged data.", epilog=examples("repository repair restic:/mnt/nas/home"))
+@future_topology_argument
+@_repository_argument
+@click.option("--forget", is_flag=True, help="Also delete the backups that lack data. Try a new backup first.")
+@_yes_option
+@click.pass_obj
+def repair(options: Options, topology: Path, place: str, *, forget: bool, yes: bool) -> int:
+    """Read the whole repository, and remove the data that is damaged.
+
+    The next backup reads all disks again, and uploads what is missing. That also heals the earlier backups, as far as
+    the guests still have the same data. This command needs restic 0.17.
+    """
+    from meshctl.backup.repository import upkeep
+
+    async def run(worker: "Worker", inventory: "Inventory") -> list[str]:
+        if (damage := await upkeep.repair(worker, inventory)) and not damage.snapshots:
+            raise damage.error(worker, inventory)
+        if damage and forget:
+            await _delete(worker, inventory, damage.snapshots, yes=yes)
+        return damage.affected(inventory) if damage and not forget else []
+
+    lacking = in_repository(options, _load(topology), place, run)
+    if options.json:
+        emit_json("repository-repair", {"ok": True, "lacking": lacking})
+    elif lacking:
+        echo(f"The damaged data is removed. Back up again, because these backups lack it: {', '.join(lacking)}")
+    else:
+        echo(f"All backups in {place} are intact.")
+    return 0

@@ -1,0 +1,152 @@
+"""The worker with this machine's restic, in a local repository."""
+
+import asyncio
+import base64
+import json
+import os
+import shutil
+import subprocess
+from dataclasses import replace
+
+import pyrage
+import pytest
+
+from meshctl.backup.repository import keys, upkeep
+from meshctl.backup.repository.access import Access
+from meshctl.backup.repository.inventory import Inventory, record_tags, tags
+from meshctl.backup.repository.workers import TaskError, Worker
+from meshctl.errors import HostError, SecretsError, UsageError
+from meshctl.secrets import Seal
+
+pytestmark = pytest.mark.skipif(not shutil.which("restic"), reason="restic is not installed")
+
+PASSWORD = keys.Password()
+TAGS = tags(cluster="home", run="20270101T000000Z")
+
+
+@pytest.fixture(scope="module")
+def empty(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("empty")
+    subprocess.check_output(["restic", "-r", directory, "init"], env={**os.environ, "RESTIC_PASSWORD": PASSWORD.text})
+    return directory
+
+
+@pytest.fixture
+def access(empty, tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    return Access(str(shutil.copytree(empty, tmp_path / "repository")), password=PASSWORD.text)
+
+
+@pytest.fixture
+async def worker(access):
+    async with Worker(None, access).running() as worker:
+        yield worker
+
+
+def new_key(file):
+    file.touch(0o600)
+    file.write_text(str(identity := pyrage.x25519.Identity.generate()))
+    return Seal((str(identity.to_public()),), file)
+
+
+def fake_restic(tmp_path, monkeypatch, script):
+    (tmp_path / "restic").write_text(f"#!/bin/sh\n{script}\n")
+    (tmp_path / "restic").chmod(0o700)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+
+
+async def test_only_the_owners_key_opens_the_repository(worker, tmp_path):
+    seal, worker.access = new_key(tmp_path / "key"), replace(worker.access, password="")
+    with pytest.raises(UsageError, match="was not created by meshctl"):
+        await keys.unlock(worker, seal)
+    await keys.publish_password(worker, PASSWORD, seal.recipients)
+    with pytest.raises(SecretsError, match="cannot decrypt the password"):
+        await keys.unlock(worker, new_key(tmp_path / "other"))
+    await keys.unlock(worker, seal)
+    assert worker.access.password == PASSWORD.text
+
+
+async def test_the_repository_of_another_cluster_is_refused(worker):
+    await worker.store(TAGS, "a", b"a")
+    with pytest.raises(UsageError, match="has the backups of home, not of office"):
+        await Inventory.read(worker, "office")
+
+
+async def test_an_old_restic_is_refused(access, tmp_path, monkeypatch):
+    fake_restic(tmp_path, monkeypatch, "echo restic 0.12.1 compiled with go1.18")
+    async with Worker(None, access).running() as worker:
+        with pytest.raises(HostError, match=r"0\.14 or later is needed, but this is restic 0\.12\.1"):
+            await keys.restic_version(worker)
+
+
+async def test_a_lack_of_progress_ends_restic_and_no_password_is_shown(access, tmp_path, monkeypatch):
+    fake_restic(tmp_path, monkeypatch, 'echo "cannot reach $RESTIC_REPOSITORY" >&2; exec sleep 60')
+    login = {"RESTIC_REST_USERNAME": "me", "RESTIC_REST_PASSWORD": "p@ss"}
+    async with Worker(None, Access("rest:http://nas/", login)).running() as worker:
+        with pytest.raises(TaskError, match=r"made no progress for 1 s: cannot reach rest:http://me:\*\*\*@nas/$"):
+            await worker.restic("check", stall=1)
+
+
+async def test_a_snapshot_that_lacks_files_does_not_count(access, tmp_path, monkeypatch):
+    summary = {"message_type": "summary", "snapshot_id": "a", "data_added": 1, "total_bytes_processed": 1}
+    fake_restic(tmp_path, monkeypatch, f"echo '{json.dumps(summary)}'; exit 3")
+    async with Worker(None, access).running() as worker:
+        with pytest.raises(TaskError, match="restic backup failed"):
+            await worker.store(TAGS, "a", b"a")
+
+
+async def test_the_output_of_a_failed_command_does_not_count(worker):
+    with pytest.raises(TaskError, match="cut short"):
+        await worker.call("save_stream", tags=TAGS, argv=["sh", "-c", "echo half; echo cut short >&2; exit 1"])
+
+
+async def test_a_live_lock_is_explained_and_a_stale_one_is_removed(worker, tmp_path):
+    argv, environment = (
+        ("restic", "-r", worker.access.location, "backup", "--stdin"),
+        {"RESTIC_PASSWORD": PASSWORD.text},
+    )
+    other = await asyncio.create_subprocess_exec(*argv, stdin=subprocess.PIPE, env=os.environ | environment)
+    async with asyncio.timeout(60):
+        while not list(tmp_path.glob("repository/locks/*")):
+            await asyncio.sleep(0.1)
+    with pytest.raises(TaskError, match="already locked") as locked:
+        await upkeep.prune(worker, [])
+    other.kill()
+    await other.wait()
+    await upkeep.prune(worker, [])
+    assert ("30 minutes" in locked.value.advice, list(tmp_path.glob("repository/locks/*"))) == (True, [])
+
+
+async def test_damage_names_its_guest_until_it_is_repaired(worker, tmp_path):
+    saved = {name: await worker.store(TAGS, name, os.urandom(size)) for name, size in (("web", 90000), ("db", 9))}
+    found = await Inventory.read(worker)
+    guests = {name: [found.find(one["id"]).name] for name, one in saved.items()}
+    await worker.store([*TAGS, *record_tags(guests, whole=True, complete=True)], "record", b"record")
+    (pack := max(tmp_path.glob("repository/data/*/*"), key=lambda file: file.stat().st_size)).chmod(0o600)
+    pack.write_bytes(b"rotten" + pack.read_bytes()[6:])
+    for share in (int(pack.name[:2], 16), int(pack.name[:2], 16) + 1):
+        found = await Inventory.read(worker)
+        assert (await upkeep.find_damage(worker, found, share % 2, 2)).affected(found) == ["web (2027-01-01T00:00:00Z)"]
+
+
+def store_disk(access, tmp_path):
+    """Save a partitioned disk as the worker would, and return its snapshot."""
+    (root := tmp_path / "root/etc").mkdir(parents=True)
+    (root / "passwd").write_text("guest")
+    (root / "link").symlink_to("/../../../../etc/passwd")
+    script = """PATH=$PATH:/usr/sbin; mkfs.ext4 -q -d root -E offset=1048576 disk 7M; mkdir -p files/0; cd files
+    { printf '\\203\\0\\0\\0\\0\\10\\0\\0\\0\\70'; head -c 50 /dev/zero; printf '\\125\\252'; } |
+        dd of=../disk bs=1 seek=450 conv=notrunc
+    truncate -s 8M ../disk; split -da1 -b4M ../disk 0/; stat -c %s ../disk >size; echo '[[0, 1], [1, 1]]' >versions.json
+    restic -q backup ."""
+    variables = {"RESTIC_PASSWORD": access.password, "RESTIC_REPOSITORY": access.location}
+    subprocess.check_call(["sh", "-ec", script], cwd=tmp_path, env=os.environ | variables)
+    return next(tmp_path.glob("repository/snapshots/*")).name
+
+
+@pytest.mark.skipif(not (shutil.which("fuse2fs") and os.access("/dev/fuse", os.W_OK)), reason="fuse2fs cannot run")
+async def test_a_link_in_a_guest_leads_to_its_own_file(worker, tmp_path):
+    place, events = {"kind": "volumes", "snapshots": [store_disk(worker.access, tmp_path)], "top": ""}, []
+    await worker.call("browse", events.append, path="/etc/link", listing=False, **place)
+    assert base64.b64decode(events[-1]["data"]) == b"guest"
+    assert [one["type"] for one in await worker.call("browse", path="/etc", listing=True, **place)] == ["link", "file"]
