@@ -221,12 +221,13 @@ class System:
                     link.settimeout(left)
                     yield link.recv(256)
 
-    def greet(self, path: str, request: bytes) -> None:
-        """Send a request to a Unix socket, and wait until the daemon has answered and closed the connection."""
+    def greet(self, path: str | tuple[str, int], request: bytes) -> None:
+        """Send a request to a Unix socket or a TCP port, and wait until the daemon has answered and hung up."""
         self.watchdog.expect_wait(self.stretched(ANSWER))
-        with socket.socket(socket.AF_UNIX) as link:
+        family = socket.AF_UNIX if isinstance(path, str) else socket.AF_INET6 if ":" in path[0] else socket.AF_INET
+        with socket.socket(family) as link:
             link.settimeout(self.stretched(ANSWER))
-            link.connect(str(self.path(path)))
+            link.connect(str(self.path(path)) if isinstance(path, str) else tuple(path))
             link.sendall(request)
             link.recv(1)
             link.shutdown(socket.SHUT_WR)

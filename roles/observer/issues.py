@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from meshctl.agent.observer import daemons, guests, networks, osds, system_disk, uplink, writes
+from meshctl.agent.observer import daemons, files, guests, networks, osds, system_disk, uplink, writes
 from meshctl.agent.observer.record import FILE, UNIT, Fault, Record
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.host.wait import listed
@@ -50,6 +50,10 @@ _ISSUES = {
         "The uplink's router answers no host, so instances are cut off from other networks.",
         "Check the router, and the switch between it and the hosts.",
     ),
+    files.MISSING: (
+        "A configuration file is missing, so its daemon fails or has wrong settings after its next start.",
+        "Run `meshctl bootstrap {source} --only {role}`.{reread}",
+    ),
     daemons.HUNG: ("A daemon runs, but does not answer.", "{ladder}"),
     daemons.FAILED: ("A service has failed, or exits whenever it is started.", "{ladder}"),
     SILENT: ("A host's observer publishes no record, so the state of its instances is unknown.", "{ladder}"),
@@ -80,7 +84,7 @@ KNOWN = tuple(KnownIssue(name, summary) for name, (summary, _) in _ISSUES.items(
 BESIDE_MAINTENANCE = frozenset({guests.READ_ONLY, guests.DISCONNECTED, networks.INCOMPLETE, networks.CONFLICT})
 """The issues that do not fail the observer's gate, because they may concern a single tenant."""
 
-_ROOT_CAUSES = frozenset({system_disk.FAILED, osds.STALLING, daemons.HUNG})
+_ROOT_CAUSES = frozenset({system_disk.FAILED, osds.STALLING, files.MISSING, daemons.HUNG})
 _SEEN_BY_ALL = frozenset({uplink.ROUTER_SILENT, networks.INCOMPLETE, networks.CONFLICT, writes.STALLED})
 _NO_RECORD = Fault(SILENT, "meshctl-observer", "meshctl-observer has published no current record", {"unit": UNIT})
 
@@ -115,6 +119,7 @@ def _finding(topology: Topology, host: str, fault: Fault) -> Finding:
         part=fault.part,
         switch_off=remedies.switch_off(topology, host),
         ladder=remedies.ladder(topology, host, unit) if unit else "",
+        reread=remedies.reread(host, fault.details.get("reader", "")),
         **fault.details,
     )
     command = f"journalctl -u {unit}" if unit and fault.issue != daemons.HUNG else f"cat {FILE}"

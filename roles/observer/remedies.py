@@ -11,6 +11,9 @@ _PACKAGES = {
     "chrony": "chrony",
     "frr": "frr",
     "incus": "incus-base",
+    "meshctl-alertmanager": "prometheus-alertmanager",
+    "meshctl-node": "prometheus-node-exporter",
+    "meshctl-prometheus": "prometheus",
     "ovn-controller": "ovn-host",
     "ovn-": "ovn-central",
     "ovs": "openvswitch-switch",
@@ -39,6 +42,10 @@ def _restart(name: str) -> str:
     whom, related = ("--kill-who=main ", "'incus*'") if name == "incus" else ("", name)
     kill = f"systemctl kill -s KILL {whom}{name}; sleep 1"
     return f"{kill}; systemctl reset-failed {related}; systemctl start --no-block {name}"
+
+
+def reread(host: str, unit: str) -> str:
+    return f" If the other hosts are healthy, then run `systemctl try-restart {unit}` on {host}." if unit else ""
 
 
 def switch_off(topology: Topology, host: str) -> str:

@@ -14,10 +14,12 @@ from meshctl.services.observations import Observation, read_observation
 from meshctl.services.systemd import agent, resident
 from meshctl.services.templates import environment
 from meshctl.topology import Node
+from meshctl.topology.monitoring import ALERTMANAGER, NODE_EXPORTER, PROMETHEUS
 
 from . import issues
 
 SETTINGS = "/usr/local/lib/meshctl/observer.json"
+_WEB_SERVERS = {"meshctl-node": NODE_EXPORTER, "meshctl-prometheus": PROMETHEUS, "meshctl-alertmanager": ALERTMANAGER}
 
 
 class ObserverRole(Role):
@@ -45,6 +47,10 @@ class ObserverRole(Role):
             "disks": [disk.path for disk in node.disks],
             "bypass": topology.ceph.bypass_disks,
             "pool": topology.ceph.pool if node.runs_instances and topology.osd_count else "",
+            "ports": {
+                "ssh": ("", topology.ssh.port),
+                **{name: (str(node.loopback), port) for name, port in _WEB_SERVERS.items() if topology.monitoring},
+            },
             "uplink": self._uplink(node),
             "nbctl": remote_options(topology, node),
             "lans": [name for name, one in topology.incus.networks.items() if one.type in {"lan", "macvlan"}],

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from tests.faults import steps
 from tests.faults.table import CELLS
 from tests.lab.conftest import ROOT
+from tests.life.cluster import Memory
 from tests.life.life import Life
 
 RESULTS = ROOT / "build/faults.json"
@@ -34,6 +35,16 @@ class Table(Life):
     """A life that goes on after a failed cell, if a bootstrap makes the cluster healthy again."""
 
     keep: bool = False
+
+    def _create_memory(self):
+        """Let `lab up` see `monitoring`, so that the hosts can install its packages later."""
+        memory = super()._create_memory()
+        Memory(memory.topology | steps.SERVICES).write_topology(self.lab)
+        return memory
+
+    def _live(self, cluster):
+        cluster.memory.write_topology(self.lab)
+        super()._live(cluster)
 
     def run_events(self, cluster):
         for name, cell in self.events:

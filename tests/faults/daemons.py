@@ -4,7 +4,9 @@ import re
 import time
 from dataclasses import dataclass
 
+from meshctl.roles.monitoring.files import FOLDER
 from tests.faults import steps
+from tests.lab.guests import wait_for
 from tests.lab.newer import Newer
 
 
@@ -17,13 +19,16 @@ class Row:
     configuration: str = ""
     state: str = ""
     pid_file: str = ""
+    optional: bool = False
+    """Whether the daemon exists only after `steps.add_services`."""
 
     @property
     def is_ours(self):
-        return self.unit.startswith("meshctl-")
+        return self.unit.startswith("meshctl-") and self.unit.removeprefix("meshctl-") not in _MONITORING
 
 
 _OURS = ("healing", "instances", "strays", "gateway-watch", "frr-routes")
+_MONITORING = {"node": "", "prometheus": "config.yaml", "alertmanager": "config.yaml"}
 ROWS = {
     "incus": Row("incus", "[Ii]ncus", state="/var/lib/incus/database/global"),
     "ceph-osd": Row("ceph-osd@{osd}", r"osd[.@]\d", state="/var/lib/ceph/osd/ceph-{osd}/keyring"),
@@ -35,12 +40,19 @@ ROWS = {
     "ovn-northd": Row("ovn-northd"),
     "ovn-nb": Row("ovn-ovsdb-server-nb", "-nb|[Nn]orthbound", state="/var/lib/ovn/ovnnb_db.db"),
     "ovn-sb": Row("ovn-ovsdb-server-sb", "-sb|[Ss]outhbound", state="/var/lib/ovn/ovnsb_db.db"),
-    **{name: Row("frr", name, pid_file=f"/run/frr/{name}.pid") for name in ("zebra", "ospfd", "bfdd")},
+    **{name: Row("frr", name, pid_file=f"/run/frr/{name}.pid") for name in ("zebra", "bfdd")},
+    "ospfd": Row("frr", "ospfd", "/etc/frr/frr.conf", pid_file="/run/frr/ospfd.pid"),
     "chrony": Row("chrony", configuration="/etc/chrony/conf.d/meshctl.conf"),
     **{name: Row(f"meshctl-{name}") for name in _OURS},
     **{
         name: Row(f"meshctl-{name}", configuration=f"/usr/local/lib/meshctl/{name}.json")
         for name in ("ceph-failover", "observer")
+    },
+    "ceph-mds": Row("ceph-mds@{host}", "ceph-mds", state="/var/lib/ceph/mds/ceph-{host}", optional=True),
+    "s3": Row("ceph-radosgw@rgw.{host}", "radosgw", state="/var/lib/ceph/radosgw/ceph-rgw.{host}", optional=True),
+    **{
+        name: Row(f"meshctl-{name}", configuration=file and f"{FOLDER}/{name}/{file}", optional=True)
+        for name, file in {"exporter": "settings.json", **_MONITORING}.items()
     },
 }
 
@@ -49,6 +61,8 @@ class Target:
     """The daemon of a row on one host."""
 
     def __init__(self, row, cluster, host):
+        if row.optional:
+            steps.add_services(cluster)
         self._cluster, self._host, self.called = cluster, host, row.called or row.unit
         self.values = {"host": host, "osd": min(steps.observed(cluster, host)["figures"]["osd_seconds"])}
         self.unit = row.unit.format_map(self.values)
@@ -93,6 +107,18 @@ def hung(row, cluster, host):
     steps.check_explained(cluster, since, target.called)
 
 
+def without_sshd(signal, cluster, host):
+    """Kill or freeze the listening sshd."""
+    pid, since = Target(Row("ssh"), cluster, host).pid, time.time()
+    with steps.on_host(cluster, host, f"kill -{signal} {pid}", f"kill -CONT {pid}; systemctl start ssh"):
+        if signal == "STOP":
+            report = steps.diagnosis(cluster, 5)
+            cluster.say(f"  {report['state']}: {report['unreachable']}")
+            assert host in str(report["unreachable"])
+        wait_for("a new sshd", lambda: not cluster.lab.there(host, f"! kill -0 {pid}", timeout=120).returncode, 120)
+    steps.check_explained(cluster, since, "ssh")
+
+
 def slow(row, cluster, host):
     """Let the daemon run for a tenth of the time. It still answers, so it must be left alone."""
     pid = Target(row, cluster, host).pid
@@ -104,6 +130,8 @@ def slow(row, cluster, host):
 def _offer_program(cluster, host, pid):
     """Give the host a mirror with the package of a process, as real hosts have. Return the path of its program."""
     path = cluster.lab.ssh(host, f"readlink /proc/{pid}/exe").strip()
+    if "prometheus" in path:  # The image has a mirror with these.
+        return path
     source = cluster.lab.ssh(host, f"dpkg-query -Wf '${{source:Package}}' $(dpkg -S {path} | cut -d: -f1)")
     mirror = cluster.directory / f"mirror-{source}"
     (Newer(mirror, {}) if mirror.exists() else Newer.made(mirror, "", (source,))).offer(cluster.lab, host)
@@ -117,6 +145,9 @@ def missing(row, path, cluster, host):
     path = path.format_map(target.values) or _offer_program(cluster, host, target.pid)
     undo = f"[ -e {path} ] || mv /var/tmp/missing {path}; rm -rf /var/tmp/missing"
     with steps.on_host(cluster, host, f"mv {path} /var/tmp/missing && kill -9 {target.pid}", undo):
-        if not target.is_replaced(40):
+        if not target.is_replaced(30):
             target.climb_ladder()
-        steps.wait_until_healthy(cluster)
+        elif cluster.lab.there(host, f"test -e {path}").returncode:  # The daemon starts without the file.
+            steps.wait_until_observed(cluster, host, "file-missing", 30)
+            cluster.owner.follow(steps.check_named(cluster, host, path), host)
+        steps.wait_until_healthy(cluster, 90)

@@ -22,10 +22,14 @@ def _sync_threads(cluster, host):
                     yield task.name
 
 
-@contextmanager
 def delayed_syncs(cluster, host, seconds):
-    delay = ("-e", "trace=fdatasync", "-e", f"inject=fdatasync:delay_exit={round(1000 * seconds)}ms")
-    strace = ["strace", "-qq", "-o", "/dev/null", "-p", next(_sync_threads(cluster, host)), *delay]
+    return _delayed(["-p", next(_sync_threads(cluster, host))], seconds)
+
+
+@contextmanager
+def _delayed(targets, seconds):
+    delay = ("-e", "trace=fsync,fdatasync", "-e", f"inject=fsync,fdatasync:delay_exit={round(1000 * seconds)}ms")
+    strace = ["strace", "-qq", "-o", "/dev/null", *targets, *delay]
     with subprocess.Popen(["timeout", "-k1", str(steps.LONGEST), *strace]) as tracer:
         try:
             yield
@@ -57,6 +61,13 @@ def slow(cluster, host):
         cluster.say(f"  median write: {normal} s before, and {_median_write(cluster, host)} s after two minutes")
         advice = steps.check_named(cluster, host, r"disk-bypassed: osd\.\d on /dev/sd", "degraded")
     cluster.owner.follow(steps.commands(advice)[0], host)
+
+
+def replaced(cluster, host):
+    """Follow the advice to replace a bypassed disk while it still hangs. The same disk then serves as the new one."""
+    with delayed_syncs(cluster, host, 20):
+        steps.wait_until_observed(cluster, host, "disk-bypassed")
+        cluster.owner.follow(steps.commands(steps.check_named(cluster, host, "disk-bypassed"))[1], host)
 
 
 def needed_again(cluster, host):
@@ -119,3 +130,15 @@ def read_only_system_disk(cluster, host):
         cluster.hardware("power-off", host)
         cluster.hardware("power-on", host)
         failures.wait_for_return(cluster, failures.WITHOUT_CHECK)
+
+
+def hung_system_disk(cluster, host):
+    """Hold up the syncs of the observer and of the monitor. The advice is that for a read-only disk."""
+    units = ("meshctl-observer.service", r"system-ceph\x2dmon.slice")
+    pids = [
+        pid for one in units for pid in processes(host_cgroup(cluster.lab.name, host) / "payload/system.slice" / one)
+    ]
+    with _delayed(["-f", *(f"-p{pid}" for pid in pids)], steps.LONGEST):
+        steps.wait_until_observed(cluster, host, "system-disk-failed")
+        steps.wait_for_writes(cluster)
+        assert "systemctl poweroff" in steps.check_named(cluster, host, "system disk.*takes more than")

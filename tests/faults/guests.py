@@ -7,9 +7,13 @@ from tests.life import failures, maintenance
 
 
 def read_only(name, volume, cluster, _host):
-    """Abort a file system, as ext4 does after a failed write to its journal."""
+    """Abort a file system, as ext4 does after a failed write to its journal.
+
+    The guest is paused meanwhile, because a sync that is under way during the abort can succeed without its data.
+    """
     host, cluster.may_restart = cluster.locations()[name], {name}
-    cluster.lab.ssh(host, f"mount -o remount,abort /var/lib/incus/storage-pools/remote/{volume}")
+    abort = f"mount -o remount,abort /var/lib/incus/storage-pools/remote/{volume}"
+    cluster.lab.ssh(host, f"incus pause {name} && {abort} && incus resume {name}")
     steps.wait_until_observed(cluster, host, "instance-read-only")
     assert steps.diagnosis(cluster)["margin"]["hosts"] == 1, "one guest's trouble blocks maintenance"
     cluster.owner.follow(steps.check_named(cluster, host, f"{name} cannot write", "degraded"), host)

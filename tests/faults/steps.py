@@ -11,9 +11,14 @@ from meshctl.agent.observer import record
 from meshctl.lab.names import lab_namespace
 from tests.lab.guests import wait_for
 from tests.life.checker import wait_until_none
+from tests.life.topologies import ROUTER
 
 LONGEST = 900
 """The seconds after which a timer ends each fault."""
+SERVICES = {
+    "ceph": {"filesystems": {"shared": {}}, "gateway": {}},
+    "monitoring": {"webhook": {"url": f"http://{ROUTER}/hook"}},
+}
 
 
 @contextmanager
@@ -104,3 +109,10 @@ def wait_for_writes(cluster, *names):
     times, now = cluster.workload.history.times, time.time()
     for name in names or cluster.guests:
         wait_for(f"a write of {name}", lambda mac=cluster.guests[name].mac: times[mac, "root"][-2] > now, 150)
+
+
+def add_services(cluster):
+    """Add CephFS, S3 and monitoring. They would slow down the other cells, so theirs come last."""
+    if "monitoring" not in cluster.memory.topology:
+        cluster.memory.topology |= SERVICES
+        cluster.apply_topology()

@@ -3,7 +3,7 @@
 import random
 from functools import partial
 
-from tests.faults import daemons, disks, guests, network
+from tests.faults import alerts, daemons, disks, guests, network
 from tests.life import failures
 
 
@@ -29,6 +29,10 @@ CELLS = {
     "osd-disk/needed-again": disks.needed_again,
     "osd-disk/no-spare": disks.hung_without_spare,
     "system-disk/read-only": disks.read_only_system_disk,
+    "system-disk/hung": disks.hung_system_disk,
+    "sshd/killed": partial(daemons.without_sshd, "KILL"),
+    "sshd/hung": partial(daemons.without_sshd, "STOP"),
+    "osd-disk/replaced": disks.replaced,
     "uplink/hung": network.silent_uplink,
     "management-nic/hung": network.silent_management_port,
     "mesh-nic/killed": _event(failures.cut_cable),
@@ -45,4 +49,16 @@ CELLS = {
     "false-alarm/busy": disks.busy,
     "false-alarm/router-off": network.router_off,
     **dict(_daemon_cells()),
+    "alerts/named": alerts.named,
 }
+
+_IN_A_LIFE = (
+    *("osd-disk/hung", "uplink/hung", "guest/no-port", "guest/read-only-root"),
+    *(f"{name}/{column}" for name, row in daemons.ROWS.items() if not row.optional for column in ("killed", "hung")),
+)
+
+
+def half_dead(cluster, chance):
+    """Run one cell as an event of a life."""
+    cluster.say(f"  {(name := chance.choice(_IN_A_LIFE))}")
+    CELLS[name](cluster, cluster.locations()["web"])

@@ -3,6 +3,7 @@
 import random
 from functools import partial
 
+from tests.faults import table
 from tests.life import crashes, failures, healing_events, maintenance, overlaps
 
 _ON_ONE_HOST = (
@@ -39,7 +40,7 @@ _WITH_A_WITNESS = (
 _POSSIBLE = {
     "single": (*_ON_ONE_HOST, maintenance.reboot, maintenance.upgrade),
     "witness": _WITH_A_WITNESS,  # With a witness, the LAN takes over from cut cables.
-    "triangle": (*_WITH_A_WITNESS, failures.isolation),
+    "triangle": (*_WITH_A_WITNESS, failures.isolation, table.half_dead),
 }
 
 EVENTS = {event.__name__: event for event in _POSSIBLE["triangle"]}

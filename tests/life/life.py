@@ -31,7 +31,6 @@ class Life:
     """Whether the cluster has a virtual machine, alerts and scheduled backups, which take the most time."""
     to_repository: bool = False
     """Whether the owner backs up to a repository instead of archives."""
-    image: str = "full"
 
     @property
     def lab(self):
@@ -48,7 +47,7 @@ class Life:
         memory = self._load_memory() if resume else self._create_memory()
         try:
             if not resume:
-                self.lab.ok("lab", "up", self.lab.topology, f"--image={self.image}", timeout=1200)
+                self.lab.ok("lab", "up", self.lab.topology, timeout=1200)
             with self._surroundings(memory) as cluster:
                 self._live(cluster)
             keep = False

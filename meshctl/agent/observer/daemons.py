@@ -11,7 +11,7 @@ from meshctl.agent.system import System
 
 from . import record, system_disk
 from .pressure import is_starved
-from .questions import UNITS, Daemon, running_daemons
+from .questions import UNITS, Daemon, Ports, running_daemons
 from .record import Fault, Reading
 
 HUNG, FAILED = "daemon-hung", "daemon-failed"
@@ -26,15 +26,15 @@ _log = logging.getLogger(__name__)
 
 
 class DaemonProbe:
-    """The daemons of the host `name`."""
+    """The daemons of the host `name`. `ports` has the address of each one that has no Unix socket, by unit."""
 
-    def __init__(self, system: System, name: str) -> None:
-        self._system, self._name = system, name
+    def __init__(self, system: System, name: str, ports: Ports | None = None) -> None:
+        self._system, self._name, self._ports = system, name, ports or {}
         self._misses: Counter[str] = Counter()
         self._answered: dict[str, float] = {}
 
     def read(self) -> Reading:
-        silent = [daemon for daemon in running_daemons(self._system) if self._is_silent(daemon)]
+        silent = [daemon for daemon in running_daemons(self._system, self._ports) if self._is_silent(daemon)]
         self._misses = Counter({daemon.name: self._misses[daemon.name] + 1 for daemon in silent})
         hung = [one for one in silent if self._misses[one.name] >= REPORT and self._has_started(one)]
         return Reading([self._handle(daemon) for daemon in hung])

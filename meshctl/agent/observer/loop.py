@@ -11,7 +11,7 @@ from typing import Any
 
 from meshctl.agent.system import System
 
-from . import daemons, guests, networks
+from . import daemons, files, guests, networks
 from .osds import OsdProbe
 from .peers import Peers
 from .record import Fault, Reading, Record
@@ -99,8 +99,9 @@ def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Prob
         "the system disk": Probe(SystemDiskProbe(system).read, 15),
         "the OSDs' disks": Probe(osds.measure, 1),
         "bypassed disks": Probe(osds.judge, 0.5),
-        "the daemons": Probe(daemons.DaemonProbe(system, name).read, 4),
+        "the daemons": Probe(daemons.DaemonProbe(system, name, settings["ports"]).read, 4),
         "failed services": Probe(partial(daemons.failed_units, system), 15, lasting=12),
+        "the configuration files": Probe(partial(files.read, system), 5, lasting=3),
     }
     if settings["uplink"]:
         probes["the uplink"] = Probe(UplinkProbe(system, settings["uplink"], peers).read, 1)

@@ -2,9 +2,10 @@
 
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
+from itertools import takewhile
 
 from meshctl.agent.system import ANSWER, System
 
@@ -21,12 +22,15 @@ _OVS_VERSION = json.dumps({"method": "version", "params": [], "id": 0}).encode()
 _CEPH_VERSION = b'{"prefix": "version"}\0'
 
 UNITS = (
-    *(*_OVS_SOCKETS, "frr", "incus", "chrony"),
+    *(*_OVS_SOCKETS, "frr", "incus", "chrony", "ssh"),
     *(f"ceph-{kind}@*" for kind in ("mon", "mgr", "mds", "radosgw")),
     *(f"meshctl-{name}" for name in ("healing", "instances", "strays", "ceph-failover", "gateway-watch", "frr-routes")),
     *(f"meshctl-{name}" for name in ("lan", "floating", "exporter", "node", "prometheus", "alertmanager")),
 )
 """The services whose failure is reported. `doctor` examines the disk of a failed OSD instead."""
+
+Ports = Mapping[str, tuple[str, int]]
+_LISTENING = "0A"
 
 
 @dataclass(frozen=True)
@@ -40,13 +44,17 @@ class Daemon:
     """The file with its process id, if it is not the main process of its unit."""
 
 
-def running_daemons(system: System) -> Iterator[Daemon]:
+def running_daemons(system: System, ports: Ports) -> Iterator[Daemon]:
     """Yield the daemons of the started units. systemd's watchdog looks after meshctl's own."""
     for link in sorted(system.path("/run/systemd/units").glob("invocation:*.service")):
         unit = link.name.removeprefix("invocation:")
         name = unit.removesuffix(".service")
         if name == "frr":
             yield from _routing_daemons(system, unit)
+        elif name == "ssh" and name in ports:
+            yield Daemon(name, unit, partial(_check_accepting, system, ports[name][1]))
+        elif name in ports:
+            yield Daemon(name, unit, partial(system.greet, ports[name], b"OPTIONS * HTTP/1.0\r\n\r\n"))
         elif ask := _question(system, name):
             yield Daemon(name, unit, ask)
 
@@ -61,7 +69,33 @@ def _question(system: System, name: str) -> Callable[[], object] | None:
         return partial(system.greet, f"{base}{pid}.ctl", _OVS_VERSION)
     if re.match("ceph-(mon|mgr|osd|mds)@", name):
         return partial(system.greet, f"/run/ceph/{name.replace('@', '.')}.asok", _CEPH_VERSION)
+    if name.startswith("ceph-radosgw@"):
+        return partial(_greet_gateway, system, name.partition("@")[2])
     return None
+
+
+def _greet_gateway(system: System, client: str) -> None:
+    """Ask the newest admin socket. Their names contain the process id, and a killed gateway leaves its own behind."""
+    sockets = system.path("/run/ceph").glob(f"ceph-client.{client}.*asok")
+    if not (newest := max(sockets, key=lambda one: one.stat().st_mtime, default=None)):
+        raise FileNotFoundError
+    system.greet(f"/run/ceph/{newest.name}", _CEPH_VERSION)
+
+
+def _check_accepting(system: System, port: int) -> None:
+    """Raise TimeoutError if connections keep waiting for sshd. One of our own would fill its log."""
+    deadline = system.monotonic() + system.stretched(ANSWER)
+    while any(_waiting_connections(system, port)):
+        if system.monotonic() > deadline:
+            raise TimeoutError
+        system.sleep(0.2)
+
+
+def _waiting_connections(system: System, port: int) -> Iterator[int]:
+    for table in system.path("/proc/net").glob("tcp*"):
+        with table.open() as lines:  # The listening sockets come first, and reading all the others takes long.
+            rows = takewhile(lambda row: row[3] in {"st", _LISTENING}, map(str.split, lines))
+            yield from (int(row[4].partition(":")[2], 16) for row in rows if row[1].endswith(f":{port:04X}"))
 
 
 def _routing_daemons(system: System, unit: str) -> Iterator[Daemon]:

@@ -36,7 +36,7 @@ class WriteProbe:
             self._seconds.clear()
             return Reading([Fault(STALLED, self._pool, f"a write to the pool {self._pool} has failed: {value}")])
         if outcome != "written":
-            raise OSError("the program that times the writes has exited")
+            raise OSError(value or "the program that times the writes has exited")
         self._next = (self._next + 1) % OBJECTS
         self._seconds.append(float(value))
         return Reading(figures={"write_seconds": statistics.median(self._seconds)})
@@ -65,6 +65,8 @@ def time_writes(system: System, pool: str, name: str, first: str) -> None:
             system.sleep(EVERY)
     except rados.TimedOut:
         _print(f"failed Ceph did not answer within {patience} s")
+    except rados.ObjectNotFound as error:  # Running instances need neither ceph.conf nor this keyring.
+        _print(f"unknown {error}")
     except rados.Error as error:
         _print(f"failed {error}")
     system.die_after(1)  # Closing a session that got no answer would wait for it.

@@ -175,6 +175,7 @@ _OBSERVED = (
     _observer_rule(r"system-disk-\w+", "part-failed", "disk:{host}", "host:{host} *ceph *ovn"),
     _observer_rule(r"disk-\w+", "part-failed", "disk:{host}", "osd.{id} flags *ceph", r"osd\.(?P<id>\d+)"),
     _observer_rule("daemon-hung", "part-failed", "memory:{host} run", "host:{host} links:{host} *ceph *ovn"),
+    _observer_rule("file-missing", "part-failed", "disk:{host}", "host:{host}"),
     _observer_rule("uplink-silent", "nic-down", "host:{host} run", "uplink:{host}"),
     _observer_rule(r"instance-[\w-]+", "observed-effect", "host:{host} *ceph *ovn run", part=r"(?P<instances>[^\]]+)"),
     _observer_rule("writes-stalled", "ceph-blocked", "host:{host} space flags *ceph run"),
