@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from meshctl.agent.observer import networks, osds, system_disk, uplink, writes
+from meshctl.agent.observer import daemons, networks, osds, system_disk, uplink, writes
 from meshctl.agent.observer.record import Record
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import TOO_SLOW, Condition, Part, State, Status, answer_or_error, split
@@ -52,6 +52,10 @@ def _without_writes(records: Mapping[str, Record]) -> list[str]:
 def _effects(records: Mapping[str, Record]) -> Iterator[str]:
     if hosts := _without_writes(records):
         yield f"instances on {', '.join(hosts)} cannot write"
+    for name, record in records.items():
+        dead = {one.part for one in record.faults if one.issue in {daemons.HUNG, daemons.FAILED}}
+        if "ovs-vswitchd" in dead and record.figures.get("instances") != []:
+            yield f"instances on {name} may be cut off"
     if _with(records, uplink.ROUTER_SILENT):
         yield "instances cannot reach the router"
     if _with(records, networks.INCOMPLETE) or _with(records, networks.CONFLICT):

@@ -210,3 +210,12 @@ def test_a_failed_write_is_repeated_with_the_same_object(host):
     probe = WriteProbe(host, "node1", "incus")
     first, second, third = probe.read(), probe.read(), probe.read()
     assert (first.faults, second.faults[0].issue, third.figures) == ([], "writes-stalled", {"write_seconds": 0.03})
+
+
+def test_a_service_that_fails_again_and_again_is_reported_until_it_stays_up(host):
+    failing, counts = iter("x.xx.x...."), []
+    probe = Probe(lambda: Reading([Fault("daemon-failed", "a", "")] * (next(failing) == "x")), 10, lasting=12, gap=7)
+    for _ in range(10):
+        host.sleep(probe.run(host))
+        counts.append(len(probe.reading.faults))
+    assert counts == [0, 0, 0, 0, 0, 1, 1, 1, 0, 0]

@@ -8,6 +8,7 @@ from meshctl.roles.monitoring.files import FOLDER
 from tests.faults import steps
 from tests.lab.guests import wait_for
 from tests.lab.newer import Newer
+from tests.life import failures
 
 
 @dataclass(frozen=True)
@@ -141,13 +142,18 @@ def _offer_program(cluster, host, pid):
 
 def missing(row, path, cluster, host):
     """Take away a file, or the program if `path` is empty, and kill the daemon."""
-    target = Target(row, cluster, host)
+    target, own = Target(row, cluster, host), cluster.guests_on(host)
     path = path.format_map(target.values) or _offer_program(cluster, host, target.pid)
     undo = f"[ -e {path} ] || mv /var/tmp/missing {path}; rm -rf /var/tmp/missing"
     with steps.on_host(cluster, host, f"mv {path} /var/tmp/missing && kill -9 {target.pid}", undo):
-        if not target.is_replaced(30):
+        if not target.is_replaced(20):
+            if not row.unit.startswith(("ceph-osd", "meshctl-observer")):  # Those have other findings.
+                steps.wait_until_observed(cluster, host, "daemon-failed", 60)
             target.climb_ladder()
         elif cluster.lab.there(host, f"test -e {path}").returncode:  # The daemon starts without the file.
             steps.wait_until_observed(cluster, host, "file-missing", 30)
             cluster.owner.follow(steps.check_named(cluster, host, path), host)
+        if row.pid_file:  # Without its routes, the host counts as lost, and healing moves its guests.
+            cluster.may_restart = own
+            failures.wait_for_return(cluster, failures.WITHOUT_CHECK)
         steps.wait_until_healthy(cluster, 90)

@@ -11,7 +11,7 @@ from meshctl.agent.system import System
 
 from . import record, system_disk
 from .pressure import is_starved
-from .questions import UNITS, Daemon, Ports, running_daemons
+from .questions import UNITS, Daemon, Ports, dead_routing_daemons, running_daemons
 from .record import Fault, Reading
 
 HUNG, FAILED = "daemon-hung", "daemon-failed"
@@ -103,6 +103,8 @@ def failed_units(system: System) -> Reading:
     rows = map(str.split, system.run(*listing, *(f"{name}.service" for name in UNITS)).splitlines())
     failed = [unit for unit, load, *_ in rows if load == "loaded" and not _is_retired(system, unit)]
     names = {unit: unit.removesuffix(".service") for unit in failed}
+    if dead := dead_routing_daemons(system):
+        names["frr.service"] = dead[0]
     return Reading([Fault(FAILED, name, f"{name} has failed", {"unit": unit}) for unit, name in names.items()])
 
 

@@ -35,10 +35,13 @@ class Probe:
     read: Callable[[], Reading]
     every: float
     lasting: float = 0
+    gap: float = 0
+    """The seconds for which a fault may vanish and still count, as a service does while it starts and fails again."""
     reading: Reading = field(default_factory=Reading)
     expires: float = -math.inf
     error: str = "it has no result yet"
-    _first_seen: dict[tuple[str, str], float] = field(default_factory=dict)
+    _seen: dict[tuple[str, str], tuple[float, float, Fault]] = field(default_factory=dict)
+    """The times at which each fault was first and last seen."""
 
     def run(self, system: System) -> float:
         """Take one reading, and return the seconds until the next."""
@@ -48,11 +51,12 @@ class Probe:
             self.error = str(error) if isinstance(error, OSError) else repr(error)
             return AGAIN
         now, faults = system.monotonic(), _by_part(reading.faults)
-        self._first_seen = {key: self._first_seen.get(key, now) for key in faults}
-        lasting = [one for key, one in faults.items() if now - self._first_seen[key] >= system.stretched(self.lasting)]
+        recent = {key: seen for key, seen in self._seen.items() if now - seen[1] < system.stretched(self.gap)}
+        self._seen = recent | {key: (self._seen.get(key, (now,))[0], now, one) for key, one in faults.items()}
+        lasting = [one for first, last, one in self._seen.values() if last - first >= system.stretched(self.lasting)]
         self.reading, self.error = Reading(lasting, reading.figures), "it takes too long"
         self.expires = now + self.every + system.stretched(VALID)
-        return min(self.every, AGAIN) if faults else self.every
+        return min(self.every, AGAIN) if self._seen else self.every
 
 
 def _by_part(faults: list[Fault]) -> dict[tuple[str, str], Fault]:
@@ -100,7 +104,7 @@ def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Prob
         "the OSDs' disks": Probe(osds.measure, 1),
         "bypassed disks": Probe(osds.judge, 0.5),
         "the daemons": Probe(daemons.DaemonProbe(system, name, settings["ports"]).read, 4),
-        "failed services": Probe(partial(daemons.failed_units, system), 15, lasting=12),
+        "failed services": Probe(partial(daemons.failed_units, system), 10, lasting=12, gap=7),
         "the configuration files": Probe(partial(files.read, system), 5, lasting=3),
     }
     if settings["uplink"]:

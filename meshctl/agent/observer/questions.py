@@ -102,3 +102,12 @@ def _routing_daemons(system: System, unit: str) -> Iterator[Daemon]:
     for name in _FRR_DAEMONS:
         if system.path(f"/run/frr/{name}.vty").exists():
             yield Daemon(name, unit, partial(system.frr, name, "echo PING"), f"/run/frr/{name}.pid")
+
+
+def dead_routing_daemons(system: System) -> list[str]:
+    """Return the daemons that watchfrr cannot start. The unit stays active without them."""
+    try:
+        (status,) = system.frr("watchfrr", "show watchfrr")
+    except OSError:  # FRR is stopped, which its unit shows.
+        return []
+    return [name for name in _FRR_DAEMONS if re.search(rf"(?m)^ +{name} +Down", status)]
