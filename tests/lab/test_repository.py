@@ -1,5 +1,6 @@
 """Backups to restic repositories on real daemons: what they cost, what interrupts them, and what they restore."""
 
+import asyncio
 import hashlib
 import json
 import os
@@ -11,7 +12,14 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from meshctl.backup.repository.access import key_of
+from meshctl.backup.envelope import Envelope
+from meshctl.backup.operations.reaching import open_repository
+from meshctl.backup.operations.to_repository import BackupToRepository
+from meshctl.backup.repository.access import access_for, key_of
+from meshctl.backup.selection import Selection
+from meshctl.operations.job import Job, run_job
+from meshctl.operations.operator import Operator
+from meshctl.topology import load
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import IMAGE, until, wait_for
 from tests.lab.nas import Nas, write_topology
@@ -32,7 +40,7 @@ rbd bench --io-type write --io-pattern rand --io-total 20K incus/custom_default_
 @pytest.fixture(scope="module")
 def nas(tmp_path_factory):
     """The hosts start from the bare image, so the first backup must install all that it needs."""
-    topology = write_topology(directory := tmp_path_factory.mktemp("repository"), "incus: {virtual_machines: true}\n")
+    topology = write_topology(directory := tmp_path_factory.mktemp("repository"))
     for lab in running_lab(f"repo{os.getpid()}", "--image=bare", topology=topology):
         (nas := Nas(lab, directory)).run("bootstrap", "--yes")
         assert lab.there("node1", "command -v restic").returncode
@@ -151,6 +159,29 @@ def test_a_full_directory_on_one_host_keeps_its_earlier_backup(nas, tmp_path):
     listed = nas.run("extract", "restic:/mnt/usb", "idle", "/bin", "--list")
     assert "busybox" in [one["name"] for one in check(json.dumps(listed), "meshctl/extract-list/1")["entries"]]
     nas.lab.ssh("node1", "umount /mnt")
+
+
+def test_the_comparison_finds_a_change_that_was_skipped(nas):
+    """The backup's base is swapped for a later snapshot, as if Ceph had not reported a write."""
+    image, access = "incus/custom_default_raw.block", access_for(nas.url("skipped"), None)
+    back_up(nas, "--only=raw", name="skipped")
+    nas.lab.ssh("node1", f"rbd bench --io-type write --io-total 8K {image} && rbd snap create {image}@later")
+    later = json.loads(nas.lab.ssh("node1", f"rbd snap ls --format=json {image}"))[-1]["id"]
+    topology, operator = load(Path(nas.lab.topology)), Operator(nas.lab.name, age_identity=nas.directory / "key")
+
+    async def back_up_wrongly():
+        async with open_repository(operator, topology, access) as (worker, inventory):
+            source = (saved := inventory.tagged("source")[0]).value("source")
+            await worker.restic(
+                "tag", f"--remove=source={source}", f"--add=source={source.rpartition('.')[0]}.{later}", saved.id
+            )
+        backup = BackupToRepository(access, Envelope(operator.state(topology).seal), Selection(["raw"]), check=100)
+        return backup, (await run_job(Job("backup", topology, operator, backup)))[0]
+
+    backup, report = asyncio.run(back_up_wrongly())
+    assert ["lack changes" in problem.what for one in report.results for problem in one.problems] == [True]
+    assert (list(backup.saved), backup.upload.read > 0) == (["raw"], True)
+    nas.lab.ssh("node1", f"rbd snap rm {image}@later")
 
 
 def scheduled_destinations(nas):

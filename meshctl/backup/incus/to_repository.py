@@ -107,7 +107,7 @@ class IncusUpload:
     def _drop(self, item: Item) -> None:
         parts, guests = set(self._parts(item)), self.upload.guests
         self.upload.guests = {name: own - parts for name, own in guests.items() if own - parts}
-        if item.kind == "instance":
+        if not any(one.images and one != item and one.full_name == item.full_name for one in self._items):
             self.upload.guests.pop(item.full_name, None)
 
     def _parents(self, disk: _Disk) -> dict[str, Any]:

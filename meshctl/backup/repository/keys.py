@@ -24,7 +24,7 @@ from .workers import TaskError, Worker
 OLDEST = (0, 14)
 """The first restic with compression, which Debian 12 has."""
 _DIRECTORY, _PUBLIC, _FILE = "meshctl-key", "meshctl", "password.age"
-_KEYS = "meshctl/repositories/"
+KEYS = "meshctl/repositories/"
 _REACHING = 45
 _ABSENT = re.compile(r"(repository does not exist|unable to open config file).*(does not exist|no such file|not found)")
 
@@ -106,12 +106,12 @@ async def unlock(worker: Worker, seal: Seal) -> None:
 
 
 async def read_password(host: Host, access: Access) -> Password | None:
-    (answer,) = await ceph.ask(host, {"prefix": "config-key get", "key": _KEYS + access.key}, ok=(0, -errno.ENOENT))
+    (answer,) = await ceph.ask(host, {"prefix": "config-key get", "key": KEYS + access.key}, ok=(0, -errno.ENOENT))
     return None if answer.status else Password(**json.loads(answer.output))
 
 
 async def keep_password(host: Host, access: Access, password: Password) -> None:
-    await ceph.keep_copy(host, _KEYS + access.key, json.dumps(asdict(password)).encode())
+    await ceph.keep_copy(host, KEYS + access.key, json.dumps(asdict(password)).encode())
 
 
 async def publish_password(worker: Worker, password: Password, recipients: tuple[str, ...]) -> Password:

@@ -3,8 +3,8 @@
 import asyncio
 import re
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -25,6 +25,7 @@ class Team:
     def __init__(self, hosts: Mapping[str, Host], access: Access) -> None:
         self._hosts, self.workers = hosts, [Worker(host, access) for host in hosts.values()]
         self._busy: Counter[Worker] = Counter()
+        self._resting: set[Worker] = set()
         self._change = asyncio.Condition()
 
     @property
@@ -34,12 +35,12 @@ class Team:
     @property
     def host(self) -> Host:
         """A host that has not been lost."""
-        return self._hosts[next((one for one in self.workers if not one.failure), self.workers[0]).name]
+        return self._hosts[min(self.workers, key=lambda one: (bool(one.failure), one in self._resting)).name]
 
     def _working(self, host: str) -> list[Worker]:
         able = [one for one in self.workers if host in {"", one.name}]
         if working := [one for one in able if not one.failure]:
-            return working
+            return [one for one in working if one not in self._resting] or working
         raise next((one.failure for one in able if one.failure), HostError(host, "the host is unreachable"))
 
     async def start(self, stack: AsyncExitStack) -> None:
@@ -62,7 +63,7 @@ class Team:
         password = known or Password()
         found = await self._probe(password)
         if found is Found.OTHER_PASSWORD:
-            password = await self._adopt(seal)
+            password = await self._adopt(seal, known)
         inventory = Inventory({}) if found is Found.NOTHING else await Inventory.read(self.first, cluster)
         self._use(password)
         if (password := await keys.publish_password(self.first, password, seal.recipients)) != known:
@@ -84,7 +85,13 @@ class Team:
             except HostError as error:
                 worker.failure = error
 
-    async def _adopt(self, seal: Seal) -> Password:
+    async def _adopt(self, seal: Seal, known: Password | None) -> Password:
+        """Take the password from the repository. Whoever can write there could offer one, so none is replaced."""
+        if known:
+            advice = f"If you have put it there, run `ceph config-key rm {keys.KEYS}{self.first.access.key}` on a host."
+            raise SecretsError(
+                f"{self.first.access} is no longer the repository that this cluster knows", advice=advice
+            )
         try:
             await keys.unlock(self.first, seal)
         except SecretsError as error:
@@ -106,25 +113,40 @@ class Team:
                     raise
 
     async def transfer(self, task: str, listen: Listener, host: str, arguments: Mapping[str, Any]) -> Any:
-        """Run a long task on the next free worker, or on that of `host`."""
-        while True:
-            async with self._change:
-                worker = (await self._change.wait_for(lambda: self._free(host)))[0]
-                self._busy[worker] += 1
-            try:
-                return await worker.call(task, listen, **arguments)
-            except HostError as error:
-                worker.failure = worker.failure or await _general_failure(worker, error)
-                if not worker.failure:
-                    raise
-            finally:
-                async with self._change:
-                    self._busy[worker] -= 1
-                    self._change.notify_all()
+        """Run a long task on the next free worker, or on that of `host`.
 
-    def _free(self, host: str) -> Sequence[Worker]:
+        A failed task is tried on one other host. If it succeeds there, the first may be cut off from Ceph, and rests.
+        """
+        failed: set[Worker] = set()
+        while True:
+            async with self._turn(host, failed) as worker:
+                try:
+                    result = await worker.call(task, listen, **arguments)
+                except HostError as error:
+                    worker.failure = worker.failure or await _general_failure(worker, error)
+                    if not worker.failure and (failed or self._working(host) == [worker]):
+                        raise
+                    failed |= set() if worker.failure else {worker}
+                else:
+                    self._resting |= failed - {worker}
+                    return result
+
+    @asynccontextmanager
+    async def _turn(self, host: str, avoided: Collection[Worker]) -> AsyncIterator[Worker]:
+        async with self._change:
+            worker = (await self._change.wait_for(lambda: self._free(host, avoided)))[0]
+            self._busy[worker] += 1
+        try:
+            yield worker
+        finally:
+            async with self._change:
+                self._busy[worker] -= 1
+                self._change.notify_all()
+
+    def _free(self, host: str, avoided: Collection[Worker]) -> Sequence[Worker]:
         """Each restic holds the index in memory, so a host runs one. A bandwidth limit applies to each, too."""
         working, each = self._working(host), 1 if self.workers[1:] else 2
+        working = [one for one in working if one not in avoided] or working
         return [one for one in working if self._busy[one] < each and not (one.access.limit and self._busy.total())]
 
 

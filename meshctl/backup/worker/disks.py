@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
@@ -135,16 +136,22 @@ def _record_position(image: Any, *position: Any) -> None:
 
 def compare_disks(restic: Restic, disks: Sequence[Disk], part: int, parts: int) -> list[str]:
     """Compare one of `parts` shares of the skipped segments with the images, and return the snapshots that differ."""
-    differing = []
     with restic.mounted() as root:
-        for disk in disks:
-            with suppress(DeletedError), opened(disk, disk["snapshot"]) as image:
-                stored = StoredDisk(root / disk["saved"])
-                numbers = (one for one in changes.data_segments(image).union(stored.versions) if one % parts == part)
-                skipped = (one for one in numbers if stored.versions.get(one) != disk["snapshot"])
-                if any(stored.segment(one) != read_segment(image, one) for one in skipped):
-                    differing += [disk["saved"]] * (disk["snapshot"] in snapshot_names(disk))
-    return differing
+        return [disk["saved"] for disk in disks if _differs(root / disk["saved"], disk, part, parts)]
+
+
+def _differs(directory: Path, disk: Disk, part: int, parts: int) -> bool:
+    try:
+        with opened(disk, disk["snapshot"]) as image:
+            stored = StoredDisk(directory)
+            numbers = (one for one in changes.data_segments(image).union(stored.versions) if one % parts == part)
+            skipped = (one for one in numbers if stored.versions.get(one) != disk["snapshot"])
+            differs = any(stored.segment(one) != read_segment(image, one) for one in skipped)
+        return differs and disk["snapshot"] in snapshot_names(disk)
+    except DeletedError:
+        return False
+    except OSError as error:
+        raise TaskError(f"the backup of {disk['name']} cannot be read: {error.strerror or error}") from None
 
 
 TASKS = (save_disk, restore_position, restore_disk, compare_disks)

@@ -33,6 +33,8 @@ def _operation(options: Options, topology: Topology, place: str, given: Mapping[
     if given["passphrase_file"] or not (topology.secrets.age_recipients or given["recipients"]):
         advice = "Create a key with `age-keygen -o KEY`, and add its public key to secrets.age_recipients."
         raise UsageError("a repository needs a public key, and cannot use a passphrase", advice=advice)
+    if given["only"] and given["keep"]:
+        raise UsageError("--keep concerns all guests, and cannot be used with --only", advice="Omit --keep.")
     access, timer = access_for(place, topology), configured(topology, place)
     exclude, without = (timer.exclude, timer.without) if timer else ([], [])
     return BackupToRepository(
