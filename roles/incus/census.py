@@ -100,6 +100,8 @@ class Census:
     """The API address and listening sockets of each host whose Incus responds."""
     without_vms: frozenset[str] = frozenset()
     """The hosts whose Incus responds but cannot run virtual machines."""
+    without_leader: frozenset[str] = frozenset()
+    """The hosts that cannot list the members."""
 
 
 async def take_census(cluster: Cluster) -> Census:
@@ -129,7 +131,8 @@ async def take_census(cluster: Cluster) -> Census:
     }
     apis = {name: Api(address, facts_by_host[name].sockets) for name, address in addresses.items()}
     without_vms = frozenset(name for name, facts in facts_by_host.items() if facts.server and not facts.server.runs_vms)
-    return Census(seed, states, disabled, unread, apis, without_vms)
+    without_leader = frozenset(name for name, facts in facts_by_host.items() if facts.members is None)
+    return Census(seed, states, disabled, unread, apis, without_vms, without_leader)
 
 
 def _refuse_versions(looks: Mapping[str, HostFacts], seed: str | None) -> None:

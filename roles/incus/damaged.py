@@ -17,9 +17,15 @@ DAMAGED = KnownIssue(
 JOURNAL = f"journalctl -b -u {SERVICE} -g raft_start"
 
 _DIRECTORY = f"{HOME}/database/global"
-# Only a recent error of a daemon that has not come up since counts.
-_REASON = f"""systemctl -q is-active {SERVICE} ||
-journalctl -q -b -u {SERVICE} --since=-2min -o cat | grep -E 'raft_start\\(\\): (io|corrupt)' | tail -n 1"""
+# Only a recent error of a daemon that has not come up since counts. A daemon that has lost its Raft log does come up,
+# but the leader never sends it the log again. A spare member has no log either, but knows the leader.
+_REASON = f"""if ! systemctl -q is-active {SERVICE}; then
+journalctl -q -b -u {SERVICE} --since=-2min -o cat | grep -E 'raft_start\\(\\): (io|corrupt)' | tail -n 1
+elif cd {_DIRECTORY} && ! ls | grep -qE '^([0-9]|snapshot)' && cmp -sn8 open-1 /dev/zero &&
+journalctl -q "_PID=$(systemctl show -P MainPID {SERVICE})" -b -o cat | grep -q 'Failed to get leader' &&
+! timeout 2 incus query {incusapi.MEMBERS} >/dev/null; then
+echo 'Incus runs, but has lost its copy of the database, so it cannot vote'
+fi"""
 _SET_ASIDE = f"""set -e
 systemctl stop --no-block {STARTUP} {SOCKET} {SERVICE}
 systemctl kill --kill-whom=main --signal=KILL {SERVICE} 2>/dev/null || :
@@ -31,7 +37,7 @@ _START = 300.0
 
 
 async def reason(host: Host) -> str:
-    """Return the journal line which reports that the database cannot be read, or "" if there is none."""
+    """Return why this host's copy of the database is unusable, or ""."""
     return (await host.query(["sh", "-c", _REASON], ok=None)).stdout.strip()
 
 

@@ -84,7 +84,7 @@ class IncusRole(Role):
     async def _converge_member(self, node: Node, host: Host, cluster: Cluster, found: Census) -> None:
         state = found.states[node.name]
         seed, current_api = cluster.hosts[self._seed] if self._seed else None, found.apis.get(node.name)
-        if seed and current_api is None and state is State.MEMBER:
+        if seed and (current_api is None or node.name in found.without_leader) and state is State.MEMBER:
             await damaged.repair(host, seed, cluster)
         if seed and node.witness:  # Otherwise the witness would become a gateway as soon as it joins.
             await member_duties.assign_gateway_roles(self.topology, seed, extend=False)

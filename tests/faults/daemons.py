@@ -153,6 +153,10 @@ def missing(row, path, cluster, host):
         elif cluster.lab.there(host, f"test -e {path}").returncode:  # The daemon starts without the file.
             steps.wait_until_observed(cluster, host, "file-missing", 30)
             cluster.owner.follow(steps.check_named(cluster, host, path), host)
+        elif row.unit.startswith(("incus", "ovn-ovsdb")):  # The daemon starts with an empty database.
+            wait_for("a finding", lambda: steps.diagnosis(cluster, 15)["issues"], 60)
+            cluster.owner.follow(steps.check_named(cluster, host, target.called), host)
+            cluster.owner.operate("verify")
         if row.pid_file:  # Without its routes, the host counts as lost, and healing moves its guests.
             cluster.may_restart = own
             failures.wait_for_return(cluster, failures.WITHOUT_CHECK)

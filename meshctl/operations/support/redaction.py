@@ -60,7 +60,7 @@ def secrets_in(text: str) -> Iterator[str]:
     """Yield a secret text and those parts of it that could be logged separately."""
     yield text.strip()
     for line in map(str.strip, text.splitlines()):
-        if (setting := re.fullmatch(r"(?:- )?([\w.-]+) *[=:] *(.+)", line)) and secret(setting[1], setting[2]):
+        if (setting := re.fullmatch(r"(?:- |export )?([\w.-]+) *[=:] *(.+)", line)) and secret(setting[1], setting[2]):
             yield setting[2].strip("\"'")
         if re.fullmatch(rf"{_BASE64}{{8,}}=*", line):
             yield line
