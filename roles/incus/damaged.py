@@ -14,7 +14,7 @@ DAMAGED = KnownIssue(
     "A host's copy of the Incus database is damaged, so Incus and the instances on that host do not start.",
 )
 
-JOURNAL = f"journalctl -b -u {SERVICE} -g raft_start"
+JOURNAL = f"journalctl -b -u {SERVICE} -g 'raft_start|get leader'"
 
 _DIRECTORY = f"{HOME}/database/global"
 # Only a recent error of a daemon that has not come up since counts. A daemon that has lost its Raft log does come up,

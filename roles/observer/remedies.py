@@ -15,8 +15,10 @@ _PACKAGES = {
     "meshctl-node": "prometheus-node-exporter",
     "meshctl-prometheus": "prometheus",
     "ovn-controller": "ovn-host",
-    "ovn-": "ovn-central",
-    "ovs": "openvswitch-switch",
+    "ovn-northd": "ovn-central",
+    "ovn-ovsdb": "openvswitch-common",
+    "ovs-vswitchd": "openvswitch-switch",
+    "ovsdb-server": "openvswitch-common",
 }
 """The package with the program of the units that begin with each prefix."""
 

@@ -164,10 +164,17 @@ def quorum(topology: Topology, database: Database, looks: Mapping[str, HostStatu
     voters = max(views, key=len, default=frozenset(map(database.raft, topology.voters)))
     return Quorum(
         _NAMES[database.letter],
-        frozenset(names.get(address, address.removeprefix("ssl:")) for address in voters),
+        frozenset(names.get(address, address.removeprefix("ssl:")) for address in voters)
+        | frozenset(_former_members(database, looks)),
         frozenset(members),
         leader,
     )
+
+
+def _former_members(database: Database, looks: Mapping[str, HostStatus]) -> dict[str, str]:
+    """Return the host of each id that a server had before it lost its database. Such an id still counts as a voter."""
+    statuses = {name: status for name, look in looks.items() if (status := look.daemons.servers[database.letter])}
+    return {member: name for name, status in statuses.items() for member in sorted(status.former)}
 
 
 def _quorum_summary(quorum: Quorum) -> str:
@@ -191,7 +198,11 @@ def diagnose(topology: Topology, looks: Mapping[str, HostStatus]) -> Iterator[Fi
     """Yield the known OVN issues that are detected on the hosts."""
     nodes = {node.name: node for node in topology.nodes}
     for database in databases(topology):
-        yield from _stale(database, quorum(topology, database, looks), frozenset(nodes), looks)
+        for member, host in (former := _former_members(database, looks)).items():
+            evidence = f"{host} has lost its copy of {_NAMES[database.letter]}, which still counts its old id {member}"
+            fix = f"Run `meshctl bootstrap {topology.source}` to remove that voter."
+            yield STALE_RAFT_MEMBER.on(host, evidence, fix, " ".join(database.status()))
+        yield from _stale(database, quorum(topology, database, looks), frozenset({*nodes, *former}), looks)
     for name, look in looks.items():
         yield from _encapsulation(topology, nodes[name], look)
         yield from _identity(topology, nodes[name], look)

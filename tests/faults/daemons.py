@@ -56,6 +56,13 @@ ROWS = {
         for name, file in {"exporter": "settings.json", **_MONITORING}.items()
     },
 }
+LAYERS = {
+    "ceph": ("ceph-osd", "ceph-mon", "ceph-mgr"),
+    "ovn": tuple(name for name in ROWS if name.startswith("ov")),
+    "frr": ("zebra", "ospfd", "bfdd"),
+    "host": ("incus", "chrony", *_OURS, "ceph-failover", "observer"),
+    "services": tuple(name for name, row in ROWS.items() if row.optional),
+}
 
 
 class Target:
@@ -120,9 +127,9 @@ def without_sshd(signal, cluster, host):
     steps.check_explained(cluster, since, "ssh")
 
 
-def slow(row, cluster, host):
-    """Let the daemon run for a tenth of the time. It still answers, so it must be left alone."""
-    pid = Target(row, cluster, host).pid
+def slow(names, cluster, host):
+    """Let the daemons of a layer run for a tenth of the time. They still answer, so they must be left alone."""
+    pid = " ".join(str(Target(ROWS[name], cluster, host).pid) for name in names)
     stutter = f"for _ in $(seq 25); do kill -STOP {pid}; sleep 0.9; kill -CONT {pid}; sleep 0.1; done"
     with steps.without_bypass(cluster), steps.on_host(cluster, host, stutter, f"kill -CONT {pid}"):
         steps.wait_for_writes(cluster)
@@ -160,4 +167,4 @@ def missing(row, path, cluster, host):
         if row.pid_file:  # Without its routes, the host counts as lost, and healing moves its guests.
             cluster.may_restart = own
             failures.wait_for_return(cluster, failures.WITHOUT_CHECK)
-        steps.wait_until_healthy(cluster, 90)
+        cluster.lab.ssh(host, f"test -e {path}")

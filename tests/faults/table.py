@@ -13,7 +13,7 @@ def _event(event):
 
 def _daemon_cells():
     for name, row in daemons.ROWS.items():
-        for column in (daemons.killed, daemons.hung, daemons.slow):
+        for column in (daemons.killed, daemons.hung):
             yield f"{name}/{column.__name__}", partial(column, row)
         if not row.is_ours:  # Their program is the host's Python or shell.
             yield f"{name}/no-program", partial(daemons.missing, row, "")
@@ -49,6 +49,7 @@ CELLS = {
     "false-alarm/busy": disks.busy,
     "false-alarm/router-off": network.router_off,
     **dict(_daemon_cells()),
+    **{f"{layer}/slow": partial(daemons.slow, names) for layer, names in daemons.LAYERS.items()},
     "alerts/named": alerts.named,
 }
 

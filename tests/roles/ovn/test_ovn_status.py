@@ -40,6 +40,14 @@ def test_a_voter_that_is_no_host() -> None:
     assert found.quorums[1].alive == set(NAMES)
 
 
+def test_the_old_id_of_a_server_that_lost_its_database_counts_against_the_quorum():
+    look = (looks := healthy())["node2"]
+    servers = {**look.daemons.servers, "nb": replace(look.daemons.servers["nb"], former=frozenset({"2d29"}))}
+    found = derive_condition(MESH, looks | {"node2": replace(look, daemons=replace(look.daemons, servers=servers))}, {})
+    assert [(one.issue, one.host) for one in found.findings] == [("stale-raft-member", "node2")]
+    assert [one.needed for one in found.quorums] == [3, 2]
+
+
 def test_a_host_under_another_name_or_end() -> None:
     old = Chassis("old-node3", "node3", frozenset({"10.50.1.3"}), gateway=False)
     looks = {name: replace(look, chassis=(*ROWS, old)) for name, look in healthy().items()}
