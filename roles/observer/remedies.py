@@ -30,7 +30,8 @@ def ladder(topology: Topology, host: str, unit: str) -> str:
     installed = f"$(dpkg-query -W {package} | tr '\\t' =)"  # Without its version, apt would upgrade this host alone.
     steps = [
         f"On {host}, run `{_restart(name)}`. Instances keep running.",
-        *[f"If its program is damaged, run `apt-get install -y --reinstall {installed}` there."] * bool(package),
+        *[f"If its program is damaged, run `apt-get install -y --reinstall {installed}`, and (1) again."]
+        * bool(package),
         f"Run `meshctl bootstrap {topology.source}` to restore its configuration and its data.",
     ]
     if package and not topology.is_single_host:
@@ -41,8 +42,8 @@ def ladder(topology: Topology, host: str, unit: str) -> str:
 
 def _restart(name: str) -> str:
     """Return the commands that restart a hung or failed unit. The instances are further processes of Incus' unit."""
-    whom, related = ("--kill-who=main ", "'incus*'") if name == "incus" else ("", name)
-    kill = f"systemctl kill -s KILL {whom}{name}; sleep 1"
+    whom, related = (("main", "control"), "'incus*'") if name == "incus" else (("",), name)
+    kill = "".join(f"systemctl kill -s KILL {one and f'--kill-who={one} '}{name}; " for one in whom) + "sleep 1"
     return f"{kill}; systemctl reset-failed {related}; systemctl start --no-block {name}"
 
 

@@ -88,10 +88,10 @@ class Target:
     def climb_ladder(self):
         """Follow the steps of `doctor`'s advice until the daemon runs, short of replacing the host."""
         advice = steps.check_named(self._cluster, self._host, self.called)
-        for step in filter(steps.commands, re.split(r"\(\d\) ", advice)):
+        for step in (ladder := list(filter(steps.commands, re.split(r"\(\d\) (?=[A-Z])", advice)))):
             assert "meshctl replace" not in step, "only the replacement of the host is left"
-            self._cluster.owner.follow(step, self._host)
-            if self.is_replaced(10):
+            self._cluster.owner.follow(step + ladder[0] * ("(1) again" in step), self._host)
+            if self.is_replaced(6):
                 return
         raise AssertionError(f"the advice does not help: {advice}")
 

@@ -136,7 +136,7 @@ def test_damage_costs_only_its_guests_and_is_healed(nas, first):
     assert "data is unchanged" in nas.failure("restore-backup", nas.url("home"), "--only=web", "--roll-back")[1]
     nas.lab.ssh("node1", "incus delete idle")
     nas.run("restore-backup", nas.url("home"), "--only=idle")
-    nas.lab.ssh("node1", "incus start idle && incus exec -T idle true && incus stop -f idle")
+    nas.lab.ssh("node1", "incus start idle && incus exec -T idle -- sh -c true && incus stop -f idle")
     assert check(json.dumps(nas.run("repository repair", nas.url("home"))), "meshctl/repository-repair/1")["lacking"]
     assert back_up(nas)["size"] < 20e6
     nas.run("repository repair", nas.url("home"), "--forget", "--yes")

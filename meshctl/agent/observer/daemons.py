@@ -99,13 +99,19 @@ class DaemonProbe:
 
 def failed_units(system: System) -> Reading:
     """Report the services that have failed, or that systemd keeps restarting, unless they are no longer wanted."""
-    listing = ("systemctl", "list-units", "--state=failed,auto-restart", "--plain", "--no-legend", "--full")
+    listing = ("systemctl", "list-units", "--state=failed,auto-restart,start-post", "--plain", "--no-legend", "--full")
     rows = map(str.split, system.run(*listing, *(f"{name}.service" for name in UNITS)).splitlines())
-    failed = [unit for unit, load, *_ in rows if load == "loaded" and not _is_retired(system, unit)]
+    failed = [unit for unit, load, _, state, *_ in rows if load == "loaded" and _has_failed(system, unit, state)]
     names = {unit: unit.removesuffix(".service") for unit in failed}
     if dead := dead_routing_daemons(system):
         names["frr.service"] = dead[0]
     return Reading([Fault(FAILED, name, f"{name} has failed", {"unit": unit}) for unit, name in names.items()])
+
+
+def _has_failed(system: System, unit: str, state: str) -> bool:
+    if state == "start-post":  # Incus' unit waits ten minutes for a daemon that has exited.
+        return system.run("systemctl", "show", "--value", "-p", "MainPID", unit).strip() == "0"
+    return not _is_retired(system, unit)
 
 
 def _is_retired(system: System, unit: str) -> bool:
