@@ -85,6 +85,8 @@ BESIDE_MAINTENANCE = frozenset({guests.READ_ONLY, guests.DISCONNECTED, networks.
 """The issues that do not fail the observer's gate, because they may concern a single tenant."""
 
 _ROOT_CAUSES = frozenset({system_disk.FAILED, osds.STALLING, files.MISSING, daemons.HUNG})
+_LOWEST_UNITS = ("frr", "ovs", "ceph-osd")
+"""The units whose failure causes other findings, and is explained by none."""
 _SEEN_BY_ALL = frozenset({uplink.ROUTER_SILENT, networks.INCOMPLETE, networks.CONFLICT, writes.STALLED})
 _NO_RECORD = Fault(SILENT, "meshctl-observer", "meshctl-observer has published no current record", {"unit": UNIT})
 
@@ -123,4 +125,5 @@ def _finding(topology: Topology, host: str, fault: Fault) -> Finding:
         **fault.details,
     )
     command = f"journalctl -u {unit}" if unit and fault.issue != daemons.HUNG else f"cat {FILE}"
-    return Finding(fault.issue, host, fault.evidence, fix, command, root_cause=fault.issue in _ROOT_CAUSES)
+    root_cause = fault.issue in _ROOT_CAUSES or (unit or "").startswith(_LOWEST_UNITS)
+    return Finding(fault.issue, host, fault.evidence, fix, command, root_cause=root_cause)

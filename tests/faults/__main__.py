@@ -46,6 +46,10 @@ class Table(Life):
         cluster.memory.write_topology(self.lab)
         super()._live(cluster)
 
+    def recover(self, cluster):
+        cluster.apply_topology()
+        cluster.checker.check_guests(may_restart=set(cluster.guests))
+
     def run_events(self, cluster):
         for name, cell in self.events:
             self.say(name)

@@ -154,7 +154,7 @@ def missing(row, path, cluster, host):
     undo = f"[ -e {path} ] || mv /var/tmp/missing {path}; rm -rf /var/tmp/missing"
     with steps.on_host(cluster, host, f"mv {path} /var/tmp/missing && kill -9 {target.pid}", undo):
         if not target.is_replaced(20):
-            if not row.unit.startswith(("ceph-osd", "meshctl-observer")):  # Those have other findings.
+            if row.unit != "meshctl-observer":
                 steps.wait_until_observed(cluster, host, "daemon-failed", 60)
             target.climb_ladder()
         elif cluster.lab.there(host, f"test -e {path}").returncode:  # The daemon starts without the file.

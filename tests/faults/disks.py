@@ -67,7 +67,9 @@ def replaced(cluster, host):
     """Follow the advice to replace a bypassed disk while it still hangs. The same disk then serves as the new one."""
     with delayed_syncs(cluster, host, 20):
         steps.wait_until_observed(cluster, host, "disk-bypassed")
-        cluster.owner.follow(steps.commands(steps.check_named(cluster, host, "disk-bypassed"))[1], host)
+        cluster.owner.follow(command := steps.commands(steps.check_named(cluster, host, "disk-bypassed"))[1], host)
+    cluster.lab.ssh(host, "blkdiscard --force /dev/sdb")
+    cluster.owner.follow(command, host)
 
 
 def needed_again(cluster, host):

@@ -20,6 +20,8 @@ REPORT, RESTART = 2, 4
 RESTARTS, PERIOD = 3, 3600
 STARTUP = 300
 """The seconds for which a daemon may be silent before its first answer, for example to replay a journal."""
+_NOT_EXECUTED = {"127", "203"}
+"""The exit codes for a missing library and a missing program."""
 _HISTORY = f"{record.DIRECTORY}/restarts"
 
 _log = logging.getLogger(__name__)
@@ -111,6 +113,8 @@ def failed_units(system: System) -> Reading:
 def _has_failed(system: System, unit: str, state: str) -> bool:
     if state == "start-post":  # Incus' unit waits ten minutes for a daemon that has exited.
         return system.run("systemctl", "show", "--value", "-p", "MainPID", unit).strip() == "0"
+    if unit.startswith("ceph-osd@"):  # If its program has run, `doctor` examines its disk instead.
+        return system.run("systemctl", "show", "--value", "-p", "ExecMainStatus", unit).strip() in _NOT_EXECUTED
     return not _is_retired(system, unit)
 
 

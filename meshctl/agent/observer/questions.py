@@ -23,11 +23,11 @@ _CEPH_VERSION = b'{"prefix": "version"}\0'
 
 UNITS = (
     *(*_OVS_SOCKETS, "frr", "incus", "chrony", "ssh"),
-    *(f"ceph-{kind}@*" for kind in ("mon", "mgr", "mds", "radosgw")),
+    *(f"ceph-{kind}@*" for kind in ("mon", "mgr", "osd", "mds", "radosgw")),
     *(f"meshctl-{name}" for name in ("healing", "instances", "strays", "ceph-failover", "gateway-watch", "frr-routes")),
     *(f"meshctl-{name}" for name in ("lan", "floating", "exporter", "node", "prometheus", "alertmanager")),
 )
-"""The services whose failure is reported. `doctor` examines the disk of a failed OSD instead."""
+"""The services whose failure is reported."""
 
 Ports = Mapping[str, tuple[str, int]]
 _LISTENING = "0A"
