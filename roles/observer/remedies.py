@@ -42,9 +42,11 @@ def ladder(topology: Topology, host: str, unit: str) -> str:
 
 def _restart(name: str) -> str:
     """Return the commands that restart a hung or failed unit. The instances are further processes of Incus' unit."""
-    whom, related = (("main", "control"), "'incus*'") if name == "incus" else (("",), name)
-    kill = "".join(f"systemctl kill -s KILL {one and f'--kill-who={one} '}{name}; " for one in whom) + "sleep 1"
-    return f"{kill}; systemctl reset-failed {related}; systemctl start --no-block {name}"
+    whom = ("--kill-who=main ", "--kill-who=control ") if name == "incus" else ("",)
+    kill = "".join(f"systemctl kill -s KILL {one}{name}; " for one in whom)
+    related, started = ("'ovs*'", "openvswitch-switch") if name.startswith("ovs") else (name, name)
+    related = "'incus*'" if name == "incus" else related
+    return f"{kill}sleep 1; systemctl reset-failed {related}; systemctl start --no-block {started}"
 
 
 def reread(host: str, unit: str) -> str:

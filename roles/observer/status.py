@@ -53,8 +53,8 @@ def _effects(records: Mapping[str, Record]) -> Iterator[str]:
     if hosts := _without_writes(records):
         yield f"instances on {', '.join(hosts)} cannot write"
     for name, record in records.items():
-        dead = {one.part for one in record.faults if one.issue in {daemons.HUNG, daemons.FAILED}}
-        if "ovs-vswitchd" in dead and record.figures.get("instances") != []:
+        dead = {one.part for one in record.faults if one.issue == daemons.FAILED or one.part == "ovs-vswitchd"}
+        if dead & {"ovs-vswitchd", "ovsdb-server"} and record.figures.get("instances") != []:
             yield f"instances on {name} may be cut off"
     if _with(records, uplink.ROUTER_SILENT):
         yield "instances cannot reach the router"

@@ -104,6 +104,8 @@ def failed_units(system: System) -> Reading:
     listing = ("systemctl", "list-units", "--state=failed,auto-restart,start-post", "--plain", "--no-legend", "--full")
     rows = map(str.split, system.run(*listing, *(f"{name}.service" for name in UNITS)).splitlines())
     failed = [unit for unit, load, _, state, *_ in rows if load == "loaded" and _has_failed(system, unit, state)]
+    if "ovsdb-server.service" in failed and not system.path("/usr/sbin/ovs-vswitchd").exists():
+        failed[failed.index("ovsdb-server.service")] = "ovs-vswitchd.service"  # Its start asks for that one's version.
     names = {unit: unit.removesuffix(".service") for unit in failed}
     if dead := dead_routing_daemons(system):
         names["frr.service"] = dead[0]
