@@ -23,7 +23,7 @@ _REASON = f"""if ! systemctl -q is-active {SERVICE}; then
 journalctl -q -b -u {SERVICE} --since=-2min -o cat | grep -E 'raft_start\\(\\): (io|corrupt)' | tail -n 1
 elif cd {_DIRECTORY} && ! ls | grep -qE '^([0-9]|snapshot)' && cmp -sn8 open-1 /dev/zero &&
 journalctl -q "_PID=$(systemctl show -P MainPID {SERVICE})" -b -o cat | grep -q 'Failed to get leader' &&
-! timeout 2 incus query {incusapi.MEMBERS} >/dev/null; then
+! timeout $((2 * ${{MESHCTL_SLOW:-1}})) incus query {incusapi.MEMBERS} >/dev/null; then
 echo 'Incus runs, but has lost its copy of the database, so it cannot vote'
 fi"""
 _SET_ASIDE = f"""set -e

@@ -59,7 +59,6 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     del node
     reason = "the cluster is being destroyed"
     await stop(host, ceph_wait.UNIT, api_service.UNIT, reason=reason)  # even if Incus was already removed
-    await erase(host, LISTINGS, reason=reason)
     if not await _is_member(host, cluster):
         return
     if (await host.query(_RUNNING, ok=(0, 1))).stdout:
@@ -79,7 +78,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     inside = [path for path in await present(host, f"{HOME}/*", f"{HOME}/.[!.]*") if not path.endswith("/cluster.crt")]
     last = [path for path in inside if path == f"{HOME}/database"]
     logs = await present(host, "/var/log/incus/*")
-    await erase(host, *(path for path in inside if path not in last), *logs, "/run/incus", reason=reason)
+    await erase(host, *(path for path in inside if path not in last), *logs, "/run/incus", LISTINGS, reason=reason)
     await erase(host, *last, reason=reason)
     await erase(host, f"{HOME}/cluster.crt", reason=reason)  # the directories belong to the package
 

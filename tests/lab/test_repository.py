@@ -212,7 +212,8 @@ def test_the_hosts_write_to_several_destinations_and_the_owner_prunes_the_append
         assert [one["issue"] for one in nas.run("doctor", "--timeout=60")["notes"]].count("not-in-backup") == 3
         state = json.dumps({"guests": {"idle": time.time() - 3 * 86400, "raw": time.time()}, "unfinished": True})
         lab.ssh("node1", f"ceph config-key set meshctl/backups/{key_of(safe)} -i -", given=state)
-        assert "from the last 2 days of idle " in nas.failure("status", "--timeout=60")[1]
+        shown = nas.failure("status", "--timeout=60")[1]
+        assert ("backup-outdated" in shown, "from the last 2 days of idle " in shown) == (True, True), shown
         assert "append_only: true" in nas.failure("backup", f"--out={safe}", "--keep=1")[1]
         nas.run("status", "--timeout=60")
     pruned = check(json.dumps(nas.run("repository prune", own, "--keep=1", "--yes")), "meshctl/repository-prune/1")
@@ -224,10 +225,11 @@ def test_the_hosts_write_to_several_destinations_and_the_owner_prunes_the_append
 
 def test_neither_a_lost_host_nor_a_deleted_guest_costs_the_others_their_backup(nas, tmp_path):
     lab, expected = nas.lab, in_web(nas, "sha256sum /data/big").split()[0]
-    with nas.started("backup", f"--out={nas.url('loss')}", "--limit=32Mbit", "--without=images") as backup:
-        wait_for_upload(nas, "loss", 5e6)
+    with nas.started("backup", f"--out={nas.url('loss')}", "--limit=16Mbit", "--without=images") as backup:
+        until(lab, "node1", "pgrep -f '[d]isk=custom_default_data'", 200)
         lab.ssh("node1", "incus storage volume delete remote raw")
-        assert "locked" not in lab.ok("instance", "restart", lab.topology, "web", "--yes")
+        lab.ssh("node1", "incus stop --force web && ! rbd showmapped | grep container_web")
+        back_up(nas, "--only=idle", name="other")  # The cluster lock is free.
         assert nas.failure("backup", f"--out={nas.url('loss')}")[0] == 5
         lab.ssh("node1", "pgrep -x restic")
         lab.ok("lab", "power-off", lab.topology, "node1")

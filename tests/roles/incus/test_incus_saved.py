@@ -11,6 +11,7 @@ from meshctl.backup.incus.dependencies import with_dependencies
 from meshctl.backup.incus.exports import importer
 from meshctl.backup.incus.restoring import Work, restore
 from meshctl.backup.incus.snapshot_groups import group_items
+from meshctl.contract.backup import Saved
 from meshctl.host.fake import FakeHost
 from meshctl.topology.settings import Incus
 from tests.clusters import cluster_of
@@ -120,5 +121,5 @@ async def test_a_restore_gives_the_start_commands_that_no_bootstrap_runs():
     items = [Item("instance", "default", "instances", name, body | {"status": one}) for name, one in states.items()]
     topology, notes = replace(TOPOLOGY, incus=Incus(instances={"listed": {}})), []
     cluster = cluster_of(topology, [FakeHost("node1").on("*")], note=notes.append)
-    await restore([], Work({one: [] for one in items}, [], ()), cluster)
+    await restore([Saved({}, None)], Work({one: [] for one in items}, [], ()), cluster)
     assert notes[-1].split("`")[1] == "incus start manual --project default"

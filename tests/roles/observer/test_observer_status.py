@@ -18,7 +18,7 @@ from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
 NODES = ("node1", "node2", "node3")
-DETAILS = {"osd": "1", "path": "/dev/sdb", "unit": "incus.service", "restart": "incus restart web"}
+DETAILS = {"role": "frr", "osd": "1", "path": "/dev/sdb", "unit": "incus.service", "restart": "incus restart web"}
 
 
 def cluster_with(*names, age=0, **figures):

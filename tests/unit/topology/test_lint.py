@@ -101,6 +101,8 @@ CASES = {
     "backup-without-recipient": TRIANGLE + "backup: {to: /mnt}\nmonitoring: {}\n",
     "backup-remote": TRIANGLE
     + f"backup: {{to: 'rclone:nas:a'}}\nmonitoring: {{}}\nsecrets: {{age_recipients: [{AGE}]}}\n",
+    "backup-destination": TRIANGLE
+    + f"backup: {{to: /mnt, limit: 1Mbit}}\nmonitoring: {{}}\nsecrets: {{age_recipients: [{AGE}]}}\n",
     "timer-unheard": TRIANGLE + "renewal: {}\n",
     "monitoring-open": TRIANGLE + "monitoring: {}\nfirewall: {enabled: false}\n",
     "gateway-names": TRIANGLE + "ceph: {gateway: {users: [meshctl]}}\n",
