@@ -47,6 +47,7 @@ class ObserverRole(Role):
             "disks": [disk.path for disk in node.disks],
             "bypass": topology.ceph.bypass_disks,
             "pool": topology.ceph.pool if node.runs_instances and topology.osd_count else "",
+            "frr": topology.routing.protocol != "static",
             "ports": {
                 "ssh": ("", topology.ssh.port),
                 **{name: (str(node.loopback), port) for name, port in _WEB_SERVERS.items() if topology.monitoring},

@@ -10,7 +10,7 @@ import pytest
 from meshctl.agent.gateway.loop import uplink_fault
 from meshctl.agent.instances import ports
 from meshctl.agent.instances.inventory import DISK, NIC, Device, Instance, Inventory
-from meshctl.agent.observer import guests, neighbours, networks, record
+from meshctl.agent.observer import files, guests, neighbours, networks, record
 from meshctl.agent.observer.daemons import DaemonProbe
 from meshctl.agent.observer.loop import Observer, Probe
 from meshctl.agent.observer.record import Fault, Reading, Record
@@ -219,3 +219,9 @@ def test_a_service_that_fails_again_and_again_is_reported_until_it_stays_up(host
         host.sleep(probe.run(host))
         counts.append(len(probe.reading.faults))
     assert counts == [0, 0, 0, 0, 0, 1, 1, 1, 0, 0]
+
+
+def test_a_missing_file_is_reported_only_if_the_cluster_needs_it(host):
+    host.write("/etc/chrony/conf.d/meshctl.conf", "")
+    assert [one.part for one in files.read(host, uses_frr=False).faults] == ["/etc/ceph/ceph.conf"]
+    assert files.read(host, uses_frr=True).faults[-1].details["role"] == "frr"

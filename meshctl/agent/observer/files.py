@@ -13,7 +13,9 @@ _FILES = {
 """The role that writes each file, and the unit that this role does not restart."""
 
 
-def read(system: System) -> Reading:
-    missing = (path for path in _FILES if not system.path(path).exists())
+def read(system: System, *, uses_frr: bool) -> Reading:
+    missing = (
+        path for path, (role, _) in _FILES.items() if (uses_frr or role != "frr") and not system.path(path).exists()
+    )
     details = {path: {"role": _FILES[path][0], "reader": _FILES[path][1]} for path in missing}
     return Reading([Fault(MISSING, path, f"{path} is missing", one) for path, one in details.items()])

@@ -105,7 +105,7 @@ def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Prob
         "bypassed disks": Probe(osds.judge, 0.5),
         "the daemons": Probe(daemons.DaemonProbe(system, name, settings["ports"]).read, 4),
         "failed services": Probe(partial(daemons.failed_units, system), 10, lasting=12, gap=7),
-        "the configuration files": Probe(partial(files.read, system), 5, lasting=3),
+        "the configuration files": Probe(partial(files.read, system, uses_frr=settings["frr"]), 5, lasting=3),
     }
     if settings["uplink"]:
         probes["the uplink"] = Probe(UplinkProbe(system, settings["uplink"], peers).read, 1)
