@@ -20,6 +20,7 @@ from meshctl.backup.selection import Selection
 from meshctl.operations.job import Job, run_job
 from meshctl.operations.operator import Operator
 from meshctl.topology import load
+from tests.lab import filled
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import IMAGE, until, wait_for
 from tests.lab.nas import Nas, write_topology
@@ -40,7 +41,9 @@ rbd bench --io-type write --io-pattern rand --io-total 20K incus/custom_default_
 @pytest.fixture(scope="module")
 def nas(tmp_path_factory):
     """The hosts start from the bare image, so the first backup must install all that it needs."""
-    topology = write_topology(directory := tmp_path_factory.mktemp("repository"))
+    topology = write_topology(
+        directory := tmp_path_factory.mktemp("repository"), "ceph: {gateway: {tls: true, users: [app]}}\n"
+    )
     for lab in running_lab(f"repo{os.getpid()}", "--image=bare", topology=topology):
         (nas := Nas(lab, directory)).run("bootstrap", "--yes")
         assert lab.there("node1", "command -v restic").returncode
@@ -184,9 +187,21 @@ def test_the_comparison_finds_a_change_that_was_skipped(nas):
     nas.lab.ssh("node1", f"rbd snap rm {image}@later")
 
 
+def test_a_repository_can_be_on_s3(nas, tmp_path, monkeypatch):
+    printing = "(s3 := of('app')).create_bucket(Bucket='backups')\n"
+    printing += "print(*s3._request_signer._credentials.get_frozen_credentials()[:2])"
+    (tmp_path / "ca").write_text(nas.lab.ssh("node1", "cat /etc/ovn/pki/ca.pem"))
+    values = [*nas.lab.ssh("node1", "python3 -", given=filled.S3 + printing).split(), str(tmp_path / "ca")]
+    for name, value in zip(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "RESTIC_CACERT"), values, strict=True):
+        monkeypatch.setenv(name, value)
+    nas.run("backup", "--out", url := "restic:s3:https://node2:7480/backups/home", "--only=idle")
+    nas.run("extract", url, "idle", "/bin/busybox", f"--out={tmp_path}/a")
+    assert (tmp_path / "a").stat().st_size == int(nas.lab.ssh("node1", "stat -Lc %s /bin/busybox"))
+
+
 def scheduled_destinations(nas):
     """Write the credentials, and return the topology's section."""
-    directory, common = nas.directory, f"window: {window(0)}, exclude: [web], check: 100, keep: 1"
+    directory, common = nas.directory, f"window: {window(0)}, exclude: [web], without: [s3], check: 100, keep: 1"
     (directory / "known_hosts").write_bytes(subprocess.check_output(nas.inside("ssh-keyscan", nas.address)))
     (directory / "login").write_text("RESTIC_REST_USERNAME=me\nexport RESTIC_REST_PASSWORD='p@ss/word'\n")
     pem = (directory / "id").read_text().replace("\n", "\\n")
@@ -225,7 +240,9 @@ def test_the_hosts_write_to_several_destinations_and_the_owner_prunes_the_append
 
 def test_neither_a_lost_host_nor_a_deleted_guest_costs_the_others_their_backup(nas, tmp_path):
     lab, expected = nas.lab, in_web(nas, "sha256sum /data/big").split()[0]
-    with nas.started("backup", f"--out={nas.url('loss')}", "--limit=16Mbit", "--without=images") as backup:
+    with nas.started(
+        "backup", f"--out={nas.url('loss')}", "--limit=16Mbit", "--without=images", "--without=s3"
+    ) as backup:
         until(lab, "node1", "pgrep -f '[d]isk=custom_default_data'", 200)
         lab.ssh("node1", "incus storage volume delete remote raw")
         lab.ssh("node1", "incus stop --force web && ! rbd showmapped | grep container_web")

@@ -60,17 +60,6 @@ def test_a_file_or_directory_is_fetched(nas, saved, tmp_path, name, path, file, 
     assert hashlib.sha256((tmp_path / "a" / file).read_bytes()).hexdigest() == expected
 
 
-def test_a_repository_can_be_on_s3(nas, saved, tmp_path, monkeypatch):
-    printing = "print(*of('hand')._request_signer._credentials.get_frozen_credentials()[:2])"
-    (tmp_path / "ca").write_text(nas.lab.ssh("node1", "cat /etc/ovn/pki/ca.pem"))
-    values = [*nas.lab.ssh("node1", "python3 -", given=filled.S3 + printing).split(), str(tmp_path / "ca")]
-    for name, value in zip(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "RESTIC_CACERT"), values, strict=True):
-        monkeypatch.setenv(name, value)
-    nas.run("backup", "--out", url := "restic:s3:https://node2:7480/backups/home", "--only=data")
-    nas.run("extract", url, "data", "a", f"--out={tmp_path}/a")
-    assert (tmp_path / "a").stat().st_size == 10
-
-
 def test_the_repository_and_the_key_restore_the_same_cluster(nas, saved):
     lab, (everything, machine, state) = nas.lab, saved
     for change in ("down", "up"):

@@ -163,7 +163,7 @@ def _add(tar: tarfile.TarFile, key: str, answer: Any) -> bool:
 def users(keys: str) -> None:
     """Restore the S3 users from standard input.
 
-    A user's restored keys are placed before any existing keys, because `meshctl access` prints only the first key.
+    A user keeps the keys that it has. The gateway sorts them, so `meshctl access` may print an old or a new one.
     """
     existing = admin("user", "list")
     for name, saved in json.load(sys.stdin).items():
