@@ -107,7 +107,8 @@ def killed(row, cluster, host):
 
 def hung(row, cluster, host):
     target, since = Target(row, cluster, host), time.time()
-    with steps.on_host(cluster, host, f"kill -STOP {target.pid}", f"kill -CONT {target.pid}"):
+    send = f"systemctl kill {target.unit} -s {{}}" if row.is_ours else f"kill -{{}} {target.pid}"  # Ours have children.
+    with steps.on_host(cluster, host, send.format("STOP"), send.format("CONT")):
         if not (row.is_ours or row.pid_file):  # Those are restarted as soon as they are found.
             steps.wait_until_observed(cluster, host, "daemon-hung")
             steps.check_named(cluster, host, target.called)
