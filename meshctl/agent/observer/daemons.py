@@ -113,7 +113,7 @@ def failed_units(system: System) -> Reading:
 
 
 def _has_failed(system: System, unit: str, state: str) -> bool:
-    if state == "start-post":  # Incus' unit waits ten minutes for a daemon that has exited.
+    if state == "start-post":  # Incus' unit stays in this state although its daemon has exited.
         return system.run("systemctl", "show", "--value", "-p", "MainPID", unit).strip() == "0"
     if unit.startswith("ceph-osd@"):  # If its program has run, `doctor` examines its disk instead.
         return system.run("systemctl", "show", "--value", "-p", "ExecMainStatus", unit).strip() in _NOT_EXECUTED

@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from importlib import import_module
 from typing import Any, NoReturn
 
 from . import browsing, buckets, cephfs, damage, disks, images, plain
@@ -123,6 +124,8 @@ def _serve(tasks: dict[int, _Task]) -> None:
 def main() -> None:
     tasks: dict[int, _Task] = {}
     os.umask(0o077)
+    with suppress(ImportError):  # Only hosts have it. Each task would otherwise load Ceph's libraries again.
+        import_module("rbd")
     try:
         _serve(tasks)
     finally:
