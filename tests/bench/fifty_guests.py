@@ -145,6 +145,7 @@ class Bench:
         nas.lab.ssh("node1", "rm -r /var/cache/meshctl-backup")
         with nas.counting() as counted:
             took = seconds(nas.run, "extract", url, "node1-1", "/data/hello", f"--out={nas.directory}/hello")
+            assert (nas.directory / "hello").read_text() == "hello\n"
             print(f"one small file: {counted()[1] / 1e6:.1f} MB in {took:.0f} s")
         with nas.counting() as counted:
             nas.run("restore-backup", url, "--only=node1-2")

@@ -1,7 +1,7 @@
 """Find the segments of an RBD snapshot that have data, and those that differ from an earlier snapshot.
 
-The object map is used only to skip objects that do not exist. Its marks for changed objects (`fast-diff`) are wrong
-after a rollback, so the OSDs are asked about every other object.
+The object map is used only to skip objects that do not exist. Its marks for changed objects (`fast-diff`) are not
+trusted, because a rollback replaces them. The OSDs are asked about every other object.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
