@@ -138,7 +138,7 @@ def slow(names, cluster, host):
 
 def _offer_program(cluster, host, pid):
     """Give the host a mirror with the package of a process, as real hosts have. Return the path of its program."""
-    path = cluster.lab.ssh(host, f"readlink /proc/{pid}/exe").strip()
+    path = cluster.lab.ssh(host, f"readlink -e /proc/{pid}/exe || command -v $(cat /proc/{pid}/comm)").strip()
     if "prometheus" in path:  # The image has a mirror with these.
         return path
     source = cluster.lab.ssh(host, f"dpkg-query -Wf '${{source:Package}}' $(dpkg -S {path} | cut -d: -f1)")
