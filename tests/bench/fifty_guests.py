@@ -129,7 +129,7 @@ class Bench:
         ) as run:
             while run.poll() is None:
                 peak = max(peak, *(sum(self.kibibytes(host)) for host in GUESTS))
-                time.sleep(0.3)
+                time.sleep(0.3)  # This is the interval between two samples.
             assert run.returncode == 0
         return peak
 

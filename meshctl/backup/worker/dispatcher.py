@@ -56,7 +56,7 @@ class _Task:
 
 def _follow_parent(parent: int) -> None:
     while os.getppid() == parent:
-        time.sleep(1)
+        time.sleep(1)  # A dispatcher that is killed cannot tell its tasks.
     os.killpg(0, signal.SIGINT)
 
 

@@ -39,7 +39,7 @@ def mount_point() -> Iterator[Path]:
 def wait_for_mount(point: Path, is_alive: Callable[[], bool]) -> bool:
     deadline = time.monotonic() + _PATIENCE
     while not _is_mounted(point) and is_alive() and time.monotonic() < deadline:
-        time.sleep(0.02)
+        time.sleep(0.02)  # A server in the foreground does not report that it has mounted.
     return _is_mounted(point)
 
 

@@ -40,7 +40,7 @@ def claim(_restic: Restic, key: str) -> bool:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 report(result=True)
                 signal.pause()
-            time.sleep(0.5)
+            time.sleep(0.5)  # flock has no timeout.
     return False
 
 

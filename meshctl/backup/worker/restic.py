@@ -49,7 +49,7 @@ class Restic:
             threading.Thread(target=_end_if_stalled, args=(process, self.stall, stalled), daemon=True).start()
             try:
                 yield cast("IO[bytes]", process.stdout)
-            except BaseException:
+            except BaseException:  # An interruption must end restic too.
                 process.send_signal(signal.SIGINT)
                 process.communicate(timeout=60)  # restic removes its lock meanwhile.
                 raise
@@ -120,7 +120,7 @@ def _end_if_stalled(process: "subprocess.Popen[bytes]", seconds: float, stalled:
             elif time.monotonic() - since > seconds:
                 stalled.set()
                 process.kill()
-            time.sleep(1)
+            time.sleep(1)  # The counter can only be polled.
 
 
 def _url(location: str, variables: Mapping[str, str]) -> str:
