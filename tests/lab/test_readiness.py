@@ -108,7 +108,7 @@ def test_bootstrap_repairs_a_host_that_has_lost_the_database_of_open_vswitch(wor
     issue(lab, "instance-disconnected")
     lab.bootstrap()
     found = issue(lab, "instance-disconnected")
-    assert found["evidence"] == "eth0 of on-node2 has no port in br-int"
+    assert found["evidence"] == "eth0 of on-node2 has no bound port in br-int"
     follow(lab, found["host"], found["fix"])
     Checker(workload).check(may_restart=["on-node2"])
 
