@@ -45,6 +45,10 @@ def claim(_restic: Restic, key: str) -> bool:
 
 
 def is_outside(_restic: Restic, directory: str) -> bool:
+    return is_external_storage(directory)
+
+
+def is_external_storage(directory: str) -> bool:
     """Return whether a directory, or its nearest parent, is neither on the system disk nor on Ceph."""
     path = next(one for one in (Path(directory), *Path(directory).parents) if one.is_dir())
     listing = ["findmnt", "-rno", "FSTYPE,SOURCE", "-T", "."]

@@ -18,6 +18,7 @@ from meshctl.backup.operations.to_archive import BackupCluster
 from meshctl.backup.operations.to_repository import BackupToRepository
 from meshctl.backup.repository.access import Access
 from meshctl.backup.selection import Selection
+from meshctl.backup.worker.plain import is_external_storage
 from meshctl.contract.maintenance import Move, refuse_what_does_not_fit
 from meshctl.errors import LockedError, MeshctlError, single
 from meshctl.operations.bootstrap import Verify
@@ -45,7 +46,6 @@ LONGEST = 23 * 3600
 """The timeout for one operation, in seconds. Only a lack of progress ends a backup to a repository."""
 
 _OPERATOR = Operator(state_dir=Path(STATE), ssh_config=Path(SSH_CONFIG))
-_INSIDE = ("ceph", "fuse.ceph", "tmpfs", "/dev/rbd")
 
 
 class BusyError(Exception):
@@ -184,12 +184,8 @@ class Jobs:
 
         If a share is not mounted, backups would fill the system disk, which stops the Ceph monitor.
         """
-        if Path(directory).is_dir():
-            mount = self.daemons.run("sh", "-c", 'cd "$1" && findmnt -rno FSTYPE,SOURCE -T .', "sh", directory).split()
-            local = {Path(path).stat().st_dev for path in ("/", "/var/lib")}
-            if Path(directory).stat().st_dev not in local and not any(word.startswith(_INSIDE) for word in mount[-2:]):
-                return
-        raise OSError(f"no external storage is mounted at {directory}; mount the backup storage on all hosts")
+        if not (Path(directory).is_dir() and is_external_storage(directory)):
+            raise OSError(f"no external storage is mounted at {directory}; mount the backup storage on all hosts")
 
     def _renewal(self) -> Outcome:
         found = asyncio.run(list_certificates(self.topology, _OPERATOR))
