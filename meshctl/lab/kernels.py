@@ -19,10 +19,10 @@ def check(hosts: Collection[str], releases: Mapping[str, str], image_name: str) 
         if host not in releases:
             known = ", ".join(releases)
             raise LabError(f"the topology has no host {host}", advice=f"The topology's hosts are {known}.")
-        if releases[host] != NEWEST:
+        if releases[host] == "bookworm":
             raise LabError(
-                f"{host} can have its own kernel only with Debian 13, not with {RELEASES[releases[host]].title}",
-                advice=f"Use --release {host}={NEWEST} without --backports, or omit --kernel.",
+                f"{host} can have its own kernel only with Debian 13 or later, not {RELEASES[releases[host]].title}",
+                advice=f"Use --release {host}={NEWEST}, or omit --kernel.",
             )
         if image_name in _OTHER_IMAGES:
             raise LabError(

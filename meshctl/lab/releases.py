@@ -18,6 +18,13 @@ class Release:
     """Whether Incus comes from the release's backports."""
     lacks: frozenset[str] = frozenset()
     """The cluster packages that do not exist in this release, because other packages contain their programs."""
+    from_sid: tuple[str, ...] = ()
+    """The source packages that Debian testing lacks, and that come from Debian unstable."""
+
+    @property
+    def second_suite(self) -> str:
+        """The suite from which `preference` takes some packages, or "" if the release needs none."""
+        return "sid" if self.from_sid else f"{self.codename}-backports" if self.backports else ""
 
 
 NEWEST = "trixie"
@@ -28,6 +35,7 @@ RELEASES = {
     NEWEST: Release("trixie", "Debian 13", "6.0"),
     BACKPORTS: Release("trixie", "Debian 13 with its backports", "7.0", backports=True),
     "bookworm": Release("bookworm", "Debian 12", "6.0", backports=True, lacks=frozenset({"ceph-volume"})),
+    "forky": Release("forky", "Debian testing", "7.0", from_sid=("ovn", "rclone")),
 }
 CODENAMES = tuple(dict.fromkeys(release.codename for release in RELEASES.values()))
 
@@ -36,9 +44,10 @@ _SOURCES = ("incus", "qemu", "seabios", "ipxe", "edk2")
 
 
 def preference(release: Release) -> str:
-    """Return the apt preferences that take only Incus, QEMU and their firmware from the backports."""
-    packages = " ".join(f"src:{source}" for source in _SOURCES)
-    return f"Package: {packages}\nPin: release n={release.codename}-backports\nPin-Priority: 500\n"
+    """Return the apt preferences that take only the necessary packages from the release's second suite."""
+    packages = " ".join(f"src:{source}" for source in release.from_sid or _SOURCES)
+    others = "\nPackage: *\nPin: release n=sid\nPin-Priority: 100\n" if release.from_sid else ""
+    return f"Package: {packages}\nPin: release n={release.second_suite}\nPin-Priority: 500\n{others}"
 
 
 def choose_releases(

@@ -73,14 +73,16 @@ async def up(
         image_name = "monitored"
     with_kernel = {*kernel, *(host.name for host in (stored.hosts if stored else ()) if host.kernel)}
     kernels.check(with_kernel, {node.name: chosen[node.name] for node in topology.nodes}, image_name)
-    images = {key: await build.ensure(image_name, progress, key) for key in dict.fromkeys(chosen.values())}
+    of_containers = dict.fromkeys(key for host, key in chosen.items() if host not in with_kernel) or chosen.values()
+    images = {key: await build.ensure(image_name, progress, key) for key in of_containers}
+    own_images = {chosen[host]: await build.ensure(KERNEL, progress, chosen[host]) for host in sorted(with_kernel)}
     await guest.ensure(progress)
     image = (image_name, next(iter(images.values())))
     shim = not capabilities.kernel_has_ovs()
     wanted = plan.from_topology(topology, lab_name, image, userspace_ovs=shim, disk_size=disk_size)
-    wanted = with_threads(wanted.with_releases(chosen, images), threads, stored)
-    if with_kernel:
-        wanted = wanted.with_kernels(with_kernel, await build.ensure(KERNEL, progress))
+    wanted = with_threads(wanted.with_releases(chosen, own_images | images), threads, stored)
+    for host in with_kernel:
+        wanted = wanted.with_kernels([host], own_images[chosen[host]])
     async with locked(lab_lock(lab_name), f"lab {lab_name}", BUSY_SECONDS):
         lab = await _prepare(wanted)
         await wiring.build(lab)

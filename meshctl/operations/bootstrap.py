@@ -21,6 +21,7 @@ from meshctl.operations.clients import trust_ability
 from meshctl.operations.edit_history import EditHistory, read_history_and_unused_roles
 from meshctl.operations.fixed_values import refuse_changes
 from meshctl.operations.operation import Operation, Session
+from meshctl.services.apt.distributions import RECOMMENDATION
 
 
 @dataclass
@@ -34,6 +35,8 @@ class Bootstrap(Operation):
     """Whether a standalone Incus on the first host may become the first member."""
     ask_to_adopt: Callable[[Problem], Awaitable[bool]] | None = None
     """A callback that asks for that permission. Like `agree`, it is used only in interactive runs."""
+    warn: Callable[[str], None] | None = None
+    """A callback that tells of an untested system before the first change, in runs that show no preview."""
     entrance: Entrance | None = field(default=None, init=False)
     """The endpoints for Incus clients, set after a complete and successful run."""
     _edits: EditHistory = field(default_factory=EditHistory, init=False)
@@ -66,6 +69,9 @@ class Bootstrap(Operation):
         if self.agree:
             creations = await list_creations(plan, cluster)
             await self.agree(replace(preview, notes=(*preview.notes, *self._edits.notes), creations=creations))
+        elif self.warn:
+            for note in (one for one in preview.notes if one.endswith(RECOMMENDATION)):
+                self.warn(note)
         return None
 
     async def run(self, session: Session) -> Report:

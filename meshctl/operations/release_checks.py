@@ -49,7 +49,7 @@ Outlooks = Mapping[str, Outlook]
 def target(name: str) -> Distribution | None:
     """Return the release with this codename, or None if hosts cannot be upgraded to it."""
     found = (one for one in distributions.SUPPORTED if one.codename == name)
-    return next((one for one in found if one.id == "debian" and previous(one)), None)
+    return next((one for one in found if one.id == "debian" and not one.caveat and previous(one)), None)
 
 
 def previous(release: Distribution) -> Distribution | None:

@@ -49,7 +49,9 @@ def system_problems(topology: Topology, node: Node, facts: HostFacts) -> Iterato
 
 
 def system_notes(facts: HostFacts) -> Iterator[str]:
-    """Yield warnings about low disk space and a disabled SSH server. Neither stops the run."""
+    """Yield warnings about an untested system, low disk space and a disabled SSH server. None stops the run."""
+    if (found := distributions.find(facts.os_id, facts.os_version)) and found.caveat:
+        yield f"{found.title} {found.caveat}; {distributions.RECOMMENDATION}"
     for space in facts.spaces:
         if space.size and MON_CRITICAL <= space.free / space.size < MON_WARNING:
             yield (

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from meshctl.services.apt.distributions import os_release
+from meshctl.services.apt.distributions import os_release, version_of
 from meshctl.services.ceph.fsid import fsid
 from meshctl.services.disks import DiskFacts
 from meshctl.services.disks.facts import Sections, of_sections, sections
@@ -103,7 +103,7 @@ def _host_facts(found: Sections) -> HostFacts:
         clock_end=float(found["clock.end", ""]),
         uid=int(found["uid", ""]),
         os_id=release.get("ID", ""),
-        os_version=release.get("VERSION_ID", ""),
+        os_version=version_of(release),
         os_title=release.get("PRETTY_NAME", "an unknown system"),
         architecture=found["architecture", ""],
         cpu=frozenset(found["cpu", ""].split()),

@@ -1,6 +1,5 @@
 """Mount the ext2, ext3 and ext4 file systems of a saved disk, and download only the blocks that are read."""
 
-import errno
 import multiprocessing
 import os
 import shutil
@@ -11,10 +10,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol
 
-from . import mounts
+from . import fuse_server, mounts
 from .events import TaskError
 from .restic import STALL
-from .virtual_files import FileSystem
 
 _SECTOR = 512
 _MAGIC, _MAGIC_OFFSET = b"\x53\xef", 1080
@@ -30,19 +28,17 @@ class Blocks(Protocol):
     def read(self, offset: int, length: int) -> bytes: ...
 
 
-class _Overlay(FileSystem):
+class _Overlay(fuse_server.FileSystem):
     """A directory in which the file N is the disk from its sector N on. Writes stay in memory."""
 
     def __init__(self, disk: Blocks) -> None:
         self._disk = disk
         self._written: dict[int, bytes] = {}
 
-    def getattr(self, path: str, _handle: object = None) -> dict[str, int]:
-        if path == "/":
-            return {"st_mode": stat.S_IFDIR | 0o700, "st_nlink": 2}
-        if not path[1:].isdecimal():
-            raise OSError(errno.ENOENT, "")
-        return {"st_mode": stat.S_IFREG | 0o600, "st_nlink": 1, "st_size": self._disk.size - int(path[1:]) * _SECTOR}
+    def attributes(self, path: str) -> tuple[int, int, int]:
+        if path[1:].isdecimal():
+            return stat.S_IFREG, self._disk.size - int(path[1:]) * _SECTOR, 0
+        return (stat.S_IFDIR, 0, 0) if path == "/" else super().attributes(path)
 
     def read(self, path: str, length: int, offset: int, _handle: int) -> bytes:
         first, skip = divmod(int(path[1:]) * _SECTOR + offset, _SECTOR)
@@ -57,7 +53,7 @@ class _Overlay(FileSystem):
             data[number * _SECTOR : (number + 1) * _SECTOR] = self._written[first + number]
         return data
 
-    def write(self, path: str, data: bytes, offset: int, _handle: int) -> int:
+    def write(self, path: str, data: bytes, offset: int) -> int:
         first, skip = divmod(int(path[1:]) * _SECTOR + offset, _SECTOR)
         count = -(-(skip + len(data)) // _SECTOR)
         whole = bytearray(data) if len(data) == count * _SECTOR else self._sectors(first, count)
@@ -76,7 +72,7 @@ def partitions(disk: Blocks) -> Iterator[list[Path]]:
     if lacking := [name for name in ("partx", "e2fsck", "fuse2fs") if not shutil.which(name)]:
         raise TaskError(f"{lacking[0]} is not installed")
     with mounts.mount_point() as point:
-        serve = _Overlay(disk).server(point, nothreads=True, direct_io=True)
+        serve = fuse_server.server(_Overlay(disk), point, parallel=1)
         server = multiprocessing.get_context("fork").Process(target=lambda: (os.dup2(2, 1), serve()))
         server.start()
         if not mounts.wait_for_mount(point, server.is_alive):

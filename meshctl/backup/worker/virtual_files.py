@@ -1,19 +1,17 @@
 """Show data to restic as files, through FUSE. restic reads only those whose size or time differs from its parent's."""
 
 import errno
-import itertools
 import os
 import signal
 import stat
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
-from pathlib import Path
+from collections.abc import Iterable, Sequence
 from typing import IO, Any, Protocol
 
-from . import mounts
+from . import fuse_server, mounts
 from .events import TaskError, report
-from .restic import Restic
+from .restic import STALL, Restic
 
 
 class Source(Protocol):
@@ -28,26 +26,9 @@ class Source(Protocol):
     def open(self, path: str) -> IO[bytes]: ...
 
 
-class FileSystem:
-    """The interface of fusepy, which calls the methods that a subclass has."""
-
-    use_ns = True
-
-    def __call__(self, operation: str, *arguments: Any) -> Any:
-        return getattr(self, operation)(*arguments)
-
-    def server(self, point: Path, **options: bool) -> Callable[[], object]:
-        """Return a function that serves the file system until it is unmounted."""
-        try:
-            import fusepy  # type: ignore[import-not-found]  # noqa: PLC0415  (only some tasks need it)
-        except ImportError:
-            raise TaskError("python3-fusepy is not installed") from None
-        return lambda: fusepy.FUSE(self, str(point), foreground=True, **options)
-
-
-class _Tree(FileSystem):
+class _Tree(fuse_server.FileSystem):
     def __init__(self, source: Source) -> None:
-        self._source, self._handles = source, itertools.count(1)
+        self._source = source
         self._open: dict[int, IO[bytes]] = {}
         self._names: dict[str, list[str]] = defaultdict(list)
         self.bytes_read = 0
@@ -56,43 +37,34 @@ class _Tree(FileSystem):
             self._names[directory].append(name)
         self._names["/"] += [path[1:] for path in list(self._names) if path != "/"]
 
-    def __call__(self, operation: str, *arguments: Any) -> Any:
-        """Stop restic at the first error. It would otherwise try all other files, and save a snapshot without some."""
-        if operation == "getattr":
-            return self.getattr(*arguments)
+    def attributes(self, path: str) -> tuple[int, int, int]:
         try:
-            return super().__call__(operation, *arguments)
-        except Exception as error:
-            if not self.failure:
-                self.failure = error
-                os.killpg(0, signal.SIGINT)
-            raise OSError(errno.EIO, "") from error
-
-    def getattr(self, path: str, _handle: object = None) -> dict[str, int]:
-        if path in self._names:
-            return {"st_mode": stat.S_IFDIR | 0o700, "st_nlink": 2, "st_ino": 1}
-        try:
-            size, version = self._source.describe(path)
+            return (stat.S_IFDIR, 0, 0) if path in self._names else (stat.S_IFREG, *self._source.describe(path))
         except (KeyError, ValueError):
-            raise OSError(errno.ENOENT, "") from None
-        mode = stat.S_IFREG | 0o600
-        return {"st_mode": mode, "st_nlink": 1, "st_ino": 1, "st_size": size, "st_mtime": version}
+            return super().attributes(path)
 
-    def readdir(self, path: str, _handle: int) -> list[str]:
-        return self._names[path]
-
-    def open(self, path: str, _flags: int) -> int:
-        return next(self._handles)
+    def names(self, directory: str) -> list[str]:
+        return self._names[directory]
 
     def read(self, path: str, size: int, _offset: int, handle: int) -> bytes:
         """Return the next bytes. restic reads each file in order, and `direct_io` prevents reading ahead."""
-        if handle not in self._open:
-            self._open[handle] = self._source.open(path)
-        data = self._open[handle].read(size)
+        try:
+            if handle not in self._open:
+                self._open[handle] = self._source.open(path)
+            data = self._open[handle].read(size)
+        except Exception as error:
+            self._stop_restic(error)
+            raise OSError(errno.EIO, "") from error
         self.bytes_read += len(data)
         return data
 
-    def release(self, _path: str, handle: int) -> None:
+    def _stop_restic(self, error: Exception) -> None:
+        """Stop restic at the first error. It would otherwise try all other files, and save a snapshot without some."""
+        if not self.failure:
+            self.failure = error
+            os.killpg(0, signal.SIGINT)
+
+    def release(self, handle: int) -> None:
         if file := self._open.pop(handle, None):
             file.close()
 
@@ -101,8 +73,7 @@ def back_up(restic: Restic, source: Source, tags: Sequence[str], parent: str, do
     """Write a snapshot of the files. `done` is the number of bytes that the task has read before."""
     tree, base = _Tree(source), f"--parent={parent}" if parent else "--force"
     with mounts.mount_point() as point:
-        # restic stores the numbers of the inodes, so changing ones would make it upload all directories again.
-        server = threading.Thread(target=tree.server(point, ro=True, direct_io=True, use_ino=True), daemon=True)
+        server = threading.Thread(target=fuse_server.server(tree, point, parallel=8), daemon=True)
         server.start()
         if not mounts.wait_for_mount(point, server.is_alive):
             raise TaskError("FUSE cannot mount; check that /dev/fuse exists")
@@ -113,4 +84,7 @@ def back_up(restic: Restic, source: Source, tags: Sequence[str], parent: str, do
         finally:
             if tree.failure:
                 raise tree.failure
+    server.join(STALL)  # The next mount of this process must wait for the end of this one.
+    if server.is_alive():
+        raise TaskError(f"another process keeps {point} open")
     return saved | {"read": tree.bytes_read}

@@ -71,7 +71,11 @@ def bootstrap(
 
     part = f"the selected part of {loaded.cluster}"
     operation = Bootstrap(
-        limits, ask if must_ask(options, yes=yes) else None, adopt_incus, partial(ask_to_adopt, loaded.cluster)
+        limits,
+        ask if must_ask(options, yes=yes) else None,
+        adopt_incus,
+        partial(ask_to_adopt, loaded.cluster),
+        lambda text: echo(f"warning: {text}", err=True),
     )
     job = converge.Job(
         "bootstrap",

@@ -50,7 +50,8 @@ def group() -> None:
     "releases",
     metavar="[HOST=]NAME",
     multiple=True,
-    help="Debian release for all hosts or for one host: trixie (13, the default) or bookworm (12). May be repeated.",
+    help="Debian release for all hosts or for one host: trixie (13, the default), bookworm (12) or forky (testing, a "
+    "preview). May be repeated.",
 )
 @click.option("--backports", is_flag=True, help="Use Debian 13 with Incus from backports.")
 @click.option(
@@ -249,7 +250,7 @@ def power_on(options: Options, topology: Path, node: str) -> None:
 @group.command(short_help="Replace a host with a new, empty machine.", epilog=examples("lab renew node2"))
 @topology_argument
 @node_argument
-@click.option("--release", metavar="NAME", default="", help="Debian release: trixie or bookworm (default: unchanged).")
+@click.option("--release", metavar="NAME", default="", help="Debian release, as for `lab up` (default: unchanged).")
 @click.pass_obj
 def renew(options: Options, topology: Path, node: str, release: str) -> None:
     """Replace a host with a new machine that has a fresh system, empty disks and a new SSH host key."""

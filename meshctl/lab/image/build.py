@@ -21,9 +21,9 @@ BUILD_SECONDS = 1800
 # Run this machine's apt with the configuration of the new root. The packages stay in the root's apt cache.
 _DOWNLOAD = 'APT_CONFIG="$MMDEBSTRAP_APT_CONFIG" apt-get -q -y --download-only --no-install-recommends install '
 
-# Add the backports from the release's mirrors. apt takes only the pinned packages from them.
+# Add the backports or sid from the release's mirrors. apt takes only the pinned packages from them.
 _BACKPORTS = """lines=$(grep -rhs ' CODENAME main$' "$1/etc/apt")
-echo "$lines" | sed 's/ main$/-backports main/' >"$1/etc/apt/sources.list.d/backports.list"
+echo "$lines" | sed 's/ CODENAME main$/ SUITE main/' >"$1/etc/apt/sources.list.d/backports.list"
 cp PREFERENCE "$1/etc/apt/preferences.d/backports"
 """
 
@@ -88,7 +88,7 @@ async def _bootstrap(wanted: Recipe, root: Path) -> None:
     release = RELEASES[wanted.release]
     with TemporaryDirectory(prefix="meshctl-image-") as scratch:
         argv = ["--variant=apt", f"--include={','.join(wanted.packages)}"]
-        argv += [_backports(release, Path(scratch, "preference"))] if release.backports else []
+        argv += [_backports(release, Path(scratch, "preference"))] if release.second_suite else []
         for together in (" ".join(wanted.offered), *wanted.alternatives):
             argv += [f"--customize-hook={_DOWNLOAD}{together}"] if together else []
         argv += ["--skip=cleanup/apt/cache"] if wanted.offered else []
@@ -108,9 +108,10 @@ async def mmdebstrap(codename: str, target: str, options: Sequence[str], scratch
 
 
 def _backports(release: Release, file: Path) -> str:
-    """Write the apt preferences to `file`, and return the mmdebstrap hook that enables the backports."""
+    """Write the apt preferences to `file`, and return the mmdebstrap hook that enables the second suite."""
     file.write_text(preference(release))
-    return f"--setup-hook={_BACKPORTS.replace('CODENAME', release.codename).replace('PREFERENCE', str(file))}"
+    hook = _BACKPORTS.replace("CODENAME", release.codename).replace("SUITE", release.second_suite)
+    return f"--setup-hook={hook.replace('PREFERENCE', str(file))}"
 
 
 async def _repository(root: Path, repo: Path) -> None:

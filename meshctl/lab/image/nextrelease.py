@@ -85,7 +85,7 @@ async def offer(
         if pid is None:
             continue
         values = distributions.os_release((root / "etc/os-release").read_text())
-        release = distributions.find(values.get("ID", ""), values.get("VERSION_ID", ""))
+        release = distributions.find(values.get("ID", ""), distributions.version_of(values))
         wanted = supply(release) if release else None
         if wanted and not (root / _PLACE / "dists" / wanted.suite).is_dir():
             cached = await ensure(root / "var/lib/dpkg", wanted, progress, cache)

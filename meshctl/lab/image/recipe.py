@@ -43,6 +43,9 @@ STACK = (
 # Alternative tools for network configuration. ifupdown and ifupdown2 conflict with each other.
 NETWORKS = ("netplan.io", "ifupdown", "ifupdown2")
 
+# The programs that set Ubuntu 26.04 apart, besides netplan. Debian testing has them too.
+LIKE_UBUNTU = ("rust-coreutils", "sudo-rs", "cloud-init")
+
 # In a container, these units fail, wait forever (for a clock, a console or udev), or keep an idle lab busy.
 _MASKED = (
     *("systemd-networkd-wait-online.service", "systemd-resolved.service", "systemd-firstboot.service"),
@@ -182,5 +185,6 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
         packages = tuple(sorted({*_HOST, *stack, *_KERNEL_PACKAGES}))
         return Recipe(KERNEL, packages, files=_KERNEL_FILES, diverted=(), release=release)
     if name == "bare":
-        return Recipe("bare", _HOST, offered=stack, alternatives=NETWORKS, release=release)
+        alternatives = (*NETWORKS, *(LIKE_UBUNTU if RELEASES[release].from_sid else ()))
+        return Recipe("bare", _HOST, offered=stack, alternatives=alternatives, release=release)
     raise LabError(f"there is no lab image called {name!r}", advice="Use --image full or --image bare.")

@@ -4,7 +4,9 @@ The lab tests Debian 12 and 13. The entries for Ubuntu are based on its package 
 lists the versions.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import partial
 
 SIGNED_OSPF = (9, 1)
 """The first version of FRR that supports `ip ospf authentication key-chain`."""
@@ -71,6 +73,8 @@ class Distribution:
     """The repository from which `upgrade --backports` installs a newer Incus."""
     machines: tuple[str, ...] = MACHINES
     """The packages for virtual machines. They are not installed if `incus.virtual_machines` is false."""
+    caveat: str = ""
+    """The reason why owners should not rely on this release. `bootstrap` states it before its first change."""
 
 
 _HOST = ("chrony", "ethtool", "iproute2", "iputils-ping", "nftables", "openssl", "procps", "python3")
@@ -96,7 +100,7 @@ FUSE, BOTO = "ceph-fuse", "python3-boto3"
 """Backups read CephFS with ceph-fuse and S3 buckets with boto3."""
 RCLONE = "rclone"
 """The package for hosts that write scheduled backups to S3 or SFTP."""
-RESTIC = ("fuse2fs", "fuse3", "python3-fusepy", "restic")
+RESTIC = ("fuse2fs", "fuse3", "python3-pyfuse3", "restic")
 """The packages for hosts that write to a restic repository or read from one."""
 MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager")
 """The packages for clusters with built-in monitoring."""
@@ -144,12 +148,17 @@ _BACKPORTS = Repository(
     preferred=("incus", "qemu", "seabios", "ipxe", "edk2"),
 )
 
+RECOMMENDATION = "Debian 13 is the recommended system"
+_PREVIEW = "is a preview: its packages change daily and get no timely security fixes"
+_ubuntu = partial(Distribution, "ubuntu", packages=_ALL, caveat="has never been tested with meshctl")
+
 SUPPORTED = (
     Distribution("debian", "13", "trixie", "Debian 13", (10, 3), _ALL, newer=_BACKPORTS),
     Distribution("debian", "12", "bookworm", "Debian 12", (8, 4), _OLD_CEPH, (_BACKPORTS,)),
-    Distribution("ubuntu", "26.04", "resolute", "Ubuntu 26.04 LTS", (10, 5), _ALL),
-    Distribution("ubuntu", "24.04", "noble", "Ubuntu 24.04 LTS", (8, 4), _ALL, (ZABBLY,), machines=_BESIDE_ZABBLY),
-    Distribution("ubuntu", "22.04", "jammy", "Ubuntu 22.04 LTS", (8, 1), _ALL, (ZABBLY,), machines=_BESIDE_ZABBLY),
+    Distribution("debian", "14", "forky", "Debian testing (forky)", (10, 7), _ALL, caveat=_PREVIEW),
+    _ubuntu("26.04", "resolute", "Ubuntu 26.04 LTS", (10, 5)),
+    _ubuntu("24.04", "noble", "Ubuntu 24.04 LTS", (8, 4), repositories=(ZABBLY,), machines=_BESIDE_ZABBLY),
+    _ubuntu("22.04", "jammy", "Ubuntu 22.04 LTS", (8, 1), repositories=(ZABBLY,), machines=_BESIDE_ZABBLY),
 )
 
 
@@ -171,6 +180,12 @@ def layer(package: str) -> str:
 def find(os_id: str, version: str) -> Distribution | None:
     """Return the distribution with this ID and VERSION_ID from os-release(5), or None if it is not supported."""
     return next((d for d in SUPPORTED if (d.id, d.version) == (os_id, version)), None)
+
+
+def version_of(os_release: Mapping[str, str]) -> str:
+    """Return the version in the variables of os-release(5). Debian testing has only a codename."""
+    named = (one.version for one in SUPPORTED if one.codename == os_release.get("VERSION_CODENAME"))
+    return os_release.get("VERSION_ID") or next(named, "")
 
 
 def titles() -> str:

@@ -32,7 +32,7 @@ def distribution(host: Host, os_release: str) -> Distribution:
     Raise RefusedError if the distribution is not supported. The preflight checks normally report this problem earlier.
     """
     values = distributions.os_release(os_release)
-    found = distributions.find(values.get("ID", ""), values.get("VERSION_ID", ""))
+    found = distributions.find(values.get("ID", ""), distributions.version_of(values))
     if found is None:
         raise RefusedError(
             host.name,
