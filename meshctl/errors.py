@@ -29,6 +29,7 @@ pydantic and PyYAML errors in `topology/loader.py`, and local file errors in `st
 raises is defined in that module as a subclass (`PlanError`, `HostsUnreachableError`).
 """
 
+import re
 from collections.abc import Sequence
 
 
@@ -99,6 +100,12 @@ def _quoted_command(argv: Sequence[str]) -> str:
 
 
 _LONG_COMMAND = 80
+_SUDO_WARNINGS = re.compile(r"\A(?:(?:sudo(?:-rs)?: )?/etc/sudoers\S*:\d+:\d+: .*\n.*\n *\^~*\n)+")
+
+
+def without_sudo_warnings(stderr: str) -> str:
+    """Remove the complaints about rules in sudoers, such as Ceph's, that sudo-rs prints before every command."""
+    return _SUDO_WARNINGS.sub("", stderr)
 
 
 class CommandError(HostError):
@@ -111,7 +118,7 @@ class CommandError(HostError):
         self.status = status
         self.stderr = stderr
         self.stdout = stdout
-        output = " / ".join((stderr.strip() or stdout.strip()).splitlines()[-3:])
+        output = " / ".join((without_sudo_warnings(stderr).strip() or stdout.strip()).splitlines()[-3:])
         outcome = f"{_quoted_command(argv)} exited with {status}"
         super().__init__(host, f"{output} ({outcome})" if output else f"{outcome} and printed nothing", advice=advice)
 

@@ -151,7 +151,8 @@ def _steps(files: Files, token: str) -> Iterator[str]:
     yield join(["mkdir", "--", *stages])
     yield "tar -C / --no-same-owner --no-same-permissions --touch -xf -"
     yield from _ownership(files, token)
-    yield join(["sync", "--", *(staged(path, token) for path in files)])
+    # Without -d, the `sync` of uutils waits for all file systems, including those on a Ceph that is down.
+    yield join(["sync", "-d", "--", *(staged(path, token) for path in files)])
     yield from keeping(files)
     for directory in directories:
         inside = [staged(path, token) for path in files if posixpath.dirname(path) == directory]

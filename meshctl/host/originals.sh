@@ -27,8 +27,8 @@ keep() {
 		if [ -d "$R$path" ] || ! there "$R$path" || ours "$path" || cmp -s -- "$R$path" "$COPIES$path"; then continue; fi
 		(umask 077 && mkdir -p -- "$COPIES${path%/*}")
 		cp -a --backup=numbered -T -- "$R$path" "$COPIES$path"
-		sync -- "$COPIES${path%/*}" 2>/dev/null || :
-		[ -L "$COPIES$path" ] || sync -- "$COPIES$path"
+		sync -d -- "$COPIES${path%/*}" 2>/dev/null || :
+		[ -L "$COPIES$path" ] || sync -d -- "$COPIES$path"
 	done
 }
 
@@ -37,7 +37,7 @@ record() {
 	while IFS= read -r line; do
 		grep -qxF -- "$line" "$RECORD" || printf '%s\n' "$line" >>"$RECORD"
 	done
-	sync -- "$RECORD"
+	sync -d -- "$RECORD"
 }
 
 fate() {

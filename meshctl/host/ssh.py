@@ -14,7 +14,7 @@ from typing import Protocol, Self
 
 import asyncssh
 
-from meshctl.errors import CommandError, HostError
+from meshctl.errors import CommandError, HostError, without_sudo_warnings
 from meshctl.host import batch, filing, quoting, streams
 from meshctl.host.base import QUERY_TIMEOUT, RUN_TIMEOUT, Files, Host, Result
 from meshctl.host.channel import Channels, Dialogue
@@ -261,7 +261,7 @@ class SshHost(Host):
             )
 
     def _judge(self, argv: Sequence[str], answer: batch.Answer, ok: Collection[int] | None) -> Result:
-        out, err = answer.stdout.decode(errors="replace"), answer.stderr.decode(errors="replace")
+        out, err = answer.stdout.decode(errors="replace"), without_sudo_warnings(answer.stderr.decode(errors="replace"))
         if ok is not None and answer.status not in ok:
             raise CommandError(self.name, argv, answer.status, err, stdout=out)
         return Result(tuple(argv), answer.status, out, err)

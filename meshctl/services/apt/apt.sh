@@ -28,7 +28,7 @@ trap 'exit 143' INT TERM
 
 apt() {
     apt-get -y -q --no-install-recommends -o DPkg::Lock::Timeout=120 -o Dpkg::Use-Pty=0 \
-        -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
+        -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold ${wrappers:+-o "DPkg::Path=$PATH"} "$@"
 }
 
 # Ends what an interrupted run has begun. dpkg itself doesn't wait for its lock as apt does, and another program may be

@@ -7,6 +7,7 @@
 
 masked=$root/run/meshctl-masked
 running=$root/run/meshctl-running
+wrappers=$root/var/lib/meshctl/upgrade-bin
 
 # A unit with a watchdog, such as FRR's, is not masked: systemd would ignore its keep-alive messages, and then kill it.
 without_watchdog() {
@@ -28,6 +29,7 @@ remember() {
 resume() {
     [ ! -e "$masked" ] || xargs systemctl unmask --runtime <"$masked"
     allow_starts
+    rm -rf "$wrappers" && hash -r
     [ ! -s "$running" ] || xargs systemctl start <"$running"
     rm -f "$running" "$masked"
 }
@@ -39,6 +41,17 @@ forbidden() {
     [ $? = 101 ] || { echo "E: $policy is not meshctl's and lets packages stop daemons; it has to exit with 101"; return 1; }
 }
 
+# Zabbly's packages ignore policy-rc.d: they enable and restart their units with systemctl, and fail if those are masked.
+spare_masked() {
+    mkdir -p "$wrappers" && cat >"$wrappers/systemctl" <<END && chmod 755 "$wrappers/systemctl" && PATH=$wrappers:$PATH
+#!/bin/sh
+case " \$* " in *" enable "* | *" start "* | *" restart "* | *" reload "*)
+    for word; do ! grep -qsxF -e "\$word" -e "\$word.service" "$masked" || exit 0; done
+esac
+exec $(command -v systemctl) "\$@"
+END
+}
+
 work() {
     forbid_starts && forbidden || return
     changing=
@@ -48,7 +61,7 @@ work() {
     done
     # shellcheck disable=SC2086  # names of packages
     [ -z "$changing" ] || mask $changing || return
-    repair || return
+    spare_masked && repair || return
     [ $# = 0 ] || shift
     [ $# = 0 ] || apt install --only-upgrade "$@"
 }

@@ -33,9 +33,9 @@ arm() {
 	install_unit
 	read -r boot <"$BOOT_ID"
 	echo "$token $boot" >"$D/pending.new"
-	find "$D" ! -type l -exec sync -- "$U/$UNIT" "$U" "$U/sysinit.target.wants" {} +
+	find "$D" ! -type l -exec sync -d -- "$U/$UNIT" "$U" "$U/sysinit.target.wants" {} +
 	mv "$D/pending.new" "$D/pending"
-	sync -- "$D"
+	sync -d -- "$D"
 	# The DHCP client that `ifup` starts must outlive the unit.
 	systemd-run -q --collect --property=KillMode=process --unit="meshctl-rollback-$token" --on-active="$seconds" \
 		--setenv=MESHCTL_SLOW="${MESHCTL_SLOW:-1}" --timer-property=AccuracySec=100ms /bin/sh "$D/deadman" rollback "$token" || {
@@ -116,7 +116,7 @@ is_pending() {
 
 # Once `pending` is removed, the change is final.
 forget() {
-	rm -f "$D/pending" && sync -- "$D"
+	rm -f "$D/pending" && sync -d -- "$D"
 	rm -rf "$U/${UNIT:?}" "$U/sysinit.target.wants/$UNIT" "$K" "${1:-$D/before}"
 	systemctl stop --no-block 'meshctl-rollback-*.timer' 2>/dev/null
 }
@@ -133,7 +133,7 @@ rollback() {
 		fi
 		networkd_was_enabled || systemctl disable systemd-networkd.service
 		sort -u "$D/report.new" >"$D/report" && rm -f "$D/report.new"
-		sync -- "$D/report"
+		sync -d -- "$D/report"
 		forget
 	fi
 	[ "$1" = boot ] || cat "$D/report"
@@ -148,10 +148,10 @@ restore_files() {
 		elif ! same "$old" "$R$path"; then
 			mkdir -p "$(dirname "$R$path")"
 			cp -a -- "$old" "$R$path.meshctl-old" &&
-				{ [ -L "$old" ] || sync -- "$R$path.meshctl-old"; } &&
+				{ [ -L "$old" ] || sync -d -- "$R$path.meshctl-old"; } &&
 				mv -f -- "$R$path.meshctl-old" "$R$path" && tell "restored $path$had"
 		fi
-		sync -- "$(dirname "$R$path")"
+		sync -d -- "$(dirname "$R$path")"
 	done <"$D/before/paths"
 	# networkd reads what netplan makes of its files, at boot before anybody could put them back.
 	! grep -q '^/etc/netplan/' "$D/before/paths" || netplan generate
