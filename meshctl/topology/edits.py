@@ -185,7 +185,9 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "Ovn": _applied("encapsulation")
     | _refused("northbound_port southbound_port northbound_raft_port southbound_raft_port", _REBUILD),
     "OwnNetworkSection": {"address": _CHOSEN} | _refused("address6 nat nat6", _SUBNET) | _applied("uplink config"),
-    "Packages": _kept("extra", "meshctl does not remove packages.") | _applied("install proxy mirror security_mirror"),
+    "Packages": _kept("extra", "meshctl does not remove packages.")
+    | _applied("install proxy mirror security_mirror ceph"),
+    "CephSource": _applied("url key suite component"),
     "PoolSection": _refused("ceph cephfs driver source nodes", "Add a pool, and move the instances.")
     | _applied("config", "Changes to member-specific settings such as `size` are refused. Set them in Incus first."),
     "ProfileSection": _applied("devices")

@@ -25,7 +25,7 @@ class NamedFile:
 
 
 def named_files(topology: Topology) -> Iterator[NamedFile]:
-    """Yield the images, user data, web interface and secret files of a topology."""
+    """Yield the images, user data, web interface, signing key and secret files of a topology."""
     for name, image in topology.incus.images.items():
         for key, file in (("file", image.file), ("rootfs", image.rootfs)):
             if file:
@@ -35,6 +35,8 @@ def named_files(topology: Topology) -> Iterator[NamedFile]:
             yield NamedFile(("incus", "instances", name, "cloud_init_file"), resolve_path(topology, file), secret=False)
     if isinstance(topology.incus.web_ui, str):
         yield NamedFile(("incus", "web_ui"), resolve_path(topology, topology.incus.web_ui), secret=False)
+    if source := topology.packages.ceph:
+        yield NamedFile(("packages", "ceph", "key"), resolve_path(topology, source.key), secret=False)
     for where, file in _secrets(topology):
         if file:
             yield NamedFile(where, resolve_path(topology, file), secret=True)

@@ -1,12 +1,22 @@
 """The sections that adapt a cluster to its site: package sources, time servers and the floating address."""
 
+import re
 from ipaddress import IPv4Address, IPv6Address
 from typing import Annotated
 
 from pydantic import Field
 
 from meshctl.topology.section import Section, short_form
-from meshctl.topology.values import MOST_ENTRIES, AddressOrName, EitherAddress, PackageName, Url, ZoneName
+from meshctl.topology.values import (
+    MOST_ENTRIES,
+    AddressOrName,
+    AptName,
+    EitherAddress,
+    LocalPath,
+    PackageName,
+    Url,
+    ZoneName,
+)
 
 VRRP_GROUPS = {4: "224.0.0.254", 6: "ff02::114"}
 """The multicast groups of the floating address's election, by IP version.
@@ -14,6 +24,20 @@ VRRP_GROUPS = {4: "224.0.0.254", 6: "ff02::114"}
 These are the link-local groups for experiments (RFC 4727). In VRRP's standard group, the election would disturb any
 router or keepalived that uses the same router id.
 """
+
+
+def server_of(url: str) -> str:
+    """Return the name or address of a URL's server, by which apt pins a source."""
+    return re.sub(r":\d*$", "", url.split("/")[2]).strip("[]")
+
+
+class CephSource(Section):
+    """An apt source with a newer Ceph than the distribution's. See docs/how-to/upgrade.md."""
+
+    url: Url = Field(description="The directory that contains `dists`.")
+    key: LocalPath = Field(description="The file with the source's public signing key, relative to the topology.")
+    suite: AptName | None = Field(None, description="The suite. Default: the codename of the hosts' release.")
+    component: AptName = Field("main", description="The component that has Ceph.")
 
 
 class Packages(Section):
@@ -26,6 +50,7 @@ class Packages(Section):
     proxy: Url | None = Field(None, description="The HTTP proxy through which APT downloads packages.")
     mirror: Url | None = Field(None, description="The mirror that replaces the distribution's archive.")
     security_mirror: Url | None = Field(None, description="The mirror that replaces the archive of security updates.")
+    ceph: CephSource | None = Field(None, description="The source from which only Ceph's packages are installed.")
 
     @property
     def mirrors(self) -> bool:

@@ -94,6 +94,7 @@ Url = Annotated[
     _like("a URL like https://login.example.net"),
 ]
 # A user name or subject from an OpenID provider.
+AptName = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"), _like("a name like main")]
 UserName = Annotated[
     str, StringConstraints(pattern=r"^[A-Za-z0-9._@|+:-]{1,255}$"), _like("a user like bob@example.net")
 ]

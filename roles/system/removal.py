@@ -3,7 +3,7 @@
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.host.base import Host, text
-from meshctl.services.apt import mirrors
+from meshctl.services.apt import ceph_source, mirrors
 from meshctl.services.apt.software import AHEAD
 from meshctl.services.systemd.removal import copy_of, erase, fates, give_back, present, stop, withdraw
 from meshctl.topology import Node
@@ -42,6 +42,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         await host.put({hosts.PATH: text(hosts.restore_entries(names, original, nodes))})
     await erase(host, copy_of(hosts.PATH), f"{CLOUD}/99-meshctl.cfg", SYSCTL_ROUTER, AHEAD, reason=reason)
     await mirrors.restore(host)
+    await ceph_source.remove(host, reason=reason)
     await journal.remove_directory(host, reason=reason)
     await auto_reboot.remove(host, reason=reason)
     await stop(host, TIMER, reason=reason)

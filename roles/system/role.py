@@ -8,7 +8,7 @@ from typing import Any
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import File, Files, Host, text
-from meshctl.services.apt import mirrors, software
+from meshctl.services.apt import ceph_source, mirrors, software
 from meshctl.services.apt.distributions import Distribution, Repository
 from meshctl.services.systemd.units import start_units
 from meshctl.services.templates import environment
@@ -93,17 +93,19 @@ class System(Role):
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Write the files, then set the hostname, apply sysctls and install packages in parallel. Start chrony last."""
-        seen, time, redirected, volatile, reboots = await asyncio.gather(
+        seen, time, redirected, volatile, reboots, ceph = await asyncio.gather(
             self._read_state(node, host),
             clock.read_clock(host),
             mirrors.is_configured(host),
             journal.needs_directory(host),
             auto_reboot.read_settings(host),
+            host.read(ceph_source.SOURCE),
         )
         if "incus" in seen.missing and self.topology.packages.install:
             seen = await self._match_incus_source(host, cluster, seen)
         if seen.missing and self.topology.packages.install:
             await conflicts.refuse_removals(host, seen.missing)
+        await ceph_source.configure(host, self.topology, seen.release, exists=bool(ceph))
         await self._configure_apt(host, seen, redirected=redirected)
         written = await host.put(self._files(node, seen))
         if volatile:

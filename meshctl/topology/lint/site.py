@@ -5,6 +5,7 @@ from ipaddress import IPv4Address, IPv6Address
 
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
+from meshctl.topology.site import server_of
 
 
 @rule(Severity.ERROR)
@@ -64,3 +65,17 @@ def mirror_without_security(topology: Topology) -> Iterator[Hit]:
     """
     if topology.packages.mirror and not topology.packages.security_mirror:
         yield ("packages", "mirror"), "the hosts will get no security updates; also set `packages.security_mirror`"
+
+
+@rule(Severity.ERROR)
+def ceph_source(topology: Topology) -> Iterator[Hit]:
+    """Check that `packages.ceph` reaches all of Ceph's daemons, and nothing else.
+
+    OSDs in virtual machines install their image's Ceph. apt pins a source by the name of its server.
+    """
+    packages = topology.packages
+    if packages.ceph and topology.vm_disks:
+        yield ("packages", "ceph"), "OSDs in virtual machines cannot use this source; delete `packages.ceph`"
+    mirrors = {server_of(url) for url in (packages.mirror, packages.security_mirror) if url}
+    if packages.ceph and server_of(packages.ceph.url) in mirrors:
+        yield ("packages", "ceph", "url"), "a mirror has the same server; use another name or address of that server"
