@@ -25,6 +25,8 @@ PROGRAMS = {
     "open-disks": "release.list_open_disks",
     "rescue": "rescue.main",
     "forget-backups": "rescue.forget_backups",
+    "stage-daemon-keys": "ceph_keys.stage_daemon_keys",
+    "follow-shared-keys": "ceph_keys.follow_shared_keys",
 }
 """The function of each program. It takes the system and the arguments, and may return lines to print."""
 

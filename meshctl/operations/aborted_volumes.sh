@@ -8,6 +8,6 @@ mapped=$(rbd device list --format json)
 if echo "$mapped" | tr '}' '\n' | grep -F "\"pool\":\"${2%%/*}\"" | grep -qF "\"name\":\"${2#*/}\""; then
     rbd unmap "$2"
 fi
-device=$(rbd map "$2")
+device=$(rbd --id incus map "$2")
 trap 'rbd unmap "$device"' EXIT
 fsck -a "$device" >&2 || [ $? = 1 ] # The status 1 means that errors were corrected.

@@ -48,6 +48,18 @@ def steps(roles: Sequence[Role], node: Node, *drained: Step) -> list[Step]:
     )
 
 
+def cycle(session: Session, node: Node) -> list[Step]:
+    """Return all steps of one host's reboot."""
+
+    async def reboot(node: Node, host: Host, _cluster: Cluster) -> None:
+        if session.lease:
+            await power.reboot(host, session.machines[node.name], session.lease)
+
+    if session.cluster.topology.is_single_host:
+        return single_host.reboot_steps(session, node)
+    return steps(session.roles, node, host_step(node, "reboot", reboot))
+
+
 @dataclass
 class RebootHosts(Operation):
     """The operation that reboots the selected hosts, and records which were rebooted and which remain."""
@@ -86,16 +98,7 @@ class RebootHosts(Operation):
         await self._choose(session.cluster)
         roles, nodes = session.roles, session.cluster.topology.nodes
 
-        async def reboot(node: Node, host: Host, _cluster: Cluster) -> None:
-            if session.lease:
-                await power.reboot(host, session.machines[node.name], session.lease)
-
-        def cycle(node: Node) -> list[Step]:
-            if session.cluster.topology.is_single_host:
-                return single_host.reboot_steps(session, node)
-            return steps(roles, node, host_step(node, "reboot", reboot))
-
-        each = {node.name: cycle(node) for node in self.nodes}
+        each = {node.name: cycle(session, node) for node in self.nodes}
         last = return_instances_steps(roles, [node for node in nodes if node not in self.nodes])
         report = await self.one_by_one(session, cleanup_steps(roles, nodes), each, last)
         return replace(report, notes=(*report.notes, *self._notes()))

@@ -25,6 +25,7 @@ from meshctl.engine.steps import for_cluster, host_step, in_turn, with_id_suffix
 from meshctl.host.base import Host
 from meshctl.operations import reboot, single_host
 from meshctl.operations.gates import health_gate, wait_for_gate
+from meshctl.operations.key_rotation.steps import NEW_TYPE, Rotation
 from meshctl.operations.maintenance import cleanup_steps, return_instances_steps
 from meshctl.operations.operation import Operation, Part, Parts, Session
 from meshctl.operations.versions import (
@@ -68,14 +69,15 @@ class UpgradeCluster(Operation):
         drained = {node.name: _drained_steps(session, node) for node in nodes}
         last = in_turn(return_instances_steps(roles, nodes), guest_steps(roles, nodes), finalize_steps(roles, nodes[0]))
 
-        before = self.before(nodes)
-        parts = Parts(session, [part for part in (before, *first, *drained.values(), last) if part])
+        before, keys = self.before(nodes), Rotation(session, everything=False)
+        parts = Parts(session, [part for part in (before, *first, *drained.values(), last, *keys.parts) if part])
         if (
             await parts.each([before] if before else [])
             and await parts.each(first)
             and await _drain_outdated_hosts(parts, cluster, roles, drained)
+            and await parts.one(last)
         ):
-            await parts.one(last)
+            await keys.run(parts)
         report = parts.end()
         return replace(report, notes=(*report.notes, *self._notes()))
 
@@ -138,7 +140,7 @@ def runbook(roles: Sequence[Role], offers: Offers) -> list[str]:
         if names:
             how = "" if roles[0].topology.is_single_host else ", at once" if daemons.together else ", one by one"
             found.append(f"{daemons.name} on {', '.join(names)}{how}: {daemons.does}")
-    return found
+    return found + [NEW_TYPE] * any("ceph-mon" in offer.changes for offer in offers.values())
 
 
 def package_steps(roles: Sequence[Role], nodes: Sequence[Node], offers: Offers, *, at_once: bool = False) -> list[Step]:

@@ -3,16 +3,13 @@
 The identity is read from the hosts. It is generated only if no host has it.
 """
 
-import base64
-import os
-import struct
-import time
 import uuid
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from meshctl.errors import HostsError, RefusedError
+from meshctl.services.ceph.key_types import INTERIM, NEW, OLD, new_key, type_of
 from meshctl.topology import Topology
 
 Caps = Mapping[str, str]
@@ -30,6 +27,9 @@ class HostIdentity:
     live: Mapping[str, str] = field(default_factory=dict, repr=False)
     founding: Mapping[str, str] = field(default_factory=dict, repr=False)
     monmap: bytes = b""
+    daemon_type: str = OLD
+    kernel_type: str = OLD
+    """The best types of key that the host's Ceph and its kernel support."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,16 +62,6 @@ def entities(topology: Topology) -> dict[str, Caps]:
     return caps
 
 
-def new_key() -> str:
-    """Generate a cephx key.
-
-    The format follows CryptoKey::encode: type 1 (AES), creation time, length and 16 random bytes, in little-endian
-    order and encoded as base64.
-    """
-    seconds, nanoseconds = divmod(time.time_ns(), 10**9)
-    return base64.b64encode(struct.pack("<HIIH", 1, seconds, nanoseconds, 16) + os.urandom(16)).decode()
-
-
 def identify(topology: Topology, found: Mapping[str, HostIdentity]) -> Identity:
     """Return the cluster identity found on the hosts, and generate the parts that no host has yet.
 
@@ -81,7 +71,8 @@ def identify(topology: Topology, found: Mapping[str, HostIdentity]) -> Identity:
     if fsid and not any(f.founding for f in found.values()):
         errors = [_unknown_cluster_error(host, fsid) for host, f in found.items() if f.fsid]
         raise errors[0] if len(errors) == 1 else HostsError(errors)
-    keys = {entity: _key(entity, found) for entity in entities(topology)}
+    keys = _keys(topology, found)
+    _refuse_unsupported_types(keys, found)
     monmap = _common_value("the initial monmap", {host: f.monmap for host, f in found.items() if f.monmap})
     return Identity(fsid or str(uuid.uuid4()), keys, monmap or b"")
 
@@ -95,15 +86,32 @@ def _unknown_cluster_error(host: str, fsid: str) -> RefusedError:
     )
 
 
-def _key(entity: str, found: Mapping[str, HostIdentity]) -> str:
-    """Return the key of an entity, or generate a new key.
+def _keys(topology: Topology, found: Mapping[str, HostIdentity]) -> dict[str, str]:
+    """Return the existing keys, and new ones of the best type that all their users support."""
+    keys = {entity: _key(entity, found) for entity in entities(topology)}
+    admin = keys["client.admin"]
+    kind = type_of(admin) if admin else _common_type(one.daemon_type for one in found.values())
+    kinds = {"client.incus": _common_type((kind, *(one.kernel_type for one in found.values())))}
+    interim = {name: key for one in found.values() for name, key in one.live.items() if name == f"client.{INTERIM}"}
+    return {entity: key or new_key(kinds.get(entity, kind)) for entity, key in keys.items()} | interim
 
-    Keys can be changed later, so the key in use takes precedence over the key that the monitors were created with.
-    """
+
+def _common_type(kinds: Iterable[str]) -> str:
+    return NEW if set(kinds) == {NEW} else OLD
+
+
+def _refuse_unsupported_types(keys: Mapping[str, str], found: Mapping[str, HostIdentity]) -> None:
+    for host, one in found.items():
+        if type_of(keys["client.incus"]) == NEW != one.kernel_type:
+            what = f"this host's kernel cannot use the cluster's keys of the type {NEW}"
+            raise RefusedError(host, what, advice="Boot the host with Linux 7.0 or later.")
+
+
+def _key(entity: str, found: Mapping[str, HostIdentity]) -> str | None:
+    """Return the key that an entity uses, or else the one with which the monitors were created."""
     what = f"the key of {entity}"
     live = _common_value(what, {host: f.live[entity] for host, f in found.items() if entity in f.live})
-    founding = _common_value(what, {host: f.founding[entity] for host, f in found.items() if entity in f.founding})
-    return live or founding or new_key()
+    return live or _common_value(what, {host: f.founding[entity] for host, f in found.items() if entity in f.founding})
 
 
 def _common_value(what: str, values: Mapping[str, T], *, show: bool = False) -> T | None:

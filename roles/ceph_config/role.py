@@ -15,8 +15,7 @@ from meshctl.contract.role import Problem, Role
 from meshctl.errors import ParseError, RefusedError
 from meshctl.host.base import File, Files, Host, text
 from meshctl.services import slow_hosts
-from meshctl.services.apt.distributions import os_release
-from meshctl.services.ceph import ASK, CONF
+from meshctl.services.ceph import ASK, CONF, key_types
 from meshctl.services.ceph.fsid import fsid
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment, program
@@ -29,6 +28,7 @@ from .identity import HostIdentity, Identity, entities, identify
 
 ADMIN = "/etc/ceph/ceph.client.admin.keyring"
 INCUS = "/etc/ceph/ceph.client.incus.keyring"
+INTERIM_KEYRING = f"/etc/ceph/ceph.client.{key_types.INTERIM}.keyring"
 BOOTSTRAP_OSD = "/var/lib/ceph/bootstrap-osd/ceph.keyring"
 FOUNDING = "/var/lib/ceph/meshctl"
 FOUNDING_KEYRING = f"{FOUNDING}/founding.keyring"
@@ -37,9 +37,6 @@ JOINING_MONMAP = f"{FOUNDING}/joining.monmap"
 SHIMS = "/usr/local/lib/meshctl/ceph-mgr"
 MODULES = "/usr/share/ceph/mgr"
 MGR_DROPIN = "/etc/systemd/system/ceph-mgr@.service.d/50-meshctl.conf"
-
-NEED_WORKAROUNDS = frozenset({("debian", "13")})
-"""Distributions whose Ceph manager needs the workarounds `bcrypt.py` and `sitecustomize.py` in `programs/`."""
 
 _PROGRAMS = Path(__file__).with_name("programs")
 _UNKNOWN_FSID = "<made up by the first bootstrap>"
@@ -87,7 +84,6 @@ class _HostState:
     store: str
     stale_units: bool
     directories: frozenset[str]
-    workarounds: bool
     compiled: bool
 
 
@@ -104,11 +100,12 @@ class CephConfigRole(Role):
         self._identity: Identity | None = None
         self._first_monmap = asyncio.Lock()
         self._current_monmap = b""
+        self._has_ciphers = False
 
     def render(self, node: Node) -> Files:
-        """Return the role's files as they would be written on Debian 13, except for files that contain secrets."""
+        """Return the role's files, except for files that contain secrets."""
         known = self._identity.fsid if self._identity else _UNKNOWN_FSID
-        return {**_programs(self.topology, workarounds=True), CONF: text(self._conf(node, known))}
+        return {**_programs(self.topology), CONF: text(self._conf(node, known))}
 
     async def prepare(self, cluster: Cluster) -> None:
         """Read the cluster's identity from the hosts, or generate a new identity.
@@ -118,6 +115,7 @@ class CephConfigRole(Role):
         """
         found = await cluster.each(_read_identity)
         self._identity = identify(self.topology, found)
+        self._has_ciphers = all(one.daemon_type == key_types.NEW for one in found.values())
         monitors = {name for name, one in found.items() if "mon." in one.live}
         refuse_unsafe_change(self.topology, monitors)
         joining = {node.name for node in self.topology.voters} - monitors
@@ -139,11 +137,11 @@ class CephConfigRole(Role):
                 f"`mv -T {_store(node)} /var/lib/ceph/partial-{node.name}`. Then run bootstrap.",
             )
         await self._create_directories(node, host, seen)
-        founding = {FOUNDING_KEYRING: _secret(self._keyring(identity, *identity.keys))}
+        founding = {FOUNDING_KEYRING: keyring_file(self._keyring(identity, *entities(self.topology)))}
         if seen.store != "complete":
             # This keyring comes first: a ceph.conf without it would appear to belong to a different cluster.
             await host.put(founding)
-        written = await host.put({**founding, **self._files(node, identity, workarounds=seen.workarounds)})
+        written = await host.put({**founding, **self._files(node, identity)})
         if not seen.compiled:
             # The package ships no bytecode, and /usr is read-only for the daemon. Without this step, every start of a
             # manager would spend 0.6 s of CPU time on compiling.
@@ -185,15 +183,16 @@ class CephConfigRole(Role):
             argv = ["install", "-d", "-o", "ceph", "-g", "ceph", "-m", "0750", "--", *missing]
             await host.run(argv, reason="directories for Ceph's daemons are missing")
 
-    def _files(self, node: Node, identity: Identity, *, workarounds: bool) -> Files:
-        mgr = f"mgr.{node.name}"
+    def _files(self, node: Node, identity: Identity) -> Files:
+        mgr, interim = f"mgr.{node.name}", f"client.{key_types.INTERIM}"
         return {
-            **_programs(self.topology, workarounds=workarounds),
+            **({INTERIM_KEYRING: keyring_file(self._keyring(identity, interim))} if interim in identity.keys else {}),
+            **_programs(self.topology),
             CONF: text(self._conf(node, identity.fsid)),
-            ADMIN: _secret(self._keyring(identity, "client.admin")),
-            INCUS: _secret(self._keyring(identity, "client.incus")),
-            BOOTSTRAP_OSD: _secret(self._keyring(identity, "client.bootstrap-osd")),
-            f"/var/lib/ceph/mgr/ceph-{node.name}/keyring": _secret(self._keyring(identity, mgr)),
+            ADMIN: keyring_file(self._keyring(identity, "client.admin")),
+            INCUS: keyring_file(self._keyring(identity, "client.incus")),
+            BOOTSTRAP_OSD: keyring_file(self._keyring(identity, "client.bootstrap-osd")),
+            f"/var/lib/ceph/mgr/ceph-{node.name}/keyring": keyring_file(self._keyring(identity, mgr)),
         }
 
     def _conf(self, node: Node, fsid: str) -> str:
@@ -233,13 +232,16 @@ class CephConfigRole(Role):
                     release = parse.release(output)
                 except ValueError:
                     raise ParseError(host.name, version, "a release name", output) from None
-                argv = ["sh", "-c", _MONMAP, "sh", *self._monmap_options(identity.fsid, release)]
+                argv = ["sh", "-c", _MONMAP, "sh", *self._monmap_options(identity, release)]
                 result = await host.run(argv, reason="the cluster has no initial monmap")
                 self._identity = identity.with_monmap(base64.b64decode(result.stdout))
             return self._require_identity().monmap
 
-    def _monmap_options(self, fsid: str, release: str) -> list[str]:
-        options = ["--create", "--fsid", fsid, "--enable-all-features", "--set-min-mon-release", release]
+    def _monmap_options(self, identity: Identity, release: str) -> list[str]:
+        options = ["--create", "--fsid", identity.fsid, "--enable-all-features", "--set-min-mon-release", release]
+        if self._has_ciphers:  # A new map would allow only the new type.
+            kinds = {key_types.NEW, *map(key_types.type_of, identity.keys.values())}
+            options += ["--auth-allowed-ciphers", ",".join(sorted(kinds))]
         for node in self.topology.voters:
             options += ["--addv", node.name, f"[v2:{endpoint(node.loopback, 3300)}]"]
         return options
@@ -262,7 +264,7 @@ def _ceph_directories(node: Node) -> tuple[str, ...]:
     return (FOUNDING, f"/var/lib/ceph/mgr/ceph-{node.name}")
 
 
-def _secret(content: str) -> File:
+def keyring_file(content: str) -> File:
     return text(content, mode=0o600, owner="ceph", group="ceph", secret=True)
 
 
@@ -271,21 +273,22 @@ def ask_program(monitors: Mapping[str, tuple[str, int]]) -> str:
     return "#!/usr/bin/python3\n" + program(_PROGRAMS / "ceph_ask.py").replace("int]] = {}", f"int]] = {monitors!r}", 1)
 
 
-def _programs(topology: Topology, *, workarounds: bool) -> dict[str, File]:
+def _programs(topology: Topology) -> dict[str, File]:
     env = environment(__package__)
     files = {ASK: text(ask_program({node.name: (str(node.loopback), 3300) for node in topology.voters}), mode=0o755)}
-    if workarounds:
-        files[MGR_DROPIN] = text(env.get_template("mgr.conf.j2").render(shims=SHIMS))
-        for name in ("bcrypt.py", "sitecustomize.py"):
-            files[f"{SHIMS}/{name}"] = text(program(_PROGRAMS / name))
+    files[MGR_DROPIN] = text(env.get_template("mgr.conf.j2").render(shims=SHIMS))
+    for name in ("bcrypt.py", "sitecustomize.py"):  # They do no harm where the manager does not need them.
+        files[f"{SHIMS}/{name}"] = text(program(_PROGRAMS / name))
     return files
 
 
 async def _read_identity(node: Node, host: Host) -> HostIdentity:
     live = [ADMIN, INCUS, BOOTSTRAP_OSD, f"/var/lib/ceph/mgr/ceph-{node.name}/keyring", f"{_store(node)}/keyring"]
+    live.append(INTERIM_KEYRING)
+    types = asyncio.gather(key_types.best_for_daemons(host), key_types.best_for_kernel(host))
     monmap = host.query(["base64", "-w0", "--", FOUNDING_MONMAP], ok=(0, 1))
     files = asyncio.gather(*(host.read(path) for path in (CONF, FOUNDING_KEYRING, *live)))
-    (conf, founding, *others), encoded = await asyncio.gather(files, monmap)
+    (conf, founding, *others), encoded, (daemon_type, kernel_type) = await asyncio.gather(files, monmap, types)
     keys: dict[str, str] = {}
     for path, content in zip(live, others, strict=True):
         keys |= _keys(host, path, content)
@@ -294,6 +297,8 @@ async def _read_identity(node: Node, host: Host) -> HostIdentity:
         live=keys,
         founding=_keys(host, FOUNDING_KEYRING, founding),
         monmap=base64.b64decode(encoded.stdout),
+        daemon_type=daemon_type,
+        kernel_type=kernel_type,
     )
 
 
@@ -316,19 +321,16 @@ def _keys(host: Host, path: str, content: str | None) -> Mapping[str, str]:
 
 
 async def _read_state(node: Node, host: Host) -> _HostState:
-    store, stale_units, directories, release, compiled = await asyncio.gather(
+    store, stale_units, directories, compiled = await asyncio.gather(
         host.query(["sh", "-c", _STORE, "sh", _store(node)]),
         _stale_units(node, host),
         host.query(["stat", "-c", "%U:%G %a %n", "--", *_ceph_directories(node)], ok=(0, 1)),
-        host.read("/etc/os-release"),
         host.query(["test", "-d", f"{MODULES}/__pycache__"], ok=(0, 1)),
     )
-    names = os_release(release or "")
     return _HostState(
         store=store.stdout.strip(),
         stale_units=stale_units,
         directories=frozenset(line.removeprefix("ceph:ceph 750 ") for line in directories.stdout.splitlines()),
-        workarounds=(names.get("ID", ""), names.get("VERSION_ID", "")) in NEED_WORKAROUNDS,
         compiled=compiled.ok,
     )
 

@@ -41,7 +41,21 @@ _DAMAGED = (
     "and run `ceph pg repair PG` to restore the correct copy."
 )
 
+_DAEMON_KEYS = "Run `meshctl upgrade`, which gives Ceph's daemons keys of the new type."
+_CLIENT_KEYS = (
+    "Some clients have keys of the old type, and `ceph health detail` names them. Instances need such a key until all "
+    "hosts run Linux 7.0. After that, `meshctl upgrade --rotate-keys` replaces it."
+)
+
+OLD_DAEMON_KEYS = frozenset({"AUTH_INSECURE_SERVICE_KEY_TYPE", "AUTH_INSECURE_SERVICE_TICKETS"})
+"""The checks that Ceph reports as errors after its upgrade, although it serves all data."""
+
 NON_BLOCKING: Mapping[str, str] = {
+    **dict.fromkeys(OLD_DAEMON_KEYS, _DAEMON_KEYS),
+    "AUTH_INSECURE_CLIENT_KEY_TYPE": _CLIENT_KEYS,
+    "AUTH_INSECURE_KEYS_ALLOWED": _CLIENT_KEYS,
+    "AUTH_INSECURE_KEYS_CREATABLE": _CLIENT_KEYS,
+    "AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE": "These keys expire within three hours after `meshctl upgrade`.",
     "OSD_SLOW_PING_TIME_BACK": _HEARTBEATS,
     "OSD_SLOW_PING_TIME_FRONT": _HEARTBEATS,
     "BLUESTORE_SLOW_OP_ALERT": _SLOW_DISK,

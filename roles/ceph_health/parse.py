@@ -23,6 +23,8 @@ class Status:
     checks: Mapping[str, str]
     pgs: Mapping[str, int]
     pg_count: int
+    errors: frozenset[str] = frozenset()
+    """The checks with the severity HEALTH_ERR."""
 
     @property
     def standing(self) -> Mapping[str, str]:
@@ -60,6 +62,7 @@ def status(output: str) -> Status:
         },
         pgs={state["state_name"]: state["count"] for state in data["pgmap"]["pgs_by_state"]},
         pg_count=data["pgmap"]["num_pgs"],
+        errors=frozenset(name for name, one in data["health"]["checks"].items() if one.get("severity") == "HEALTH_ERR"),
     )
 
 

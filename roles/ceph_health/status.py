@@ -24,6 +24,7 @@ from meshctl.services.ceph import ask_monitor
 from meshctl.services.parsing import parser
 from meshctl.topology import Node, Topology
 
+from .checks import OLD_DAEMON_KEYS
 from .diagnosis import FLAG_LEFT, FULL_OSD, PAUSED, STALLED, STRAY, diagnose, pause_flags, problems, stalled_groups
 from .kernel_clients import BLOCKED_CLIENT, blocked_clients
 from .osds_down import DEAD_DISK, FAILING_DISK, OSD_DOWN_CHECKS, STOPPED_OSD, down_osds, failing_disks
@@ -81,13 +82,17 @@ def _only_scrub_errors(ceph: CephState) -> bool:
     return ceph.status.standing.keys() == {"OSD_SCRUB_ERRORS", "PG_DAMAGED"}
 
 
+def _only_old_keys(ceph: CephState) -> bool:
+    return bool(ceph.status.errors) and ceph.status.errors <= OLD_DAEMON_KEYS
+
+
 def condition_from_state(topology: Topology, ceph: CephState) -> Condition:
     """Summarize Ceph's state for `meshctl status`. Ceph counts as broken if any data cannot be read or written."""
     stuck = [state for state in ceph.status.pgs if not state.startswith("active")]
     broken = (
         bool(stuck or stalled_groups(ceph) or pause_flags(ceph))
         or "POOL_FULL" in ceph.status.checks
-        or (ceph.status.health == "HEALTH_ERR" and not _only_scrub_errors(ceph))
+        or (ceph.status.health == "HEALTH_ERR" and not _only_scrub_errors(ceph) and not _only_old_keys(ceph))
         or (topology.osd_count and not ceph.status.pg_count)
     )
     hosts = {node.name for node in topology.nodes}

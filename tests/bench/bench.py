@@ -12,7 +12,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.test_takeover import source_of
+from tests.released.source import source_of
 
 RELEASES = {"0.1.1": "a87a43d6", "0.2.0": "a4910f72"}
 RUNS = int(os.environ.get("BENCH_RUNS", "5"))

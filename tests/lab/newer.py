@@ -1,11 +1,13 @@
 """Newer versions of everything, offered to a lab's hosts: served from a folder of each."""
 
+import asyncio
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
 from meshctl.lab.hosts.machines import leader
-from meshctl.lab.image.build import image_path
+from meshctl.lab.image.build import ensure
+from meshctl.lab.releases import NEWEST
 from tests.lab.conftest import Lab
 from tests.lab.repacked import SOURCES, repository
 
@@ -21,9 +23,9 @@ class Newer:
     versions: dict[str, str]
 
     @classmethod
-    def made(cls, folder: Path, suffix: str, sources: tuple[str, ...] = SOURCES) -> "Newer":
+    def made(cls, folder: Path, suffix: str, sources: tuple[str, ...] = SOURCES, release: str = NEWEST) -> "Newer":
         """From what the lab's image has installed. A suffix that sorts later is newer than an earlier one."""
-        return cls(folder, repository(image_path("full") / "rootfs", folder, suffix, sources))
+        return cls(folder, repository(asyncio.run(ensure("full", print, release)) / "rootfs", folder, suffix, sources))
 
     def offer(self, lab: Lab, *nodes: str) -> None:
         """Give it to these hosts, in the place of what they were offered before; to all when none is named."""

@@ -69,8 +69,8 @@ class _Time(BaseRequestHandler):
 
 
 @contextmanager
-def _serving(lab, kind, port, handler):
-    with call_in(lab_namespace(lab.name), lambda: kind((ADDRESS, port), handler)) as server:
+def _serving(lab, kind, endpoint, handler):
+    with call_in(lab_namespace(lab.name), lambda: kind(endpoint, handler)) as server:
         server.requests = []
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
@@ -81,9 +81,10 @@ def _serving(lab, kind, port, handler):
 
 def http_server(lab, url, directory):
     """Return a context that serves the directory, and yields the list of (client, path) requests."""
-    return _serving(lab, ThreadingHTTPServer, urlsplit(url).port, partial(_Files, directory=directory))
+    parts = urlsplit(url)
+    return _serving(lab, ThreadingHTTPServer, (parts.hostname, parts.port), partial(_Files, directory=directory))
 
 
 def time_server(lab):
     """Return a context that runs the time server."""
-    return _serving(lab, UDPServer, 123, _Time)
+    return _serving(lab, UDPServer, (ADDRESS, 123), _Time)

@@ -13,7 +13,7 @@ from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import Guest, launch_containers
 from tests.lab.load import NODES
 from tests.lab.test_reboot import reboot
-from tests.lab.test_takeover import source_of
+from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 

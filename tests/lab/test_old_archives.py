@@ -10,7 +10,7 @@ import pytest
 
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import launch_containers
-from tests.lab.test_takeover import source_of
+from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 

@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 
 from meshctl.lab.names import paths
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import TRIANGLE, Lab, running_lab
 from tests.lab.load import NODES, PING, gaps, longest
 from tests.lab.test_reboot import boot, working
+from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -22,13 +23,6 @@ FIRST_RELEASE = "a7f901f"
 def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The first release's source."""
     return source_of(FIRST_RELEASE, tmp_path_factory.mktemp("released"))
-
-
-def source_of(release: str, folder: Path) -> Path:
-    """Unpack a release's source into a directory."""
-    archive = subprocess.run(["git", "archive", release], cwd=ROOT, capture_output=True, check=True).stdout
-    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)  # Debian 12's tarfile has no filters
-    return folder
 
 
 def as_then(file: Path) -> None:

@@ -4,7 +4,7 @@ import random
 from functools import partial
 
 from tests.faults import table
-from tests.life import crashes, failures, healing_events, maintenance, overlaps
+from tests.life import ceph_keys, crashes, failures, healing_events, maintenance, overlaps
 
 _ON_ONE_HOST = (
     maintenance.edit,
@@ -45,6 +45,16 @@ _POSSIBLE = {
 
 EVENTS = {event.__name__: event for event in _POSSIBLE["triangle"]}
 EVENTS |= {f"killed_{name}": partial(overlaps.killed, EVENTS[name]) for name in overlaps.KILL_POINTS}
+EVENTS["rotate_keys"] = ceph_keys.rotate_keys  # It takes too long to be drawn by chance.
+
+SHORT_LIFE = [
+    ("backup", maintenance.backup),
+    ("power_loss", partial(failures.power_loss, host="node2")),
+    ("restore_instance", partial(maintenance.restore_instance, name="files")),
+    ("evacuate", partial(maintenance.evacuate, host="node1")),
+    ("replace_host", partial(failures.replace_host, host="node1")),
+    ("upgrade", partial(maintenance.upgrade, sources=("incus",))),
+]
 
 
 def choose_events(layout, seed, count):

@@ -5,17 +5,18 @@ import random
 import shutil
 import time
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from meshctl.lab.names import lab_namespace, paths
 from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
-from tests.lab.conftest import Lab
+from tests.lab.conftest import ROOT, Lab
 from tests.lab.nas import Nas
 from tests.life import topologies
 from tests.life.cluster import Cluster, Memory
 from tests.life.workload import running_workload
+from tests.released.source import source_of
 
 
 @dataclass(frozen=True)
@@ -31,6 +32,11 @@ class Life:
     """Whether the cluster has a virtual machine, alerts and scheduled backups, which take the most time."""
     to_repository: bool = False
     """Whether the owner backs up to a repository instead of archives."""
+    sections: dict = field(default_factory=dict)
+    """Further sections of the topology."""
+    lab_options: tuple = ()
+    built_by: str = ""
+    """The commit of an earlier release that builds the cluster. Today's code then takes it over."""
 
     @property
     def lab(self):
@@ -47,7 +53,7 @@ class Life:
         memory = self._load_memory() if resume else self._create_memory()
         try:
             if not resume:
-                self.lab.ok("lab", "up", self.lab.topology, timeout=1200)
+                self.lab.ok("lab", "up", self.lab.topology, *self.lab_options, timeout=1200)
             with self._surroundings(memory) as cluster:
                 self._live(cluster)
             keep = False
@@ -63,7 +69,7 @@ class Life:
     def _create_memory(self):
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir(parents=True)
-        memory = Memory(topologies.create_topology(self.layout, self.directory))
+        memory = Memory(topologies.create_topology(self.layout, self.directory) | self.sections)
         if self.all_features:
             topologies.add_slow_features(memory.topology, self.directory)
         for image in ("workload.tar", "workload-vm.tar"):
@@ -95,9 +101,17 @@ class Life:
             self.recover(cluster)
         else:
             self.say(f"building the {self.layout} cluster")
-            cluster.build()
+            self._build(cluster)
             cluster.check()
         self.run_events(cluster)
+
+    def _build(self, cluster):
+        cluster.owner.source = source_of(self.built_by, self.directory / "released") if self.built_by else ROOT
+        cluster.build()
+        if self.built_by:
+            cluster.checker.check_guests()
+            cluster.owner.source = ROOT
+            cluster.owner.operate("bootstrap")
 
     def recover(self, cluster):
         cluster.may_restart = set(cluster.guests)

@@ -2,6 +2,7 @@
 
 from meshctl.agent.instances.marks import INCUS_ORIGIN, ORIGIN
 from meshctl.lab.hosts.machines import supervisor
+from meshctl.lab.running import existing_plan
 from tests.lab.guests import wait_for
 from tests.lab.newer import Newer
 from tests.lab.repacked import SOURCES
@@ -56,7 +57,8 @@ def publish_packages(cluster, sources):
     """Offer newer packages of these programs to all hosts, and return their repository."""
     number = len(cluster.memory.updates) + 1
     cluster.say(f"  new packages of {', '.join(sources)}")
-    update = Newer.made(cluster.directory / f"update{number}", f"+life{number:03}", sources)
+    release = existing_plan(cluster.lab.name).hosts[0].release
+    update = Newer.made(cluster.directory / f"update{number}", f"+life{number:03}", sources, release)
     cluster.memory.updates.append(update)
     update.offer(cluster.lab, *cluster.hosts)
     return update

@@ -28,6 +28,8 @@ class Interruption:
     pattern: str
     delay: float
     action: Callable[[], None] | None = None
+    wait: Callable[[], None] = lambda: None
+    """A function that returns at the moment of the interruption, after the delay."""
 
 
 @dataclass(frozen=True)
@@ -114,6 +116,7 @@ class Owner:
             if steps:
                 interruption, self.interruption = self.interruption, None
                 time.sleep(interruption.delay)
+                interruption.wait()
                 self._say(f"  interrupting {interruption.delay:.1f} s after the start of {steps[0]}")
                 (interruption.action or process.kill)()
             time.sleep(0.1)

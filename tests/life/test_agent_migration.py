@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.lab.conftest import ROOT
-from tests.lab.test_takeover import source_of
 from tests.life import failures
 from tests.life.life import Life
+from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 

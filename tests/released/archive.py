@@ -13,7 +13,7 @@ import pyrage
 
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import launch_containers
-from tests.lab.test_takeover import source_of
+from tests.released.source import source_of
 
 ARCHIVES = Path(__file__).parent / "archives"
 FILES = ("/root/a", "/data/a")

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from meshctl.topology import Topology
 
 RELEASE_VERDICTS = ("every host runs the new release", "not every host runs the new release yet")
+KEY_VERDICTS = ("Ceph has new keys", "not all of Ceph's keys are replaced yet")
 VERDICTS = ("every host runs the newest available versions", "the upgrade is not complete")
 
 
@@ -36,6 +37,7 @@ VERDICTS = ("every host runs the newest available versions", "the upgrade is not
     "--backports", is_flag=True, help="Upgrade Incus to the next long-term support series, from Debian backports."
 )
 @click.option("--allow-untested", is_flag=True, help="Install a version of Incus that meshctl was not tested with.")
+@click.option("--rotate-keys", is_flag=True, help="Replace all of Ceph's keys instead. Hosts reboot twice, one by one.")
 @click.option("--dry-run", is_flag=True, help="Show the new versions and the planned steps without changing anything.")
 @yes_option
 @click.pass_obj
@@ -46,6 +48,7 @@ def upgrade(
     release: str | None,
     backports: bool,
     allow_untested: bool,
+    rotate_keys: bool,
     dry_run: bool,
     yes: bool,
 ) -> int:
@@ -72,6 +75,10 @@ def upgrade(
             "--release and --backports cannot be used together",
             advice="Upgrade with --release first, then with --backports.",
         )
+    if rotate_keys and (release or backports):
+        raise UsageError("--rotate-keys installs no packages", advice="Upgrade first, then run with --rotate-keys.")
+    if rotate_keys:
+        return _rotate_keys(options, loaded, dry_run=dry_run, yes=yes)
     if release:
         return _to_release(options, loaded, release, dry_run=dry_run, yes=yes)
     if backports and options.lab is not None:
@@ -91,6 +98,20 @@ def upgrade(
     return converge.run(converge.Job("upgrade", loaded, options, announced, flags, VERDICTS))
 
 
+def _rotate_keys(options: Options, topology: "Topology", *, dry_run: bool, yes: bool) -> int:
+    from meshctl.cli import converge
+    from meshctl.operations.key_rotation.steps import RUNBOOK, RotateKeys
+
+    if dry_run and options.json:
+        emit_json("upgrade-dry-run", {"packages": {}, "runbook": RUNBOOK})
+    elif dry_run or must_ask(options, yes=yes):
+        echo_lines(show_steps([*RUNBOOK]), err=not dry_run)
+    if dry_run:
+        return 0
+    announced = _with_announcement(options, topology, RotateKeys(), "Replace Ceph's keys in", yes=yes)
+    return converge.run(converge.Job("upgrade", topology, options, announced, " --rotate-keys", KEY_VERDICTS))
+
+
 def _with_announcement(
     options: Options, topology: "Topology", operation: "Operation", question: str, *, yes: bool
 ) -> "Operation":
@@ -104,7 +125,9 @@ def _with_announcement(
 
     remark = f"This applies to the hosts that the upgrade must drain.\n{AND_BACK}"
     if topology.is_single_host:
-        remark = f"This applies if Ceph, OVN or FRR is upgraded, which needs a reboot.\n{OUTAGE}"
+        remark = (
+            f"This applies if Ceph, OVN or FRR is upgraded, or all keys are replaced, which needs a reboot.\n{OUTAGE}"
+        )
     announce = announcement(options, topology, question, yes=yes, remark=remark, certain=False)
     return Announced(operation, lambda cluster: forecast(cluster, topology.nodes, topology.nodes), announce)
 

@@ -1,0 +1,1 @@
+"""Replace the keys of Ceph. docs/development/ceph-keys.md explains the order."""
