@@ -95,6 +95,7 @@ nav:
       - development/benchmarks.md
       - development/life.md
       - development/backup.md
+      - development/ceph-keys.md
       - development/lab.md
       - development/installer.md
       - development/vagrant.md

@@ -8,6 +8,7 @@ import pytest
 
 from meshctl.errors import RefusedError
 from meshctl.roles.ceph_config.identity import HostIdentity, entities, identify, new_key
+from meshctl.services.ceph.key_types import NEW, OLD, type_of
 from meshctl.topology import Topology
 from tests.roles import golden
 
@@ -83,3 +84,23 @@ def test_a_cluster_of_somebody_else_is_refused(mesh: Topology) -> None:
 def test_no_secret_shows_in_a_representation(mesh: Topology) -> None:
     identity = identify(mesh, {"node1": HostIdentity(FSID, {"client.admin": "topsecret"}, {"mon.": "topsecret"})})
     assert "topsecret" not in f"{identity} {HostIdentity(FSID, {'client.admin': 'topsecret'}, {'mon.': 'topsecret'})}"
+
+
+@pytest.mark.parametrize(
+    ("ceph", "kernel", "expected"), [(OLD, NEW, (OLD, OLD)), (NEW, OLD, (NEW, OLD)), (NEW, NEW, (NEW, NEW))]
+)
+def test_a_key_has_the_best_type_that_its_weakest_user_supports(mesh, ceph, kernel, expected):
+    modern = HostIdentity(daemon_type=NEW, kernel_type=NEW)
+    keys = identify(mesh, {"node1": modern, "node2": HostIdentity(daemon_type=ceph, kernel_type=kernel)}).keys
+    assert (type_of(keys["client.admin"]), type_of(keys["client.incus"])) == expected
+
+
+def test_a_new_host_whose_kernel_could_start_no_instance_is_refused(mesh):
+    member = HostIdentity(FSID, founding={"client.incus": new_key(NEW)}, kernel_type=NEW)
+    with pytest.raises(RefusedError, match=r"node2.*kernel"):
+        identify(mesh, {"node1": member, "node2": HostIdentity()})
+
+
+def test_a_host_that_is_replaced_during_a_rotation_gets_the_interim_key(mesh):
+    member = HostIdentity(FSID, {"client.incus-interim": "interim"}, {"mon.": "m"})
+    assert identify(mesh, {"node1": member, "node2": HostIdentity()}).keys["client.incus-interim"] == "interim"

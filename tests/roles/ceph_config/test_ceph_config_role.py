@@ -43,6 +43,7 @@ class Bare(FakeHost):
         self.files["/etc/os-release"] = plain(TRIXIE)
         self.on("sh -c *store.db/CURRENT* sh /var/lib/ceph/mon/ceph-*", "absent\n")
         self.on(RELOAD, f"Id=ceph-mgr@{self.name}.service\nActiveState=inactive\nNeedDaemonReload=no\n")
+        self.on("sh -c *auth-allowed-ciphers*", status=1).on("sh -c *libceph*", status=1)
         self.on("stat -c *", "", status=1)
         self.on("test -d /usr/share/ceph/mgr/__pycache__", status=1)
         self.on("install -d *", then=self._folders)
