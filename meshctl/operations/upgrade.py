@@ -36,6 +36,7 @@ from meshctl.operations.versions import (
     unreadable_list_notes,
     untested_versions,
     upgrades,
+    upstream,
 )
 from meshctl.services import apt
 from meshctl.services.apt import mirrors
@@ -140,7 +141,8 @@ def runbook(roles: Sequence[Role], offers: Offers) -> list[str]:
         if names:
             how = "" if roles[0].topology.is_single_host else ", at once" if daemons.together else ", one by one"
             found.append(f"{daemons.name} on {', '.join(names)}{how}: {daemons.does}")
-    return found + [NEW_TYPE] * any("ceph-mon" in offer.changes for offer in offers.values())
+    ceph = (offer.changes["ceph-mon"] for offer in offers.values() if "ceph-mon" in offer.changes)
+    return found + [NEW_TYPE] * any(upstream(one.old) != upstream(one.new) for one in ceph)
 
 
 def package_steps(roles: Sequence[Role], nodes: Sequence[Node], offers: Offers, *, at_once: bool = False) -> list[Step]:

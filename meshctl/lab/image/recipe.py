@@ -69,6 +69,7 @@ ExecStartPre=/bin/sh -c 'mountpoint -q /run/whole/sys && exit; mkdir -p /run/who
 RUNS_VMS = platform.machine() == "x86_64"
 """Whether lab hosts can run virtual machines. The lab's workarounds for missing KVM and vsock need x86_64."""
 
+_CHRONY = "etc/systemd/system/chrony.service.d/50-lab.conf"
 _RBD, _QEMU, _WITHOUT_VSOCK = "usr/bin/rbd", "usr/bin/qemu-system-x86_64", "usr/lib/lab/without-vsock"
 
 # Settings for lab hosts only. For example, their disks are loop devices, and the machine's disk may be nearly full.
@@ -80,9 +81,7 @@ _FILES = {
     "etc/systemd/system.conf.d/50-lab.conf": "[Manager]\nDefaultEnvironment=CEPH_VOLUME_ALLOW_LOOP_DEVICES=1\n",
     "etc/systemd/system/ceph-mon@.service.d/50-lab.conf": "[Service]\nEnvironment=CEPH_ARGS=--mon_data_avail_warn=5\n",
     # Without CAP_SYS_TIME, systemd would skip the unit. Run chronyd anyway, without adjusting the clock (-x).
-    "etc/systemd/system/chrony.service.d/50-lab.conf": (
-        "[Unit]\nConditionCapability=\n[Service]\nExecStart=\nExecStart=!/usr/sbin/chronyd -x $DAEMON_OPTS\n"
-    ),
+    _CHRONY: ("[Unit]\nConditionCapability=\n[Service]\nExecStart=\nExecStart=!/usr/sbin/chronyd -x $DAEMON_OPTS\n"),
     # Debian 13 starts both units at once. In rare cases the mount hides lvm's new directory, and lvm exits with
     # "/run/lock/lvm/P_global:aux: open failed". This affects only the monitoring of LVM mirrors and snapshots.
     "etc/systemd/system/lvm2-monitor.service.d/50-lab.conf": "[Unit]\nAfter=run-lock.mount\n",
@@ -156,7 +155,7 @@ class Recipe:
     """Additional packages in the local repository, which may conflict with each other."""
     enabled: tuple[str, ...] = ("systemd-networkd.service", "ssh.service")
     masked: tuple[str, ...] = _MASKED
-    files: dict[str, str] = field(default_factory=lambda: _FILES | (_VM_FILES if RUNS_VMS else {}))
+    files: dict[str, str] = field(default_factory=dict)
     diverted: tuple[str, ...] = (_RBD, _QEMU) if RUNS_VMS else (_RBD,)
     """The programs in `files` that replace packaged programs. dpkg diverts each original to NAME.real."""
     release: str = RELEASE
@@ -178,13 +177,16 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     the packages of `full`, Debian's kernel and AppArmor, and replaces no program.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
+    files = _FILES | (_VM_FILES if RUNS_VMS else {})
+    if release == "forky":  # Its unit has Type=notify, so chronyd must not fork.
+        files[_CHRONY] = files[_CHRONY].replace(" -x ", " -x -n ")
     if name in {"full", "monitored"}:
         offered = (*MONITORING, *ZABBIX, NUT_CLIENT, NUT_SERVER, KEEPALIVED) if name == "monitored" else ()
-        return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, release=release)
+        return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, files=files, release=release)
     if name == KERNEL:
         packages = tuple(sorted({*_HOST, *stack, *_KERNEL_PACKAGES}))
         return Recipe(KERNEL, packages, files=_KERNEL_FILES, diverted=(), release=release)
     if name == "bare":
         alternatives = (*NETWORKS, *(LIKE_UBUNTU if RELEASES[release].from_sid else ()))
-        return Recipe("bare", _HOST, offered=stack, alternatives=alternatives, release=release)
+        return Recipe("bare", _HOST, offered=stack, alternatives=alternatives, files=files, release=release)
     raise LabError(f"there is no lab image called {name!r}", advice="Use --image full or --image bare.")
