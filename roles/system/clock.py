@@ -8,11 +8,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from meshctl.host.base import Files, Host, text
+from meshctl.host.managed import HEADER
 from meshctl.services.systemd.units import Unit, start_units, units, unread
 from meshctl.services.templates import environment, program
 from meshctl.topology import Node, Topology
 
 CHRONY = "/etc/chrony/conf.d/meshctl.conf"
+ORPHAN = "/etc/chrony/conf.d/meshctl.orphan.conf"
+_AT_ONCE = "local stratum 10 orphan waitunsynced 0"
+"""Since 4.7, chrony waits five minutes before the hosts follow each other. Earlier versions reject this option."""
 UNIT = "chrony.service"
 TIMER = "meshctl-chrony.timer"
 """The systemd timer that tells chrony to resume using the other nodes as time sources.
@@ -59,7 +63,7 @@ def files(topology: Topology, node: Node) -> Files:
 
 async def read_clock(host: Host) -> Clock:
     """Read the state of chrony and `meshctl-chrony.timer` from the host."""
-    found, changed = await asyncio.gather(units(host, UNIT, TIMER, _SERVICE), unread(host, UNIT, CHRONY))
+    found, changed = await asyncio.gather(units(host, UNIT, TIMER, _SERVICE), unread(host, UNIT, CHRONY, ORPHAN))
     return Clock(found[UNIT], found[TIMER], found[_SERVICE], bool(changed))
 
 
@@ -67,7 +71,9 @@ async def start(host: Host, clock: Clock, written: frozenset[str]) -> None:
     """Enable and start chrony and `meshctl-chrony.timer`. Restart chronyd if its configuration has changed."""
     if not clock.chrony.enabled:
         await host.run(["systemctl", "enable", UNIT], reason="chrony would not start at boot")
-    if CHRONY in written or clock.outdated or not clock.chrony.runs:
+    if (await host.query(["chronyd", "-p", _AT_ONCE], ok=None)).ok:
+        written |= await host.put({ORPHAN: text(f"# {HEADER}\n{_AT_ONCE}\n")})
+    if written & {CHRONY, ORPHAN} or clock.outdated or not clock.chrony.runs:
         reason = "chrony's peers changed" if clock.chrony.runs else "chrony is not running"
         await start_units(host, UNIT, reason=reason, restart=True)
     updated = clock.timer.runs and f"{_UNIT_DIRECTORY}/{_SERVICE}" in written

@@ -40,6 +40,13 @@ Name={bridge}
 Kind=bridge
 """
 
+_WITHOUT_UDEV = {
+    "usr/lib/python3/dist-packages/lab_udev.py": (Path(__file__).parents[1] / "image/without_udev.py").read_text(),
+    "usr/lib/python3/dist-packages/lab_udev.pth": (
+        "import sys; any(a.endswith('/ceph-volume') for a in sys.orig_argv[:3]) and __import__('lab_udev').patch()\n"
+    ),
+}
+
 _HOST_KEY = "etc/ssh/ssh_host_ed25519_key"
 _PRIVATE = 0o600
 _UID = 1000
@@ -55,7 +62,7 @@ async def seed(lab: LabPlan, host: HostPlan, upper: Path, public_key: str) -> st
     root.write("etc/hosts", "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n")
     if lab.ssh_port != 22:  # noqa: PLR2004
         root.write("etc/ssh/sshd_config.d/50-lab.conf", f"Port {lab.ssh_port}\n")
-    for path, content in host.files:
+    for path, content in (*host.files, *(() if host.kernel else _WITHOUT_UDEV.items())):
         root.write(path, content)
     _login(root, lab.ssh_user, public_key)
     root.folder("etc/ssh", 0o755)
