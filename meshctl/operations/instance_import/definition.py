@@ -84,7 +84,7 @@ def _size(count: int) -> str:
 
 
 def _config(guest: Guest, choices: Choices) -> dict[str, str]:
-    config = {}
+    config = dict(guest.options)
     if cpus := choices.cpus or guest.cpus:
         config["limits.cpu"] = str(cpus)
     if memory := choices.memory or guest.memory:

@@ -62,6 +62,8 @@ class Guest:
     firmware: str = ""
     windows: bool = False
     tpm: bool = False
+    options: tuple[tuple[str, str], ...] = ()
+    """Further options of the instance."""
     nics: tuple[Nic, ...] = (Nic("eth0"),)
     excluded: tuple[str, ...] = ()
     """The members of a container's archive that are not extracted."""

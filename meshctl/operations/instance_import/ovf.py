@@ -5,6 +5,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from xml.etree import ElementTree as ET
 
+from meshctl.services.incus.virtualization import OLD_CERTIFICATES
+
 from . import notes
 from .guest import BIOS, SECURE_BOOT, UEFI, Nic, SourceError, mac_address, number
 from .ovf_notes import descriptor_notes
@@ -14,8 +16,8 @@ _POWERS = {"byte": 0, "bytes": 0, "kilobytes": 10, "kb": 10, "megabytes": 20, "m
 _WINDOWS_IDS = {str(one) for one in (58, 67, *range(69, 78), 103, 105, 112, 113, 114)}
 """The values of `OSType` in CIM_OperatingSystem for Windows 2000 and later. Producers also name newer versions."""
 _WINDOWS = re.compile(r"\bwin(dows|[0-9]|xp|nt|net|vista|longhorn)", re.IGNORECASE)
-_SMALL_INITRAMFS = re.compile("rhel|red ?hat|centos|fedora|rocky|alma|oracle|sles|suse|photon", re.IGNORECASE)
-"""The distributions that use dracut, whose initramfs has only the drivers for the hardware on which it was built."""
+_HAS_VIRTIO = re.compile("debian|ubuntu", re.IGNORECASE)
+"""The distributions whose initramfs has the drivers for more than the hardware on which it was built."""
 
 
 @dataclass(frozen=True)
@@ -67,6 +69,8 @@ def parse_descriptor(content: bytes) -> Descriptor:
 
 def _bytes(quantity: str, units: str) -> int:
     units = "".join(units.lower().split())
+    if re.fullmatch(r"bytes?(\*1024){1,4}", units):
+        units = f"byte*2^{10 * units.count('*')}"
     match = re.fullmatch(r"byte\*2\^([0-4]?[0-9])", units)
     if not match and units not in _POWERS:
         raise SourceError(f"the OVF descriptor has an unknown unit: {units!r}")
@@ -103,7 +107,9 @@ def _has_tpm(envelope: Envelope) -> bool:
 def _platform_notes(envelope: Envelope) -> Iterator[str]:
     """Yield the notes about the drivers, the TPM and the firmware."""
     system, settings, windows = envelope.system, envelope.settings(), _is_windows(envelope.system)
-    if windows or _SMALL_INITRAMFS.search(_os_name(system)):
+    if windows and _firmware(envelope) == SECURE_BOOT:
+        yield OLD_CERTIFICATES
+    if windows or not _HAS_VIRTIO.search(_os_name(system)):
         yield notes.driver_note("the controllers and NICs of the source", windows=windows)
     if _has_tpm(envelope):
         yield notes.TPM
@@ -152,6 +158,8 @@ def _boot_order(envelope: Envelope, items: list[ET.Element]) -> Iterator[ET.Elem
 
 def _disk(envelope: Envelope, item: ET.Element) -> DiskReference:
     kind, identifier = host_resource(item)
+    if not identifier and (size := field(item, "VirtualQuantity")):
+        return DiskReference(capacity=_bytes(size, field(item, "AllocationUnits") or "byte"))
     if kind != "file":
         disk = envelope.element("Disk", "diskId", identifier)
         if disk.get("parentRef"):

@@ -3,7 +3,9 @@
 import re
 from collections.abc import Iterable, Iterator, Mapping
 
-from .guest import Nic, SourceError
+from meshctl.topology.instances import FIRST_PRIORITY
+
+from .guest import Nic, SourceError, number
 from .notes import Setting
 
 DRIVE = "(?:ide|sata|scsi|virtio)"
@@ -74,3 +76,16 @@ def disk_size(text: str) -> int:
     if not (match := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?)([KMGT]?)", text)):
         raise SourceError(f"the backup has an invalid disk size: {text!r}")
     return int(float(match[1]) * (1 << 10 * ("", *"KMGT").index(match[2])))
+
+
+def instance_options(config: Mapping[str, str]) -> Iterator[Setting]:
+    """Yield the options of Incus for `nesting` and `startup`. The order has the scale of `boot_order`."""
+    if properties(config.get("features", "")).get("nesting") == "1":
+        yield "security.nesting", "true"
+    startup = properties(config.get("startup", ""))
+    if order := startup.get("order") or startup.get(""):
+        position = min(max(number(order, "startup order"), 1), FIRST_PRIORITY - 1)
+        yield "boot.autostart.priority", str(FIRST_PRIORITY - position)
+    for key, option in (("up", "boot.autostart.delay"), ("down", "boot.host_shutdown_timeout")):
+        if seconds := number(startup.get(key, "0"), "startup delay"):
+            yield option, str(seconds)

@@ -9,7 +9,16 @@ from typing import IO, Any, cast
 
 from .files import decompressed, outside_error, relative_name
 from .guest import MIB, Block, Guest, Nic, Progress, SourceError, mac_address, number
-from .proxmox_config import bridged_nic, disk_size, is_saved, network_notes, numbered, parse_config, properties
+from .proxmox_config import (
+    bridged_nic,
+    disk_size,
+    instance_options,
+    is_saved,
+    network_notes,
+    numbered,
+    parse_config,
+    properties,
+)
 from .proxmox_container_notes import container_notes
 
 _CONFIG, _FIREWALL = "etc/vzdump/pct.conf", "etc/vzdump/pct.fw"
@@ -51,6 +60,7 @@ def read_container_backup(path: Path, progress: Progress) -> Guest:
         name=config.get("hostname", ""),
         cpus=number(config.get("cores", "0"), "CPU count"),
         memory=number(config.get("memory", "512"), "memory size") * MIB,
+        options=tuple(instance_options(config)),
         nics=nics,
         excluded=("./etc/vzdump", *contents.devices),
         notes=(*container_notes(config), *network_notes(nics, contents.firewall), *_device_notes(contents.devices)),

@@ -7,7 +7,8 @@ from .proxmox_config import flat_settings, is_saved, numbered
 
 _SILENT = r"""
     # These are carried over or have a note of their own.
-    hostname | cores | memory | unprivileged | (rootfs|mp\d+) (\.(volume|size|mp|backup))?
+    startup | features\.nesting | features\.\w+=0
+    | hostname | cores | memory | unprivileged | (rootfs|mp\d+) (\.(volume|size|mp|backup))?
     | net\d+\.(name|hwaddr|type|bridge|tag|trunks|firewall|ip6?|gw6?)
     # These only concern Proxmox VE, or it has written them to the container's files.
     | description | tags | lock | parent | snaptime | template | unused\d+ | debug | ostype | timezone
@@ -28,7 +29,7 @@ _TOPICS = {
         "Proxmox VE configured the addresses of these NICs from outside: {}; "
         "run a DHCP client in the container, or configure an address there"
     ),
-    r"features | dev\d+ | lxc\..*": (
+    r"features.* | dev\d+ | lxc\..*": (
         "these settings grant access to the host and are not imported: {}; "
         "add devices with `incus config device add`, and set security.nesting=true for Docker"
     ),
@@ -49,4 +50,4 @@ def container_notes(config: Mapping[str, str]) -> Iterator[str]:
             yield f"{nic['name']} has the static address {address} in the container, which must suit its new network"
     if config.get("unprivileged") != "1":
         yield "the container was privileged, and is imported as an unprivileged container"
-    yield from notes.setting_notes(flat_settings(config, r"rootfs|(mp|net)\d+"), _SILENT, _TOPICS)
+    yield from notes.setting_notes(flat_settings(config, r"features|rootfs|(mp|net)\d+"), _SILENT, _TOPICS)

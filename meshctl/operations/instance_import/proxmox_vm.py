@@ -7,7 +7,16 @@ from pathlib import Path
 from . import vma
 from .files import decompressed
 from .guest import BIOS, MIB, SECURE_BOOT, UEFI, Block, Guest, Nic, Progress, SourceError, number
-from .proxmox_config import DRIVE, boot_order, bridged_nic, network_notes, numbered, parse_config, properties
+from .proxmox_config import (
+    DRIVE,
+    boot_order,
+    bridged_nic,
+    instance_options,
+    network_notes,
+    numbered,
+    parse_config,
+    properties,
+)
 from .proxmox_vm_notes import vm_notes
 
 
@@ -38,6 +47,7 @@ def read_vm_backup(path: Path, progress: Progress) -> Guest:
         firmware=_firmware(config),
         windows=windows,
         tpm="tpmstate0" in config,
+        options=tuple(instance_options(config)),
         nics=nics,
         notes=(*vm_notes(config, drives, list(saved), windows=windows), *network_notes(nics, firewall)),
     )

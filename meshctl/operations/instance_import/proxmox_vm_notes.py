@@ -3,6 +3,8 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
+from meshctl.services.incus.virtualization import OLD_CERTIFICATES
+
 from . import notes
 from .proxmox_config import DRIVE, boot_order, flat_settings, numbered, properties
 
@@ -10,24 +12,29 @@ _CLOUD_INIT = r"ci(custom|password|type|upgrade|user) | sshkeys | ipconfig\d+ | 
 _SILENT = rf"""
     # These are carried over or have a note of their own.
     name | cores | sockets | vcpus | memory | memory\.current | bios | boot | bootdisk | ostype | localtime | scsihw
-    | efidisk0 | tpmstate0 | smbios1\.(uuid|base64) | {_CLOUD_INIT}
+    | startup | efidisk0 | tpmstate0 | smbios1\.(uuid|base64) | {_CLOUD_INIT}
     | {DRIVE}\d+ (\.(file|volume|size|media|backup))?
     | net\d+\.(model|macaddr|bridge|tag|trunks|firewall) | net\d+\.[\w-]+=([0-9a-f]{{2}}:){{5}}[0-9a-f]{{2}}
     # These only concern Proxmox VE or its storage.
     | description | tags | meta | lock | parent | snaptime | template | unused\d+ | vmstate(storage)? | running[\w-]+
-    | migrate_(speed|downtime) | hotplug | keephugepages | keyboard | spice_enhancements | agent | tdf | net\d+\.queues
+    | migrate_(speed|downtime) | hotplug | keephugepages | keyboard | spice_enhancements | tdf | net\d+\.queues
     | {DRIVE}\d+\.(format|cache|aio|discard|detect_zeroes|iothread|ssd|queues|replicate|shared|[rw]error)
     # Incus provides an equivalent without being asked.
     | onboot | tablet | vmgenid | rng0 | serial0=socket | vga=(type=)?(std|cirrus|qxl|virtio|vmware|serial0|none)(,.*)?
     | cpu=(cputype=)?(host|max|kvm64|qemu64|x86-64-v\d(-AES)?) | machine=(type=)?(q35|pc)[\w.+-]*
     # These values are the defaults, or switch a feature off.
     | (acpi|kvm|reboot|smp|allow-ksm)=1 | (autostart|balloon|cpulimit|freeze|numa|protection)=0 | startdate=now
+    | agent=(enabled=)?0(,.*)?
     | arch=x86_64 | {DRIVE}\d+\.(ro|snapshot|scsiblock)=0 | net\d+\.(link_down=0|rate=0|mtu=1)
 """
 _TOPICS = {
     r"(hostpci|usb|virtiofs|serial|parallel)\d+ | ivshmem": notes.HOST_DEVICES,
     r"cpulimit | cpuunits | affinity | balloon | shares | hugepages | .*\.(rate|m?bps.*|iops.*)": notes.LIMITS,
     r"net\d+\.link_down": notes.DISCONNECTED,
+    "agent": (
+        "Incus does not use QEMU's guest {}; for `incus exec` and the guest's addresses, add a disk with "
+        "source=agent:config, and run the installer on it in the guest"
+    ),
     "args": "the QEMU arguments in {} are not imported; if the guest needs them, set raw.qemu on the instance",
     "arch": "the setting {} names another architecture than x86_64; the guest boots only on a host that has it",
     rf"smbios1\..* | {DRIVE}\d+\.(serial|wwn|model|vendor|product)": (
@@ -55,6 +62,11 @@ def _boot_notes(config: Mapping[str, str], boot_disk: str, root_disk: str) -> It
     letters = boot.get("legacy", boot.get("", ""))  # In the older notation, c is the disk and n is the network.
     if any(one.startswith("net") for one in before_disk) or "n" in letters.partition("c")[0]:
         yield notes.NETWORK_BOOT
+    passed = [one for one in before_disk if one.startswith(("hostpci", "usb"))]
+    has_order = "order" in boot or letters
+    if passed or (has_order and boot_disk not in order and "c" not in letters):
+        former = ", ".join(passed or order) or "no disk"
+        yield f"the source boots from {former}, but the instance from {root_disk}"
 
 
 def _driver_notes(config: Mapping[str, str], saved: Sequence[str], *, windows: bool) -> Iterator[str]:
@@ -72,6 +84,8 @@ def _firmware_notes(config: Mapping[str, str], *, windows: bool) -> Iterator[str
         yield notes.TPM
     if config.get("bios") == "ovmf" and "efidisk0" in config and not windows:
         yield notes.UEFI_VARIABLES
+    if windows and properties(config.get("efidisk0", "")).get("pre-enrolled-keys") == "1":
+        yield OLD_CERTIFICATES
     if windows and (uuid := properties(config.get("smbios1", "")).get("uuid")):
         yield notes.uuid_note(uuid)
     if config.get("localtime") == ("0" if windows else "1"):

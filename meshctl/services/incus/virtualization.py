@@ -14,6 +14,11 @@ STATEFUL = "migration.stateful"
 FIRMWARE = ("/usr/share/OVMF", "/usr/share/AAVMF", "/opt/incus/share/qemu")
 """The directories in which the distributions and Zabbly install UEFI firmware."""
 
+OLD_CERTIFICATES = (
+    "a current Windows needs Microsoft's certificates of 2023, which Debian 13's firmware lacks, "
+    "so set security.secureboot=false"
+)
+
 _FEATURES = ("sse4_2", "aes", "avx", "avx2")
 """The CPU features that guests commonly require or use for speed."""
 
@@ -21,6 +26,7 @@ _LOOK = rf"""
 awk -F '[ \t]*: *' '/^$/ {{ exit }} $1 == "vendor_id" || $1 == "CPU implementer" {{ print "vendor=" $2 }}
     $1 == "flags" {{ print $2 }}' /proc/cpuinfo | tr ' ' '\n' |
     grep -xE 'vendor=.*|vmx|svm|hypervisor|{"|".join(_FEATURES)}'
+echo "model=$(grep -m2 -E '^(model name|flags)' /proc/cpuinfo | cksum | cut -d' ' -f1)"
 echo "threads=$(ls -d /{THREADS} | wc -l)"
 [ ! -e /dev/kvm ] || echo kvm
 for directory; do [ ! -d "$directory" ] || echo firmware; done
@@ -43,6 +49,8 @@ class Support:
     """The number of CPU threads, up to the number that makes a difference for a live migration."""
     features: frozenset[str] = frozenset()
     """The commonly required features that the CPU has."""
+    model: str = ""
+    """A checksum of the CPU's name and flags."""
 
     @property
     def without_kvm(self) -> str:
@@ -68,7 +76,9 @@ def support(output: str) -> Support:
     values = dict(word.partition("=")[::2] for word in words)
     features = bool(words & {"vmx", "svm"}), "hypervisor" in words, "kvm" in words, "firmware" in words
     threads = min(int(values.get("threads", 0)), MOST_HOTPLUG_CPUS)
-    return Support(values.get("vendor", ""), *features, threads, frozenset(words.intersection(_FEATURES)))
+    return Support(
+        values.get("vendor", ""), *features, threads, frozenset(words.intersection(_FEATURES)), values.get("model", "")
+    )
 
 
 @parser
