@@ -30,7 +30,19 @@ PRESET = "/etc/systemd/system-preset/10-meshctl.preset"
 SERVICES = ("exporter", "node", "alertmanager", "prometheus", "zabbix")
 PSK = f"{FOLDER}/zabbix/psk"
 
-_COLLECTORS = ("cpu", "diskstats", "filesystem", "loadavg", "meminfo", "netdev", "pressure", "stat")
+_COLLECTORS = (
+    "cpu",
+    "diskstats",
+    "filesystem",
+    "loadavg",
+    "meminfo",
+    "netdev",
+    "pressure",
+    "stat",
+    "edac",
+    "hwmon",
+    "mdadm",
+)
 _PRIVATE = {"secret", "url", "url_file"}
 """The channel settings that are stored in the secrets file. A URL may contain a secret topic or token."""
 _ROUTERS = {"ospf": {4: "ospfd", 6: "ospf6d"}, "openfabric": {4: "fabricd", 6: "fabricd"}, "static": {}}
@@ -120,7 +132,7 @@ def _node_exporter(node: Node) -> Files:
         "--web.disable-exporter-metrics --collector.disable-defaults",
         " ".join(f"--collector.{name}" for name in _COLLECTORS),
         "--collector.netdev.device-exclude=^(veth|tap) --collector.diskstats.device-exclude=^(loop|rbd|z?ram)",
-        "--collector.filesystem.mount-points-exclude=^/(dev|proc|run|sys|var/lib/incus/)",
+        "--collector.filesystem.mount-points-exclude=^/(dev|proc|run|sys|var/lib/incus/|mnt/meshctl/)",
     ]
     return _unit("node", "Metrics of the host", command)
 
