@@ -18,6 +18,7 @@ PROGRAMS = {
     "export": "exporter.server.main",
     "watch-strays": "strays.main",
     "watch-drained": "drained.main",
+    "keep-shares": "shares.main",
     "move": "mover.main",
     "poweroff": "poweroff.main",
     "fence": "fencing.fence_for_good",

@@ -42,6 +42,8 @@ NORMAL, EVACUATED = 0, 2
 """The states of a member (internal/server/db/node.go). Higher numbers mean an evacuation or a restore in progress."""
 OVN, CUSTOM = 3, 2
 """The types of OVN networks and of custom volumes (networks.go and storage_volumes.go in internal/server/db)."""
+_FILE_SYSTEM = 0
+"""The content type of a volume that is neither a block device nor an ISO."""
 _DEVICE_TYPES = (
     *("none", "nic", "disk", "unix-char", "unix-block", "usb", "gpu", "infiniband", "proxy", "unix-hotplug"),
     *("tpm", "pci"),
@@ -111,7 +113,7 @@ OR key LIKE 'volatile.%last_state.%' OR key LIKE 'volatile.%.hwaddr'
 OR key IN ('volatile.evacuate.origin', 'volatile.uuid', 'limits.memory', 'limits.cpu', 'migration.stateful')
 OR key = '{marks.BOOT_STATE}' ORDER BY apply_order"""
 _SETTINGS_OF_DEVICES = """(key IN ('pool', 'network', 'source', 'path', 'ipv4.address', 'ipv6.address', 'hwaddr')
-OR key LIKE 'security.acls%')"""
+OR key = 'readonly' OR key LIKE 'security.acls%')"""
 _DEVICES = f"""SELECT instance_id, name, type, apply_order, COALESCE(key, ''), COALESCE(value, '') FROM (
 SELECT instance_id, name, type, key, value, apply_order FROM instances_profiles
 JOIN profiles_devices d USING (profile_id)
@@ -132,6 +134,8 @@ UNION ALL SELECT 'project', p.name, c.value FROM projects p JOIN projects_config
 WHERE c.key = 'restricted.cluster.groups' AND c.value != ''
 AND p.id IN (SELECT project_id FROM projects_config WHERE key = 'restricted' AND value = 'true')
 UNION ALL SELECT 'ovn', p.name, n.name FROM networks n JOIN projects p ON p.id = n.project_id WHERE n.type = {OVN}
+UNION ALL SELECT 'volume', p.name, v.name FROM storage_volumes v JOIN projects p ON p.id = v.project_id
+WHERE v.type = {CUSTOM} AND v.content_type != {_FILE_SYSTEM}
 UNION ALL SELECT 'config', key, value FROM config WHERE key = '{marks.APART}'"""
 
 INVENTORY = (_CONFIG, _DEVICES, _INSTANCES, _MEMBERS, _SETTINGS)

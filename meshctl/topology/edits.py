@@ -74,7 +74,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied(
         "segment", "To move from the management NIC to cables, add the cables in one run and delete it in the next."
     )
-    | _applied("cables mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups")
+    | _applied("cables mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups shares")
     | _applied("reboot backup backups renewal smoke secrets packages certify timeouts floating ntp")
     | _applied("install", _INSTALL)
     | _applied("voters", "Each run must keep one current voter, and cannot reduce the voters to fewer than three.")
@@ -139,6 +139,8 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _kept("project", "The entry then describes a different instance. The old one is kept.", noted=False)
     | _applied("boot_order running port")
     | _restart("cpu memory config devices networks profiles", _INSTANCE)
+    | _restart("iso", "Deleting it detaches the volume. Another file is copied only after you delete that volume.")
+    | _restart("windows", "Deleting it removes the TPM with its keys.")
     | _restart("disks", "A deleted disk is detached, and its volume is kept.")
     | _restart("cloud_init cloud_init_file", "cloud-init then runs again, as at the first boot."),
     "InstanceDisk": _kept("size", "A disk can only grow. A virtual machine needs a restart.", noted=False)
@@ -218,6 +220,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("gateway gateway6 routes")
     | _applied("range range6", "Routers outside the new range get a new address.")
     | _applied("dns", _DNS),
+    "Share": _applied("source user secret options", "Running instances keep the old mount until they restart."),
     "Ups": _applied("host driver device options server port name user secret"),
     "UserSection": _applied("projects view"),
     "Zabbix": _applied("server port secret"),

@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal
 from pydantic import BeforeValidator, Field
 
 from meshctl.topology.section import Section
-from meshctl.topology.values import MOST_ENTRIES, ImageAlias, LocalPath, ProjectName, SettingValue, Url
+from meshctl.topology.values import MOST_ENTRIES, LocalPath, ProjectName, RemoteImage, SettingValue, Url
 
 
 class ImageSection(Section):
@@ -14,11 +14,11 @@ class ImageSection(Section):
     A plain string can be written instead of this section, and is used as the value of `image`.
     """
 
-    image: ImageAlias | None = Field(None, description="The name of the image on the server, such as `debian/13`.")
+    image: RemoteImage | None = Field(None, description="The name of the image on the server, such as `debian/13`.")
     server: Url = Field("https://images.linuxcontainers.org", description="The URL of the image server.")
-    protocol: Literal["simplestreams", "incus"] = Field(
+    protocol: Literal["simplestreams", "incus", "oci"] = Field(
         "simplestreams",
-        description="The protocol of the image server. Use `incus` for a public image on another Incus server.",
+        description="The protocol of the image server. Use `incus` for another Incus server, and `oci` for a registry.",
     )
     certificate: SettingValue = Field(
         "", description="The server's certificate as PEM text. It is needed if no public CA has signed it."

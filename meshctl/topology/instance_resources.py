@@ -41,3 +41,16 @@ def routers(topology: Topology, entry: Entry, network: str) -> dict[int, IPv4Int
     elif network == incus.network:
         found = topology.overlay
     return {one.version: one for one in found if one}
+
+
+def may_route(entry: Entry) -> bool:
+    """Return whether an instance has a second interface, without which a router's address would be a mistake."""
+    return len(entry.section.networks) + len(entry.section.devices) > 1
+
+
+def has_guest_as_router(topology: Topology, network: str) -> bool:
+    """Return whether an instance has the gateway address of a `lan` network."""
+    section = topology.incus.networks[network]
+    gateways = {one.ip for one in (section.gateway, section.gateway6) if one}
+    nics = (nic for one in topology.incus.instances.values() for nic in one.networks.values())
+    return any(nic.network == network and gateways.intersection(nic.addresses) for nic in nics)

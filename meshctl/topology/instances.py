@@ -27,6 +27,8 @@ from meshctl.topology.values import (
 
 ROOT = "root"
 """The name of an instance's system disk."""
+ISO = "iso"
+"""The name of the device with the ISO file."""
 USER_DATA, NETWORK_CONFIG = "cloud-init.user-data", "cloud-init.network-config"
 FIRST_PRIORITY = 1000
 """The boot priority of the virtual machines that run OSDs. All other instances start after them."""
@@ -75,8 +77,12 @@ class Instance(Section):
     image: ImageName | None = Field(
         None,
         description="The image from which the instance is created: an alias in the cluster, or a public image such as "
-        "`images:debian/13/cloud`. Without it, the instance must already exist.",
+        "`images:debian/13/cloud`. Without it or `iso`, the instance must already exist.",
     )
+    iso: LocalPath | None = Field(
+        None, description="An ISO file, from which a virtual machine boots until its empty disk has a system."
+    )
+    windows: bool = Field(False, description="Whether the virtual machine gets what Windows 11 needs, such as a TPM.")
     project: ProjectName | None = Field(None, description="The project. Default: `default`.")
     profiles: list[Name] | None = Field(
         None, max_length=MOST_ENTRIES, description="The profiles, in order. By default a new instance gets `default`."

@@ -3,6 +3,7 @@
 import hashlib
 
 from meshctl.topology.cabling import Attachment
+from meshctl.topology.instance_resources import has_guest_as_router
 from meshctl.topology.model import Node, Topology
 
 
@@ -34,10 +35,11 @@ def known_neighbours(topology: Topology, node: Node, attachment: Attachment) -> 
     Linux answers such a probe for any of its IPv4 addresses on any interface, including the network's bridge.
     """
     network, uplink = topology.incus.networks[attachment.network], topology.uplink
-    if network.gateway or network.gateway6:
+    is_guest = has_guest_as_router(topology, attachment.network)  # It starts only after this check.
+    if (network.gateway or network.gateway6) and not is_guest:
         return [str(one.ip) for one in (network.gateway, network.gateway6) if one]
     untagged = None if attachment.vlan else attachment.parent
-    if uplink and untagged == node.uplink_nic:
+    if uplink and untagged == node.uplink_nic and not is_guest:
         return [str(one.ip) for one in uplink.gateways]
     others = [other for other in topology.nodes if other.name != node.name]
     if untagged == node.management_device and all(other.management_address for other in others):

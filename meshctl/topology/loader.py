@@ -16,7 +16,7 @@ from meshctl.topology.positions import Path as YamlPath
 from meshctl.topology.positions import Positioned, YamlFault, parse, shortened
 from meshctl.topology.resolve import Fault, resolve
 
-MAX_BYTES = 1 << 18
+MAX_BYTES = 1 << 20
 """The maximum file size. A topology of 100 nodes has about 20 kB, and PyYAML reads about 200 kB per second."""
 
 MOST_EXPLAINED = 500
@@ -144,6 +144,8 @@ def _explain(positioned: Positioned, fault: dict[str, Any]) -> Finding:
         message = _unknown_key(fault["loc"])
     elif fault["type"] == "missing":
         message = f"the key {fault['loc'][-1]!r} is missing here"
+    elif fault["type"] == "too_long":
+        message = f"at most {fault['ctx']['max_length']} entries are supported here; found {len(fault['input'])}"
     elif fault["type"] in ("model_type", "dict_type"):
         message = f"`key: value` expected; found {_describe_value(fault['input'])}"
     elif not isinstance(fault["input"], dict | list):

@@ -26,20 +26,21 @@ class NamedFile:
 
 def named_files(topology: Topology) -> Iterator[NamedFile]:
     """Yield the images, user data, web interface, signing key and secret files of a topology."""
+    for files, secret in ((_public_files(topology), False), (_secrets(topology), True)):
+        yield from (NamedFile(where, resolve_path(topology, file), secret) for where, file in files if file)
+
+
+def _public_files(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]:
     for name, image in topology.incus.images.items():
         for key, file in (("file", image.file), ("rootfs", image.rootfs)):
-            if file:
-                yield NamedFile(("incus", "images", name, key), resolve_path(topology, file), secret=False)
+            yield ("incus", "images", name, key), file
     for name, instance in topology.incus.instances.items():
-        if file := instance.cloud_init_file:
-            yield NamedFile(("incus", "instances", name, "cloud_init_file"), resolve_path(topology, file), secret=False)
+        for key, file in (("cloud_init_file", instance.cloud_init_file), ("iso", instance.iso)):
+            yield ("incus", "instances", name, key), file
     if isinstance(topology.incus.web_ui, str):
-        yield NamedFile(("incus", "web_ui"), resolve_path(topology, topology.incus.web_ui), secret=False)
+        yield ("incus", "web_ui"), topology.incus.web_ui
     if source := topology.packages.ceph:
-        yield NamedFile(("packages", "ceph", "key"), resolve_path(topology, source.key), secret=False)
-    for where, file in _secrets(topology):
-        if file:
-            yield NamedFile(where, resolve_path(topology, file), secret=True)
+        yield ("packages", "ceph", "key"), source.key
 
 
 def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]:
@@ -51,6 +52,7 @@ def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]
     yield from ((("nodes", node.name, "bmc", "secret"), node.bmc.secret) for node in topology.nodes if node.bmc)
     for name, timer in topology.backup_timers.items():
         yield from (((*name.split("."), key), file) for key, file in timer.files.items())
+    yield from ((("shares", name, "secret"), one.secret) for name, one in (topology.shares or {}).items())
     yield ("ups", "secret"), topology.ups.secret if topology.ups else None
 
 

@@ -14,12 +14,14 @@ from meshctl.topology.networks import AclSection, NetworkSection, ZoneSection
 from meshctl.topology.pools import PoolSection
 from meshctl.topology.projects import CertificateSection, OidcSection, ProfileSection, ProjectSection, UserSection
 from meshctl.topology.section import Section
+from meshctl.topology.shares import Shares
 from meshctl.topology.site import FloatingAddress, Packages, TimeServers
 from meshctl.topology.storage import Ceph
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
 from meshctl.topology.ups import Ups
 from meshctl.topology.values import (
     MOST_ENTRIES,
+    MOST_INSTANCES,
     SIZED,
     Address,
     AgeRecipient,
@@ -236,7 +238,7 @@ class Incus(Section):
     )
     instances: dict[InstanceName, Instance] = Field(
         default_factory=dict,
-        max_length=MOST_ENTRIES,
+        max_length=MOST_INSTANCES,
         description="Containers and virtual machines, by NAME or PROJECT/NAME. Other instances are left alone.",
     )
     web_ui: bool | LocalPath = Field(
@@ -403,6 +405,7 @@ class Settings:
     firewall: Firewall = Firewall()
     monitoring: Monitoring | None = None
     ups: Ups | None = None
+    shares: Shares = None
     floating: FloatingAddress | None = None
     ntp: TimeServers = ()
     reboot: RebootTimer | None = None

@@ -95,6 +95,17 @@ Url = Annotated[
 ]
 # A user name or subject from an OpenID provider.
 AptName = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$"), _like("a name like main")]
+ShareName = Annotated[
+    str, StringConstraints(pattern=r"^[a-z][a-z0-9_]{0,31}$"), _like("a name like films or old_films")
+]
+ShareSource = Annotated[
+    str,
+    StringConstraints(pattern=r"^([\w\[][\w.:\[\]-]*:/|//\w[\w.:-]*/\w)[\w ./+$@-]*$", max_length=255),
+    _like("a share like nas:/volume1/films or //nas/films"),
+]
+MountOptions = Annotated[
+    str, StringConstraints(pattern=r"^[A-Za-z0-9_=,.:/-]{1,255}$"), _like("options like ro,vers=3")
+]
 UserName = Annotated[
     str, StringConstraints(pattern=r"^[A-Za-z0-9._@|+:-]{1,255}$"), _like("a user like bob@example.net")
 ]
@@ -342,6 +353,9 @@ AgeRecipient = Annotated[
 ImageName = Annotated[
     str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._:/+-]{0,255}$"), _like("an image like images:debian/13")
 ]
+RemoteImage = Annotated[
+    str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._:@/+-]{0,255}$"), _like("an image name like debian/13")
+]
 ImageAlias = Annotated[
     str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._/+-]{0,127}$"), _like("an image name like debian/13")
 ]
@@ -350,6 +364,7 @@ Login = Annotated[str, StringConstraints(pattern=r"^[a-z_][a-z0-9_-]{0,31}$"), _
 Port = Annotated[int, Field(ge=1, le=65535)]
 # These limits are far above any directly wired mesh. They bound the lint rules, which compare all pairs.
 MOST_NODES, MOST_CABLES, MOST_ENTRIES = 250, 1000, 250
+MOST_INSTANCES = 2000
 # The program that configures a host's links at boot. `auto` selects the program that configures the management NIC.
 RendererName = Literal["auto", "networkd", "netplan", "ifupdown", "ifupdown2", "slackware"]
 # 9216 is the largest jumbo frame that common switches and cards carry; Thunderbolt has room for 65520.
@@ -379,10 +394,10 @@ def _require_ipv4(value: Any) -> Any:
 
 Address = Annotated[IPv4Address, BeforeValidator(_reject_number)]
 EitherAddress = Annotated[IPvAnyAddress, BeforeValidator(_reject_number)]
-# RFC 1123 host names. The first label must contain a letter and the last label must begin with a letter. Otherwise
+# RFC 1123 host names. One of the first two labels must contain a letter, and the last must begin with one. Otherwise
 # mistyped addresses such as 192.0.2.300 and 192.0.2.l1 would pass as names.
 _REST = r"([A-Za-z0-9-]{0,61}[A-Za-z0-9])?"
-_DNS_NAME = rf"^[0-9]*[A-Za-z]{_REST}(\.([A-Za-z0-9]{_REST}\.)*[A-Za-z]{_REST})?$"
+_DNS_NAME = rf"^([0-9][0-9-]*\.)?([0-9][0-9-]*)?[A-Za-z]{_REST}(\.([A-Za-z0-9]{_REST}\.)*[A-Za-z]{_REST})?$"
 AddressOrName = Annotated[
     IPvAnyAddress | Annotated[str, StringConstraints(pattern=_DNS_NAME, max_length=253, to_lower=True)],
     BeforeValidator(_reject_number),

@@ -2,12 +2,13 @@
 
 import asyncio
 import hashlib
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
 
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
+from meshctl.host.streams import file_blocks
 from meshctl.services.incus.images import SYNCING
 from meshctl.topology import Topology
 from meshctl.topology.images import ImageSection
@@ -93,12 +94,4 @@ async def upload(host: Host, topology: Topology, one: Wanted) -> None:
     files = paths(topology, one.section)
     sizes = [path.stat().st_size for path in files]
     argv = ["sh", "-c", _IMPORT, "sh", one.project, str(sizes[0]), str(len(files)), SYNCING, str(sum(sizes))]
-    await host.send(argv, _blocks(files), reason=f"there is no image {one.name}")
-
-
-async def _blocks(files: Sequence[Path]) -> AsyncIterator[bytes]:
-    """Yield the files in small blocks. A single large write would delay the renewal of the cluster lock."""
-    for path in files:
-        with path.open("rb") as file:
-            while block := await asyncio.to_thread(file.read, 1 << 20):
-                yield block
+    await host.send(argv, file_blocks(files), reason=f"there is no image {one.name}")

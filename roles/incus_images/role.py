@@ -29,6 +29,10 @@ class IncusImagesRole(Role):
         """Return whether the topology has images or settings for Incus."""
         return bool(self.topology.incus.images or self.topology.incus.config)
 
+    async def foresee(self, cluster: Cluster) -> None:
+        if names := [name for name, one in self.topology.incus.images.items() if one.protocol == "oci"]:
+            await servers.require_oci(cluster, names[0])
+
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Apply the Incus settings, then add the images. Raise RefusedError if an image file is missing.
 

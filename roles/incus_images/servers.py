@@ -4,10 +4,13 @@ Each download request includes the alias to create. Without an alias, Incus reje
 image.
 """
 
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from meshctl.errors import CommandError
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.upgrade import release
+from meshctl.errors import CommandError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.images import SYNCING
@@ -15,6 +18,8 @@ from meshctl.services.incus.images import SYNCING
 from . import wanted
 from .wanted import Found, Seen, Wanted
 
+_OCI = (6, 3)
+"""The first release with OCI images. The next one with long-term support is 7.0."""
 DOWNLOAD = 1800.0
 """Timeout for downloading an image and copying it to the other members, in seconds."""
 
@@ -22,6 +27,20 @@ DOWNLOAD = 1800.0
 async def read_images(host: Host) -> Seen:
     """Return the images of all projects."""
     return await incusapi.read(host, wanted.LISTING, wanted.parse_images)
+
+
+async def require_oci(cluster: Cluster, name: str) -> None:
+    """Raise RefusedError unless the installed Incus, or else the one that apt offers, can run OCI images."""
+    found = await cluster.each(lambda _node, host: host.query(["apt-cache", "policy", "incus"]))
+    text = "".join(result.stdout for result in found.values())
+    versions = re.findall(r"Installed: (?:\d:)?(\d\S*)", text) or re.findall(r"Candidate: (?:\d:)?(\d\S*)", text)
+    if min(map(release, versions), default=()) < _OCI:
+        raise RefusedError(
+            cluster.leader.name,
+            f"the OCI image {name} needs Incus 7, and the hosts have {min(versions, default='none')}",
+            advice="Comment out that image and its instances until the cluster is built. Then run "
+            f"`meshctl upgrade {cluster.topology.source} --backports`, and bootstrap with them.",
+        )
 
 
 async def fetch(host: Host, one: Wanted, there: Seen) -> None:

@@ -15,7 +15,8 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.secret_keys import private
 from meshctl.topology.instances import Entry
 
-from .definition import PROFILES, Settings, volumes, wanted_settings
+from . import iso
+from .definition import PROFILES, WINDOWS_SIZES, Settings, iso_volume, volumes, wanted_settings
 from .differences import Difference, describe, differences
 from .survey import ENTRY, IMAGE, KEYS, Survey
 
@@ -32,10 +33,12 @@ async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     section, wanted = entry.section, wanted_settings(cluster.topology, entry)
     await _create_volumes(host, cluster, entry, survey)
     records = {ENTRY: str(entry), KEYS: " ".join(sorted(wanted)), IMAGE: section.image or "", **_creation_mark()}
+    wanted = (WINDOWS_SIZES if section.windows else {}) | wanted
     body = edited({"config": {}, "devices": {}, "profiles": ["default"]}, wanted | records, entry, survey)
     options = [f"--profile={name}" for name in body.pop("profiles")] or ["--no-profiles"]
     options += [*(["--vm"] if section.is_vm else []), *([f"--target={section.host}"] if section.host else [])]
-    argv, stdin = [*entry.command("create", "-q", section.image or ""), *options], json.dumps(body, ensure_ascii=False)
+    argv = [*entry.command("create", "-q", section.image or "--empty"), *options]
+    stdin = json.dumps(body, ensure_ascii=False)
     advice = "Check the entry, and that the hosts can get its image. To continue without it, use --skip-instances."
     await _run(host, argv, _creation_reason(entry, wanted), advice, stdin.encode())
     await _add_agent_disk(host, entry)
@@ -67,6 +70,8 @@ def _creation_mark() -> Settings:
 
 
 async def _create_volumes(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:
+    if (medium := iso_volume(cluster.topology, entry)) and survey.config_of(medium) is None:
+        await iso.upload(host, cluster.topology, entry, medium)
     for volume in (one for one in volumes(cluster.topology, entry) if survey.config_of(one) is None):
         config = _creation_mark() | volume.config
         body = {"name": volume.name, "content_type": "block" if entry.section.is_vm else "filesystem", "config": config}

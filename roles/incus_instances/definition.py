@@ -6,16 +6,22 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology import Topology
 from meshctl.topology import instance_resources as resources
-from meshctl.topology.instances import NETWORK_CONFIG, ROOT, USER_DATA, Entry
+from meshctl.topology.instances import ISO, NETWORK_CONFIG, ROOT, USER_DATA, Entry, InstanceDisk
 from meshctl.topology.named_files import read_user_data
+
+from .hardware import device_against_migration
 
 Json = Any
 Settings = dict[str, str]
 """An instance's options, its device options as `DEVICE:OPTION`, and its profiles as the single value PROFILES."""
 
 PROFILES = "profiles"
+_WINDOWS = {"image.os": "Windows", "tpm:type": "tpm"}
+WINDOWS_SIZES = {"limits.cpu": "2", "limits.memory": "4GiB", f"{ROOT}:size": "64GiB"}
+"""The minimum of Windows 11, which a new machine gets unless its entry has other values."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +50,11 @@ def volumes(topology: Topology, entry: Entry) -> Iterator[Volume]:
             yield Volume(name, entry.project, pool, f"{entry.name}_{name}", config)
 
 
+def iso_volume(topology: Topology, entry: Entry) -> Volume | None:
+    pool = resources.volume_pool(topology, entry, InstanceDisk())
+    return Volume(ISO, entry.project, pool, f"{entry.name}_{ISO}", {}) if entry.section.iso else None
+
+
 def flatten(config: Json, devices: Json) -> Settings:
     """Combine options and devices into one mapping, without the empty values."""
     options = {f"{name}:{key}": value for name, device in devices.items() for key, value in device.items()}
@@ -59,7 +70,9 @@ def wanted_settings(topology: Topology, entry: Entry) -> Settings:
         ethernets = {name: _ethernet(topology, entry, name, nic["hwaddr"]) for name, nic in nics.items()}
         config[NETWORK_CONFIG] = json.dumps({"version": 2, "ethernets": ethernets})
     profiles = {} if section.profiles is None else {PROFILES: json.dumps(section.profiles)}
-    return flatten(config, {**_disks(topology, entry), **nics, **section.devices}) | profiles
+    derived = {STATEFUL: "false"} if device_against_migration(topology, entry) else {}
+    derived |= _WINDOWS if section.windows else {}
+    return derived | flatten(config, {**_disks(topology, entry), **nics, **section.devices}) | profiles
 
 
 def _disks(topology: Topology, entry: Entry) -> Json:
@@ -70,6 +83,9 @@ def _disks(topology: Topology, entry: Entry) -> Json:
     }
     if root := disks.get(ROOT):
         devices[ROOT] = {"type": "disk", "path": "/", "pool": root.pool, "size": root.size}
+    if iso := iso_volume(topology, entry):  # The firmware skips an empty disk, and must not wait for the network.
+        devices[ROOT] = {"type": "disk", "path": "/", **devices.get(ROOT, {}), "boot.priority": "2"}
+        devices[ISO] = {"type": "disk", "pool": iso.pool, "source": iso.name, "boot.priority": "1"}
     return devices
 
 
@@ -95,10 +111,12 @@ def _ethernet(topology: Topology, entry: Entry, name: str, mac: str) -> Json:
     ethernet = {**naming, "dhcp4": True}
     if not (nic.addresses and resources.is_lan(topology, entry, nic.network)):
         return ethernet
-    routers = {one: resources.routers(topology, entry, nic.network)[one.version] for one in nic.addresses}
+    routers = resources.routers(topology, entry, nic.network)
+    lengths = {4: 24, 6: 64} | {version: router.network.prefixlen for version, router in routers.items()}
+    used = [routers[one.version] for one in nic.addresses if one.version in routers and routers[one.version].ip != one]
     return ethernet | {
         "dhcp4": not nic.address,
-        "addresses": [f"{address}/{router.network.prefixlen}" for address, router in routers.items()],
-        "routes": [{"to": str(one.network.supernet(new_prefix=0)), "via": str(one.ip)} for one in routers.values()],
-        "nameservers": {"addresses": [str(one.ip) for one in routers.values()]},
+        "addresses": [f"{address}/{lengths[address.version]}" for address in nic.addresses],
+        "routes": [{"to": str(one.network.supernet(new_prefix=0)), "via": str(one.ip)} for one in used],
+        "nameservers": {"addresses": [str(one.ip) for one in used]},
     }

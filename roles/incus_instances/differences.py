@@ -8,6 +8,7 @@ from typing import Any
 
 from meshctl.contract.cluster import Cluster
 from meshctl.services.incus.secret_keys import private
+from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology import Topology
 from meshctl.topology.instances import NETWORK_CONFIG, ROOT, USER_DATA, Entry, entries
 
@@ -50,6 +51,8 @@ def differences(cluster: Cluster, entry: Entry, survey: Survey) -> list[Differen
     instance = survey.instances[str(entry)]
     current, running = current_settings(instance), instance["status"] != "Stopped"
     wanted = _deleted_settings(cluster, entry, instance) | wanted_settings(cluster.topology, entry)
+    if wanted.get(STATEFUL) == "false" and STATEFUL not in {*entry.section.config, *instance["expanded_config"]}:
+        del wanted[STATEFUL]  # The machine has no live migration anyway.
     found = [
         Difference(key, current.get(key, ""), value, running and not _applies_live(key, entry, current))
         for key, value in wanted.items()

@@ -1,5 +1,6 @@
 """Refuse the entries that cannot be applied, or that would require rebuilding an instance."""
 
+import os
 from collections.abc import Iterator
 from typing import Any
 
@@ -9,8 +10,9 @@ from meshctl.errors import HostsError, RefusedError
 from meshctl.topology.instance_resources import is_local_pool
 from meshctl.topology.instances import ROOT, Entry
 from meshctl.topology.lint.instances import user_data_fault
-from meshctl.topology.named_files import read_user_data
+from meshctl.topology.named_files import read_user_data, resolve_path
 
+from .definition import iso_volume
 from .differences import Difference, differences
 from .renaming import former_entry, rename_advice
 from .survey import Survey, current_settings
@@ -35,9 +37,10 @@ def _reasons(cluster: Cluster, entry: Entry, survey: Survey) -> Reasons:
         what = f"the new entry {entry} has the address of {former}, whose entry was removed"
         yield what, rename_advice(cluster.topology, former, entry, survey)
         return
+    yield from _missing_iso(cluster, entry, survey)
     yield from _taken_addresses(entry, survey)
     if instance is None:
-        if not entry.section.image:
+        if not (entry.section.image or entry.section.iso):
             yield (
                 f"the instance {entry} does not exist, and its entry has no image",
                 "Set `image`. To restore or import the instance instead, first run bootstrap with --skip-instances.",
@@ -60,6 +63,15 @@ def _user_data(cluster: Cluster, entry: Entry, *, exists: bool) -> Reasons:
         yield (
             f"{file} is missing or not UTF-8, and {entry} needs it",
             f"Copy the file next to {cluster.topology.source}.",
+        )
+
+
+def _missing_iso(cluster: Cluster, entry: Entry, survey: Survey) -> Reasons:
+    volume, file = iso_volume(cluster.topology, entry), resolve_path(cluster.topology, entry.section.iso or "")
+    if volume and survey.config_of(volume) is None and not (os.access(file, os.R_OK) and file.is_file()):
+        yield (
+            f"{file} cannot be read, and {entry} needs it",
+            "Copy the file there, or delete `iso` after the installation.",
         )
 
 

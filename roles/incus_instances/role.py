@@ -7,10 +7,11 @@ from meshctl.contract.condition import answer_or_error
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import CommandError, HostError, HostsError
 from meshctl.host.base import Host
+from meshctl.services.incus import virtualization
 from meshctl.topology import Node, Topology
 from meshctl.topology.instances import Entry, entries
 
-from . import changes, checks
+from . import changes, checks, hardware
 from .refusals import refuse
 from .survey import IMAGE, Survey, marked_instances, read_instances, read_survey
 
@@ -23,7 +24,7 @@ class IncusInstancesRole(Role):
 
     name: ClassVar[str] = "incus_instances"
     summary: ClassVar[str] = "the containers and virtual machines in the topology run and answer"
-    needs: ClassVar[frozenset[str]] = frozenset({"incus_ui", "incus_images", "lan", "smoke"})
+    needs: ClassVar[frozenset[str]] = frozenset({"incus_ui", "incus_images", "lan", "shares", "smoke"})
     scope: ClassVar[Scope] = Scope.CLUSTER
     disturbs_host: ClassVar[bool] = False
     workload: ClassVar[bool] = True
@@ -43,10 +44,13 @@ class IncusInstancesRole(Role):
         found = await answer_or_error(read_instances(cluster.leader))
         without_incus = isinstance(found, CommandError) and found.status == _NOT_FOUND
         doubt = " unless it exists" if isinstance(found, HostError) and not without_incus else ""
+        new = [entry for entry in self._entries if isinstance(found, HostError) or str(entry) not in found]
+        limits = dict(hardware.limits(self.topology))
         return [
-            f"The {entry.section.type.replace('-', ' ')} {entry} will be created from {entry.section.image}{doubt}"
-            for entry in self._entries
-            if entry.section.image and (isinstance(found, HostError) or str(entry) not in found)
+            f"The {entry.section.type.replace('-', ' ')} {entry} will be created from {source}{doubt}"
+            + "".join(f"; {one}" for one in (limits.get(str(entry)), await _firmware_note(cluster, entry)) if one)
+            for entry in new
+            if (source := entry.section.image or entry.section.iso)
         ]
 
     async def prepare(self, cluster: Cluster) -> None:
@@ -81,6 +85,13 @@ class IncusInstancesRole(Role):
     def gate_timeout(self) -> float:
         """Allow time for cloud-init to install packages if this run starts an instance."""
         return self.topology.timeouts.packages if self._booting else super().gate_timeout()
+
+
+async def _firmware_note(cluster: Cluster, entry: Entry) -> str:
+    if not entry.section.windows or entry.section.config.get("security.secureboot") == "false":
+        return ""
+    argv = ["grep", "-rqsF", "--include=*VARS*", "Windows UEFI CA 2023", *virtualization.FIRMWARE]
+    return "" if (await cluster.leader.query(argv, ok=None)).ok else virtualization.OLD_CERTIFICATES
 
 
 async def _converge(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:

@@ -23,7 +23,7 @@ from meshctl.services.systemd.units import Unit, units
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
-from . import live_default, membership, presence, service
+from . import cpu_model, live_default, membership, presence, service
 from .host_needs import unmet_needs
 
 SCRIPTLET = "instances.placement.scriptlet"
@@ -90,6 +90,8 @@ class InstancesRole(Role):
         migrates = self.topology.incus.virtual_machines and not self.topology.is_single_host
         if migrates and live_default.DONE not in config:
             await live_default.enable_live_migration(host, cluster)
+        if migrates:
+            await cpu_model.converge(host, cluster)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every host has published its memory and can start instances, including VMs if it has KVM."""

@@ -1,6 +1,7 @@
 """Publish this host's memory capacity in the Incus database, and keep the value up to date."""
 
 import re
+import zlib
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,7 +21,9 @@ def measure_capacity(system: System, reservation: Reservation, *, runs_vms: bool
         r"^(?:vendor_id|CPU implementer)\s*: *(\S+)", system.path("/proc/cpuinfo").read_text(), re.MULTILINE
     )
     used, threads = container_memory(system.path("/sys/fs/cgroup")), len(list(system.path("/").glob(capacity.THREADS)))
-    return Capacity(total, reservation.of(total), runs_vms, vendor[1] if vendor else "", used, threads)
+    lines = re.findall(r"(?m)^(?:model name|flags).*", system.read("/proc/cpuinfo"))[:2]
+    model = f"{zlib.crc32(str(lines).encode()):x}" if lines else ""
+    return Capacity(total, reservation.of(total), runs_vms, vendor[1] if vendor else "", used, threads, model=model)
 
 
 def container_memory(cgroups: Path) -> dict[str, int]:

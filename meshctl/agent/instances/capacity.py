@@ -44,10 +44,13 @@ class Capacity:
     """The number of CPU threads, or 0 if an older version of meshctl has published the capacity."""
     ready: bool = True
     """Whether the host has what the start of an instance needs (`readiness.py`)."""
+    model: str = ""
+    """A checksum of the CPU's name and flags."""
 
     def __str__(self) -> str:
         own = {"total": self.total, "reserved": self.reserved, "vms": int(self.runs_vms), "vendor": self.vendor}
         own |= {} if self.ready else {"ready": 0}
+        own |= {"model": self.model} if self.model else {}
         used = {f"{_USED}{name}": size for name, size in sorted(self.used.items())}
         return " ".join(f"{name}={value}" for name, value in {**own, "threads": self.threads, **used}.items())
 
@@ -63,7 +66,8 @@ def published(text: str) -> Capacity | None:
     try:
         used = {name.removeprefix(_USED): int(size) for name, size in pairs.items() if name.startswith(_USED)}
         total, reserved, threads = int(pairs["total"]), int(pairs["reserved"]), int(pairs.get("threads", 0))
-        return Capacity(total, reserved, pairs["vms"] == "1", pairs["vendor"], used, threads, pairs.get("ready") != "0")
+        ready, model = pairs.get("ready") != "0", pairs.get("model", "")
+        return Capacity(total, reserved, pairs["vms"] == "1", pairs["vendor"], used, threads, ready, model)
     except (KeyError, ValueError):
         return None
 

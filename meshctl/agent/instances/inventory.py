@@ -2,8 +2,10 @@
 
 import json
 import shlex
+from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 from urllib.parse import quote, urlencode
 
@@ -18,7 +20,7 @@ CONTAINER_MEMORY = 64 * MIB
 NONE, NIC, DISK, TPM = 0, 1, 2, 10
 """The device type codes in the Incus database (internal/server/db/cluster/devices.go)."""
 
-_TRUE = frozenset({"true", "1", "yes", "on"})
+TRUE = frozenset({"true", "1", "yes", "on"})
 
 
 @dataclass
@@ -106,7 +108,7 @@ class Instance:
 
     def enabled(self, key: str) -> bool:
         """Return a boolean setting that is off by default."""
-        return self.config.get(key, "").lower() in _TRUE
+        return self.config.get(key, "").lower() in TRUE
 
 
 @dataclass
@@ -147,6 +149,20 @@ class Inventory:
     """Groups of instances, as PROJECT/NAME, that should not share a host."""
     ovn_networks: Collection[tuple[str, str]] = ()
     """The project and the name of each OVN network."""
+    multiple_hosts: Collection[tuple[str, str]] = ()
+    """The project and the name of each volume that several hosts may attach, because it has no file system."""
+
+    @cached_property
+    def shared_volumes(self) -> dict[int, str]:
+        """By instance ID, an RBD volume that another instance has too. Incus keeps its users on one host."""
+        users: dict[tuple[str, str, str], set[int]] = defaultdict(set)
+        for one in self.instances:
+            for disk in (device.settings for device in one.devices.values()):
+                pool, name = disk.get("pool", ""), disk.get("source", "").partition("/")[0]
+                is_free = any((project, name) in self.multiple_hosts for project in (one.project, "default"))
+                if name and self.drivers.get(pool) == "ceph" and not is_free:
+                    users[one.project, pool, name].add(one.id)
+        return {number: name for (*_, name), numbers in users.items() if len(numbers) > 1 for number in numbers}
 
     def on(self, member: str) -> list[Instance]:
         """Return the instances that are located on a member."""
@@ -187,6 +203,7 @@ def inventory(results: Sequence[Sequence[Any]]) -> Inventory:
         {name: _names(value) for kind, name, value in settings if kind == "project"},
         next((json.loads(value) for kind, _, value in settings if kind == "config"), ()),
         {(project, name) for kind, project, name in settings if kind == "ovn"},
+        {(project, name) for kind, project, name in settings if kind == "volume"},
     )
 
 

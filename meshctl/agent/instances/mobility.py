@@ -1,11 +1,15 @@
 """Decide whether an instance can move to another host, and whether it can move while running."""
 
-from .inventory import DISK, NIC, NONE, TPM, Device, Instance, Inventory
+from collections.abc import Mapping
+
+from .inventory import DISK, NIC, NONE, TPM, TRUE, Device, Instance, Inventory
 
 STOP_MODES = frozenset({"stop", "stateful-stop", "force-stop"})
 """The values of `cluster.evacuate` with which an instance stays on its host."""
 
-_GENERATED = frozenset({"cloud-init:config", "agent:config"})
+GENERATED = frozenset({"cloud-init:config", "agent:config"})
+SHARES = "/mnt/meshctl"
+"""The directory in which all hosts have the shares of a NAS."""
 
 
 def mode(one: Instance) -> str:
@@ -19,6 +23,8 @@ def bound_because(one: Instance, found: Inventory) -> str:
         return f"it has cluster.evacuate={mode(one)}"
     if one.ephemeral:
         return "it is ephemeral, so Incus deletes it when it stops"
+    if shared := found.shared_volumes.get(one.id):
+        return f"it shares the RBD volume {shared} with another instance"
     bound = [name for name, device in one.devices.items() if not _portable(device, found)]
     return f"its device {bound[0]} belongs to this host" if bound and mode(one) == "auto" else ""
 
@@ -29,9 +35,23 @@ def _portable(device: Device, found: Inventory) -> bool:
         return (
             settings.get("path") == "/"
             or found.on_ceph(settings.get("pool", ""))
-            or settings.get("source") in _GENERATED
+            or settings.get("source") in GENERATED
+            or bool(share_of(settings))
         )
     return "network" in settings if device.kind == NIC else device.kind in {NONE, TPM}
+
+
+def share_of(device: Mapping[str, str]) -> str:
+    """Return the name of the share on which a disk's folder lies, or ""."""
+    before, _, path = device.get("source", "").partition(f"{SHARES}/")
+    return "" if before else path.partition("/")[0]
+
+
+def second_writer(one: Instance) -> str:
+    """Return why healing could give a share two writers, or "". Fencing does not keep a host from its NAS."""
+    disks = (device.settings for device in one.devices.values() if mode(one) == "auto")
+    written = [share_of(disk) for disk in disks if share_of(disk) and disk.get("readonly", "").lower() not in TRUE]
+    return f"it writes to the share {written[0]}, and lacks cluster.evacuate=migrate" if written else ""
 
 
 def backup_obstacle(one: Instance) -> str:
@@ -51,7 +71,7 @@ def is_on_ceph(one: Instance, found: Inventory) -> bool:
 
 def heals(one: Instance, found: Inventory) -> bool:
     """Return whether automatic failover (healing) would restart the instance on another host."""
-    return one.running and is_on_ceph(one, found) and not bound_because(one, found)
+    return one.running and is_on_ceph(one, found) and not (bound_because(one, found) or second_writer(one))
 
 
 def restarts_because(one: Instance, found: Inventory) -> str:

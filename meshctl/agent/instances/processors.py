@@ -20,6 +20,8 @@ def migration_obstacle(one: Instance, found: Inventory, target: str) -> str:
         return ""
     if here.vendor != there.vendor:
         return f"{target} has a CPU from a different vendor"
+    if here.model != there.model and '"cpu_type":"host' in one.config.get(BOOT_STATE, ""):
+        return f"it uses all features of its host's CPU, and those of {target} differ"
     if _slots_follow_host(one) and len({min(host.threads, MOST_HOTPLUG_CPUS) for host in (here, there)} - {0}) > 1:
         return f"the number of CPU threads is {here.threads} on {one.member} and {there.threads} on {target}"
     return ""

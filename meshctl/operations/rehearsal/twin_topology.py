@@ -8,6 +8,7 @@ from typing import Any
 
 import yaml
 
+from meshctl.agent.instances.mobility import share_of
 from meshctl.lab import plan
 from meshctl.lab.adapting import adapt_topology
 from meshctl.topology import Topology, loads
@@ -20,7 +21,7 @@ Key = tuple[str, ...]
 _NO_NETWORK = "the twin reaches no real network"
 _OMITTED = {
     _NO_NETWORK: (
-        *("ntp", "monitoring/*", "nodes/*/bmc", "smoke/image", "incus/oidc", "incus/users"),
+        *("ntp", "shares", "monitoring/*", "nodes/*/bmc", "smoke/image", "incus/oidc", "incus/users"),
         *(f"incus/config/{prefix}*" for prefix in ("acme.", "core.proxy_", "logging.", "loki.", "openfga.")),
     ),
     "the twin runs no scheduled jobs": ("backup", "backups", "reboot", "renewal"),
@@ -97,6 +98,9 @@ def _omitted_keys(topology: Topology, restored: Collection[str], *, instances: b
         "the instances come from the backup": [] if instances else [("incus", "instances")],
         "the file is missing on this machine": sorted(missing),
         "the twin lacks the image": [key for key, one in new.items() if one.image not in available],
+        "the twin has no NAS": [
+            (*key, "devices", name) for key, one in new.items() for name in one.devices if share_of(one.devices[name])
+        ],
         "cloud-init cannot download anything": [
             (*key, "port") for key, one in new.items() if one.cloud_init or one.cloud_init_file
         ],

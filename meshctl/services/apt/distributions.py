@@ -106,6 +106,7 @@ MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager
 """The packages for clusters with built-in monitoring."""
 KEEPALIVED = "keepalived"
 """The package for clusters with a floating address."""
+SHARE_CLIENTS = {"nfs": "nfs-common", "cifs": "cifs-utils"}
 ZABBIX = ("zabbix-agent2",)
 NUT_CLIENT, NUT_SERVER = "nut-client", "nut-server"
 """In a cluster with a UPS, every host needs the NUT client, and the host connected to the UPS needs the server."""

@@ -33,6 +33,8 @@ def image_source(topology: Topology) -> Iterator[Hit]:
     for name, image in topology.incus.images.items():
         if bool(image.image) == bool(image.file):
             yield (*IMAGES, name), f"set {'only one' if image.file else 'one'} of the keys 'image' and 'file'"
+        elif image.protocol != "oci" and ":" in (image.image or ""):
+            yield (*IMAGES, name, "image"), "only an image with `protocol: oci` has a colon; name its `server` instead"
         elif image.rootfs and not image.file:
             yield (*IMAGES, name, "rootfs"), "`rootfs` is the second file of a split image; set `file` as well"
 

@@ -7,6 +7,7 @@ import yaml
 
 from meshctl.topology import instance_resources as resources
 from meshctl.topology.instances import (
+    ISO,
     NETWORK_CONFIG,
     ROOT,
     USER_DATA,
@@ -97,7 +98,7 @@ def instance_devices(topology: Topology) -> Iterator[Hit]:
     """
     for where, entry in _entries(topology):
         section = entry.section
-        names = [*section.disks, *section.networks, *section.devices]
+        names = [*section.disks, *section.networks, *section.devices, *[ISO] * bool(section.iso)]
         for name in dict.fromkeys(name for name in names if names.count(name) > 1):
             yield where, f"two devices are called {name}; rename one of them"
         for name in (name for name, device in section.devices.items() if "type" not in device):
@@ -125,7 +126,7 @@ def _volume_options(where: tuple[str | int, ...], disk: InstanceDisk, *, is_root
 def instance_addresses(topology: Topology) -> Iterator[Hit]:
     """Check that fixed addresses are unique and lie in the subnet of their network.
 
-    In the LAN, cloud-init configures the address, so meshctl must know the router and all interfaces.
+    In the LAN, cloud-init configures the address, so meshctl must know all interfaces.
     """
     users: dict[tuple[str, str, str], Entry] = {}
     for where, entry in _entries(topology):
@@ -144,15 +145,34 @@ def _address_faults(topology: Topology, entry: Entry, nic: InstanceNic) -> Itera
     routers, in_lan = resources.routers(topology, entry, nic.network), resources.is_lan(topology, entry, nic.network)
     hosts = {node.management_address for node in topology.nodes if in_lan}
     for address in nic.addresses:
-        router = routers.get(address.version)
-        if router is None:
-            if in_lan:
-                key = "gateway" if address == nic.address else "gateway6"
-                yield f"a fixed address needs the LAN's router; set incus.networks.{nic.network}.{key}"
-        elif address not in router.network:
+        if (router := routers.get(address.version)) is None:
+            continue
+        is_router = in_lan and address == router.ip and resources.may_route(entry)
+        if address not in router.network:
             yield f"{address} is outside {router.network}, the subnet of {nic.network}"
-        elif address in {router.ip, router.network.network_address, router.network.broadcast_address, *hosts}:
+        elif not is_router and address in {
+            router.ip,
+            router.network.network_address,
+            router.network.broadcast_address,
+            *hosts,
+        }:
             yield f"{address} belongs to a host, the router or the subnet itself; choose another address"
+
+
+@rule(Severity.WARNING)
+def instance_gateway(topology: Topology) -> Iterator[Hit]:
+    """Check that a `lan` network with fixed addresses has a gateway.
+
+    Without one, an instance gets a /24 or a /64, and neither a default route nor a name server.
+    """
+    for where, entry in _entries(topology):
+        for name, nic in entry.section.networks.items():
+            routers = resources.routers(topology, entry, nic.network)
+            for address in nic.addresses if resources.is_lan(topology, entry, nic.network) else ():
+                if address.version not in routers:
+                    key = f"incus.networks.{nic.network}.gateway{'' if address == nic.address else '6'}"
+                    advice = f"set {key}, and if the router is an instance, give it that address"
+                    yield (*where, "networks", name), f"{entry} gets no default route; {advice}"
 
 
 @rule(Severity.ERROR)
@@ -168,6 +188,10 @@ def instance_config(topology: Topology) -> Iterator[Hit]:
         for key in section.config:
             if key in taken or key.startswith(("volatile.", "user.meshctl")):
                 yield (*where, "config", key), "meshctl or Incus already sets this option for the instance; delete it"
+        if section.image and section.iso:
+            yield where, "set only one of the keys 'image' and 'iso'"
+        if (section.iso or section.windows) and not section.is_vm:
+            yield where, "`iso` and `windows` need `type: virtual-machine`"
         if section.cloud_init and section.cloud_init_file:
             yield where, "set only one of the keys 'cloud_init' and 'cloud_init_file'"
         if section.cloud_init and (fault := user_data_fault(section.cloud_init)):

@@ -1,0 +1,1 @@
+"""The role that mounts the shares of a NAS on all hosts."""
