@@ -10,6 +10,7 @@ from typing import Any, TextIO
 
 import click
 
+from meshctl.cli import mistakes
 from meshctl.cli.exits import INTERRUPTED
 from meshctl.cli.view.output import coloured
 from meshctl.cli.view.wrapping import terminal_width, wrap_lines
@@ -85,7 +86,7 @@ def _wrong_usage(error: click.ClickException, stream: TextIO) -> int:
         return 1
     context = error.ctx if isinstance(error, click.UsageError) else None
     advice = f"Run `{context.command_path} --help` for usage." if context else ""
-    _print_error(stream, error.format_message(), advice)
+    _print_error(stream, error.format_message(), mistakes.hint(error) or advice)
     return 1
 
 

@@ -7,6 +7,8 @@ from typing import Any
 
 import click
 
+from meshctl.cli import mistakes
+
 VARIABLE = "MESHCTL_TOPOLOGY"
 FILE_NAME = "meshctl.yaml"
 
@@ -15,7 +17,8 @@ _ARCHIVE_HEADER = b"age-encryption.org/"
 
 def default_topology() -> Path:
     """Return the path of the topology that commands use if none is given. The file may not exist."""
-    return Path(os.environ.get(VARIABLE) or FILE_NAME)
+    existing = (name for name in (FILE_NAME, "meshctl.yml") if os.path.lexists(name))
+    return Path(os.environ.get(VARIABLE) or next(existing, FILE_NAME))
 
 
 def existing_default_topology() -> Path:
@@ -44,11 +47,24 @@ class _TopologyArgument(click.Argument):
         """Insert the default path before the other arguments, which click processes after this one."""
         arguments = [one for one in ctx.command.params if isinstance(one, click.Argument)]
         words = [word for one in arguments for word in _words(opts.get(one.name or ""))]
+        if not ctx.resilient_parsing:
+            mistakes.check_words(ctx, words)
+            if len(arguments) == len(words) == 1 and _is_host(words[0]):
+                raise mistakes.host_as_topology(ctx, words[0])
         if not ctx.resilient_parsing and not _starts_with_topology(words, arguments) and isinstance(opts, dict):
             words.insert(0, str(self._default_path()))
             for place, argument in enumerate(arguments[: len(words)]):
                 opts[argument.name] = tuple(words[place:]) if argument.nargs < 0 else words[place]
         return super().handle_parse_result(ctx, opts, args)
+
+
+def _is_host(word: str) -> bool:
+    """Return whether a word is no file, but a host of the default topology."""
+    if "." in word or os.path.lexists(word) or not os.path.lexists(default_topology()):
+        return False
+    from meshctl.topology import load  # noqa: PLC0415  (importing it takes half a second)
+
+    return any(node.name == word for node in load(default_topology()).nodes)
 
 
 def _words(value: object) -> tuple[str, ...]:

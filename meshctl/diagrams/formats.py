@@ -73,7 +73,7 @@ def _run_graphviz(source: str) -> str:
     argv = ["dot", "-Tsvg"]
     try:
         done = subprocess.run(argv, input=source, capture_output=True, encoding="utf-8", timeout=_TIMEOUT, check=False)
-    except FileNotFoundError as error:
+    except (FileNotFoundError, PermissionError) as error:  # The latter comes from an unreadable directory in PATH.
         advice = "Install Graphviz with `sudo apt-get install graphviz`, or use --format mermaid."
         raise UsageError("SVG output needs Graphviz, which is not installed on this machine", advice=advice) from error
     except subprocess.TimeoutExpired as error:

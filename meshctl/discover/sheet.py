@@ -21,7 +21,7 @@ class Entry:
 
     name: str
     settings: Mapping[str, str]
-    disks: Sequence[tuple[str, str]] = ()
+    disks: Sequence[tuple[str | Mapping[str, object], str]] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ def _node(entry: Entry) -> Iterator[str]:
     if entry.disks:
         yield "    disks:"
     for path, known in entry.disks:
-        yield f"      - {word(path)}{f'    # {known}' if known else ''}"
+        yield f"      - {word(path) if isinstance(path, str) else quoted(path)}{f'    # {known}' if known else ''}"
 
 
 def mesh(loopbacks: object, links: object) -> Iterator[str]:

@@ -1,8 +1,9 @@
 """Generate a commented topology file from the hardware and cabling that were discovered on the hosts."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any
 
 from meshctl.services.disks import DiskFacts, fitness
 from meshctl.services.network.segments import Segment
@@ -34,21 +35,12 @@ class Frame:
     today: str = ""
     sections: str = ""
     """The text of the sections that are copied from an existing topology, such as `mesh` and `uplink`."""
-    nodes: Mapping[str, Mapping[str, object]] = field(default_factory=dict)
+    nodes: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The node settings that are copied from an existing topology."""
 
 
-KEPT_OF_NODES = (
-    "id",
-    "loopback",
-    "loopback6",
-    "uplink_nic",
-    "segment_nic",
-    "paths",
-    "host_key",
-    "witness",
-    "instances",
-)
+DISCOVERED = frozenset({"address", "management_nic", "macs"})
+"""The keys of a node that discovery writes anew. All others are kept."""
 _WRITTEN = frozenset({"cluster", "ssh", "nodes", "cables"})
 _SECTION = re.compile(r"^([a-z_]+):", re.MULTILINE)
 
@@ -114,10 +106,20 @@ def _node(survey: Survey, host: Found, frame: Frame) -> Entry:
     settings = {"address": host.address}
     if host.management not in {"eth0", ""}:
         settings["management_nic"] = host.management
-    settings |= {key: scalar(value) for key, value in frame.nodes.get(host.name, {}).items()}
+    kept = frame.nodes.get(host.name, {})
+    settings |= {key: scalar(value) for key, value in kept.items() if key != "disks"}
     if macs := _pins(survey, host, frame):
         settings["macs"] = f"{{{', '.join(f'{nic}: {scalar(mac)}' for nic, mac in macs.items())}}}"
-    return Entry(host.name, settings, [(disk.stable, _disk_comment(disk)) for disk in host.usable])
+    return Entry(host.name, settings, list(_disks(host, kept.get("disks") or ())))
+
+
+def _disks(host: Found, configured: Sequence[Any]) -> Iterator[tuple[Any, str]]:
+    """Yield the configured disks as they are, and then the other empty ones, each with a comment."""
+    comments = {path: _disk_comment(disk) for disk in host.usable for path in (disk.stable, disk.facts.path)}
+    entries = [one if isinstance(one, dict) else {"path": one} for one in configured]
+    yield from ((one, comments.get(entry["path"], "")) for one, entry in zip(configured, entries, strict=True))
+    used = {entry.get(key) for entry in entries for key in ("path", "db")}
+    yield from ((one.stable, comments[one.stable]) for one in host.usable if not used & {one.stable, one.facts.path})
 
 
 def _pins(survey: Survey, host: Found, frame: Frame) -> dict[str, str]:

@@ -164,6 +164,8 @@ class RunStarted:
 
     cluster: str
     steps: tuple[Step, ...]
+    settled: bool = False
+    """Whether all steps are already known to have nothing to do."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -91,7 +91,7 @@ class _NoChangeCheck:
         slowest = max(results, key=lambda result: result.ended)
         name = self.cluster.topology.cluster
         report = report_of(name, results, wall_s=self._now(), path=(slowest,), notes=self._notes)
-        emit(RunStarted(name, tuple(order)))
+        emit(RunStarted(name, tuple(order), settled=True))
         for result in results:
             emit(StepFinished(result))
         emit(RunFinished(report))

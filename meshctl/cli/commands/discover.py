@@ -45,7 +45,11 @@ class SurveyRequest:
 )
 @click.argument("topology", required=False, type=click.Path(path_type=Path))
 @click.option(
-    "--host", "hosts", multiple=True, metavar="[NAME=]ADDR", help="A host's management address; repeat for each host."
+    "--host",
+    "hosts",
+    multiple=True,
+    metavar="[NAME=][USER@]ADDR",
+    help="A host's management address; repeat for each host.",
 )
 @click.option("--cluster", default="mesh", show_default=True, help="The new cluster's name.")
 @login_options
@@ -104,13 +108,13 @@ def _from_hosts(given: Mapping[str, Any], accept_new: bool) -> SurveyRequest:  #
 
 
 def _from_topology(path: Path, given: Mapping[str, Any], accept_new: bool) -> SurveyRequest:  # noqa: FBT001  (a flag passed on)
-    from meshctl.discover.write import KEPT_OF_NODES, Frame, preserved_sections
+    from meshctl.discover.write import DISCOVERED, Frame, preserved_sections
     from meshctl.topology import load, read
     from meshctl.topology.positions import parse
 
     loaded, text = load(path), read(path)
     configured = parse(text).data["nodes"]
-    nodes = {name: {key: node[key] for key in KEPT_OF_NODES if key in node} for name, node in configured.items()}
+    nodes = {name: {key: node[key] for key in node if key not in DISCOVERED} for name, node in configured.items()}
     pinned = any(
         node.get("macs") for node in configured.values()
     )  # Keep pinning NICs if the topology already pins some.

@@ -32,13 +32,15 @@ from meshctl.cli.topology_path import topology_argument
 def graph(topology: Path, views: tuple[str, ...], kind: str | None, out: Path | None) -> None:
     """Draw the cabling of a topology and the task graph of its bootstrap. No host is contacted.
 
-    The "layers" view shows the dependencies between cluster layers, such as OVN and Ceph. The "steps" view shows every
+    The "layers" view shows the five layers with the roles that the topology uses. The "steps" view shows every
     step on every host. SVG output needs Graphviz on this machine.
     """
     from meshctl.diagrams import formats
     from meshctl.diagrams.views import VIEWS
     from meshctl.topology import load
 
+    if out and not kind and out.suffix.lower() in {".png", ".jpg", ".jpeg", ".gif", ".webp", ".pdf", ".dot"}:
+        raise click.UsageError(f"graph writes only SVG and Mermaid. Use --out {out.with_suffix('.svg')}.")
     loaded = load(topology)
     diagrams = [VIEWS[view](loaded) for view in dict.fromkeys(views)]
     as_svg = kind == "svg" or (kind is None and out is not None and out.suffix.lower() == ".svg")

@@ -13,9 +13,10 @@ from meshctl.cli.topology_path import topology_argument
 
 @click.command(
     short_help="Reboot the hosts one at a time, without an outage.",
-    epilog=examples("reboot", "reboot --if-needed --window 02:00-05:00"),
+    epilog=examples("reboot", "reboot node2", "reboot --if-needed --window 02:00-05:00"),
 )
 @topology_argument
+@click.argument("named", nargs=-1, metavar="[NODE]...")
 @click.option(
     "--rolling", is_flag=True, expose_value=False, hidden=True, help="Has no effect, because every reboot is rolling."
 )
@@ -36,6 +37,7 @@ def reboot(
     options: Options,
     topology: Path,
     *,
+    named: tuple[str, ...],
     nodes: tuple[str, ...],
     if_needed: bool,
     window: str | None,
@@ -55,7 +57,7 @@ def reboot(
     from meshctl.operations.window import Window
     from meshctl.topology import load
 
-    loaded = load(topology)
+    loaded, nodes = load(topology), (*named, *nodes)
     wanted = select_nodes(loaded, [name for names in nodes for name in names.split(",")])
     operation = RebootHosts(wanted, Window.parse(window) if window else None, if_needed=if_needed)
     how, remark = ("", OUTAGE) if loaded.is_single_host else (", one by one,", AND_BACK)

@@ -37,6 +37,11 @@ def minimal_topology(cluster: str, addresses: Mapping[str, str], login: Mapping[
     from meshctl.topology.document import Document
     from meshctl.topology.resolve import resolve
 
+    users = {*(one.rpartition("@")[0] for one in addresses.values()), login["user"] or ""} - {""}
+    if len(users) > 1:
+        raise UsageError(f"the hosts have different users: {', '.join(sorted(users))}", advice="Use one for all hosts.")
+    login = {**login, "user": min(users, default=login["user"])}
+    addresses = {name: one.rpartition("@")[2] for name, one in addresses.items()}
     if twice := [word for word, count in Counter(addresses.values()).items() if count > 1]:
         raise UsageError(f"--host {twice[0]} is given twice", advice="Specify each host only once.")
     nodes = {name: {"address": address} for name, address in addresses.items()}

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from meshctl.cli.view.notes import split_note
 from meshctl.cli.view.output import one_line
-from meshctl.engine.events import Changed, Event, GateWaits, Kind, Noted, Progressed, State, StepFinished
+from meshctl.engine.events import Changed, Event, GateWaits, Kind, Noted, Progressed, RunStarted, State, StepFinished
 
 
 class PlainLines:
@@ -18,10 +18,13 @@ class PlainLines:
         self._write = write
         self._verbose = verbose
         self._seen_notes: set[str] = set()
+        self._silent = False
 
     def take(self, event: Event) -> None:
         """Write the progress lines for an event. Some events produce no output."""
         match event:
+            case RunStarted(settled=settled):
+                self._silent = settled and not self._verbose
             case StepFinished(result) if result.step.kind is not Kind.PREPARE or not result.state.good:
                 self._line(
                     result.ended, result.step.id, f"{result.state:<11}  {_seconds(result.state, result.seconds)}"
@@ -40,7 +43,8 @@ class PlainLines:
                 self._line(at, step.id, f"waits        {problems[0].what}")
 
     def _line(self, at: float, step: str, text: str) -> None:
-        self._write(f"{at:6.1f}s  {step:<22}  {one_line(text)}".rstrip())
+        if not self._silent:
+            self._write(f"{at:6.1f}s  {step:<22}  {one_line(text)}".rstrip())
 
 
 def _seconds(state: State, seconds: float) -> str:
