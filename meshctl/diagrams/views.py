@@ -1,9 +1,11 @@
 """Describe the cabling and the task graph as boxes and lines, independently of the output format."""
 
+import textwrap
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from meshctl.engine.discovery import all_needs, needs, roles_of
+from meshctl.diagrams.layers import NEEDS, layer_of
+from meshctl.engine.discovery import roles_of
 from meshctl.engine.plan import bootstrap_plan
 from meshctl.topology import Node, Topology
 
@@ -50,16 +52,12 @@ def _host_text(node: Node) -> tuple[str, ...]:
 
 
 def layers(topology: Topology) -> Diagram:
-    """Return a diagram of the roles, with an arrow from each role to the roles that depend on it.
-
-    An arrow is omitted if a chain of other arrows already shows the dependency.
-    """
-    roles = {role.name: role for role in roles_of(topology)}
-    lines: list[Line] = []
-    for name, role in roles.items():
-        implied = {indirect for need in needs(role) for indirect in all_needs(need, roles)}
-        lines += [Line(need, name) for need in sorted(needs(role) - implied)]
-    return Diagram("Order of the layers", {name: (name,) for name in roles}, tuple(lines), directed=True)
+    """Return a diagram of the layers, each with the roles that the topology uses."""
+    roles = [role.name for role in roles_of(topology) if role.is_in_topology()]
+    listed = {layer: ", ".join(name for name in roles if layer_of(name) == layer) for layer in NEEDS}
+    boxes = {layer: (layer.upper(), *textwrap.wrap(names, 44)) for layer, names in listed.items()}
+    lines = tuple(Line(need, layer) for layer, needs in NEEDS.items() for need in needs)
+    return Diagram("Order of the layers", boxes, lines, directed=True)
 
 
 def steps(topology: Topology) -> Diagram:
