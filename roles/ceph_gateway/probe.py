@@ -9,6 +9,7 @@ the list of all users. Example:
 import hashlib
 import hmac
 import json
+import secrets
 import ssl
 import subprocess
 import sys
@@ -54,7 +55,7 @@ class Client:
 
 def fault_of(client: Client, name: str) -> str:
     """Write, read and delete a test object. Return a description of the error, or "" on success."""
-    path, content = f"/{USER}/{name}", f"{name} {time.time()}".encode()
+    path, content = f"/{USER}/{name}-{secrets.token_hex(8)}", f"{name} {time.time()}".encode()
     try:
         status, body = client.ask("PUT", path, content)
         if status == 404:  # noqa: PLR2004  (no bucket yet)
@@ -62,12 +63,10 @@ def fault_of(client: Client, name: str) -> str:
             status, body = client.ask("PUT", path, content)
         if status == 200:  # noqa: PLR2004
             status, body = client.ask("GET", path)
-            client.ask("DELETE", path)
-            return (
-                ""
-                if body == content
-                else f"the object that was read differs from the object that was stored (HTTP {status})"
-            )
+            deleted, _ = client.ask("DELETE", path)
+            if body != content:
+                return f"the object that was read differs from the object that was stored (HTTP {status})"
+            return "" if deleted in {200, 204} else f"the object cannot be deleted (HTTP {deleted})"
     except Exception as error:  # noqa: BLE001  (any error is a test result)
         return f"{type(error).__name__}: {error}"
     finally:

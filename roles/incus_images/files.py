@@ -2,8 +2,9 @@
 
 import asyncio
 import hashlib
+import os
 from collections.abc import Mapping, Sequence
-from functools import lru_cache
+from contextlib import suppress
 from pathlib import Path
 
 from meshctl.errors import RefusedError
@@ -12,7 +13,6 @@ from meshctl.host.streams import file_blocks
 from meshctl.services.incus.images import SYNCING
 from meshctl.topology import Topology
 from meshctl.topology.images import ImageSection
-from meshctl.topology.values import MOST_ENTRIES
 
 from .wanted import Seen, Wanted
 
@@ -53,19 +53,28 @@ async def fingerprints(topology: Topology) -> Mapping[str, str]:
 
 def _fingerprint(files: Sequence[Path]) -> str:
     try:
-        return _digest(tuple((path, path.stat().st_mtime_ns, path.stat().st_size) for path in files))
+        return _cached_digest(files)
     except OSError:
         return ""
 
 
-@lru_cache(maxsize=MOST_ENTRIES)
-def _digest(files: Sequence[tuple[Path, int, int]]) -> str:
-    """Return the SHA-256 checksum of the concatenated files.
+def _cached_digest(files: Sequence[Path]) -> str:
+    """Return the checksum from the user's cache while the files are unchanged, because each `status` needs it."""
+    versions = [(one.st_dev, one.st_ino, one.st_ctime_ns, one.st_size) for one in map(Path.stat, files)]
+    directory = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "meshctl/checksums")
+    entry = directory / hashlib.sha256(str(versions).encode()).hexdigest()
+    with suppress(OSError):  # The entry is a link, which is written in one step.
+        return str(entry.readlink())
+    digest = _digest(files)
+    with suppress(OSError):  # Without a cache, the next call only takes longer.
+        directory.mkdir(parents=True, exist_ok=True)
+        entry.symlink_to(digest)
+    return digest
 
-    The result is cached by modification time and size, because images are large and the health check runs repeatedly.
-    """
+
+def _digest(files: Sequence[Path]) -> str:
     digest = hashlib.sha256()
-    for path, *_ in files:
+    for path in files:
         with path.open("rb") as file:
             while block := file.read(1 << 20):
                 digest.update(block)
