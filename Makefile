@@ -11,6 +11,8 @@ BIN := $(VENV)/bin
 EVERY_CORE := -n auto --dist worksteal  # for tests that need no lab
 TWO_LABS := -n 2 --dist loadgroup  # one mostly waits for its daemons
 NO_LAB := -m "not lab and not vagrantfile"
+CAN_INSTALL := { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
+HAS_LAB = $(BIN)/python -m meshctl.lab.kernel_features $@
 # The name contains a hash, so the environment is rebuilt when the lock file, pyproject.toml or the directory changes.
 READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyproject.toml; } | sha256sum | cut -c1-16)
 
@@ -21,7 +23,7 @@ TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybo
 	rclone restic fuse3 fuse2fs python3-pyfuse3
 
 .PHONY: help setup packages images demo test test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
-	site test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
+	site lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 25
@@ -39,8 +41,12 @@ packages:
 	    apt-get -qq update && apt-get -qq -y install --no-install-recommends $$missing; \
 	fi
 
+# Only root on Debian gets these. Elsewhere, a test that lacks a program is skipped, and `lab up` names what it lacks.
 test-packages:
-	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES)"
+	@! $(CAN_INSTALL) || $(MAKE) packages PACKAGES="$(TEST_PACKAGES)"
+
+lab-packages:
+	@! $(CAN_INSTALL) || $(MAKE) packages
 
 # A Python of 3.11 or later with `venv`; as root, the package that has `venv` is installed when it is missing.
 # The distribution's own comes first: it is compiled with optimisations, and a fifth faster than pyenv's.
@@ -61,7 +67,8 @@ $(READY):
 	@$(BIN)/python -m compileall -q meshctl roles  # also where PYTHONDONTWRITEBYTECODE is set: 0.7 s of every run
 	@rm -f $(VENV)/.ready-* && touch $@
 
-demo: setup ## Boot three hosts, build a cluster on them, and leave it running (root)
+demo: lab-packages $(READY) ## Boot three hosts, build a cluster on them, and leave it running (root)
+	@$(HAS_LAB)
 	@$(BIN)/meshctl lab up $(TOPOLOGY)
 	@$(BIN)/meshctl --lab bootstrap $(TOPOLOGY) --yes
 	@echo "$$LOOK_AROUND"
@@ -89,14 +96,20 @@ Start a virtual machine (its CPU is emulated), watch it boot, and move it while 
 endef
 export LOOK_AROUND
 
-images: setup ## Build the missing images of the lab's hosts (root)
+images: lab-packages $(READY) ## Build the missing images of the lab's hosts (root)
 	@$(BIN)/python -c 'import asyncio; from meshctl.lab.image import build, guest; asyncio.run(guest.ensure(print)); \
 	    [asyncio.run(build.ensure(name, print, release)) for name, release in \
 	        (("full", "trixie"), ("bare", "trixie"), ("full", "bookworm"))]'
 
-test: setup test-packages ## Run the linters, the unit tests, the short lab tests and a short life (root)
-	@$(MAKE) -j -Otarget lint typecheck site images test-unit
-	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=20 tests/lab tests/life
+test: lab-packages test-packages $(READY) ## Run the linters and the unit tests, and as root the short lab tests and a short life
+	@if reason=$$($(HAS_LAB) 2>&1); then \
+	    $(MAKE) -j -Otarget lint typecheck site images test-unit; \
+	    $(BIN)/pytest $(TWO_LABS) -m "lab and not long" --durations=20 tests/lab tests/life; \
+	elif [ -n "$${CI-}" ]; then echo "$$reason" >&2; exit 1; \
+	else \
+	    $(MAKE) -j -Otarget lint typecheck site test-unit; \
+	    printf '\n%s\n' "LEFT OUT: all tests with real daemons, and the short life. The other checks have passed." "$$reason"; \
+	fi
 
 test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" or LONG="healing witness" (root)
 	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev age chromium libnss3-tools"
@@ -157,7 +170,8 @@ test-bmc: $(READY) ## Test `power` and `doctor` against the Redfish emulator of 
 lint: $(READY) test-packages ## Check Python with ruff, and shell scripts with ShellCheck
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
-	find meshctl roles tests docs vagrant -name '*.sh' | grep -vxFf .ci/unchecked-scripts | xargs shellcheck .ci/run
+	@if [ -z "$${CI-}" ] && ! command -v shellcheck >/dev/null; then echo "Skipped: ShellCheck is not installed."; else \
+	    find meshctl roles tests docs vagrant -name '*.sh' | grep -vxFf .ci/unchecked-scripts | xargs shellcheck .ci/run; fi
 
 format: $(READY) ## Apply ruff's automatic fixes and formatting
 	$(BIN)/ruff check --fix .
@@ -182,28 +196,18 @@ docs: $(READY) ## Regenerate the reference pages, the schema, the pictures, the 
 site: $(READY) ## Build the manual as a web site in build/site; any warning is an error
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build --strict --config-file docs/site/mkdocs.yml
 
-bench: setup ## Compare bootstrap and status with earlier releases, and update the page; BENCH=idle, installed or bare (root)
-	$(BIN)/python -m tests.bench.bench $(BENCH)
+# Each benchmark is a list of modules in tests/bench. Any other value of BENCH is an argument of the default one.
+BENCH_failover := failover
+BENCH_host-loss := twenty_guests host_loss local_reads
+BENCH_drain := drain
+BENCH_status := status
+BENCH_backup := fifty_guests
+BENCH_soak := soak
+bench: setup test-packages ## Run a benchmark; BENCH=idle, installed, bare, failover, host-loss, drain, status, backup or soak (root)
+	for module in $(or $(BENCH_$(BENCH)),"bench $(BENCH)"); do $(BIN)/python -m tests.bench.$$module; done
 
-bench-failover: setup ## Measure how long traffic stops for each kind of cable failure (root)
-	PYTHONPATH=. $(BIN)/python tests/bench/failover.py
-
-bench-host-loss: setup ## Compare the loss of a host with twenty guests under 0.3.0 and today, and with Ceph's own timers (root)
-	$(BIN)/python -m tests.bench.twenty_guests
-	$(BIN)/python -m tests.bench.host_loss
-	$(BIN)/python -m tests.bench.local_reads
-
-bench-drain: setup ## Compare draining a host by meshctl and by Incus (root)
-	PYTHONPATH=. $(BIN)/python tests/bench/drain.py
-
-bench-status: setup ## Compare `status` with 600 stopped instances and with none (root)
-	PYTHONPATH=. $(BIN)/python tests/bench/status.py
-
-bench-backup: setup test-packages ## Measure backups, `status` and the observer with fifty guests (root)
-	$(BIN)/python -m tests.bench.fifty_guests
-
-bench-soak: setup ## Check that fast BFD keeps its sessions for ten minutes with every core busy (root)
-	PYTHONPATH=. $(BIN)/python tests/bench/soak.py
+bench-failover bench-host-loss bench-drain bench-status bench-backup bench-soak:
+	@$(MAKE) bench BENCH=$(@:bench-%=%)
 
 # pip-compile doesn't read dependency groups, so both lists go through a file; no index's address is kept.
 lock: $(READY) ## Lock the newest versions with their hashes into requirements.lock

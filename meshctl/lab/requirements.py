@@ -33,12 +33,12 @@ _PER_HOST = 10  # up to 8 while a host boots, 5 to 8 afterwards
 _ENOUGH = 1024
 
 
-def check() -> None:
+def check(as_root: str = "") -> None:
     """Raise LabError, with a command that fixes the problem, if this user or machine cannot run a lab."""
     if os.geteuid():
         raise LabError(
             "the lab needs root, because it creates network namespaces, mounts and loop devices",
-            advice=f"Run the same command as root: {_sudo_command()}",
+            advice=f"Run the same command as root: {as_root or _sudo_command()}",
         )
     missing = sorted({package for program, package in NEEDED.items() if not shutil.which(program)})
     if not KEYRING.exists():

@@ -6,7 +6,7 @@ import socket
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from meshctl.lab import capabilities, kernels, plan, releases, requirements, sockets
+from meshctl.lab import capabilities, kernel_features, kernels, plan, releases, requirements, sockets
 from meshctl.lab.errors import LabError
 from meshctl.lab.hosts import cgroups, disks, machines, qemu, seed
 from meshctl.lab.image import build, guest
@@ -64,6 +64,7 @@ async def up(
             f"the provider's routers need FRR, which the image {image_name!r} lacks", advice="Use --image full."
         )
     lab_name = check_lab_name(name or topology.cluster)
+    await asyncio.to_thread(kernel_features.check)
     stored = plan.load(paths(lab_name).plan)
     now = {host.name: host.release for host in stored.hosts} if stored else {}
     chosen = now | releases.choose_releases(

@@ -57,7 +57,8 @@ def test_topology_files_may_have_the_keys_they_had_and_need_no_others(released) 
 def test_topology_files_lead_to_the_same_cluster(path: Path) -> None:
     then, now = load(path), load(Path("topologies") / path.name)
     assert [node.loopback for node in then.nodes] == [node.loopback for node in now.nodes]
-    now = replace(now, uplink=then.uplink)  # Two examples have gained an IPv6 router, which the observer probes.
+    if path.stem in {"dual", "ipv6-only"}:  # These examples have gained an IPv6 router, which the observer probes.
+        now = replace(now, uplink=then.uplink)
     files = [
         {**role.render(node)} for topology in (then, now) for role in roles_of(topology) for node in topology.nodes
     ]

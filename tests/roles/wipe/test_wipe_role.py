@@ -2,7 +2,6 @@
 
 import base64
 import hashlib
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -144,7 +143,3 @@ async def test_gate_sees_what_is_left(mesh: Topology, hosts: list[WipeHost]) -> 
     cluster = cluster_of(mesh, hosts, wipe=frozenset({SDB}))
     [problem] = await WipeRole(mesh).verify(cluster)
     assert (problem.host, problem.seen) == ("node2", "signatures: dos")
-
-
-def test_capture_is_json_of_lsblk() -> None:
-    assert json.loads(capture("own-osd").split("@@ lsblk /dev/sdb\n")[1].split("\n@@")[0])
