@@ -25,7 +25,7 @@ PACKAGES = ("ovn-central", "ovn-host", "openvswitch-switch")
 _TRIED = {((23, 3), (25, 3))}
 """The (old, new) OVN releases between which meshctl allows an upgrade although the OVN project does not support it.
 
-tests/lab/test_release_upgrade.py tests this upgrade, from Debian 12 to Debian 13.
+tests/lab/upgrades/test_release_upgrade.py tests this upgrade, from Debian 12 to Debian 13.
 """
 
 _LTS_MONTH = 3

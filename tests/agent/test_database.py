@@ -1,6 +1,7 @@
 """Every SQL statement works on the real schemas of the tested versions of Incus, and no other file has SQL.
 
-`data/` holds the output of `incus admin sql DATABASE .schema`. `tests/lab/test_incus_versions.py` compares it with the
+`data/` holds the output of `incus admin sql DATABASE .schema`.
+`tests/lab/upgrades/test_incus_versions.py` compares it with the
 daemons, and rewrites it with UPDATE_GOLDEN=1.
 """
 

@@ -1,4 +1,4 @@
-"""Prints the tables of "A dead cable" in the benchmarks: `make bench-failover`, as root, in a lab of its own.
+"""Prints the tables of "A dead cable" in the benchmarks: `make bench BENCH=failover`, as root, in a lab of its own.
 
     tests/bench/failover.py [--topology FILE] [--lab NAME] [--keep] [--repeats N] [--only CONFIG…] [--cuts CUT…]
 

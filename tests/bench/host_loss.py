@@ -14,8 +14,8 @@ from tempfile import TemporaryDirectory
 
 from meshctl.certify.host_loss import OBSERVED
 from tests.lab import stalls
+from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.test_bootstrap import wait_until_healthy
 
 SETTLE = 20
 """The seconds after which a read lease of the previous length has ended."""

@@ -1,4 +1,4 @@
-"""BFD's fast profile for ten minutes with every core busy, and no session lost: `make bench-soak`, as root.
+"""BFD's fast profile for ten minutes with every core busy, and no session lost: `make bench BENCH=soak`, as root.
 
     tests/bench/soak.py [--lab NAME] [--keep] [--seconds N] [--only CONFIG]
 

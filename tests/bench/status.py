@@ -1,4 +1,4 @@
-"""`status` of a cluster with 600 stopped instances and of an empty one, in turns: `make bench-status`."""
+"""`status` of a cluster with 600 stopped instances and of an empty one, in turns: `make bench BENCH=status`."""
 
 import time
 

@@ -21,8 +21,8 @@ from meshctl.services.incus.creation import Wanted
 from meshctl.topology import Topology, TopologyError, loads
 from meshctl.topology.document import Document
 from tests.fuzz.budget import LONG
+from tests.fuzz.documents import DOCUMENTS
 from tests.fuzz.mutations import Where, places
-from tests.fuzz.test_topology import DOCUMENTS
 
 HOSTILE = (
     *("\n", "\r", "\r\n", "\n\n", "\x00", "\x0b", "\x0c", "\x1c", "\x85", "\u2028", "\u2029", "\u202e", "\ufeff"),

@@ -5,7 +5,7 @@ import time
 from contextlib import contextmanager
 
 from tests.lab.guests import IMAGE, runs, until
-from tests.lab.test_healing import STATE
+from tests.lab.healing.outages import STATE
 
 NODES = ("node1", "node2", "node3")
 IDLE = "#!/bin/sh\ntrap exit PWR\nwhile :; do sleep 1; done\n"

@@ -14,7 +14,7 @@ _CLEANUP = 300
 
 def long_files(tests):
     """Return the files with long tests, by their name without `test_`."""
-    files = sorted((*tests.glob("lab/test_*.py"), *tests.glob("life/test_*.py")))
+    files = sorted((*tests.glob("lab/*/test_*.py"), *tests.glob("kernel/test_*.py"), *tests.glob("life/test_*.py")))
     return {file.stem.removeprefix("test_"): file for file in files if "pytest.mark.long" in file.read_text()}
 
 

@@ -13,8 +13,8 @@ from meshctl.host.connect import HostsUnreachableError
 from meshctl.operations.connection import connect_all_hosts, connect_available_hosts
 from meshctl.state import StateFolder
 from tests.ssh.sshd import Server
-from tests.ssh.test_sshconfig import NAMES, TRIANGLE, vagrant
-from tests.unit.cli.test_terminal import on_terminal
+from tests.ssh.vagrant_hosts import NAMES, TRIANGLE, vagrant
+from tests.unit.cli.terminal import on_terminal
 
 CONNECT = """
 import asyncio, sys
@@ -23,7 +23,7 @@ from meshctl.cli import failures
 from meshctl.cli.options import Options
 from meshctl.operations.connection import {way}
 from meshctl.state import StateFolder
-from tests.ssh.test_sshconfig import TRIANGLE
+from tests.ssh.vagrant_hosts import TRIANGLE
 
 async def main():
     async with {way}(TRIANGLE, Options(ssh_config=Path("config")), StateFolder(Path("state")){more}) as found:

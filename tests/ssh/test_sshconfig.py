@@ -16,30 +16,9 @@ from meshctl.host.known_hosts import KnownHosts, StrangeKeyError
 from meshctl.host.sshconfig import logins
 from meshctl.operations.connection import connect_all_hosts, connect_available_hosts, probe_hosts
 from meshctl.state import StateFolder
-from meshctl.topology import load
 from meshctl.topology.settings import Ssh
 from tests.ssh.sshd import Server, public
-
-TRIANGLE = load(Path(__file__).parents[2] / "topologies/triangle.yaml")
-NAMES = ["node1", "node2", "node3"]
-
-# What `vagrant ssh-config` (2.3.4) printed for a libvirt machine.
-VAGRANT = """Host {name}
-  HostName {host}
-  User {user}
-  Port {port}
-  UserKnownHostsFile /dev/null
-  StrictHostKeyChecking no
-  PasswordAuthentication no
-  IdentityFile {key}
-  IdentitiesOnly yes
-  LogLevel FATAL
-
-"""
-
-
-def vagrant(names: list[str], server: Server, key: Path, host: str = "127.0.0.1") -> str:
-    return "".join(VAGRANT.format(name=n, host=host, user="root", port=server.port, key=key) for n in names)
+from tests.ssh.vagrant_hosts import NAMES, TRIANGLE, vagrant
 
 
 @pytest.fixture

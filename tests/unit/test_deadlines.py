@@ -1,7 +1,7 @@
 """Nothing that meshctl asks a host can take for ever: every way to a host has a deadline, and nobody goes around it.
 
 That the deadlines are kept, on the host and by the controller, is for `tests/ssh`; that daemons which hang are met by
-them, for `tests/lab/test_failures.py`.
+them, for `tests/lab/bootstrap/test_failures.py`.
 """
 
 import ast

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.contract_modules import CONTRACT
+
 ROOT = Path(__file__).parents[2]
 ORDER: tuple[str, ...] = ("agent", "errors", "reminders textfile", "secrets", "topology", "state", "pki", "host")
 ORDER += (
@@ -18,20 +20,6 @@ ORDER += (
     "__main__",
 )
 RANK = {f"meshctl.{name}": rank for rank, names in enumerate(ORDER) for name in names.split()}
-CONTRACT = {
-    "agent",
-    "errors",
-    "topology",
-    "host.base",
-    "host.managed",
-    "host.holder",
-    "host.wait",
-    "host",
-    "state",
-    "pki",
-    "contract",
-    "services",
-}
 OWNERS = {"asyncssh": ("meshctl.host",), "networkx": ("meshctl.engine.plan", "meshctl.topology.connectivity")}
 FILES = sorted(path for folder in ("meshctl", "roles") for path in (ROOT / folder).rglob("*.py"))
 

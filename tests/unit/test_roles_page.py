@@ -12,7 +12,7 @@ import pytest
 
 from meshctl.condition.gather import ORDER
 from meshctl.contract import ability
-from tests.unit import test_layers
+from tests.unit import contract_modules
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/development/roles.md").read_text()
@@ -87,4 +87,4 @@ def test_every_module_that_a_role_may_import_is_in_the_table():
         for row in re.findall(r"^\| (`.*?) \| ", table, re.MULTILINE)
         for name in re.findall(r"`meshctl\.(.*?)`", row)
     }
-    assert {name for name in named if not name.startswith("services.")} == test_layers.CONTRACT
+    assert {name for name in named if not name.startswith("services.")} == contract_modules.CONTRACT

@@ -1,4 +1,4 @@
-"""What `make bench-soak` counts and judges; the soak itself needs a lab."""
+"""What `make bench BENCH=soak` counts and judges; the soak itself needs a lab."""
 
 import json
 from pathlib import Path

@@ -12,7 +12,7 @@ from meshctl.roles.ceph_health.osds_down import diagnose_osds
 from meshctl.services.disks import DiskFacts, Label
 from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.roles.ceph_health.test_ceph_health_status import MESH, healthy
+from tests.roles.ceph_health.healthy_ceph import MESH, healthy
 
 NODE = golden.topology("triangle").nodes[1]
 THERE = DiskFacts("/dev/sdb", "/dev/sdb", "block", 8 * 10**9, readable=True)

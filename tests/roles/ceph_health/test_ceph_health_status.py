@@ -2,41 +2,14 @@
 
 import json
 from dataclasses import replace
-from pathlib import Path
 
 from meshctl.contract.condition import Part, PlacementGroup, State
-from meshctl.roles.ceph_health import parse
 from meshctl.roles.ceph_health.diagnosis import diagnose
-from meshctl.roles.ceph_health.state import CephState, Group, Osds, groups, osds, utilization
+from meshctl.roles.ceph_health.state import Group
 from meshctl.roles.ceph_health.status import condition, condition_from_state, placement
-from meshctl.services.ceph.osdmap import buckets
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
-from tests.roles import golden
-
-DATA = Path(__file__).parent / "data"
-MESH = golden.topology("triangle")
-
-
-def data(name: str) -> str:
-    return (DATA / f"{name}.json").read_text()
-
-
-def map_of(osd_dump: str) -> Osds:
-    return replace(osds(osd_dump), hosts=buckets(data("osd_tree")))
-
-
-def healthy() -> CephState:
-    return CephState(
-        "node1",
-        parse.status(data("status")),
-        2**30,
-        24 * 2**30,
-        map_of(data("osd_dump")),
-        utilization(data("osd_df")),
-        groups(data("pgs")),
-        "node1",
-    )
+from tests.roles.ceph_health.healthy_ceph import MESH, data, healthy, map_of
 
 
 async def test_a_map_in_a_form_that_nobody_here_knows_is_no_crash() -> None:

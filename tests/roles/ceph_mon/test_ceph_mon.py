@@ -2,9 +2,8 @@
 
 import errno
 import json
-from dataclasses import dataclass, replace
-from pathlib import Path
-from typing import Any, ClassVar
+from dataclasses import replace
+from typing import ClassVar
 
 import pytest
 
@@ -16,15 +15,14 @@ from meshctl.roles.ceph_mon.settings import FOUNDING, permanent_changes
 from meshctl.services.ceph import FOUNDING_KEY
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
-from tests.fakes.ceph import CephHost, World, changes
+from tests.fakes.ceph import World, changes
 from tests.roles import golden
+from tests.roles.ceph_mon.monitor_hosts import DATA, LEADER, MonHost, bootstrap
 
-DATA = Path(__file__).parent / "data"
 FAILOVER = {("mon", "mon_lease"), ("mon", "mon_osd_adjust_heartbeat_grace")}
 FAILOVER |= {("mon", f"mon_{name}_factor") for name in ("accept_timeout", "lease_ack_timeout", "lease_renew_interval")}
 FAILOVER |= {("client", "objecter_timeout")}
 LASTING = {("mgr", "mgr_disabled_modules"), ("mon", "mon_osd_blocklist_default_expire"), *FAILOVER}
-LEADER: dict[str, Any] = json.loads((DATA / "leader.json").read_text())
 
 
 def test_status_of_a_leader() -> None:
@@ -51,16 +49,6 @@ class Hurried(CephMonRole):
     quorum_timeout: ClassVar[float] = 0.2
 
 
-@dataclass
-class MonHost(CephHost):
-    """A host whose monitor is in quorum as soon as it was started."""
-
-    def started(self, unit: str) -> None:
-        if unit.startswith("ceph-mon@"):
-            self.mon = LEADER
-        super().started(unit)
-
-
 @pytest.fixture
 def mesh() -> Topology:
     return golden.topology("triangle")
@@ -75,13 +63,6 @@ def hosts(mesh: Topology) -> list[MonHost]:
 @pytest.fixture
 def cluster(mesh: Topology, hosts: list[MonHost]) -> Cluster:
     return cluster_of(mesh, hosts)
-
-
-async def bootstrap(cluster: Cluster) -> CephMonRole:
-    mons = CephMonRole(cluster.topology)
-    for node in reversed(cluster.topology.nodes):
-        await mons.apply(node, cluster.host(node), cluster)
-    return mons
 
 
 async def test_monitors_start_and_the_founding_is_marked(cluster: Cluster, hosts: list[MonHost]) -> None:

@@ -4,7 +4,7 @@ from meshctl.roles.ceph_mon import parse
 from meshctl.roles.ceph_mon.existing import unmanaged_settings
 from meshctl.roles.ceph_mon.settings import FOUNDING, permanent_changes
 from tests.roles import golden
-from tests.roles.ceph_mon.test_ceph_mon import DATA
+from tests.roles.ceph_mon.monitor_hosts import DATA
 
 
 def test_what_meshctl_has_not_set_is_listed():

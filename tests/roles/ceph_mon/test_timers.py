@@ -9,7 +9,7 @@ from meshctl.roles.ceph_mon.settings import permanent_changes
 from tests.clusters import cluster_of
 from tests.fakes.ceph import World, changes
 from tests.roles import golden
-from tests.roles.ceph_mon.test_ceph_mon import MonHost, bootstrap
+from tests.roles.ceph_mon.monitor_hosts import MonHost, bootstrap
 
 MESH = golden.topology("triangle")
 STOCK = replace(MESH, ceph=MESH.ceph.model_copy(update={"fast_failover": False}))

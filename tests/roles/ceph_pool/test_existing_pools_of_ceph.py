@@ -6,7 +6,7 @@ from meshctl.roles.ceph_pool.existing import EXISTING
 from meshctl.topology import loads
 from tests.clusters import cluster_of
 from tests.fakes.ceph import rule
-from tests.roles.ceph_pool.test_ceph_pool_classes import POOLS, TRIANGLE, TWO, bootstrap, host, mesh
+from tests.roles.ceph_pool.classed_pools import POOLS, TRIANGLE, TWO, bootstrap, host, mesh
 from tests.roles.importing import imported, omitted
 
 __all__ = ["host"]

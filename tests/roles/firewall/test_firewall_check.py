@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.roles.firewall.role import AT_BOOT, LOADED, RULES, UNIT_FILE, Firewall
-from tests.roles.firewall.test_firewall_rules import real, triangle
+from tests.roles.firewall.rule_sets import real, triangle
 
 CHECK = Path(Firewall.render.__code__.co_filename).with_name("check.sh")
 WAYS = {

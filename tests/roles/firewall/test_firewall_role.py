@@ -13,7 +13,7 @@ from meshctl.services.network import deadman
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.roles.firewall.test_firewall_rules import triangle
+from tests.roles.firewall.rule_sets import triangle
 
 LOOK = " ".join(CHECK)
 LOAD = f"systemctl reload-or-restart {UNIT}"

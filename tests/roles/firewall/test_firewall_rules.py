@@ -1,34 +1,23 @@
 """The rules, in a real packet filter: who gets through to what."""
 
-import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-import yaml
 
 from meshctl.roles.firewall.role import Firewall
 from meshctl.roles.firewall.rules import rules
-from meshctl.topology import Topology, loads
+from meshctl.topology import Topology
 from tests.roles import golden
+from tests.roles.firewall.rule_sets import real, triangle
 
-TRIANGLE = golden.TOPOLOGIES / "triangle.yaml"
 BGP = {
     "asn": 64512,
     "hosts": "203.0.113.8/29",
     "providers": {"provider1": {"address": "203.0.113.2", "asn": 64601}},
     "vrrp": 5,
 }
-
-
-def triangle(**more) -> Topology:
-    """The example with other keys; those of a section are added to it."""
-    text = yaml.safe_load(TRIANGLE.read_text())
-    for key, section in more.items():
-        text[key] = text.get(key, {}) | section
-    return loads(yaml.safe_dump(text), TRIANGLE)
 
 
 def scanned(topology: Topology | None, uplink: str = "eth3") -> set[str]:
@@ -43,8 +32,6 @@ def scanned(topology: Topology | None, uplink: str = "eth3") -> set[str]:
 def reached(found: set[str], who: str, address: str) -> set[str]:
     return {line.split(" ", 2)[2] for line in found if line.startswith(f"{who} {address} ")}
 
-
-real = pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("nft"), reason="needs root and nft")
 
 OVN, CEPH, GENEVE, BFD, CLOCK = {"tcp 6641"}, {"tcp 3300", "tcp 6800", "tcp 6900"}, "udp 6081", "udp 3784", "udp 123"
 MANAGEMENT, LOOPBACK, FAR, UPLINK = "172.31.0.11", "10.50.1.1", "10.50.1.2", "203.0.113.9"

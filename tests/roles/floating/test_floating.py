@@ -18,31 +18,14 @@ from meshctl.roles.floating.role import FloatingRole
 from meshctl.roles.incus.floating import CERTIFICATE, KEY, extend_certificate
 from meshctl.roles.incus.trust import with_addresses
 from meshctl.roles.pki import names
-from meshctl.services.floating import SOCKET, UNIT, leave_election
+from meshctl.services.floating import UNIT, leave_election
 from meshctl.topology.site import Floating
 from meshctl.topology.storage import Ceph, GatewaySection
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.roles.floating.floating_clusters import ADDRESS, HELD, ROUTES, TOPOLOGY, cluster_with
 
-ADDRESS = "172.31.0.10"
-TOPOLOGY = replace(
-    golden.topology("triangle"),
-    floating=Floating(address=ADDRESS, names=["cluster.example.net"]),
-    ceph=Ceph(gateway=GatewaySection(tls=True)),
-)
 WITNESSED = replace(TOPOLOGY, nodes=(*TOPOLOGY.nodes[:2], replace(TOPOLOGY.nodes[2], witness=True)))
-HELD, ROUTES = f"ip -o addr show to {ADDRESS}", "ip -4 -j route *"
-RUNNING = "".join(f"Id={unit}\nActiveState=active\nUnitFileState=enabled\n\n" for unit in (UNIT, SOCKET))
-
-
-def cluster_with(*holders, topology=TOPOLOGY):
-    cluster = cluster_of(topology)
-    for name, host in cluster.hosts.items():
-        host.on("dpkg-query *", "keepalived\tinstalled\tok\n").on("systemctl *").on("systemctl show *", RUNNING)
-        host.on("sh -c *").on("ss *", f"LISTEN 0 4096 {ADDRESS}:8443 0.0.0.0:*\n").on(f"{files.CHECK} *")
-        host.on(ROUTES, '[{"dst": "172.31.0.0/24", "dev": "eth0"}]').on("perl *", status=1)
-        host.on(HELD, "2: eth0" if name in holders else "")
-    return cluster
 
 
 async def bootstrap(cluster):

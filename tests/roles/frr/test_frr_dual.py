@@ -16,22 +16,14 @@ from meshctl.roles.frr.parse import Adjacency
 from meshctl.roles.frr.role import Frr
 from meshctl.roles.links import wanted
 from meshctl.services.network import vtysh
-from meshctl.topology import Node, Topology, loads
+from meshctl.topology import Node, Topology
 from meshctl.topology.settings import Routing
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost, apply
 from tests.roles import golden
+from tests.roles.frr.dual_stack import dual
 
 DATA = Path(__file__).parent / "data"
-
-
-def dual(name: str) -> Topology:
-    file = golden.TOPOLOGIES / f"{name}.yaml"
-    return loads(file.read_text().replace("mesh:\n", "mesh:\n  loopbacks6: fd00:50::/64\n"), file)
-
-
-def signed(mesh: Topology) -> Topology:
-    return replace(mesh, ospf=mesh.ospf.model_copy(update={"authentication": "hmac-sha-256"}))
 
 
 @pytest.fixture

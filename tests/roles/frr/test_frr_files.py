@@ -5,7 +5,7 @@ from dataclasses import replace
 from meshctl.roles.frr.role import Frr
 from meshctl.topology.settings import Routing
 from tests.roles import golden
-from tests.roles.frr import test_frr_dual, test_frr_key, test_frr_openfabric, test_frr_static
+from tests.roles.frr import dual_stack, openfabric, signed_ospf, static_routes
 
 
 def test_files_are_as_reviewed() -> None:
@@ -13,13 +13,13 @@ def test_files_are_as_reviewed() -> None:
     plain += ("colo", "homelab-single", "small-pcs")
     cases = {name: golden.topology(name) for name in plain}
     for name in ("triangle", "five"):
-        dual = test_frr_dual.dual(name)
+        dual = dual_stack.dual(name)
         cases |= {
-            f"{name}-signed": test_frr_key.signed(name),
-            f"{name}-signed-ipv6": test_frr_dual.signed(dual),
-            f"{name}-openfabric": test_frr_openfabric.woven(name),
+            f"{name}-signed": signed_ospf.signed(name),
+            f"{name}-signed-ipv6": dual_stack.signed(dual),
+            f"{name}-openfabric": openfabric.woven(name),
             f"{name}-openfabric-ipv6": replace(dual, routing=Routing(protocol="openfabric")),
-            f"{name}-static": test_frr_static.fixed(name),
+            f"{name}-static": static_routes.fixed(name),
         }
     cases["triangle-slow"] = golden.slowed("triangle", 2.5)
     golden.check(__file__, Frr, cases)

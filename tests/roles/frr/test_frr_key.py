@@ -2,7 +2,6 @@
 
 import json
 import stat
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,14 +17,10 @@ from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost, apply
 from tests.roles import golden
+from tests.roles.frr.signed_ospf import signed
 
 LOAD = "sh -c umask 077*vtysh -f*"
 KEY = "0123456789abcdef0123456789abcdef"
-
-
-def signed(name: str) -> Topology:
-    mesh = golden.topology(name)
-    return replace(mesh, ospf=mesh.ospf.model_copy(update={"authentication": "hmac-sha-256"}))
 
 
 @pytest.fixture

@@ -17,16 +17,13 @@ from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF, DAEMONS
 from meshctl.services.network import vtysh
 from meshctl.topology import Node, Topology
-from meshctl.topology.settings import Bfd, Routing
+from meshctl.topology.settings import Bfd
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost
 from tests.roles import golden
+from tests.roles.frr.openfabric import woven
 
 DATA = Path(__file__).parent / "data"
-
-
-def woven(name: str) -> Topology:
-    return replace(golden.topology(name), routing=Routing(protocol="openfabric"))
 
 
 @pytest.fixture

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -16,14 +15,10 @@ from meshctl.roles.frr import maintenance, removal, static, status
 from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF, DAEMONS, VTYSH
 from meshctl.topology import Node, Topology
-from meshctl.topology.settings import Routing
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost
 from tests.roles import golden
-
-
-def fixed(name: str) -> Topology:
-    return replace(golden.topology(name), routing=Routing(protocol="static"))
+from tests.roles.frr.static_routes import fixed
 
 
 @pytest.fixture

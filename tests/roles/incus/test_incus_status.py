@@ -9,10 +9,9 @@ from meshctl.roles.incus.parse import Server
 from meshctl.roles.incus.status import Daemon, Shared, assess_condition
 from meshctl.services.incus import Member, Resource
 from tests.roles import golden
+from tests.roles.incus.member_daemons import DAEMONS, NAMES, RAFT
 
 MESH = golden.topology("triangle")
-NAMES = ("node1", "node2", "node3")
-RAFT = {f"10.50.1.{n}:8443": "0" for n in (1, 2, 3)}
 MEMBERS = {
     name: Member(
         name,
@@ -22,7 +21,6 @@ MEMBERS = {
     )
     for name in NAMES
 }
-DAEMONS = {name: Daemon(Server(name, True, "f", {}, "6.0.4"), RAFT) for name in NAMES}
 SHARED = Shared(dict.fromkeys(NAMES, MEMBERS), {"node1": 2, "node2": 1})
 OFF = Part(State.BROKEN, "host unreachable")
 STUCK = Part(State.BROKEN, "no answer in time")

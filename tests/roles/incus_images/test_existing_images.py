@@ -5,7 +5,7 @@ from meshctl.roles.incus_images.role import IncusImagesRole
 from tests.clusters import cluster_of
 from tests.roles import golden
 from tests.roles.importing import imported, omitted
-from tests.roles.incus_images.test_incus_images import Store
+from tests.roles.incus_images.image_store import Store
 
 TRIANGLE = (golden.TOPOLOGIES / "triangle.yaml").read_text()
 

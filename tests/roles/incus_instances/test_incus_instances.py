@@ -1,7 +1,6 @@
 """The instances in the topology, against a fake Incus."""
 
 import json
-from pathlib import Path
 
 import pytest
 import yaml
@@ -11,7 +10,6 @@ from meshctl.engine.discovery import roles_of
 from meshctl.engine.limits import INFRASTRUCTURE
 from meshctl.engine.plan import bootstrap_plan
 from meshctl.errors import HostError, RefusedError
-from meshctl.host.fake import FakeHost
 from meshctl.operations.gates import Gates
 from meshctl.operations.instance import configured_entry, delete_instance, restart_instance
 from meshctl.roles.incus_instances.definition import wanted_settings
@@ -25,53 +23,9 @@ from meshctl.topology.errors import TopologyError
 from tests.clusters import cluster_of
 from tests.fakes.incus_daemons import IncusDaemons
 from tests.roles.golden import TOPOLOGIES
+from tests.roles.incus_instances.instance_server import PROFILE, Incus, instance, topology
 
-PROFILE = {
-    "root": {"type": "disk", "path": "/", "pool": "remote"},
-    "eth0": {"type": "nic", "network": "overlay", "security.acls": "strict"},
-}
 VM = "virtual-machine"
-
-
-def topology(instances):
-    return loads((TOPOLOGIES / "triangle.yaml").read_text() + f"incus: {{instances: {{{instances}}}}}", Path("my.yaml"))
-
-
-def instance(config=(), devices=(), **fields):
-    found = {"name": "web", "project": "default", "type": "container", "status": "Running", "location": "node1"}
-    found |= {"architecture": "x86_64", "description": "mine", "ephemeral": False, "profiles": ["default"]}
-    found |= {"config": dict(config), "expanded_config": dict(config), "devices": dict(devices)}
-    return found | {"expanded_devices": PROFILE | dict(devices)} | fields
-
-
-class Incus(FakeHost):
-    """A host with these instances, which keeps the documents that it is sent."""
-
-    def __init__(self, *instances):
-        super().__init__("node1")
-        self.bodies, self.notes, self.explanations = [], [], []
-        self.on("incus *").on("*/internal/sql", json.dumps({"Results": [{"rows": []}] * len(INVENTORY)}))
-        self.on("* /1.0/profiles?*", json.dumps([{"project": "default", "name": "default", "devices": PROFILE}]))
-        self.on("* /1.0/instances?recursion*", json.dumps(instances))
-        for one in instances:
-            self.on(f"* /1.0/instances/{one['name']}?project*", json.dumps(one))
-
-    async def run(self, argv, *, stdin=None, **options):
-        self.bodies += [json.loads(stdin)] if stdin else []
-        self.explanations.append(options["reason"])
-        return await super().run(argv, stdin=stdin, **options)
-
-    def with_volume(self, name, config=()):
-        rows = [["default", "remote", name, *option] for option in dict(config).items() or [("", "")]]
-        return self.on("*storage_volumes_config*/internal/sql", json.dumps({"Results": [{"rows": rows}]}))
-
-    def cluster(self, entries, *earlier):
-        return cluster_of(topology(entries), [self], note=self.notes.append, earlier=tuple(map(topology, earlier)))
-
-    async def apply(self, entries, *earlier):
-        cluster = self.cluster(entries, *earlier)
-        await IncusInstancesRole(cluster.topology).apply(cluster.topology.nodes[0], self, cluster)
-        return self
 
 
 async def test_a_fixed_address_keeps_the_acls_of_the_profile():

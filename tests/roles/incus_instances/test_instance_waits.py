@@ -6,7 +6,7 @@ import pytest
 
 from meshctl.agent.instances import marks
 from meshctl.roles.incus_instances.role import IncusInstancesRole
-from tests.roles.incus_instances.test_incus_instances import Incus, instance
+from tests.roles.incus_instances.instance_server import Incus, instance
 
 
 def stopped(config=(), **fields):

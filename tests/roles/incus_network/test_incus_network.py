@@ -3,7 +3,6 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import IPv4Interface, IPv6Interface, IPv6Network
-from pathlib import Path
 
 import pytest
 
@@ -21,9 +20,8 @@ from meshctl.topology.networks import NetworkSection
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, KilledError, World
 from tests.roles import golden
+from tests.roles.incus_network.northbound import DATA, NORTHBOUND
 
-DATA = Path(__file__).parent / "data"
-NORTHBOUND = (DATA / "northbound.txt").read_text()
 ADDRESSES = "ssl:10.50.1.1:6641,ssl:10.50.1.2:6641,ssl:10.50.1.3:6641"
 
 

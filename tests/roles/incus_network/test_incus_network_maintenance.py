@@ -10,7 +10,7 @@ from meshctl.roles.incus_network import gateways, maintenance
 from tests.clusters import cluster_of
 from tests.fakes.incus import QEMU_CHECK
 from tests.roles import golden
-from tests.roles.incus_network.test_incus_network import NORTHBOUND
+from tests.roles.incus_network.northbound import NORTHBOUND
 
 TRIANGLE = golden.topology("triangle")
 NODE3 = TRIANGLE.nodes[2]

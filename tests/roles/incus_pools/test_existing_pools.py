@@ -4,7 +4,7 @@ from meshctl.roles.incus_pools.existing import EXISTING
 from tests.fakes import incus as incusworld
 from tests.roles import golden
 from tests.roles.importing import imported, omitted
-from tests.roles.incus_pools.test_further_pools import POOLS, apply, hosts, incus, topology, verify
+from tests.roles.incus_pools.pool_hosts import POOLS, apply, hosts, incus, topology, verify
 
 __all__ = ["hosts", "incus", "topology"]
 CEPH = POOLS.partition("incus:")[0]

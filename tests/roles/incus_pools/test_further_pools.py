@@ -8,54 +8,13 @@ import pytest
 
 from meshctl.errors import HostsError, MeshctlError, RefusedError
 from meshctl.roles.incus_pools.role import IncusPoolsRole
-from meshctl.services import ceph
 from meshctl.services.incus.storagepools import access, wanted
-from meshctl.topology import load
 from meshctl.topology.pools import PoolSection
 from tests.fakes import incus as incusworld
 from tests.roles import golden
+from tests.roles.incus_pools.pool_hosts import apply, hosts, incus, topology, verify
 
-POOLS = """
-ceph: {pools: {ssd: {}}, filesystems: {shared: {}}}
-incus:
-  storage:
-    ssd: {ceph: ssd, config: {volume.size: 20GiB}}
-    scratch: {driver: btrfs, source: /dev/sdc, nodes: {node2: /dev/sdd}}
-    fast: {driver: dir, source: /srv/fast}
-    shared: {cephfs: shared}
-"""
-CAPS = {"mon": "profile rbd", "osd": "profile rbd pool=incus", "mgr": "profile rbd pool=incus"}
-
-
-@pytest.fixture
-def topology(tmp_path):
-    file = tmp_path / "pools.yaml"
-    file.write_text((golden.TOPOLOGIES / "triangle.yaml").read_text() + POOLS)
-    return load(file)
-
-
-@pytest.fixture
-def incus(topology):
-    return incusworld.world(topology).found("node1", "node2", "node3")
-
-
-@pytest.fixture
-def hosts(topology, incus):
-    hosts = incusworld.hosts(topology, incus)
-    answer = json.dumps([{"status": 0, "error": "", "output": json.dumps([{"caps": CAPS}])}])
-    hosts["node1"].on("rbd --id incus ls *", "[]").on(f"{ceph.ASK} *auth get*", answer).on(f"{ceph.ASK} *auth caps*")
-    for host in hosts.values():
-        host.on("mkdir -p *")
-    return hosts
-
-
-async def apply(topology, hosts, notes=None):
-    cluster = incusworld.cluster(topology, hosts, [] if notes is None else notes)
-    await IncusPoolsRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
-
-
-async def verify(topology, hosts):
-    return [p.what for p in await IncusPoolsRole(topology).verify(incusworld.cluster(topology, hosts, []))]
+__all__ = ["hosts", "incus", "topology"]  # the fixtures
 
 
 async def test_they_are_made_once_on_every_member(topology, hosts, incus):

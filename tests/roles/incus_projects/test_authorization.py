@@ -6,7 +6,7 @@ from meshctl.roles.incus_projects import access
 from meshctl.roles.incus_projects.access import Rights
 from meshctl.services.tls import CERTIFICATE
 from tests.fakes.incus_tenancy import Tenancy
-from tests.roles.incus_projects.test_incus_projects import apply, topology
+from tests.roles.incus_projects.tenants import apply, topology
 from tests.unit.topology.certificates import certificate
 
 STRICT = {"authorization": "scriptlet"}

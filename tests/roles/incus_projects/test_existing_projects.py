@@ -8,7 +8,7 @@ from tests.clusters import cluster_of
 from tests.fakes.incus_tenancy import Tenancy
 from tests.roles import golden
 from tests.roles.importing import imported, omitted
-from tests.roles.incus_projects.test_incus_projects import ALICE, SHOP, apply, topology
+from tests.roles.incus_projects.tenants import ALICE, SHOP, apply, topology
 from tests.unit.topology.certificates import certificate
 
 TRIANGLE = (golden.TOPOLOGIES / "triangle.yaml").read_text()

@@ -10,7 +10,7 @@ from meshctl.roles.links.status import derive_condition
 from meshctl.topology import End
 from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.roles.links.test_links_status import NOTHING, looks
+from tests.roles.links.link_states import NOTHING, looks
 
 MESH = golden.topology("triangle")
 DEAF = End("node1", "eth2")

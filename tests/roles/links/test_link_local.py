@@ -7,7 +7,7 @@ import pytest
 from meshctl.roles.links.cables import check
 from meshctl.roles.links.parse import links
 from tests.roles import golden
-from tests.roles.links.test_vlans import kernel
+from tests.roles.links.vlan_kernel import kernel
 
 LOCAL = {"family": "inet6", "local": "fe80::1", "prefixlen": 64, "scope": "link"}
 TENTATIVE = {**LOCAL, "local": "fe80::2", "tentative": True}

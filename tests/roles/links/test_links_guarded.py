@@ -16,7 +16,7 @@ from meshctl.roles.links.role import Links
 from meshctl.services.network import deadman
 from meshctl.topology import Topology
 from tests.roles import golden
-from tests.roles.links.test_links_role import Kernel, apply, fresh, looked_at
+from tests.roles.links.kernels import Kernel, apply, fresh, looked_at
 
 ARM, CONFIRM, ROLLBACK = (f"sh -c *{deadman.FOLDER} {word} *" for word in ("arm", "confirm", "rollback"))
 ETH1 = f"{DIRECTORY}/{PREFIX}eth1.network"

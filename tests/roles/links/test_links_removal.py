@@ -8,7 +8,7 @@ from meshctl.roles.links.removal import holdings, remove
 from meshctl.services.network import deadman
 from meshctl.topology import Topology
 from tests.roles import golden
-from tests.roles.links.test_links_role import OURS, Kernel, fresh, looked_at
+from tests.roles.links.kernels import OURS, Kernel, fresh, looked_at
 
 
 @pytest.fixture

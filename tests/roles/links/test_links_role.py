@@ -1,82 +1,18 @@
 """The links role against fake hosts whose kernel is a dictionary."""
 
-import json
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from ipaddress import IPv4Interface
 from typing import Any
 
 import pytest
 
-from meshctl.contract.cluster import Cluster
 from meshctl.errors import ParseError, RefusedError
-from meshctl.host.fake import FakeHost
-from meshctl.host.views import ReadOnlyHost
 from meshctl.roles.links.networkd import DIRECTORY, PREFIX
 from meshctl.roles.links.role import Links
-from meshctl.topology import Node, Topology
-from tests.clusters import cluster_of
+from meshctl.topology import Topology
 from tests.roles import golden
-
-OURS = "sh -c exec grep *"
-ALL = "sh -c for f in *"
-TIMES = "sh -c stat *"
-HABITS = "sh -c systemctl -q is-active *"
-
-
-def networkd(state: str = "active", at_boot: str = "enabled") -> str:
-    return f"Id=systemd-networkd.service\nActiveState={state}\nUnitFileState={at_boot}\n"
-
-
-@dataclass
-class Kernel:
-    """NICs with MTU, flags and addresses; networkd sets them from the topology when it is told to."""
-
-    node: Node
-    host: FakeHost
-    nics: dict[str, dict[str, Any]] = field(default_factory=dict)
-
-    def show(self) -> None:
-        entries = [
-            {
-                "ifindex": number,
-                "ifname": name,
-                "flags": ["UP", "LOWER_UP"] if nic["up"] else [],
-                "mtu": nic["mtu"],
-                "addr_info": [
-                    {"family": "inet", "local": str(address.ip), "prefixlen": address.network.prefixlen}
-                    for address in nic["addresses"]
-                ],
-            }
-            for number, (name, nic) in enumerate(self.nics.items(), 1)
-        ]
-        self.host.on("ip -j addr show", json.dumps(entries))
-
-    def configure(self) -> None:
-        """What networkd does after a reload or a reconfigure."""
-        for port in self.node.ports:
-            self.nics[port.nic] |= {"up": True, "mtu": port.mtu, "addresses": {port.address}}
-        self.nics["lo"]["addresses"] = {IPv4Interface(self.node.loopback)}
-        if self.node.uplink_nic:
-            self.nics[self.node.uplink_nic]["up"] = True
-        self.show()
-
-
-def fresh(node: Node) -> Kernel:
-    """A host whose mesh NICs are down, with networkd running for the management NIC."""
-    host = FakeHost(node.name)
-    kernel = Kernel(node, host, {"lo": {"up": True, "mtu": 65536, "addresses": set()}})
-    kernel.nics["eth0"] = {"up": True, "mtu": 1500, "addresses": {IPv4Interface(f"{node.management}/24")}}
-    for nic in [*(port.nic for port in node.ports), node.uplink_nic or "eth9"]:
-        kernel.nics[nic] = {"up": False, "mtu": 1500, "addresses": set()}
-    kernel.show()
-    host.on("systemctl is-active systemd-networkd.service", "active\n")
-    host.on("systemctl show *", networkd())
-    host.on(OURS, status=2).on(ALL, "/etc/systemd/network/10-management.network\n").on(TIMES)
-    host.on(HABITS, "networkd\n")
-    host.on("networkctl re*", then=kernel.configure)
-    host.on("ping *", "1 packets transmitted, 1 received\n")
-    return kernel
+from tests.roles.links.kernels import ALL, OURS, TIMES, Kernel, apply, fresh, looked_at, networkd
 
 
 @pytest.fixture
@@ -87,19 +23,6 @@ def mesh() -> Topology:
 @pytest.fixture
 def kernels(mesh: Topology) -> dict[str, Kernel]:
     return {node.name: fresh(node) for node in mesh.nodes}
-
-
-def looked_at(mesh: Topology, kernels: dict[str, Kernel]) -> Cluster:
-    hosts = {name: ReadOnlyHost(kernel.host) for name, kernel in kernels.items()}
-    return cluster_of(mesh, hosts)
-
-
-async def apply(mesh: Topology, kernels: dict[str, Kernel], name: str = "node1") -> FakeHost:
-    kernel = kernels[name]
-    kernel.host.ran.clear()
-    kernel.host.written.clear()
-    await Links(mesh).apply(kernel.node, kernel.host, looked_at(mesh, kernels))
-    return kernel.host
 
 
 async def test_first_run_writes_and_reloads(mesh: Topology, kernels: dict[str, Kernel]) -> None:

@@ -17,7 +17,7 @@ from meshctl.roles.links.wanted import devices
 from meshctl.services.network import deadman
 from meshctl.topology import Topology, loads
 from tests.roles import golden
-from tests.roles.links.test_links_role import HABITS, OURS, Kernel, apply, fresh, looked_at
+from tests.roles.links.kernels import HABITS, OURS, Kernel, apply, fresh, looked_at
 
 OTHERS = ["netplan", "ifupdown", "ifupdown2", "slackware"]
 

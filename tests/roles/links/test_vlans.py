@@ -13,6 +13,7 @@ from meshctl.roles.links.role import Links
 from meshctl.roles.links.wanted import Kind, devices
 from meshctl.topology import Node, Topology, loads
 from tests.roles import golden
+from tests.roles.links.vlan_kernel import kernel
 
 MESH = golden.topology("vlans")
 NODE1 = MESH.node("node1")
@@ -22,15 +23,6 @@ TRIANGLE = (golden.TOPOLOGIES / "triangle.yaml").read_text()
 def mesh(old: str, new: str) -> Topology:
     assert old in TRIANGLE
     return loads(TRIANGLE.replace(old, new), Path("t.yaml"))
-
-
-def kernel(node: Node) -> dict[str, Link]:
-    """All as it should be."""
-    return {
-        device.name: Link(device.name, n, device.mtu or 1500, up=True, carrier=True,
-                          addresses=frozenset(device.addresses), master=device.master or "")
-        for n, device in enumerate(devices(node))
-    }  # fmt: skip
 
 
 def told(node: Node, links: dict[str, Link]) -> list[str]:

@@ -3,16 +3,9 @@
 from dataclasses import replace
 
 from meshctl.contract.condition import State
-from meshctl.roles.ovn.status import Chassis, HostStatus, chassis, derive_condition, diagnose
-from tests.roles.ovn.test_ovn_judge import MESH
-from tests.roles.ovn.test_ovn_judge import healthy as daemons
-
-NAMES = ("node1", "node2", "node3")
-ROWS = tuple(Chassis(name, name, frozenset({f"10.50.1.{n}"}), name == "node1") for n, name in enumerate(NAMES, 1))
-
-
-def healthy() -> dict[str, HostStatus]:
-    return {name: HostStatus(look, {"ovn-encap-ip": f"10.50.1.{name[-1]}"}, ROWS) for name, look in daemons().items()}
+from meshctl.roles.ovn.status import Chassis, chassis, derive_condition, diagnose
+from tests.roles.ovn.healthy_databases import MESH
+from tests.roles.ovn.healthy_hosts import NAMES, ROWS, healthy
 
 
 def test_a_healthy_cluster() -> None:

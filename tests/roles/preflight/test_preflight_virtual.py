@@ -8,15 +8,8 @@ from meshctl.host.fake import FakeHost
 from meshctl.roles.preflight import virtual
 from meshctl.topology import loads
 from tests.fakes.disk_facts import told
-from tests.roles import golden
+from tests.roles.preflight.virtual_disks import MESH, PATH, PCI, TEXT
 
-PCI = "0000:03:00.0"
-PATH = f"/dev/disk/by-path/pci-{PCI}-nvme-1"
-TEXT = (golden.TOPOLOGIES / "triangle.yaml").read_text()
-MESH = loads(
-    TEXT.replace("[/dev/sdb]", f"[{{path: '{PATH}', vm: 10.50.1.11}}]", 1) + "ospf: {redistribute: [10.50.1.8/29]}\n",
-    Path("t.yaml"),
-)
 FIT = f"kvm\niommu\n{PCI} nvme\n"
 
 

@@ -1,4 +1,4 @@
-"""The command line of `certify`; what it measures is in tests/unit/certify and tests/lab/test_certify.py."""
+"""The command line of `certify`; what it measures is in tests/unit/certify and tests/lab/diagnosis/test_certify.py."""
 
 import json
 from datetime import UTC, datetime

@@ -10,7 +10,7 @@ from meshctl.cli.main import root, run
 from meshctl.topology import load
 from meshctl.topology.named_files import named_files
 from tests.unit.cli.schemas import check
-from tests.unit.cli.test_terminal import on_terminal
+from tests.unit.cli.terminal import on_terminal
 
 
 @pytest.fixture(autouse=True)

@@ -23,7 +23,7 @@ from meshctl.discover.answers import Answers, Uplink, topology_text
 from meshctl.errors import UsageError
 from meshctl.topology import load, loads
 from tests.unit.cli.schemas import check
-from tests.unit.cli.test_terminal import on_terminal
+from tests.unit.cli.terminal import on_terminal
 
 ROOT = Path(__file__).parents[3]
 TRIANGLE = ROOT / "topologies/triangle.yaml"

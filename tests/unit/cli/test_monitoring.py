@@ -11,9 +11,9 @@ from meshctl.cli.main import run
 from meshctl.condition import metrics, page
 from meshctl.contract.activity import Event, Instance, Traffic
 from meshctl.contract.condition import Condition, State
+from tests.unit.cli.conditions import AWAY, HEALTHY, LOCKED, NOOUT
 from tests.unit.cli.recorded import UNREACHABLE
 from tests.unit.cli.schemas import check
-from tests.unit.cli.test_status import AWAY, HEALTHY, LOCKED, NOOUT
 
 NOW = datetime(2030, 1, 2, 12, tzinfo=UTC)
 WRITERS = [("status", "--html", 4), ("metrics", "--out", 0)]

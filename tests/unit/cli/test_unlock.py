@@ -1,4 +1,4 @@
-"""What `unlock` says and asks; what it does is in tests/ssh/test_lock.py and tests/lab/test_lock.py."""
+"""What `unlock` says and asks; what it does is in tests/ssh/test_lock.py and tests/lab/bootstrap/test_lock.py."""
 
 import json
 from dataclasses import replace

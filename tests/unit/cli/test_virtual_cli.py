@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.cli.main import run
-from tests.roles.preflight.test_preflight_virtual import MESH, PATH, TEXT
+from tests.roles.preflight.virtual_disks import MESH, PATH, TEXT
 
 
 @pytest.mark.parametrize("command", ["replace node1", "remove node1", "recover", f"disk replace node1:{PATH}"])

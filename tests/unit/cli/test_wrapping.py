@@ -18,8 +18,8 @@ from meshctl.contract.role import Problem
 from meshctl.engine.events import Change, Noted
 from meshctl.engine.preview import Preview
 from tests.unit.cli import recorded
-from tests.unit.cli.test_status import HEALTHY, OVN, plain, report
-from tests.unit.cli.test_terminal import on_terminal
+from tests.unit.cli.conditions import HEALTHY, OVN, plain, report
+from tests.unit.cli.terminal import on_terminal
 
 COMMAND = "find /var/lib/a-long-directory -name 'two  spaces' -newer /etc/hosts -print -quit"
 PROBLEM = Problem("node1", "it is broken " * 9, "a", "b", COMMAND, f"First run `{COMMAND}`, then try again.")

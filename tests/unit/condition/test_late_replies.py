@@ -21,9 +21,9 @@ from meshctl.roles.uplink import status as uplink
 from meshctl.roles.uplink.checks import UplinkState
 from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.roles.floating.test_floating import cluster_with
-from tests.roles.incus.test_incus_status import DAEMONS
-from tests.roles.ovn.test_ovn_status import healthy
+from tests.roles.floating.floating_clusters import cluster_with
+from tests.roles.incus.member_daemons import DAEMONS
+from tests.roles.ovn.healthy_hosts import healthy
 
 MESH = golden.topology("triangle")
 LATE, OFF = Part(State.BROKEN, TOO_SLOW), Part(State.BROKEN, UNREACHABLE)

@@ -7,8 +7,8 @@ from meshctl.host.fake import FakeHost
 from meshctl.operations import single_host, upgrade
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.operations.newer_packages import NEWER
 from tests.unit.operations.sessions import ids, session
-from tests.unit.operations.test_upgrade import NEWER
 
 SINGLE = golden.topology("homelab-single")
 ROLES = roles_of(SINGLE)

@@ -3,7 +3,6 @@
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
-from pathlib import Path
 
 import pytest
 
@@ -26,15 +25,13 @@ from meshctl.operations.upgrade import (
     survey,
 )
 from meshctl.operations.versions import UpgradeRefusedError
-from meshctl.services.apt import offer
 from meshctl.topology import Node
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.operations.newer_packages import NEWER, TOLD
 
 TRIANGLE = golden.topology("triangle")
 ROLES = [role(TRIANGLE) for role in discover().values()]
-TOLD = (Path(__file__).parents[2] / "roles/system/data/offers.txt").read_text()
-NEWER = offer(TOLD)
 NOTHING = replace(NEWER, changes={}, replaced=frozenset())
 
 

@@ -14,7 +14,7 @@ from meshctl.condition.timeline.logs import HostLog, align_clocks
 from meshctl.roles.handover.history import Run
 from tests.lab.incidents import FIRST_CAUSES
 from tests.roles import golden
-from tests.unit.cli.test_status import HEALTHY
+from tests.unit.cli.conditions import HEALTHY
 from tests.unit.timeline.captures import RELEASES, START, captured, explain, logs_of
 
 ALL_CAUSES = [cause for causes in FIRST_CAUSES.values() for cause in causes]

@@ -1,0 +1,185 @@
+"""Instances and volumes into archives that build on each other, and back: into the same cluster, and onto new hosts."""
+
+import json
+import os
+import signal
+from pathlib import Path
+
+import pyrage
+import pytest
+
+from meshctl.lab.names import paths
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import IMAGE, until
+from tests.lab.maintenance.reboots import process
+from tests.unit.cli.schemas import check
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+MADE = """set -e; exec </dev/null
+incus network acl create web
+incus network create inner --type ovn security.acls=web ipv4.address=10.9.0.1/24 ipv4.nat=true ipv6.address=none
+incus network zone create example.net; incus network zone record create example.net www
+incus project create shop -c features.images=false -c restricted=true
+incus profile device add default root disk path=/ pool=remote size=1GiB --project shop
+incus profile device add default eth0 nic network=overlay name=eth0 --project shop
+incus storage volume create remote data size=200MiB
+incus storage volume create remote raw --type block size=100MiB
+incus create -q box web -s remote -n inner -c environment.TOKEN=s3cret
+incus storage volume attach remote data web /data; incus start web
+incus launch -q box till --project shop
+incus create -q box scratch -s local
+rbd create -s 8 incus/mine; ceph osd pool create own 1; rbd pool init own; rados -p own put a /bin/sh
+incus storage volume create local cache --target node2
+incus create -q box wiki --target node2; incus storage volume attach local cache wiki /cache
+incus snapshot create wiki before
+incus profile set default limits.processes=500
+incus network set UPLINK ipv4.routes=198.51.100.0/24
+incus launch -q box office
+office=$(incus config get office volatile.eth0.last_state.ip_addresses)
+incus network forward create overlay 198.51.100.1 target_address=$office
+export INCUS_PROJECT=blog
+incus network acl create own; incus network set lan security.acls=own; incus profile set default limits.memory=300MiB
+"""
+TENANT = (
+    "incus: {projects: {blog: {pools: [remote], uplinks: [UPLINK], own_networks: {lan: {}}, limits: {memory: 4GiB}}}}"
+)
+SETTINGS = (
+    "incus config get office volatile.eth0.last_state.ip_addresses",
+    "incus config get till volatile.eth0.last_state.ip_addresses --project shop",
+    "incus config get web volatile.uuid.generation",
+    "incus network forward list overlay -f csv",
+    "incus network get lan security.acls --project blog; incus network get lan ipv4.address --project blog",
+    "incus profile get default limits.processes; incus profile get default limits.memory --project blog",
+)
+WITHOUT = ("--without=local", "--without=images")
+FILES = {"web": "/root/* /data/?", "till --project shop": "/root/*"}
+
+
+def write(lab, instance, path, megabytes):
+    lab.ssh(
+        "node1", f"incus exec -T {instance} -- sh -c 'head -c {megabytes}000000 /dev/urandom >{path}; sync -f {path}'"
+    )
+
+
+def contents(lab):
+    told = [f"incus exec -T {one} -- sh -c 'sha256sum {files}; stat -c %u {files}'" for one, files in FILES.items()]
+    told += [f"incus config get {one} volatile.cloud-init.instance-id" for one in FILES]
+    told += ["incus config get web volatile.eth0.hwaddr", "incus config get web environment.TOKEN"]
+    told += [
+        "rbd export --no-progress incus/custom_default_raw.block - | sha256sum",
+        "incus network zone record ls example.net",
+    ]
+    return [lab.ssh("node1", one) for one in (*told, *SETTINGS)]
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    made, identity = tmp_path_factory.mktemp("restore"), pyrage.x25519.Identity.generate()
+    (made / "key").touch(0o600)
+    (made / "key").write_text(str(identity))
+    (made / "my.yaml").write_text(
+        f"{(ROOT / TRIANGLE).read_text()}secrets: {{age_recipients: [{identity.to_public()}]}}\n{TENANT}"
+    )
+    return made
+
+
+@pytest.fixture(scope="module")
+def lab(folder):
+    for lab in running_lab(f"rest{os.getpid()}", topology=str(folder / "my.yaml")):
+        lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
+        lab.ssh("node1", "sh -s default box box", given=IMAGE)
+        lab.ssh("node1", MADE)
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def saved(lab, folder):
+    """What the instances have, and the command that restores it."""
+    write(lab, "web", "/root/a", 150)
+    write(lab, "web", "/data/a", 10)
+    write(lab, "till --project shop", "/root/a", 1)
+    full = lab.report("backup", lab.topology, "--volumes", *WITHOUT, f"--out={folder}")
+    write(lab, "web", "/root/b", 2)
+    write(lab, "web", "/data/a", 1)
+    lab.ssh("node1", "incus storage volume set remote raw size=150MiB")
+    lab.ssh("node1", "rbd bench --io-type write --io-pattern rand --io-total 400K incus/custom_default_raw.block")
+    more = lab.report("backup", lab.topology, "--volumes", *WITHOUT, f"--out={folder}")
+    print(*(f"{one['size'] / 1e6:.1f} MB in {one['wall_s']:.0f} s" for one in (full, more)), sep=", then ")
+    print(*more["left_out"], sep="\n")
+    assert [line.split(" (")[0] for line in more["left_out"]] == [
+        "Ceph's pool own",
+        "Incus images that cannot be downloaded again",
+        "the RBD image incus/mine",
+        "the data of cache, scratch on the pool local",
+    ]
+    assert more["size"] < 10e6
+    assert full["size"] > 160e6
+    return contents(lab), ("restore-backup", lab.topology, more["file"], "--yes", f"--age-identity={folder}/key")
+
+
+def test_all_disks_of_an_instance_are_from_one_moment(lab, saved, folder, tmp_path):
+    """The guest writes each number to its volume first, so no moment has a higher one on its root disk."""
+    assert saved
+    writer = "n=0; while :; do n=$((n+1)); for f in /data/count /count; do echo $n >>$f; sync $f; done; done"
+    lab.ssh("node1", "incus file push -q - web/writer && systemd-run -q incus exec web -- sh /writer", given=writer)
+    until(lab, "node1", "incus exec web -- sh -c 'test -s /count'", 60)
+    lab.report("backup", lab.topology, "--volumes", f"--out={tmp_path}", f"--age-identity={folder}/key")
+    lab.ssh("node1", "incus info web | grep -x 'Status: RUNNING' && incus restart -f web")
+    last = {}
+    for image, path in (("container_web", "rootfs/count"), ("custom_default_data", "count")):
+        snapshot = lab.ssh("node1", f"rbd snap ls incus/{image} | grep -o 'zombie_meshctl_[^ ]*' | tail -1").strip()
+        script = f"rbd export --no-progress incus/{image}@{snapshot} /var/tmp/disk; e2fsck -fy /var/tmp/disk >&2; "
+        last[path] = int(
+            lab.ssh("node1", f"{script} debugfs -R 'cat {path}' /var/tmp/disk; rm /var/tmp/disk").split()[-1]
+        )
+    assert last["count"] - last["rootfs/count"] in {0, 1}
+
+
+def test_an_instance_that_was_deleted_comes_back_and_no_other_is_touched(lab, saved):
+    before, command = saved
+    assert lab.report(*command)["changed"] == 0
+    lab.ssh("node1", "incus delete -f till --project shop && ! rbd ls incus | grep till")
+    lab.ssh("node1", "rbd create -s 1 incus/container_shop_till")
+    assert lab.call(*command).returncode == 6
+    lab.ssh("node1", "rbd rm incus/container_shop_till")
+    write(lab, "web", "/newer", 1)
+    told = check(lab.ok("-o", "json", *command, "--only=shop/till", "--only=web"), "meshctl/restore-backup/1")
+    assert told["lacking"] == ["instance shop/till"]
+    lab.ssh("node1", "incus start till --project shop && incus exec web -- sh -c 'test -s /newer'")
+    assert contents(lab) == before
+
+
+def test_an_instance_that_was_renamed_runs_beside_its_backup(lab, saved):
+    lab.ssh("node1", "export INCUS_PROJECT=shop; incus stop -f till && incus rename till newer")
+    lab.ok(*saved[1], "--only=shop/till")
+    lab.ssh("node1", "incus start till newer --project shop")
+    told = lab.ssh("node1", "incus list --project shop -f csv -c volatile.uuid,volatile.eth0.hwaddr")
+    assert len(set(told.replace(",", " ").split())) == 4
+
+
+def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
+    """Also when the run is killed while an instance has no data yet."""
+    before, command = saved
+    authority = (paths(lab.name).state / "ca.pem").read_text()
+    for change in ("down", "up"):
+        lab.ok("lab", change, lab.topology)
+    Path(lab.topology).unlink()
+    check(lab.ok("-o", "json", *command), "meshctl/restore-backup-files/1")
+    lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
+    assert lab.ssh("node2", "cat /etc/ovn/pki/ca.pem") in authority
+    with process(lab, *command) as run:
+        until(lab, "node1", "incus config get web user.meshctl.restoring | grep true", 300)
+        run.send_signal(signal.SIGKILL)
+    until(lab, "node1", "! incus operation list -f csv | grep RUNNING", 60)
+    told = lab.call(*command)
+    print(told.stdout)
+    assert (told.returncode, "not overwritten" in told.stdout) == (0, False), told.stderr
+    assert "instance scratch is not restored" in told.stdout
+    assert "not in the backup: the data of cache, scratch" in told.stderr
+    lab.ssh("node1", "incus start office")  # in another order than at first
+    lab.ssh("node1", "incus start web && incus start till --project shop && ! rbd ls incus | grep meshctl-restoring")
+    lab.ssh("node1", "incus start wiki")  # last, because it has no address yet and takes the first free one
+    assert contents(lab) == before
+    assert json.loads(lab.ssh("node1", "incus query /1.0/networks/inner"))["config"]["security.acls"] == "web"
+    assert lab.report(*command)["changed"] == 0

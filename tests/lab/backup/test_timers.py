@@ -1,0 +1,161 @@
+"""The hosts back up, renew and reboot by themselves; what is refused or missed is a message."""
+
+import json
+import os
+import time
+from pathlib import Path
+
+import pyrage
+import pytest
+
+from meshctl.lab.names import lab_namespace, paths
+from meshctl.lab.network.netns import call_in
+from meshctl.pki import issuing
+from meshctl.pki.ca import Authority
+from meshctl.secrets import Seal
+from meshctl.state import StateFolder
+from tests.fakes.inbox import Inbox
+from tests.lab.backup.windows import window
+from tests.lab.bootstrap.settling import wait_until_healthy
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.diagnosis.messages import awaited
+from tests.lab.guests import until
+from tests.lab.healing.outages import without_power
+from tests.lab.maintenance.reboots import boot
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NODES = ("node1", "node2", "node3")
+HERE = "172.31.0.253"
+IDENTITY = pyrage.x25519.Identity.generate()
+ALWAYS = f"""{(ROOT / TRIANGLE).read_text().replace("172.31.0.13", "node3.example.net")}
+secrets: {{age_recipients: [{IDENTITY.to_public()}]}}
+monitoring: {{webhook: {{url: "http://{HERE}/hook"}}}}
+"""
+NOW = "systemctl start meshctl-timers.service"
+CERTIFICATE = "/etc/ovn/pki/cert.pem"
+
+
+def key(lab):
+    return Path(lab.topology).with_name("key")
+
+
+def stated(lab, sections):
+    Path(lab.topology).write_text(ALWAYS + sections)
+    lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={key(lab)}")
+    assert lab.bootstrap()["changed"] == 0
+
+
+def record(lab, name):
+    return json.loads(lab.ssh("node1", f"ceph config-key get meshctl/timers/{name}"))
+
+
+def done(lab, name):
+    until(lab, "node2", f"{NOW}; ceph config-key get meshctl/timers/{name} | grep 'over.: true' || ! sleep 3", 180)
+    assert not record(lab, name)["failure"]
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    topology = tmp_path_factory.mktemp("timers") / "my.yaml"
+    topology.write_text(ALWAYS)
+    for lab in running_lab(f"tim{os.getpid()}", topology=str(topology)):
+        key(lab).touch(0o600)
+        key(lab).write_text(str(IDENTITY))
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def inbox(lab):
+    with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25))) as made:
+        yield made
+
+
+def test_what_is_refused_or_missed_is_told(lab, inbox):
+    stated(
+        lab, f"backup: {{to: /mnt, volumes: true, without: [local], keep: 1, {window()}}}\nreboot: {{{window(6)}}}\n"
+    )
+    began, missed = time.monotonic(), record(lab, "reboot") | {"due": time.time()}
+    lab.ssh("node1", f"ceph config-key set meshctl/timers/reboot -i - && {NOW}", given=json.dumps(missed))
+    awaited(inbox, began, ["timer-failed", "timer-missed"])
+    assert any("mounted at /mnt" in one.body["text"] for one in inbox.received)
+    told = lab.call("status", lab.topology, "--timeout=30")
+    print(told.stdout)
+    assert told.returncode == 4
+    assert "backup every day" in told.stdout
+
+
+def test_the_backup_is_written_once_its_place_is_there(lab, inbox, tmp_path):
+    began, folder = time.monotonic(), f"/mnt/meshctl-triangle-{lab.ssh('node1', 'ceph fsid')[:8]}"
+    lab.ssh("node2", "incus storage volume create remote data size=100MiB")
+    lab.ssh("node2", "incus storage volume create local cache")
+    lab.ssh(
+        "node2", f"mount -t ramfs nas /mnt && mkdir {folder} && cd $_ && touch mine triangle-20200101T000000Z.tar.age"
+    )
+    done(lab, "backup")
+    lab.ssh("node2", NOW)
+    size, without, mine, archive = lab.ssh("node2", f"LC_ALL=C ls -A {folder}").split()
+    assert lab.ssh("node2", f"cat {folder}/{without}") == '["local"]\n'
+    assert (size[-5:], mine, archive[-13:]) == (".size", "mine", ".full.tar.age")
+    (tmp_path / archive).write_bytes(bytes.fromhex(lab.ssh("node2", f"basenc --base16 {folder}/{archive}")))
+    told = lab.report("backup", lab.topology, f"--verify={tmp_path / archive}", f"--age-identity={key(lab)}")
+    assert {"ca.pem", "objects.json", "image.json"} <= {Path(one["name"]).name for one in told["members"]}
+    awaited(inbox, began, ["timer-failed"], "resolved")
+    notes = json.loads(lab.call("-o", "json", "status", lab.topology, "--timeout=30").stdout)["notes"]
+    assert "the data of cache on the pool local (" in {one["issue"]: one["evidence"] for one in notes}["not-in-backup"]
+
+
+def test_the_backup_goes_to_s3_with_the_remote_of_the_topology(lab):
+    """The cluster's own gateway stands in for a provider's."""
+    gateway = "ceph: {gateway: {users: [safe], nodes: [node1]}}\n"
+    stated(lab, gateway)
+    Path(lab.topology).with_name("rclone.conf").write_text(remote := lab.ok("access", lab.topology, "--s3=safe"))
+    name = remote.split("[")[1].split("]")[0]
+    target = f"to: 'rclone:{name}:safe', rclone_config: rclone.conf, keep: 1"
+    stated(lab, f"{gateway}backup: {{{window()}, {target}}}\n")
+    done(lab, "backup")
+    rclone = "rclone -q --config /usr/local/lib/meshctl/timers/rclone.conf"
+    (archive,) = lab.ssh("node3", f"{rclone} lsf -R --files-only {name}:safe").split()
+    file = Path(lab.topology).with_name("archive")
+    file.write_bytes(bytes.fromhex(lab.ssh("node3", f"{rclone} cat {name}:safe/{archive} | basenc --base16")))
+    assert lab.report("backup", lab.topology, f"--verify={file}", f"--age-identity={key(lab)}")["complete"]
+
+
+def test_a_host_that_is_off_is_no_fault_of_the_other_hosts_timers(lab):
+    with without_power(lab, "node3"):
+        told = json.loads(lab.call("-o", "json", "doctor", lab.topology, "--timeout=30").stdout)
+    assert [one["host"] for one in told["unreachable"]] == ["node3"]
+    assert "the host cannot run the timers" not in [one["what"] for one in told["problems"]]
+    wait_until_healthy(lab, 300)
+
+
+def test_certificates_that_end_soon_are_renewed(lab):
+    authority = Authority.load(StateFolder(paths(lab.name).state, Seal((), key(lab))))
+    shorter = f"openssl x509 -in {CERTIFICATE} -CA /etc/ovn/pki/ca.pem -CAkey /dev/stdin -days 80"
+    lab.ssh("node3", f"cat >{CERTIFICATE}", given=lab.ssh("node3", shorter, given=issuing.key_pem(authority.unlock())))
+    stated(lab, f"renewal: {{{window()}}}\n")
+    done(lab, "renewal")
+    lab.ssh("node3", f"openssl x509 -in {CERTIFICATE} -checkend {700 * 86400}")
+    assert "certs renew" in [one["command"] for one in lab.report("state", "show", lab.topology)["runs"]]
+    lab.ssh("node3", "! grep -r 'PRIVATE KEY' /var/lib/meshctl-timers")
+
+
+def test_the_hosts_reboot_each_other_once(lab):
+    """Started by systemd alone."""
+    before, began = {boot(lab, node) for node in NODES}, time.monotonic()
+    stated(lab, f"reboot: {{{window()}}}\n")
+    while '"over": true' not in lab.there("node1", "timeout 9 ceph config-key get meshctl/timers/reboot").stdout:
+        assert time.monotonic() - began < 1500, record(lab, "reboot")
+        time.sleep(10)  # each look is a login and a client of Ceph, on hosts that boot
+    print(kept := record(lab, "reboot"), f"{time.monotonic() - began:.0f} s")
+    assert (sorted(kept["done"]), kept["failure"]) == (list(NODES), "")
+    after = {boot(lab, node) for node in NODES}
+    lab.ssh("node2", f"{NOW} && ! test -e /var/lib/meshctl-timers/ca.pem")
+    assert before.isdisjoint(after)
+    assert after == {boot(lab, node) for node in NODES}
+
+
+def test_without_the_sections_nothing_is_left(lab):
+    stated(lab, "")
+    assert not lab.ssh("node2", "find /etc /var/lib /usr/local/lib -name 'meshctl-timers*' -o -name 'meshctl-ssh*'")
+    lab.ssh("node2", "! ss -Hltn | grep :9486 && ! ceph config-key ls | grep timers")

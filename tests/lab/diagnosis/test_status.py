@@ -1,0 +1,107 @@
+"""Status of a cluster that loses one host, then its quorums: it says so and never hangs."""
+
+import signal
+import subprocess
+import sys
+import time
+
+import pytest
+
+from tests.lab.conftest import ROOT, Lab
+from tests.lab.diagnosis.status_reports import PATIENT, healthy, layer, status, until
+
+pytestmark = pytest.mark.lab
+
+LONGEST = 60.0
+"""Seconds that the default patience of 5 may turn into on a busy machine; without a quorum `ceph` alone takes 300."""
+
+
+def test_a_healthy_cluster(cluster: Lab) -> None:
+    report = until(cluster, healthy)
+    assert {part["state"] for part in report["layers"].values()} == {"healthy"}
+    assert layer(report, "links") == "healthy: 3 of 3 cables carry their MTU"
+    assert layer(report, "frr") == "healthy: 6 of 6 adjacencies Full"
+    assert "nb 3/3 voters" in layer(report, "ovn")
+    assert "3/3 in quorum" in layer(report, "ceph_mon")
+    assert "; 3 of 3 OSDs up" in layer(report, "ceph_health")  # a busy machine leaves warnings of what was
+    assert "3 of 3 members online" in layer(report, "incus")
+    assert "a synced write takes" in layer(report, "observer")
+    assert all(node["reachable"] and len(node["layers"]) == 13 for node in report["nodes"].values())
+    assert report["lock"] == report["issues"] == []
+
+
+def test_the_page_has_what_goes_on(cluster: Lab, tmp_path) -> None:
+    cluster.ssh("node1", "incus create -q --empty shown -s local --target node2 </dev/null")
+    try:
+        cluster.ssh("node3", "systemd-run -q --wait --unit=nightly false; systemctl reset-failed nightly")
+        status(cluster, *PATIENT, "--html", str(tmp_path / "page.html"))
+    finally:
+        cluster.ssh("node1", "incus delete shown")
+    html = (tmp_path / "page.html").read_text()
+    assert html.count("bit/s") == 3
+    assert html.index("<h3>node2 <") < html.index("<li>shown") < html.index("<h3>node3 <")
+    for event in ("booted", "nightly.service failed (exit-code)", "ran <code>meshctl bootstrap</code>"):
+        assert event in html
+
+
+def test_what_verify_finds_status_says(cluster: Lab) -> None:
+    """Ceph is content with one manager, and only the gate of the standby ones isn't."""
+    spare = next(
+        node for node in ("node2", "node3") if "active mgr" not in str(status(cluster, *PATIENT)["nodes"][node])
+    )
+    cluster.ssh(spare, f"systemctl stop ceph-mgr@{spare}")
+    try:
+        report = until(cluster, lambda seen: not healthy(seen))  # Ceph notices after half a minute
+        assert report["layers"]["ceph_standby"]["state"] == "degraded"
+        assert cluster.call("verify", cluster.topology, "--wait", "1").returncode == 4
+    finally:
+        cluster.ssh(spare, f"systemctl start ceph-mgr@{spare}")
+    until(cluster, healthy)
+
+
+def test_watching(cluster: Lab) -> None:
+    options = ["--output", "json", "status", cluster.topology, "--watch", "--every", "0.5", *PATIENT]
+    # Under a runner in the background SIGINT is ignored, and children inherit that.
+    argv = ["env", "--default-signal=INT", sys.executable, "-m", "meshctl", f"--lab={cluster.name}", *options]
+    watch = subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.PIPE, text=True)
+    try:
+        assert watch.stdout
+        seen = 0
+        for line in watch.stdout:
+            seen += line == "}\n"
+            if seen == 2:
+                break
+        watch.send_signal(signal.SIGINT)
+        assert watch.wait(90) in {0, 4}
+    finally:
+        watch.kill()
+        watch.communicate()
+
+
+@pytest.mark.long
+def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
+    until(cluster, healthy)
+    cluster.ok("lab", "power-off", cluster.topology, "node3")
+    try:
+        # On a busy machine OVN may still be electing when the monitors are done, and until then it is broken.
+        report = until(
+            cluster, lambda report: report["state"] == "degraded" and "2/3 in quorum" in layer(report, "ceph_mon")
+        )
+        assert report["nodes"]["node3"]["reachable"] is False
+        assert "172.31.0.13" in report["nodes"]["node3"]["error"]
+        assert "1 of 3 cables" in layer(report, "links")
+        metrics = cluster.ok("metrics", cluster.topology, "--timeout", "15").splitlines()
+        assert 'meshctl_host_up{cluster="triangle",host="node3"} 0' in metrics
+        assert [line[-1] for line in metrics if line.startswith("meshctl_cable_up")] == ["1", "0", "0"]
+        cluster.ssh("node2", "systemctl stop ceph-mon@node2 ovn-ovsdb-server-nb ovn-ovsdb-server-sb")
+        began = time.monotonic()
+        status(cluster)
+        assert time.monotonic() - began < LONGEST
+        report = until(cluster, lambda report: "0/3 in quorum" in layer(report, "ceph_mon"))
+        assert report["state"] == "broken"
+        assert layer(report, "ceph_health") == "broken: no reachable monitor has a quorum"
+        assert layer(report, "ovn").startswith("broken: nb 0/3 voters, no leader; sb 0/3 voters, no leader")
+    finally:
+        cluster.ssh("node2", "systemctl start ovn-ovsdb-server-nb ovn-ovsdb-server-sb ovn-northd ceph-mon@node2")
+        cluster.ok("lab", "power-on", cluster.topology, "node3")
+    until(cluster, healthy)

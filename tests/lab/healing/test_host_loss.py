@@ -1,0 +1,184 @@
+"""A lost host is marked down with its evidence, and nothing that merely looks like a loss is."""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from contextlib import ExitStack
+
+import pytest
+
+from tests.lab import stalls
+from tests.lab.advice import doctor, follow
+from tests.lab.bootstrap.settling import wait_until_healthy
+from tests.lab.conftest import ROOT, running_lab
+from tests.lab.guests import wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+BEYOND_DELAY = 15
+"""The seconds within which a wrong marking or takeover would begin. Their absence has no event to wait for."""
+ONE_ELECTION = 4
+"""The epochs that one election may take, if two monitors call it."""
+INTERRUPT_PEERING = r"""
+import json, rados, subprocess, time
+def queue(verb):
+    lines = "".join(f"qdisc {verb} dev {nic} root pfifo limit 0\n" for nic in ("eth1", "eth2"))
+    subprocess.run(["tc", "-batch", "-"], input=lines, text=True, check=True)
+with rados.Rados(conffile="/etc/ceph/ceph.conf") as ceph:
+    ceph.mon_command(json.dumps({"prefix": "osd pool create", "pool": "peering", "pg_num": 4}), b"")
+    queue("add")
+    time.sleep(9)
+    queue("del")
+"""
+
+
+@pytest.fixture(scope="module")
+def lab():
+    for lab in running_lab(f"loss{os.getpid()}"):
+        lab.bootstrap()
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def writers(lab):
+    stalls.create_image(lab)
+    with stalls.writing(lab, stalls.NODES):
+        yield
+
+
+def ceph(lab, command):
+    return json.loads(lab.ssh("node1", f"ceph {command} -f json"))
+
+
+def history(lab):
+    """Return what a marking or a restart would change, and the election epoch."""
+    boots = [{one.boot for one in stalls.reports(lab, node, "1")} for node in stalls.NODES]
+    return [osd["up_from"] for osd in ceph(lab, "osd dump")["osds"]], boots, ceph(lab, "status")["election_epoch"]
+
+
+def test_the_drill_loses_no_write_and_leaves_the_owner_s_instance_at_home(lab, tmp_path):
+    lab.ssh("node1", "incus create -q --empty mine --target node2 </dev/null")
+    options = ("--host-loss", "--yes", f"--html={tmp_path / 'report.html'}", "--output=json")
+    losses = json.loads(lab.ok("certify", lab.topology, *options, timeout=2400))["host_losses"]
+    print(losses)
+    assert [(one["node"], one["lost"], one["failed"]) for one in losses] == [(node, 0, "") for node in stalls.NODES]
+    assert all(one["restart"] and one["acknowledged"] and one["stall"] for one in losses)
+    assert lab.ssh("node1", "incus list --all-projects -f csv -c nL").split() == ["mine,node2"]
+    story = " ".join(lab.ok("why", lab.topology, "-v", timeout=300).split())
+    assert "on node3 as down, because node1, node2 have no route to it" in story
+    wait_until_healthy(lab, 300)
+
+
+def test_the_host_reconnects_itself_if_meshctl_is_killed(lab):
+    argv = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "certify", lab.topology, "--host-loss", "--yes"]
+    with subprocess.Popen(argv, cwd=ROOT) as drill:
+        try:
+            wait_for("the cut", lambda: "meshctl-drill" in lab.ssh("node1", "nft list tables"), 200)
+        finally:
+            drill.kill()
+    wait_for("the rollback", lambda: "meshctl-drill" not in lab.ssh("node1", "nft list tables"), 240)
+    wait_until_healthy(lab, 300)
+    lab.ok("restore", lab.topology, "node1", "--yes")
+    lab.ssh("node1", "echo yes | incus project delete --force meshctl-drill")
+    assert doctor(lab, 60)["state"] == "healthy"
+
+
+def cut_cable(lab, *options):
+    lab.ok("lab", "cut", lab.topology, "node1", "node3", *options)
+    time.sleep(BEYOND_DELAY)
+    lab.ok("lab", "heal", lab.topology, "node1", "node3")
+
+
+def restart_frr(lab):
+    for node in stalls.NODES:
+        lab.ssh(node, "systemctl restart frr")
+        time.sleep(BEYOND_DELAY)
+
+
+def stall_daemons(lab):
+    """The lab cannot slow down a disk, so the daemons that would wait for it stop for a second at a time."""
+    signal = "pkill -{} -x 'ceph-(mon|osd)'"
+    lab.ssh(
+        "node2", f"for _ in $(seq 40); do {signal.format('STOP')}; sleep 1; {signal.format('CONT')}; sleep 0.2; done"
+    )
+
+
+def occupy_all_cores(lab):
+    with ExitStack() as stack:
+        for _ in range(4 * os.cpu_count()):
+            spinner = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
+            stack.callback(spinner.kill)
+        time.sleep(600)  # The load itself is the fault.
+
+
+def recover_at_full_speed(lab):
+    lab.ssh("node1", "ceph config set osd osd_mclock_profile high_recovery_ops")
+    lab.ssh("node1", "ceph osd pool create spare 8 && ceph osd pool application enable spare rbd")
+    lab.ssh("node1", "ceph osd pool set spare size 2 && rados -p spare bench 10 write --no-cleanup >/dev/null")
+    lab.ssh("node1", "ceph osd pool set spare size 3")
+
+
+ALARMS = {
+    "cut cable": cut_cable,
+    "silent cable": lambda lab: cut_cable(lab, "--silent"),
+    "one-way cable": lambda lab: cut_cable(lab, "--one-way"),
+    "restart of FRR": restart_frr,
+    "slow disk": stall_daemons,
+    "busy cores": occupy_all_cores,
+    "recovery": recover_at_full_speed,
+}
+
+
+@pytest.mark.parametrize("alarm", ALARMS.values(), ids=ALARMS)
+def test_a_false_alarm_causes_no_marking_and_no_healing(lab, writers, alarm):
+    *before, epoch = history(lab)
+    alarm(lab)
+    wait_until_healthy(lab, 400)
+    *after, later = history(lab)
+    assert after == before
+    assert later - epoch <= ONE_ELECTION * (len(stalls.NODES) if alarm is restart_frr else 0)
+
+
+def test_an_interruption_of_nine_seconds_restarts_no_guest(lab, writers):
+    """A new pool makes the OSD peer, so that it may leave a request in its monitor that Ceph never answers."""
+    boots = history(lab)[1]
+    lab.ssh("node3", "python3 -", given=INTERRUPT_PEERING)
+    lab.ssh("node1", "ceph osd pool application enable peering rbd")
+    time.sleep(2 * BEYOND_DELAY)
+    wait_until_healthy(lab, 300)
+    assert history(lab)[1] == boots
+
+
+def incus_source_ports(lab):
+    sockets = lab.ssh("node1", "ss -tnH dport = :8443 and not dst 10.50.1.1").splitlines()
+    return {line.split()[3].rpartition(":")[2] for line in sockets}
+
+
+@pytest.mark.parametrize("failure", [stalls.silent_cables, stalls.freeze])
+def test_incus_commands_end_on_a_host_that_returns(lab, failure):
+    """The filter keeps the old connections silent, as TCP's backoff does if a packet was under way at the cut."""
+    old = incus_source_ports(lab)
+    ports = ", ".join(old)
+    chain = f"chain out {{ type filter hook output priority 0; tcp sport {{ {ports} }} drop; }}"
+    lab.ssh("node1", "nft -f -", given=f"table inet backoff {{ {chain}; }}\n")
+    try:
+        with failure(lab, "node1"):
+            time.sleep(8)  # The others close their connections after 4 s, and healing would begin after 10 s.
+        time.sleep(1 if failure is stalls.freeze else 0)  # A frozen host must first read the beacons.
+        assert not old & incus_source_ports(lab)
+        wait_until_healthy(lab, 60)
+        for node in stalls.others("node1"):
+            lab.ssh("node1", f"timeout 30 incus create -q --empty probe --target {node} </dev/null")
+            lab.ssh("node1", "timeout 30 incus delete probe")
+    finally:
+        lab.ssh("node1", "nft delete table inet backoff")
+
+
+def test_unequal_timers_are_reported_and_the_advice_repairs_them(lab):
+    lab.ssh("node1", "ceph config set mon.node2 mon_election_timeout 2")
+    (problem,) = wait_for("the problem", lambda: doctor(lab, 60)["problems"], 60)
+    assert (problem["host"], "different timers" in problem["what"]) == ("node2", True)
+    follow(lab, "node1", problem["advice"], "--yes")
+    assert doctor(lab, 60)["state"] == "healthy"

@@ -1,0 +1,185 @@
+"""Two containers and a virtual machine follow their entries in `incus.instances`."""
+
+import json
+import os
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+from pyrage import x25519
+
+from meshctl.lab.image.guest import ON_HOSTS
+from tests.lab.conftest import running_lab
+from tests.lab.guests import instances
+from tests.lab.instances.entries import CLUSTER, pids
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+TOPOLOGY = f"""{CLUSTER}\
+  projects: {{shop: {{pools: [remote], networks: [overlay], images: shared}}}}
+  profiles: {{small: {{config: {{limits.processes: 50}}}}}}
+  instances:
+    web:
+      image: httpd
+      host: node2
+      profiles: [default, small]
+      memory: 64MiB
+      disks: {{root: 1GiB, data: {{size: 200MiB, path: /srv}}}}
+      networks: {{eth0: {{network: overlay, address: 10.158.0.200}}}}
+      cloud_init: "#cloud-config\\npassword: planted-secret\\n"
+      port: 80
+    db: {{image: httpd, project: shop, boot_order: 1}}
+    vm:
+      type: virtual-machine
+      image: guest
+      host: node2
+      memory: 256MiB
+      disks: {{data: 100MiB}}
+      networks: {{eth0: {{network: overlay, address: 10.158.0.201}}}}
+      config: {{security.secureboot: false}}
+      port: 80
+"""
+IMAGES = rf"""set -e; cd "$(mktemp -d)"; mkdir rootfs; cd rootfs; mkdir bin sbin dev proc sys etc root
+cp /bin/busybox bin/ && ln -s busybox bin/sh
+printf '#!/bin/sh\n[ $1 != bound ] || ip address add $ip/$mask dev eth0\n' >etc/lease
+printf '#!/bin/sh\ntrap exit PWR; udhcpc -b -s /etc/lease; httpd\nwhile :; do sleep 3600 & wait; done\n' >sbin/init
+chmod 755 sbin/init etc/lease; cd ..
+echo "{{architecture: $(uname -m), creation_date: 1}}" >metadata.yaml; tar -cf image.tar metadata.yaml rootfs
+incus image import -q image.tar --alias httpd && incus image import -q {ON_HOSTS} --alias guest"""
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    path = tmp_path_factory.mktemp("entries") / "entries.yaml"
+    path.write_text(TOPOLOGY)
+    yield from running_lab(f"ent{os.getpid()}", topology=str(path))
+
+
+def edit(lab, changes):
+    text = Path(lab.topology).read_text()
+    for old, new in changes.items():
+        assert old in text
+        text = text.replace(old, new, 1)
+    Path(lab.topology).write_text(text)
+
+
+def inside(lab, command, name="web"):
+    return lab.ssh("node1", f"incus exec -T {name} -- sh -c {shlex.quote(command)}").strip()
+
+
+def follow(lab, notes, verb, name):
+    """Run the command that a note recommends."""
+    command = re.search(rf"`meshctl (instance {verb} \S+ {name})`", " ".join(notes))[1]
+    return lab.ok(*command.split(), "--yes", *([name] if verb == "delete" else []))
+
+
+def test_the_instances_can_be_skipped(lab):
+    lab.ok("bootstrap", lab.topology, "--yes", "--skip-instances", timeout=1200)
+    assert pids(lab) == {}
+    lab.ssh("node1", "sh -s", given=IMAGES)
+    lab.ssh("node1", "incus launch -q httpd manual -s local -c limits.cpu=1 -c user.token=planted-secret </dev/null")
+
+
+def test_they_are_created_in_boot_order_and_answer(lab):
+    assert "planted-secret" not in lab.call("-v", "plan", lab.topology).stdout
+    assert "planted-secret" not in str(lab.bootstrap())
+    listed = json.loads(lab.ssh("node1", "incus list --all-projects -f json"))
+    assert [one["name"] for one in sorted(listed, key=lambda one: one["last_used_at"])] == ["manual", "db", "web", "vm"]
+    inside(lab, "echo on-the-volume >/srv/file; echo on-the-root >/root/file; sync /srv/file /root/file")
+    assert inside(lab, "wget -qO- http://10.158.0.200/srv/file", "manual") == "on-the-volume"
+    assert inside(lab, "wget -qO- http://10.158.0.201/cgi-bin/state", "manual").endswith("new")
+    assert lab.bootstrap()["changed"] == 0
+
+
+def test_closed_ports_fail_the_gate_but_not_the_cluster(lab, tmp_path):
+    (wrong := tmp_path / "wrong.yaml").write_text(TOPOLOGY.replace("port: 80", "port: 81"))
+    problems = json.loads(lab.call("-o", "json", "verify", str(wrong), "--wait", "5").stdout)["problems"]
+    seen = [one["seen"] for one in problems if "port 81" in one["what"]]
+    assert seen == ["10.158.0.200: Connection refused", "10.158.0.201: Connection refused"]
+    diagnosis = lab.ok("doctor", str(wrong), "--timeout", "60")
+    assert "instance-entry" in diagnosis
+    assert "vm does not answer on port 81" in diagnosis
+
+
+def test_limits_apply_at_once_or_wait_for_a_restart(lab):
+    before = pids(lab)
+    edit(lab, {"64MiB": "96MiB", "256MiB": "320MiB", "path: /srv}": "path: /srv}, new: {size: 50MiB, path: /new}"})
+    edit(lab, {"100MiB": "120MiB", "10.158.0.200": "10.158.0.202", "      profiles: [default, small]\n": ""})
+    print(plan := lab.call("plan", lab.topology).stdout)
+    assert "vm needs a restart for limits.memory 256MiB -> 320MiB" in " ".join(plan.split())
+    notes = lab.bootstrap()["notes"]
+    assert pids(lab) == before
+    assert lab.ssh("node1", "incus config get web limits.memory") == "96MiB\n"
+    assert 30 < int(inside(lab, "df -m /new").split()[-5]) <= 50
+    assert "instance-restart" in lab.ok("status", lab.topology, "--timeout", "60")
+    follow(lab, notes, "restart", "web")
+    assert inside(lab, "wget -qO- http://10.158.0.202/root/file", "manual") == "on-the-root"
+    assert lab.ssh("node1", "incus list -f csv -c P web") == "default\n"
+    follow(lab, notes, "restart", "vm")
+    assert 'size = "320M"' in lab.ssh("node2", "cat /run/incus/vm/qemu.conf")
+    assert "size 120 MiB" in lab.ssh("node2", "rbd info incus/custom_default_vm_data.block")
+    assert inside(lab, "wget -qO- http://10.158.0.201/cgi-bin/state", "manual").endswith("clean")
+    assert "restart" not in lab.ok("plan", lab.topology)
+
+
+def test_a_removed_entry_deletes_nothing(lab):
+    before = pids(lab)
+    Path(lab.topology).write_text(Path(lab.topology).read_text().partition("    vm:")[0])
+    edit(lab, {"image: httpd": "image: other"})
+    report = lab.bootstrap()
+    assert (report["changed"], pids(lab)) == (0, before)
+    assert "web was created from httpd, and is not rebuilt from other" in report["notes"]
+    edit(lab, {"image: other": "image: httpd"})
+
+
+def test_imported_entries_change_nothing(lab, tmp_path):
+    report = lab.report("import", lab.topology, "--instances", "--out", str(new := tmp_path / "new.yaml"))
+    assert {"incus.instances.manual", "incus.instances.vm"} <= set(report["added"])
+    assert "user.token" not in new.read_text()
+    assert "restart" not in lab.ok("plan", str(new))
+
+
+def test_the_explicit_command_deletes(lab):
+    notes = lab.report("plan", lab.topology)["notes"]
+    assert lab.call("instance", "delete", lab.topology, "vm", "--yes", "web").returncode == 1
+    output = follow(lab, notes, "delete", "vm")
+    assert set(instances(lab)) == {"manual", "web"}
+    lab.ssh("node1", re.search(r"`(incus storage .*)`", " ".join(output.split()))[1])
+
+
+def test_a_new_instance_does_not_hide_its_backup(lab, tmp_path):
+    Path(lab.topology).write_text(TOPOLOGY.partition("    vm:")[0])
+    (key := tmp_path / "key").touch(mode=0o600)
+    key.write_text(f"{(identity := x25519.Identity.generate())}\n")
+    lab.ok("backup", lab.topology, "--volumes", "--to", str(identity.to_public()), "--out", str(tmp_path))
+    lab.ssh("node1", "incus delete -f web && incus storage volume delete remote web_data")
+    lab.bootstrap()
+    restore = ("restore-backup", lab.topology, str(next(tmp_path.glob("*.age"))), "--age-identity", str(key))
+    refused = lab.call(*restore, "--yes")
+    assert refused.returncode == 6
+    lab.ssh("node1", re.search(r"`(incus delete [^`]*)`", " ".join(refused.stderr.split()))[1])
+    lab.ok(*restore, "--yes")
+    lab.bootstrap()
+    assert inside(lab, "cat /srv/file /root/file").split() == ["on-the-volume", "on-the-root"]
+
+
+def test_an_instance_on_a_local_pool_is_rolled_back(lab, tmp_path):
+    (key := tmp_path / "key").touch(mode=0o600)
+    key.write_text(f"{(identity := x25519.Identity.generate())}\n")
+    inside(lab, "echo saved >/root/file", "manual")
+    saved = lab.report("backup", lab.topology, "--volumes", "--to", str(identity.to_public()), "--out", str(tmp_path))
+    inside(lab, "echo newer >/root/file", "manual")
+    options = ("--only=manual", "--roll-back", "--yes", f"--age-identity={key}")
+    lab.ok("restore-backup", lab.topology, saved["file"], *options)
+    lab.ssh("node1", "incus start manual manual-old")
+    assert [inside(lab, "cat /root/file", name) for name in ("manual", "manual-old")] == ["saved", "newer"]
+
+
+def test_the_disks_of_a_running_container_grow(lab):
+    """The disks use Btrfs, because growing ext4 needs CAP_SYS_RESOURCE, which some test machines lack."""
+    lab.ssh("node1", "incus storage set remote volume.block.filesystem=btrfs")
+    for size in (1, 2):
+        disks = f"{{root: {size}GiB, data: {{size: {size}GiB, path: /srv}}}}"
+        Path(lab.topology).write_text(f"{CLUSTER}  instances: {{big: {{image: httpd, host: node2, disks: {disks}}}}}")
+        lab.bootstrap()
+        assert [inside(lab, f"df -m {path}", "big").split()[-5] for path in ("/", "/srv")] == [str(size * 1024)] * 2

@@ -1,0 +1,187 @@
+"""All hosts are switched off and on in three ways, with a writing container and virtual machine on each."""
+
+import os
+import shutil
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
+from pathlib import Path
+
+import pytest
+
+from meshctl.lab.hosts.machines import supervisor
+from tests.lab.bootstrap.settling import wait_until_healthy
+from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.guests import SMALL, Guest, instances, launch_containers, wait_for
+from tests.lab.maintenance.writers import NODES, create_writer, issues
+from tests.unit.cli.schemas import check
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+STATUS_FILE = "/var/tmp/ups.dev"
+UPS = f"ups: {{host: node1, driver: dummy-ups, device: {STATUS_FILE}}}\n"
+FOLLOWER = """
+cluster: follower
+nodes: {node1: {address: 172.31.0.11, disks: [/dev/sdb]}}
+mesh: {loopbacks: 10.50.1.0/24}
+uplink: {nic: eth3, gateway: 203.0.113.1/24, range: 203.0.113.100-203.0.113.199}
+incus: {virtual_machines: false}
+ups: {server: 172.31.0.12, name: ups, user: monuser, secret: password}
+"""
+NUT_SERVER = rf"""set -e
+apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qq -y install --no-install-recommends nut-server
+cd /etc/nut
+echo MODE=netserver >nut.conf
+echo LISTEN 172.31.0.12 >upsd.conf
+printf '[ups]\ndriver = dummy-ups\nport = {STATUS_FILE}\n' >ups.conf
+printf '[monuser]\npassword = s3cret\nupsmon secondary\n' >upsd.users
+systemctl restart nut-driver-enumerator nut-server
+"""
+
+
+def set_ups(lab, status, node="node1"):
+    lab.ssh(node, f"printf 'ups.status: {status}\\nbattery.charge: 80\\n' >{STATUS_FILE}; chmod 644 {STATUS_FILE}")
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    topology = tmp_path_factory.mktemp("shutdown") / "my.yaml"
+    topology.write_text((ROOT / TRIANGLE).read_text() + UPS)
+    for lab in running_lab(f"off{os.getpid()}", topology=str(topology)):
+        set_ups(lab, "OL")
+        assert lab.bootstrap()["ok"]
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def guests(lab):
+    launch_containers(lab, idle="--target node2")
+    lab.ssh("node1", "incus stop idle")
+    for node in NODES:
+        create_writer(lab, f"on-{node}", node)
+    create_writer(lab, "local", "node1", "-s local")
+    return [Guest.launch(lab, f"vm-{node}", f"{SMALL} --target {node}") for node in NODES]
+
+
+def logs(lab):
+    names = ("local", *(f"on-{node}" for node in NODES))
+    return {name: lab.ssh("node1", f"incus file pull -q {name}/root/log -").split() for name in names}
+
+
+def wait_until_off(lab, nodes=NODES):
+    began = time.monotonic()
+    wait_for("the hosts to be off", lambda: not any(supervisor(lab.name, node) for node in nodes), 300)
+    return time.monotonic() - began
+
+
+def power_on(lab, nodes=NODES):
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda node: lab.ok("lab", "power-on", lab.topology, node), nodes))
+
+
+def by_command(lab):
+    told = check(lab.ok("-o", "json", "shutdown", lab.topology, "--yes"), "meshctl/shutdown/1")
+    assert (len(told["instances"]), told["notes"]) == (7, [])
+
+
+def by_poweroff(lab):
+    for node in NODES:  # the hosts whose guests finish first also begin first
+        lab.there(node, "systemctl --no-block poweroff")
+        time.sleep(2)
+
+
+def by_ups(lab):
+    lab.ssh("node1", f"echo 'f+ {STATUS_FILE} 644 - - - ups.status: OL' >/etc/tmpfiles.d/mains.conf")
+    set_ups(lab, "OB RB")
+    wait_for("the battery in doctor", lambda: {"on-battery", "worn-battery"} <= issues(lab).keys(), 90)
+    set_ups(lab, "OB LB")
+
+
+@pytest.mark.parametrize("switch_off", [by_command, by_poweroff, by_ups])
+def test_guests_end_cleanly_and_run_again(lab, guests, switch_off):
+    states, placed, written = [guest.state(400) for guest in guests], instances(lab), logs(lab)
+    began = time.monotonic()
+    switch_off(lab)
+    print(f"{switch_off.__name__}: {time.monotonic() - began:.0f} s, and off {wait_until_off(lab):.0f} s later")
+    power_on(lab)
+    wait_until_healthy(lab, 600)
+    wait_for("the same instances", lambda: instances(lab) == placed, 300)
+    for guest, before in zip(guests, states, strict=True):
+        assert guest.state(400).previous_boot == "clean"
+        guest.assert_lost_no_write(before)
+    assert logs(lab) == {name: [*lines, "clean", "boot"] for name, lines in written.items()}
+    assert "7 running, 1 stopped" in lab.call("status", lab.topology, "--timeout=30").stdout
+    assert "was lost" not in "".join(lab.ssh(node, "journalctl -u meshctl-healing") for node in NODES)
+
+
+def test_without_its_section_the_ups_is_not_watched(lab):
+    assert lab.bootstrap()["changed"] == 0
+    Path(lab.topology).write_text((ROOT / TRIANGLE).read_text())
+    assert lab.bootstrap()["ok"]
+    for node in NODES:
+        lab.ssh(node, "! pgrep 'upsmon|upsd|dummy-ups' && ! grep -rl meshctl /etc/nut")
+
+
+def test_a_host_without_guests_powers_off_and_leaves_the_others_running(lab, guests):
+    """Its time is the "plain host shutdown" of the benchmarks page."""
+    lab.ssh("node3", "incus stop on-node3 vm-node3")
+    before = guests[0].state(60)
+    lab.there("node3", "systemctl --no-block poweroff")
+    print(f"a host without guests is off after {wait_until_off(lab, NODES[2:]):.0f} s")
+    assert instances(lab)["on-node1"] == ("node1", "RUNNING")
+    guests[0].assert_lost_no_write(before)
+    assert seconds_for_peering(lab) > 2
+
+
+def seconds_for_peering(lab):
+    """Return how long the monitors kept their quorum after the last OSD had stopped."""
+
+    def events():
+        log = lab.ssh("node1", "grep -E 'marked itself down|calling monitor election' /var/log/ceph/ceph.log")
+        return sorted((datetime.fromisoformat(line.split()[0]), "marked" in line) for line in log.splitlines())
+
+    wait_for("an election", lambda: not events()[-1][1], 60)
+    stopped = max(at for at, is_osd in events() if is_osd)
+    return (min(at for at, _ in events() if at > stopped) - stopped).total_seconds()
+
+
+def test_a_host_follows_the_owner_s_own_nut_server(tmp_path):
+    """Only node1 belongs to the cluster, and node2 is the server."""
+    (secret := tmp_path / "password").touch(mode=0o600)
+    secret.write_text("s3cret\n")
+    (tmp_path / "my.yaml").write_text(FOLLOWER)
+    (tmp_path / "lab.yaml").write_text((ROOT / TRIANGLE).read_text() + UPS)  # The lab then offers NUT's packages.
+    for hosts in running_lab(f"nut{os.getpid()}", topology=str(tmp_path / "lab.yaml")):
+        set_ups(hosts, "OL", "node2")
+        hosts.ssh("node2", NUT_SERVER)
+        lab = Lab(hosts.name, str(tmp_path / "my.yaml"))
+        assert lab.bootstrap()["ok"]
+        launch_containers(lab, idle="")
+        create_writer(lab, "writer", "node1")
+        set_ups(hosts, "OB LB", "node2")
+        wait_until_off(lab, NODES[:1])
+        set_ups(hosts, "OL", "node2")
+        power_on(hosts, NODES[:1])
+        wait_until_healthy(lab, 600)
+        wait_for("the writer", lambda lab=lab: instances(lab)["writer"][1] == "RUNNING", 120)
+        assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
+
+
+def test_a_single_host_reboots_and_names_what_does_not_start_again(tmp_path):
+    shutil.copy(ROOT / "topologies/anna.crt", tmp_path)
+    (tmp_path / "my.yaml").write_text((ROOT / "topologies/homelab-single.yaml").read_text().replace("admin,", "root,"))
+    for lab in running_lab(f"one{os.getpid()}", topology=str(tmp_path / "my.yaml")):
+        assert lab.bootstrap()["ok"]
+        launch_containers(lab, media="")
+        lab.ssh("node1", "mkdir /run/nas && incus config device add media nas disk source=/run/nas path=/mnt")
+        create_writer(lab, "writer", "node1")
+        lab.there("node1", "systemctl --no-block poweroff")
+        print(f"a single host is off after {wait_until_off(lab, NODES[:1]):.0f} s")
+        power_on(lab, NODES[:1])
+        wait_until_healthy(lab, 600)
+        wait_for("the writer", lambda lab=lab: instances(lab)["writer"][1] == "RUNNING", 120)
+        assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
+        issue = issues(lab)["instance-not-running"]
+        assert issue["evidence"].startswith("media should be running but is not: ")
+        assert "/run/nas" in issue["evidence"]
+        lab.ssh("node1", issue["fix"].split("`")[3])
+        assert "1 running, 1 stopped" in lab.ok("status", lab.topology, "--timeout=30")

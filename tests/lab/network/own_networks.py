@@ -1,0 +1,43 @@
+"""Give hosts the network configuration that an installer writes."""
+
+from tests.lab.conftest import Lab
+
+INTERFACES = """\
+source /etc/network/interfaces.d/*
+
+auto lo
+iface lo inet loopback
+
+auto eth0
+iface eth0 inet static
+    address {address}
+"""
+NETPLAN = """\
+network:
+  version: 2
+  ethernets:
+    eth0:
+      addresses: [{address}]
+"""
+OWN = {
+    "node1": ("ifupdown", "/etc/network/interfaces", INTERFACES),
+    "node2": ("netplan.io", "/etc/netplan/50-cloud-init.yaml", NETPLAN),
+    "node3": ("ifupdown2", "/etc/network/interfaces", INTERFACES),
+}
+"""The package, and what an installer would have written: for Debian, for Ubuntu, for Proxmox VE."""
+
+INSTALL = """\
+set -e
+apt-get -q update
+DEBIAN_FRONTEND=noninteractive apt-get -qy --no-install-recommends install $1 </dev/null
+umask 077
+cat >$2
+rm /etc/systemd/network/10-management.network
+[ $1 = netplan.io ] || systemctl disable systemd-networkd.service systemd-networkd.socket
+"""
+
+
+def reboot(lab: Lab, *nodes: str) -> None:
+    for node in nodes:
+        lab.ok("lab", "power-off", lab.topology, node)
+        lab.ok("lab", "power-on", lab.topology, node)

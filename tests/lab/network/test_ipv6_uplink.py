@@ -1,0 +1,124 @@
+"""Instances with IPv6 beside IPv4 and with names: behind NAT, and with addresses of their own."""
+
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from meshctl.lab.names import lab_namespace
+from tests.lab import name_server
+from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.network.outside_network import outside
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+GATEWAYS = ("203.0.113.1", "2001:db8:7::1")
+OWN = "2001:db8:8::1/64"
+SIX = ("nic: eth3", f"nic: eth3\n  gateway6: {GATEWAYS[1]}/64")
+WIDE = ("links: 192.168.11.0/24", "mtu: 65520\n  links: 192.168.11.0/24")
+
+
+def variant(folder: Path, name: str, *changes: tuple[str, str], more: str = "") -> str:
+    """The triangle with other values."""
+    text = Path(ROOT, TRIANGLE).read_text()
+    for old, new in changes:
+        assert old in text
+        text = text.replace(old, new, 1)
+    file = folder / f"{name}.yaml"
+    file.write_text(text + more)
+    return str(file)
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("dual")
+
+
+@pytest.fixture(scope="module")
+def lab(folder: Path) -> Iterator[Lab]:
+    yield from running_lab(f"six{os.getpid()}", topology=variant(folder, "dual", SIX))
+
+
+@pytest.fixture(scope="module")
+def names(lab: Lab) -> Iterator[subprocess.Popen[str]]:
+    """A name server on the gateway, which the hosts know behind a service of their own."""
+    argv = ["ip", "netns", "exec", lab_namespace(lab.name), sys.executable, name_server.__file__, *GATEWAYS]
+    with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as server:
+        assert server.stdout
+        assert server.stdout.readline() == "ready\n"
+        for node in ("node1", "node2", "node3"):
+            behind = "".join(f"nameserver {address}\\n" for address in GATEWAYS)
+            script = f"mkdir -p /run/systemd/resolve; printf '{behind}' >/run/systemd/resolve/resolv.conf"
+            lab.ssh(node, "sh", given=f"{script}; echo nameserver 127.0.0.53 >/etc/resolv.conf\n")
+        yield server
+        server.kill()
+
+
+def test_instances_reach_each_other_the_world_and_a_name_server(lab: Lab, names: subprocess.Popen[str]) -> None:
+    """By both versions of IP: that is what the smoke test asks."""
+    assert names.poll() is None
+    said = lab.ok("bootstrap", lab.topology, "--yes")
+    assert "cannot resolve names" not in said
+    config = lab.ssh("node1", "incus network show UPLINK")
+    assert f"dns.nameservers: {','.join(GATEWAYS)}" in config
+    assert lab.bootstrap()["changed"] == 0
+
+
+def test_networks_hear_of_another_gateway(lab: Lab, folder: Path) -> None:
+    """Also those that the topology leaves as they are."""
+    assert outside(lab, "ip", "addr", "add", "2001:db8:7::2/64", "dev", "uplink").returncode == 0
+    moved = variant(folder, "moved", (SIX[0], SIX[1].replace("::1/64", "::2/64")))
+    lab.ok("bootstrap", moved, "--yes", "--only", "incus_network")
+    routes = lab.ssh(
+        "node1", "ovn-nbctl --no-leader-only --db=unix:/run/ovn/ovnnb_db.sock list Logical_Router_Static_Route"
+    )
+    assert "2001:db8:7::2" in routes
+    assert "2001:db8:7::1" not in routes
+    assert "dns.nameservers: 203.0.113.1,2001:db8:7::1\n" in lab.ssh("node1", "incus network show UPLINK")
+    lab.ok("bootstrap", lab.topology, "--yes", "--only", "incus_network")
+
+
+def test_a_name_server_that_no_longer_answers_is_named(lab: Lab, names: subprocess.Popen[str]) -> None:
+    names.kill()
+    names.wait()
+    lab.ssh("node1", "incus config unset user.meshctl.smoke")
+    said = lab.ok("bootstrap", lab.topology, "--yes")
+    assert f"instances cannot resolve names, because the name server does not respond: {GATEWAYS[0]} (silence)" in said
+
+
+def test_instances_with_ipv6_addresses_of_their_own(lab: Lab, folder: Path) -> None:
+    """The router sends the prefix to OVN's router, and reaches an instance by the address that it has."""
+    routes = (SIX[0], f"{SIX[1]}\n  routes: [2001:db8:8::/56]")
+    own = variant(folder, "own", routes, more=f"\nincus: {{network_address6: '{OWN}', network_nat6: false}}\n")
+    lab.ok("bootstrap", own, "--yes")
+    assert lab.report("bootstrap", own, "--yes")["changed"] == 0
+    router = lab.ssh("node1", "incus network get overlay volatile.network.ipv6.address").strip()
+    assert outside(lab, "ip", "route", "replace", "2001:db8:8::/56", "via", router).returncode == 0
+    lab.ssh("node2", "sh -s default tiny tiny", given=Path(ROOT, "roles/smoke/image.sh").read_text())
+    lab.ssh("node2", "incus launch -q tiny web -s local")
+    deadline = time.monotonic() + 60
+    while not (address := lab.ssh("node2", "incus list web -f csv -c 6 | grep -o '2001:[0-9a-f:]*' || :").strip()):
+        assert time.monotonic() < deadline
+        time.sleep(1)
+    assert outside(lab, "ping", "-c", "5", address).returncode == 0
+
+
+def test_the_subnet_changes_back_only_after_its_instance_has_stopped(lab: Lab) -> None:
+    stop = "incus stop --project default web"
+    refused = lab.call("bootstrap", lab.topology, "--yes")
+    assert refused.returncode == 6
+    assert f"run `{stop}` on a host" in refused.stderr
+    lab.ssh("node1", f"{stop} --force")  # the init of this small image ignores a request to shut down
+    lab.ok("bootstrap", lab.topology, "--yes")
+    assert lab.ssh("node1", "incus network get overlay ipv6.address").startswith("fd")
+    assert lab.ssh("node1", "incus network get overlay ipv6.nat").strip() == "true"
+
+
+def test_instances_over_cables_like_thunderbolts(lab: Lab, folder: Path) -> None:
+    """As large packets as Incus allows; the smoke test fills them."""
+    lab.ok("bootstrap", variant(folder, "wide", SIX, WIDE), "--yes")
+    assert 'bridge.mtu: "16384"' in lab.ssh("node1", "incus network show overlay")

@@ -1,0 +1,23 @@
+"""A topology for the firewall, and the marker of the tests that load its rules."""
+
+import os
+import shutil
+
+import pytest
+import yaml
+
+from meshctl.topology import Topology, loads
+from tests.roles import golden
+
+TRIANGLE = golden.TOPOLOGIES / "triangle.yaml"
+
+
+def triangle(**more) -> Topology:
+    """The example with other keys; those of a section are added to it."""
+    text = yaml.safe_load(TRIANGLE.read_text())
+    for key, section in more.items():
+        text[key] = text.get(key, {}) | section
+    return loads(yaml.safe_dump(text), TRIANGLE)
+
+
+real = pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("nft"), reason="needs root and nft")
