@@ -56,7 +56,7 @@ def stock() -> FakeHost:
     host.on("find /proc/sys/*", "\n".join(s.path for s in sysctls.SETTINGS))
     host.on("systemctl show *", clocks())
     host.on(f"systemctl enable --now {TIMER}", then=_then(host, "systemctl show *", clocks(timer="active")))
-    host.on(f"sh -c * chrony.service {CHRONY}")
+    host.on(f"sh -c * chrony.service {CHRONY} *").on("chronyd -p *", status=1)
     host.on("getent *", RESOLVED)
     host.on("hostname node1", then=_then(host, "cat /proc/sys/kernel/hostname", "node1\n"))
     host.on("sh -s -- /proc/sys/*", then=_then(host, "grep -sH *", kernel()))

@@ -82,3 +82,26 @@ def test_a_pipe_gets_the_new_topology_and_no_file_is_left(capsys):
 def test_a_missing_archive_is_named_before_a_key_is_asked_for(line, capsys):
     assert run(line.split()) == 1
     assert "gone.age can't be read: No such file" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("line", "advice"),
+    [
+        ("shutdown node2", "meshctl evacuate node2"),
+        ("bootstrap node2", "--node node2"),
+        ("import mail.ova", "meshctl instance import mail.ova"),
+        ("restore backup.tar.age", "meshctl restore-backup backup.tar.age"),
+        ("apply", "meshctl bootstrap"),
+        ("bootstrap --dry-run", "meshctl plan"),
+        ("graph --out g.png", "--out g.svg"),
+        ("discover --host a@192.0.2.1 --host b@192.0.2.2", "different users: a, b"),
+    ],
+)
+def test_a_mistake_is_answered_with_what_was_meant(line, advice, capsys):
+    assert run(line.split()) == 1
+    assert advice in " ".join(capsys.readouterr().err.split())
+
+
+def test_a_host_is_rebooted_by_its_name_and_the_file_may_end_in_yml():
+    Path("meshctl.yaml").rename("meshctl.yml")
+    assert (arguments_of("reboot node2"), arguments_of("reboot plain")) == ("meshctl.yml,node2", "plain,")

@@ -82,6 +82,14 @@ def with_image(image: str, instance: str = "web", shop: str = "") -> str:
 
 AGE = "age1jysr4nsa8x6u38yzfs97dul0kmrc98ud9keu8gtv0s0x4j82rp7q9l4dr6"
 CASES = {
+    "ceph-source": TRIANGLE
+    + "packages: {security_mirror: 'http://a.example/b', ceph: {url: 'http://a.example:81/c', key: /etc/passwd}}\n",
+    "incus-option-names": TRIANGLE + "incus: {instances: {a: {config: {limit.cpu: 2}}}}\n",
+    "incus-moves-instances": TRIANGLE + "incus: {config: {cluster.healing_threshold: 30}}\n",
+    "share-login": TRIANGLE + "shares: {films: {source: //nas/films, user: me}}\n",
+    "share-exists": TRIANGLE + "incus: {instances: {a: {devices: {d: {type: disk, source: /mnt/meshctl/a}}}}}\n",
+    "instance-gateway": TRIANGLE
+    + "incus: {networks: {n: {type: lan}}, instances: {a: {networks: {eth0: {network: n, address: 192.0.2.9}}}}}\n",
     "pool-place": TRIANGLE + "incus: {storage: {fast: {driver: dir, source: /dev/sdc}}}\n",
     "pool-on-ceph": TRIANGLE + "incus: {storage: {ssd: {ceph: ssd}}}\n",
     "pool-names": TRIANGLE + "incus: {storage: {ssd: {ceph: incus}}}\n",

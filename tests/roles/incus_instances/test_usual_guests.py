@@ -1,0 +1,101 @@
+"""Guests with devices, shares, an ISO or the role of a router."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from meshctl.errors import RefusedError
+from meshctl.roles.incus_instances.definition import wanted_settings
+from meshctl.roles.incus_instances.role import IncusInstancesRole
+from meshctl.topology import load, loads
+from meshctl.topology.errors import TopologyError
+from meshctl.topology.instances import entries
+from tests.roles.golden import TOPOLOGIES
+from tests.roles.incus_instances.instance_server import Incus, instance, topology
+
+VM = "type: virtual-machine, image: a"
+FOLDER = "devices: {d: {type: disk, source: /mnt/meshctl/films/new, path: /a%s}}"
+VOLUME = "devices: {d: {type: disk, pool: remote, source: both%s}}"
+
+
+async def preview(text, host=None):
+    cluster = (host or Incus()).cluster(text)
+    return await IncusInstancesRole(cluster.topology).list_creations(cluster)
+
+
+@pytest.mark.parametrize(
+    ("device", "stateful"),
+    [
+        ("type: usb", "false"),
+        ("type: gpu", "false"),
+        ("type: nic, nictype: physical", "false"),
+        ("type: disk, pool: remote, source: a, path: /a", "false"),
+        ("type: disk, source: /dev/sdc", "false"),
+        ("type: disk, pool: local, source: a", "false"),
+        ("type: disk, pool: remote, source: a", None),
+        ("type: disk, source: 'cloud-init:config'", None),
+    ],
+)
+async def test_only_devices_that_incus_rejects_cost_live_migration(device, stateful):
+    host = await Incus().apply(f"web: {{{VM}, devices: {{d: {{{device}}}}}}}")
+    assert host.bodies[0]["config"].get("migration.stateful") == stateful
+
+
+async def test_an_existing_machine_without_live_migration_needs_no_restart():
+    host = Incus(instance(devices={"d": {"type": "usb"}}, type="virtual-machine"))
+    await host.apply(f"web: {{{VM}, devices: {{d: {{type: usb}}}}}}")
+    assert (host.ran, host.notes) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("settings", "ending"),
+    [
+        (f"{VM}, devices: {{d: {{type: usb}}}}", "because its device d belongs to this host"),
+        (f"image: a, {FOLDER % ''}", "writes to the share films, and lacks cluster.evacuate=migrate"),
+        (f"image: a, {FOLDER % ', readonly: true'}", "from a"),
+        (f"image: a, {FOLDER % ''}, config: {{cluster.evacuate: migrate}}", "from a"),
+        (f"image: a, {VOLUME % ', path: /a'}", "shares the RBD volume both with another instance"),
+        (f"{VM}, {VOLUME % ''}", "from a"),
+    ],
+)
+async def test_the_preview_says_what_maintenance_and_a_lost_host_mean(settings, ending):
+    first, _ = await preview(f"a: {{{settings}}}, b: {{{settings}}}")
+    assert first.endswith(ending)
+
+
+@pytest.mark.parametrize("lacks_certificates", [True, False])
+async def test_windows_gets_its_hardware_and_a_word_about_old_firmware(lacks_certificates):
+    host, entry = Incus().on("grep *2023*", status=int(lacks_certificates)), f"w: {{{VM}, windows: true, cpu: 4}}"
+    assert ("security.secureboot=false" in (await preview(entry, host))[0]) == lacks_certificates
+    body = (await host.apply(entry)).bodies[0]
+    assert [body["config"][key] for key in ("image.os", "limits.cpu", "limits.memory")] == ["Windows", "4", "4GiB"]
+    assert (body["devices"]["tpm"], body["devices"]["root"]["size"]) == ({"type": "tpm"}, "64GiB")
+
+
+async def test_the_iso_file_is_needed_only_until_it_is_copied():
+    entry = "w: {type: virtual-machine, iso: missing.iso}"
+    with pytest.raises(RefusedError, match=r"missing\.iso cannot be read"):
+        await Incus().apply(entry)
+    devices = (await Incus().with_volume("w_iso").apply(entry)).bodies[0]["devices"]
+    assert devices["root"]["boot.priority"] > devices["iso"]["boot.priority"] > "0"
+
+
+def test_a_router_has_no_route_through_itself():
+    home = load(TOPOLOGIES / "home.yaml")
+    config = json.loads(wanted_settings(home, entries(home.incus.instances)[0])["cloud-init.network-config"])
+    assert [route["via"] for nic in config["ethernets"].values() for route in nic["routes"]] == ["172.31.0.1"]
+
+
+def test_600_instances_pass_and_too_many_get_a_clear_refusal():
+    assert len(topology(",".join(f"i{n}: {{}}" for n in range(600))).incus.instances) == 600
+    with pytest.raises(TopologyError, match="at most 2000 entries are supported here; found 2001"):
+        topology(",".join(f"i{n}: {{}}" for n in range(2001)))
+
+
+def test_names_may_begin_with_a_number_but_mistyped_addresses_are_refused():
+    text = (TOPOLOGIES / "triangle.yaml").read_text() + "ntp: [%s]"
+    assert loads(text % "0.debian.pool.ntp.org, 1-a.example.net", Path("t")).ntp[0] == "0.debian.pool.ntp.org"
+    for wrong in ("192.0.2.300", "192.0.2.l1"):
+        with pytest.raises(TopologyError):
+            loads(text % wrong, Path("t"))
