@@ -18,7 +18,7 @@ mesh:
 uplink: {nic: eth3, gateway: 172.31.0.1/24, range: 172.31.0.200-172.31.0.239}
 
 shares:
-  films: "172.31.0.254:/volume1/films"
+  films: "172.31.0.5:/volume1/films"
 
 incus:
   networks:

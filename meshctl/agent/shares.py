@@ -7,7 +7,7 @@ program never touches a share itself, because that can hang.
 import logging
 
 from . import database
-from .instances import expected, mobility, moving
+from .instances import expected, marks, mobility, moving
 from .instances.mobility import SHARES
 from .system import System
 
@@ -60,7 +60,9 @@ class Shares:
         system, found = self._system, moving.read_inventory(self._system)
         running = system.run("sh", "-c", expected.PROCESSES).split()
         failed = [row[0] for row in system.sql(database.FAILED_AT_BOOT)[0]]
-        for one in expected.missing(found, [self._host], running, failed):
+        own = found.on(self._host) if found.members[self._host].serves else []
+        marked = [one for one in own if one.config.get(marks.START) == marks.FAILED]
+        for one in (*marked, *expected.missing(found, [self._host], running, failed)):
             if any(mobility.share_of(device.settings) in self._returned for device in one.devices.values()):
                 _log.warning("starting %s, because its share is mounted", one)
                 try:

@@ -16,6 +16,7 @@ CREATE TABLE instances_devices_config (instance_device_id, key, value);
 CREATE TABLE profiles_config (profile_id, key, value);
 CREATE TABLE profiles_devices (id, profile_id, name, type);
 CREATE TABLE profiles_devices_config (profile_device_id, key, value);
+CREATE TABLE storage_volumes (id INTEGER PRIMARY KEY, name, project_id, type, content_type);
 CREATE TABLE storage_pools (id, name, driver);
 CREATE TABLE networks (project_id, name, type, id, state);
 CREATE TABLE networks_config (network_id, key, value);

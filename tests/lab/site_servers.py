@@ -69,7 +69,7 @@ class _Time(BaseRequestHandler):
 
 
 @contextmanager
-def _serving(lab, kind, endpoint, handler):
+def serving(lab, kind, endpoint, handler):
     with call_in(lab_namespace(lab.name), lambda: kind(endpoint, handler)) as server:
         server.requests = []
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -82,9 +82,9 @@ def _serving(lab, kind, endpoint, handler):
 def http_server(lab, url, directory):
     """Return a context that serves the directory, and yields the list of (client, path) requests."""
     parts = urlsplit(url)
-    return _serving(lab, ThreadingHTTPServer, (parts.hostname, parts.port), partial(_Files, directory=directory))
+    return serving(lab, ThreadingHTTPServer, (parts.hostname, parts.port), partial(_Files, directory=directory))
 
 
 def time_server(lab):
     """Return a context that runs the time server."""
-    return _serving(lab, UDPServer, (ADDRESS, 123), _Time)
+    return serving(lab, UDPServer, (ADDRESS, 123), _Time)
