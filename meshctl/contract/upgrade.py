@@ -36,7 +36,7 @@ class Daemons:
     together: bool = False
     """Whether the daemons must restart on all hosts at once, because old and new versions are incompatible."""
     patient: bool = False
-    """Whether the restart can be postponed, because no other daemons need these daemons to be upgraded first.
+    """Whether the restart can be postponed in a cluster where no other daemons need these to be upgraded first.
 
     If the host must be drained later in the upgrade, these daemons then restart only once, during that drain.
     """

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
-from pathlib import Path
 
 from meshctl.errors import CommandError, CommandTimeout, shown
 from meshctl.host import batch, quoting
@@ -90,11 +89,3 @@ def _status(commands: Commands, argv: Sequence[str], dialogue: Dialogue) -> int:
     if dialogue.status is None:
         raise lost(commands.channels.host, f"`{shown(argv)}`")
     return dialogue.status
-
-
-async def file_blocks(files: Sequence[Path]) -> AsyncIterator[bytes]:
-    """Yield the files in small blocks. A single large write would delay the renewal of the cluster lock."""
-    for path in files:
-        with path.open("rb") as file:
-            while block := await asyncio.to_thread(file.read, 1 << 20):
-                yield block

@@ -183,7 +183,7 @@ def restart_steps(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool
     """
     return in_turn(
         *(
-            host_step(node, daemons.name, restart_action(layer, daemons, daemons_needing_drain(roles), checked=checked))
+            host_step(node, daemons.name, restart_action(layer, daemons, _may_wait_for(layer, roles), checked=checked))
             for layer in layers(roles, Upgrade)
             for daemons in _daemons_of(layer)
             if daemons.restart and daemons.together is at_once
@@ -191,6 +191,13 @@ def restart_steps(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool
             if not daemons.guests_of
         )
     )
+
+
+def _may_wait_for(layer: Layer[Upgrade], roles: Sequence[Role]) -> list[Daemons]:
+    """Return the daemons for whose drain the layer may wait. There are none if other daemons must follow the layer."""
+    followers = (one for one in layers(roles, Upgrade) if layer.name in one.offers.uses)
+    followed = any(daemons.restart and not daemons.guests_of for one in followers for daemons in _daemons_of(one))
+    return [] if followed else daemons_needing_drain(roles)
 
 
 def guest_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:

@@ -7,6 +7,7 @@ libraries that this build needs come from a second source.
 import os
 import subprocess
 import time
+from itertools import pairwise
 
 import pytest
 
@@ -60,6 +61,7 @@ def upgrade(cluster, random):
     cluster.may_restart = cluster.containers()  # The newer libraries make FRR and Open vSwitch restart.
     with site_servers.http_server(cluster.lab, URL, cluster.directory):
         ceph_keys.kill_and_check(cluster, Interruption("^daemon keys@node2", 8))
+        check_order(cluster, since)
         cluster.may_restart, since = set(), time.time()
         ceph_keys.kill_and_check(cluster, ceph_keys.after_the_commit(cluster))
         cluster.owner.operate("upgrade")
@@ -68,6 +70,15 @@ def upgrade(cluster, random):
     ceph_keys.check_revoked(cluster, before, kept=["client.incus"])
     check_versions(cluster)
     shared_storage.read(cluster, random)
+
+
+def check_order(cluster, since):
+    """Check upstream's order. A manager replaces its own process when the monitors have a new release."""
+    journal = f"journalctl _PID=1 --since @{since:.0f} -o short-unix -q -g '^Started ceph-%s@'"
+    hosts = ("node1", "node2", "node3")
+    kinds = ("mon", "osd", "mds", "radosgw")
+    starts = [sorted(float(cluster.lab.ssh(host, journal % kind).split()[0]) for host in hosts) for kind in kinds]
+    assert all(earlier[-1] < later[0] for earlier, later in pairwise(starts)), starts
 
 
 def check_versions(cluster):

@@ -25,6 +25,7 @@ from meshctl.operations.upgrade import (
     survey,
 )
 from meshctl.operations.versions import UpgradeRefusedError
+from meshctl.roles.ceph_osd import upgrade as osd_upgrade
 from meshctl.topology import Node
 from tests.clusters import cluster_of
 from tests.roles import golden
@@ -191,3 +192,19 @@ async def test_what_carries_the_others_starts_anew_from_the_bottom_up(cluster: C
         "systemctl restart frr.service",
         "systemctl restart ovs-vswitchd.service ovsdb-server.service",
     ]
+
+
+@pytest.mark.parametrize(("example", "restarts"), [("triangle", 0), ("colo", 1)])
+async def test_osds_wait_for_the_drain_only_if_no_metadata_server_must_follow_them(example, restarts, monkeypatch):
+    topology, restarted = golden.topology(example), []
+    hosts = [FakeHost(node.name).on("sh -s", "frr.service\nceph-osd@1.service\n") for node in topology.nodes]
+
+    async def restart(_node, host, _cluster):
+        restarted.append(host.on("sh -s", "frr.service"))
+
+    osds = replace(osd_upgrade.UPGRADE.daemons[0], restart=restart)
+    monkeypatch.setattr(osd_upgrade, "UPGRADE", replace(osd_upgrade.UPGRADE, daemons=(osds,)))
+    roles = [role(topology) for role in discover().values()]
+    steps = restart_steps(roles, topology.nodes, at_once=False, checked=False)
+    await next(step for step in steps if step.id.startswith("OSDs@")).do(cluster_of(topology, hosts))
+    assert len(restarted) == restarts
