@@ -40,8 +40,9 @@ status=$?; [ $status = 1 ] || exit $status
 echo damaged; sed 1,2d "$1" | grep -ac '"Logical_\(Switch\|Router\)":{' || [ $? = 1 ]
 """
 
-# ovsdb-tool does not overwrite files, so a draft from an interrupted run must be removed first.
-_DRAFT = 'rm -f "$2"; exec ovsdb-tool "$@"'
+# ovsdb-tool does not overwrite files, so a draft from an interrupted run must be removed first. The packages of
+# OVN 26.03 do not contain the directory.
+_DRAFT = 'mkdir -p "${2%/*}"; rm -f "$2"; exec ovsdb-tool "$@"'
 
 START_TIMEOUT = 60.0
 """Seconds to wait for a server to join its cluster and to open its port."""
