@@ -22,6 +22,7 @@ SUMMARIES = {
     "small-pcs": "Three small PCs with a dual-port 10G card each",
     "three-ports": "Three PCs with two mesh ports and one LAN port each",
     "home-lan": "Three PCs with separate LAN ports for SSH and instances",
+    "home": "The usual guests of a home, with a router and a NAS",
     "one-port": "Three mini PCs whose only port carries everything",
     "thunderbolt": "Three mini PCs in a Thunderbolt ring",
     "rented": "Three rented servers with one NIC and a provider's VLAN",

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
-from meshctl.host.streams import file_blocks
 from meshctl.services.incus.images import SYNCING
+from meshctl.services.uploads import file_blocks
 from meshctl.topology import Topology
 from meshctl.topology.images import ImageSection
 

@@ -1,7 +1,7 @@
 """Copy the ISO file of an entry into a volume."""
 
 from meshctl.host.base import Host
-from meshctl.host.streams import file_blocks
+from meshctl.services.uploads import file_blocks
 from meshctl.topology import Topology
 from meshctl.topology.instances import Entry
 from meshctl.topology.named_files import resolve_path

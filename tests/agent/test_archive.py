@@ -24,10 +24,12 @@ OWN_EFFECTS = {
     "exporter/messages.py": {"smtplib"},
     "exporter/host.py": {"os"},
     "guard/exits.py": {"os"},
+    "ceph_keys.py": {"os", "Path"},
 }
 """The watchdog reports to systemd. The exporter serves HTTP, sends notifications and reads the free space itself.
 
-The guard reads the pipe to which LXC reports. None of that changes the host.
+The guard reads the pipe to which LXC reports. None of that changes the host. ceph_keys.py is no service: a rotation
+of keys runs it once, and it writes keyrings with their owner and mode.
 """
 
 NEW = f"{agent.DIRECTORY}/{agent.archive()[0]}.pyz"

@@ -15,7 +15,8 @@ def test_a_seed_repeats_its_events_and_a_longer_life_begins_with_them():
 
 
 def test_every_event_can_be_chosen():
-    assert {name for seed in range(30) for name in choose_events("triangle", seed, 21)} == set(EVENTS)
+    chosen = {name for seed in range(30) for name in choose_events("triangle", seed, 21)}
+    assert chosen == set(EVENTS) - {"rotate_keys"}  # test_key_rotation.py runs that one.
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)

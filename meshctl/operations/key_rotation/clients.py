@@ -1,6 +1,5 @@
 """Find the clients that keep a key in memory. They would hang at their next login after that key is replaced."""
 
-import asyncio
 import json
 from collections import Counter
 from typing import Any
@@ -38,10 +37,14 @@ async def _sessions_of(node: Node, host: Host) -> set[tuple[str, int, str]]:
 
 async def _connected(cluster: Cluster, entity: str) -> set[str]:
     """Return the names of the hosts, and the addresses of other machines, that have a lasting session."""
-    seen: Counter[tuple[str, int, str]] = Counter()
-    for sample in range(_SAMPLES):
-        await asyncio.sleep(_INTERVAL * bool(sample))  # A command such as `rbd ls` ends between two samples.
-        seen.update({one for found in (await cluster.each(_sessions_of)).values() for one in found})
+    samples: list[set[tuple[str, int, str]]] = []
+
+    async def sample() -> str:  # A command such as `rbd ls` ends between two samples.
+        samples.append({one for found in (await cluster.each(_sessions_of)).values() for one in found})
+        return f"{len(samples)} of {_SAMPLES} samples" if len(samples) < _SAMPLES else ""
+
+    await cluster.leader.until("the monitors' sessions", sample, timeout=300, every=_INTERVAL, rest=0)
+    seen = Counter(one for found in samples for one in found)
     listings = await cluster.each(lambda _node, host: host.query(["ip", "-br", "address"]))
     names = {word.partition("/")[0]: name for name, result in listings.items() for word in result.stdout.split()}
     return {names.get(address, address) for (user, _, address), count in seen.items() if user == entity and count > 1}

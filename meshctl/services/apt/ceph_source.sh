@@ -12,6 +12,7 @@ if other=$(grep -rlsE --include='*.list' --include='*.sources' "^[^#]*[/@]$serve
 fi
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
+trap 'exit 143' HUP INT TERM PIPE
 chmod 755 "$scratch"
 mkdir "$scratch/partial" "$scratch/etc"
 echo "${key-}" | base64 -d >"$scratch/etc/key$5"

@@ -27,7 +27,7 @@ def share_login(topology: Topology) -> Iterator[Hit]:
 def share_exists(topology: Topology) -> Iterator[Hit]:
     """Check that each folder below /mnt/meshctl belongs to a share.
 
-    The instance would not start.
+    Nothing else creates a folder there, so the instance would not start.
     """
     for key, instance in topology.incus.instances.items():
         for name, device in instance.devices.items():

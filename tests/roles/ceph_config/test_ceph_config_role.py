@@ -170,10 +170,10 @@ async def test_a_store_that_is_none_is_refused(cluster: Cluster, hosts: list[Bar
     assert hosts[1].written == []
 
 
-async def test_another_distribution_gets_no_stand_ins(cluster: Cluster, hosts: list[Bare]) -> None:
+async def test_every_distribution_gets_the_stand_ins(cluster: Cluster, hosts: list[Bare]) -> None:
     hosts[0].files["/etc/os-release"] = plain("ID=ubuntu\nVERSION_ID=24.04\n")
     await bootstrap(cluster)
-    assert MGR_DROPIN not in hosts[0].files
+    assert MGR_DROPIN in hosts[0].files
     assert MGR_DROPIN in hosts[1].files
 
 

@@ -120,7 +120,7 @@ async def test_another_port_restarts_it(cluster: Cluster) -> None:
 def test_it_is_started_with_a_copy_of_the_certificate() -> None:
     topology = mesh("{tls: true, nodes: [node1]}")
     (file,) = CephGatewayRole(topology).render(topology.nodes[0]).values()
-    before, _, start = file.content.decode().splitlines()[2:]
+    before, _, start = file.content.decode().splitlines()[2:5]
     read = "cat /etc/ovn/pki/cert.pem /etc/ovn/pki/key.pem >/run/meshctl-gateway.pem"
     assert before == f"ExecStartPre=/bin/sh -c 'umask 077; {read}'"
     assert start.endswith('"--rgw-frontends=beast ssl_port=7480 ssl_certificate=/run/meshctl-gateway.pem"')

@@ -91,14 +91,16 @@ async def test_a_file_is_brought_along_and_again_when_it_changes(tmp_path: Path)
     assert await apply(topology(tmp_path, images=images), host) == []
 
 
-async def test_a_file_is_read_once_as_long_as_it_stays(tmp_path: Path) -> None:
+async def test_a_file_is_read_once_as_long_as_it_stays(tmp_path: Path, monkeypatch) -> None:
     mesh, file = topology(tmp_path, images={"tool": {"file": "disk"}}), tmp_path / "disk"
     file.write_bytes(b"some")
     before, seen = file.stat(), await fingerprints(mesh)
-    file.write_bytes(b"else")
-    os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
-    assert await fingerprints(mesh) == seen
-    os.utime(file, ns=(0, 0))
+    with monkeypatch.context() as patch:
+        patch.delattr("roles.incus_images.files._digest")
+        assert await fingerprints(mesh) == seen
+    while file.stat().st_ctime_ns == before.st_ctime_ns:
+        file.write_bytes(b"else")
+        os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
     assert await fingerprints(mesh) == {"tool": hashlib.sha256(b"else").hexdigest()}
 
 

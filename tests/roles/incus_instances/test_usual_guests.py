@@ -6,11 +6,15 @@ from pathlib import Path
 import pytest
 
 from meshctl.errors import RefusedError
+from meshctl.host.fake import FakeHost
+from meshctl.roles.incus_images.servers import require_oci
 from meshctl.roles.incus_instances.definition import wanted_settings
 from meshctl.roles.incus_instances.role import IncusInstancesRole
+from meshctl.roles.instances import cpu_model
 from meshctl.topology import load, loads
 from meshctl.topology.errors import TopologyError
 from meshctl.topology.instances import entries
+from tests.clusters import cluster_of
 from tests.roles.golden import TOPOLOGIES
 from tests.roles.incus_instances.instance_server import Incus, instance, topology
 
@@ -99,3 +103,25 @@ def test_names_may_begin_with_a_number_but_mistyped_addresses_are_refused():
     for wrong in ("192.0.2.300", "192.0.2.l1"):
         with pytest.raises(TopologyError):
             loads(text % wrong, Path("t"))
+
+
+async def test_an_oci_image_needs_an_installed_incus_7():
+    mesh = load(TOPOLOGIES / "triangle.yaml")
+
+    def cluster(installed):
+        policy = f"incus:\n  Installed: {installed}\n  Candidate: 7.0.2-1\n"
+        return cluster_of(mesh, [FakeHost(node.name).on("apt-cache policy incus", policy) for node in mesh.nodes])
+
+    await require_oci(cluster("(none)"), "web")
+    await require_oci(cluster("1:7.0.1-2"), "web")
+    with pytest.raises(RefusedError, match=r"web needs Incus 7, and the hosts have 6\.0\.4"):
+        await require_oci(cluster("6.0.4-2"), "web")
+
+
+def test_the_cpu_baseline_follows_the_hosts_unless_the_owner_has_chosen():
+    ours = cpu_model.changes({}, identical=True)
+    assert ours[cpu_model.BASELINE] == "host"
+    assert cpu_model.changes(ours, identical=True) == {}
+    assert cpu_model.changes(ours, identical=False) == dict.fromkeys(ours, "")
+    assert cpu_model.changes({cpu_model.BASELINE: "kvm64"}, identical=True) == {}
+    assert cpu_model.changes({cpu_model.BASELINE: "host"}, identical=False) == {}

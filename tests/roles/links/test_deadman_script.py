@@ -363,6 +363,7 @@ def test_symbolic_link_is_put_back_as_one(root: Root) -> None:
     assert root.file(ETH1).readlink() == Path("/dev/null")
 
 
+@pytest.mark.needs("shellcheck")
 def test_shellcheck_is_content() -> None:
     done = subprocess.run(["shellcheck", "-"], input=deadman.SCRIPT, capture_output=True, check=False)
     assert done.returncode == 0, done.stdout.decode()

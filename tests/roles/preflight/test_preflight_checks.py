@@ -104,7 +104,7 @@ def test_signed_ospf_needs_a_newer_frr_than_debian_12_has(mesh: Topology, facts:
 def test_supported_systems_are_listed(mesh: Topology, facts: HostFacts) -> None:
     [problem] = faults(mesh, replace(facts, os_id="fedora", os_title="Fedora Linux 43"))
     assert (problem.expected, problem.seen) == (
-        "Debian 13, Debian 12, Ubuntu 26.04 LTS, Ubuntu 24.04 LTS, Ubuntu 22.04 LTS",
+        "Debian 13, Debian 12, Debian testing (forky), Ubuntu 26.04 LTS, Ubuntu 24.04 LTS, Ubuntu 22.04 LTS",
         "Fedora Linux 43",
     )
 

@@ -115,7 +115,7 @@ async def test_chrony_is_restarted_when_a_killed_run_only_wrote_its_file(mesh: T
     host = stock()
     await apply(mesh, host)
     host.ran.clear()
-    host.on(f"sh -c * chrony.service {CHRONY}", f"{CHRONY}\n")
+    host.on(f"sh -c * chrony.service {CHRONY} *", f"{CHRONY}\n")
     await apply(mesh, host)
     assert host.ran == ["systemctl restart chrony.service"]
 

@@ -42,7 +42,9 @@ Captured = pytest.CaptureFixture[str]
         (["bootstrap", TRIANGLE, "--yess"], 1, "Did you mean '--yes'?"),
         (["validate", TRIANGLE, "-v"], 0, "192.168.11.0/30"),
         (["validate", "--lab", TRIANGLE], 0, "3 hosts, 3 cables, 3 disks"),
-        (["status", TRIANGLE, "--lab=not-there"], 1, "there is no lab not-there"),
+        pytest.param(
+            ["status", TRIANGLE, "--lab=not-there"], 1, "there is no lab not-there", marks=pytest.mark.needs("root")
+        ),
         (["validate", "--help"], 0, "Global options (see `meshctl --help`): --lab, -o, -v,"),
         (["bootstrap"], 1, "There is no meshctl.yaml in this directory"),
         (["plan", TRIANGLE, "--only", "frr", "ovm"], 1, "Did you mean ovn? Known: "),
@@ -59,7 +61,9 @@ Captured = pytest.CaptureFixture[str]
         (["validate", "/nowhere.yaml"], 3, "/nowhere.yaml:1:1: the file can't be read"),
         (["validate", "/"], 3, "/:1:1: "),
         (["validate", "\udcff"], 3, "\\udcff:1:1: "),
-        (["--lab=No Such", "bootstrap", TRIANGLE], 1, "is not a valid lab name"),
+        pytest.param(
+            ["--lab=No Such", "bootstrap", TRIANGLE], 1, "is not a valid lab name", marks=pytest.mark.needs("root")
+        ),
         (["--lab", "--ssh-config", "f", "verify", TRIANGLE], 1, "--lab and --ssh-config cannot be used together"),
         (["--ssh-config=/nowhere", "status", TRIANGLE], 1, "vagrant ssh-config > /nowhere"),
     ],

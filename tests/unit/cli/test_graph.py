@@ -8,8 +8,8 @@ import pytest
 
 from meshctl.cli.main import run
 from meshctl.diagrams import formats, views
+from meshctl.diagrams.layers import layer_of
 from meshctl.engine.discovery import all_needs, roles_of
-from meshctl.engine.plan import transitive_needs
 from meshctl.topology import load
 
 ROOT = Path(__file__).parents[3]
@@ -21,6 +21,7 @@ def texts(image):
 
 
 @pytest.mark.parametrize("file", sorted(ROOT.glob("topologies/*.yaml")), ids=lambda file: file.stem)
+@pytest.mark.needs("dot")
 def test_every_plug_is_drawn(file):
     topology = load(file)
     diagram = views.cabling(topology)
@@ -29,15 +30,17 @@ def test_every_plug_is_drawn(file):
     assert set(plugs) <= set(texts(formats.svg([diagram])))
 
 
-def test_the_arrows_imply_exactly_the_dependencies():
+def test_each_arrow_is_a_dependency_and_each_role_is_in_one_layer():
     topology = load(TRIANGLE)
-    roles, lines = {role.name: role for role in roles_of(topology)}, views.layers(topology).lines
-    drawn = transitive_needs({name: [line.start for line in lines if line.end == name] for name in roles})
-    assert drawn == {name: all_needs(name, roles) for name in roles}
-    assert views.Line("system", "time") not in lines
+    roles, diagram = {role.name: role for role in roles_of(topology)}, views.layers(topology)
+    needed = {views.Line(layer_of(need), layer_of(name)) for name in roles for need in all_needs(name, roles)}
+    assert set(diagram.lines) <= needed
+    listed = re.findall(r"[a-z0-9_]+", " ".join(line for box in diagram.boxes.values() for line in box))
+    assert sorted(listed) == sorted(name for name, role in roles.items() if role.is_in_topology())
     assert views.Line("frr@node2", "frr.verify") in views.steps(topology).lines
 
 
+@pytest.mark.needs("dot")
 def test_text_stays_text():
     odd = 'a"] <b>&'
     diagram = views.Diagram("title", {odd: (odd,)}, (), directed=True)
@@ -46,6 +49,7 @@ def test_text_stays_text():
 
 
 @pytest.mark.parametrize(("view", "picture"), [("cabling", "triangle"), ("layers", "layers")])
+@pytest.mark.needs("dot")
 def test_the_pictures_of_the_manual_are_current(view, picture, tmp_path):
     assert run(["graph", str(TRIANGLE), "--view", view, "--out", str(tmp_path / "a.svg")]) == 0
     assert texts((tmp_path / "a.svg").read_text()) == texts((ROOT / f"docs/images/{picture}.svg").read_text())

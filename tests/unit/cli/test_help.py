@@ -69,6 +69,7 @@ def test_the_manual_has_every_command_option_and_example():
     assert "--rolling" not in page
 
 
+@pytest.mark.needs("groff")
 def test_groff_formats_the_manual_without_warnings():
     argv = ["groff", "-man", "-ww", "-Tutf8", "-P-cbou"]
     done = subprocess.run(argv, input=manual_page(root), capture_output=True, text=True, check=True, timeout=60)

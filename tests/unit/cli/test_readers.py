@@ -321,3 +321,12 @@ def test_long_waits_keep_their_limit_and_what_they_saw_at_80_columns():
     lines = draw(board, 80, 0, UNICODE).plain.splitlines()
     assert max(map(len, lines)) <= 80
     assert " ".join(" ".join(lines).split()).count(f"gives up in 103 s): {seen}") == 2
+
+
+@pytest.mark.parametrize("verbose", [False, True])
+def test_a_run_with_nothing_to_do_has_lines_only_when_verbose(verbose):
+    lines, (started, *events) = [], recorded.run()
+    reader = PlainLines(lines.append, verbose=verbose)
+    for event in (replace(started, settled=True), *events):
+        reader.take(event)
+    assert bool(lines) is verbose

@@ -19,6 +19,6 @@ ON_FAKES_ALONE = {
 
 def test_every_known_issue_is_looked_for_in_the_lab():
     tests = "".join(
-        path.read_text() for path in (*LAB.glob("test_*.py"), *LAB.glob("../life/*.py"), *LAB.glob("../faults/*.py"))
+        path.read_text() for path in (*LAB.rglob("*.py"), *LAB.glob("../life/*.py"), *LAB.glob("../faults/*.py"))
     )
     assert {name for name in known_issues() if f'"{name}"' not in tests} == ON_FAKES_ALONE

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from meshctl.cli.commands import discover as command
 from meshctl.cli.main import run
@@ -319,3 +320,9 @@ def test_a_topology_with_pinned_nics_keeps_them_pinned(node: str, said: object, 
     file.write_text(TRIANGLE.read_text().replace("node1: {", f"node1: {{{node}", 1))
     wanted = command._from_topology(file, {"pin_macs": said, "disks": False}, accept_new=False)
     assert wanted.frame.pin_macs is pins
+
+
+def test_the_settings_of_a_disk_are_kept_and_it_is_listed_once(found):
+    disk = {"path": found.hosts[0].usable[0].stable, "class": "hdd"}
+    text = topology_text(found, Frame("triangle", Ssh(), nodes={"node1": {"disks": [disk]}}))
+    assert yaml.safe_load(text)["nodes"]["node1"]["disks"] == [disk]

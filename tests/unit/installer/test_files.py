@@ -103,6 +103,7 @@ def test_a_disk_rule_needs_a_stable_path(rule):
 
 
 @pytest.mark.parametrize("offline", [False, True])
+@pytest.mark.needs("cpio")
 def test_a_node_gets_its_address_access_and_package_sources(offline):
     loaded = topology()
     hosts = [Access(node, Login(node.management, loaded.ssh, TOPOLOGY), ["KEY"], "HASH") for node in loaded.nodes]
@@ -183,6 +184,7 @@ def cdrom(tmp_path):
     return tmp_path / "cdrom"
 
 
+@pytest.mark.needs("apt-get", "dpkg")
 def test_apt_reads_the_repository_and_a_damaged_download_is_replaced(cdrom, tmp_path):
     archive = Archive(tmp_path / "apt")
     archive.update(source(f"copy:{cdrom}", "trixie", "main") + "Trusted: yes\n", None)
@@ -201,11 +203,13 @@ def test_the_image_has_the_firmware_for_qlogic_and_intel_e810_nics():
     assert {"firmware-qlogic", "firmware-intel-misc"} <= set(names)
 
 
+@pytest.mark.needs("apt-get", "dpkg")
 def test_an_unsigned_mirror_is_refused(cdrom, tmp_path):
     with pytest.raises(MeshctlError, match="is not signed"):
         Archive(tmp_path / "apt").update(source(f"copy:{cdrom}", "trixie", "main"), None)
 
 
+@pytest.mark.needs("mformat", "xorriso")
 def test_both_media_have_the_same_initrd_and_prefer_an_installed_system(cdrom, tmp_path):
     for name in ("linux", "initrd.gz", "bootnetx64.efi", "grubx64.efi"):
         Path(name).write_text(name)

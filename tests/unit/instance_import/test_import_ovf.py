@@ -20,6 +20,8 @@ def virtualbox(hardware):
 
 def descriptor(hardware="", sections="", disk='ovf:fileRef="f1"', attached=None):
     """Return a machine with the disk `a`. The disk d1 has the file `b`, and exists if `attached` is a device."""
+    if "OperatingSystemSection" not in sections:
+        sections += '<OperatingSystemSection vmw:osType="debian12_64Guest"/>'
     content = ovf(["a"], (attached or "") + hardware, sections).decode()
     content = content.replace("</References>", '<File ovf:id="f1" ovf:href="b"/></References>')
     second = "" if attached is None else f'<Disk ovf:diskId="d1" {disk}/>'
@@ -41,7 +43,7 @@ def test_a_plain_guest_gets_no_note():
     devices = item(6, ResourceSubType="lsilogic") + item(1, ResourceSubType="vmware.vmci") + item(24)
     devices += item(15, ResourceSubType="vmware.cdrom.atapi", AutomaticAllocation="false")
     settings = config("nestedHVEnabled", "false") + config("tools.syncTimeWithHost", "true")
-    found = parse(VMWARE + devices + settings, '<OperatingSystemSection ovf:id="1" vmw:osType="darwin19_64Guest"/>')
+    found = parse(VMWARE + devices + settings)
     assert (found.notes, found.windows, found.tpm) == ((), False, False)
     adapter = '<Network><Adapter enabled="true"><DisabledModes><InternalNetwork/></DisabledModes></Adapter></Network>'
     assert parse(item(35), virtualbox(f'{adapter}<UART><Port enabled="false"/></UART>')).notes == ()
@@ -63,6 +65,7 @@ def test_a_plain_guest_gets_no_note():
         ("", '<vmw:BootOrderSection vmw:type="net"/>', "tries the network"),
         ("", "<VirtualHardwareSection/>", "only the first VirtualHardwareSection"),
         ("", '<OperatingSystemSection vmw:osType="rhel9_64Guest"/>', "virtio_scsi in the initramfs"),
+        ("", '<OperatingSystemSection vmw:osType="darwin19_64Guest"/>', "check that the guest has their drivers"),
         ("", virtualbox("<SharedFolders><SharedFolder/></SharedFolders>"), "imported: VirtualBox/SharedFolder;"),
         (
             "",
@@ -135,6 +138,7 @@ def test_a_capacity_can_be_a_property():
         '<OperatingSystemSection ovf:id="103"/>',
     ],
 )
+@pytest.mark.needs("qemu-img")
 def test_windows_and_its_tpm_are_recognised(tmp_path, section):
     content = ovf(["a.img"], item(1, ResourceSubType="vmware.vtpm"), section)
     with open_source(write_tar(tmp_path / "a.ova", {"a.ovf": content, "a.img": bytes(512)}), lambda *_: None) as guest:
@@ -147,3 +151,8 @@ def test_version_0_9_is_named_as_the_cause():
     with pytest.raises(SourceError, match=r"OVF 0\.9") as caught:
         parse_descriptor(b'<Envelope version="0.9"><Content/></Envelope>')
     assert "ovftool" in caught.value.advice
+
+
+def test_a_disk_item_without_a_file_is_a_blank_disk():
+    found = parse(item(17, VirtualQuantity=64, AllocationUnits="bytes * 1024 * 1024"))
+    assert found.disks[1].capacity == 64 << 20

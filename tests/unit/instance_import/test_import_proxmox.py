@@ -10,7 +10,7 @@ MAC = "bc:24:11:00:00:01"
 NET = f"net0: virtio={MAC.upper()},bridge=vmbr0,firewall=1"
 UUID = "0a0b0c0d-0000-4000-8000-000000000001"
 MACHINE = f"""#a description
-agent: 1
+agent: 0
 balloon: 0
 boot: order=ide2;scsi0;net0
 cores: 2
@@ -79,6 +79,9 @@ def test_a_plain_guest_gets_no_note(machine, container):
         ("boot: order=net0;scsi0", "tries the network before its disk"),
         ("boot: ncd\nbootdisk: scsi0", "tries the network before its disk"),
         ("bios: ovmf\nefidisk0: a", "UEFI variables"),
+        ("agent: 1", "source=agent:config"),
+        ("boot: order=hostpci0;scsi0", "boots from hostpci0, but the instance from scsi0"),
+        ("boot: order=ide2", "boots from ide2, but the instance from scsi0"),
         ("localtime: 1", "clock as UTC"),
         ("arch: aarch64", "another architecture"),
         ("scsihw: pvscsi", "replace the hardware of scsi0; before the export, check"),
@@ -97,7 +100,7 @@ def test_a_setting_of_a_machine_is_named_without_its_value(machine, lines, expec
         ("env: TOKEN=SECRET\nlxc.environment.runtime: A=SECRET", "variables in env, lxc.environment.runtime"),
         (f"{VETH},host-managed=1", "from outside: net0.host-managed"),
         (f"{VETH},ip6=2001:db8::5/64", "static address 2001:db8::5/64"),
-        ("features: nesting=1\nlxc.mount.entry = /a b none bind", "not imported: features, lxc.mount.entry;"),
+        ("features: fuse=1\nlxc.mount.entry = /a b none bind", "not imported: features.fuse, lxc.mount.entry;"),
         ("cpulimit: 2\nswap: 4096", "not imported: swap, cpulimit; set"),
         ("hookscript: local:a\nfuture: SECRET\nrootfs: a,ro=1", "not imported: rootfs.ro, hookscript, future;"),
     ],
@@ -144,3 +147,9 @@ def test_a_missing_boot_disk_is_named(machine):
 
 def test_a_virtio_block_disk_is_named(machine):
     assert "virtio0; to keep that driver" in machine("virtio0: a", drives=("scsi0", "virtio0")).notes[-1]
+
+
+def test_nesting_and_the_start_order_are_carried_over(container):
+    first, second = (dict(container(f"features: nesting=1\nstartup: order={n},up=30").options) for n in (1, 2))
+    assert (first["security.nesting"], first["boot.autostart.delay"]) == ("true", "30")
+    assert int(first["boot.autostart.priority"]) > int(second["boot.autostart.priority"])

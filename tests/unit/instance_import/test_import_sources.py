@@ -15,6 +15,8 @@ from meshctl.operations.instance_import.receiver import extract
 from meshctl.operations.instance_import.sources import open_source
 from tests.fakes import guest_sources as build
 
+pytestmark = pytest.mark.needs("qemu-img", "zstd", "lzop")
+
 NOISE = hashlib.shake_128().digest(300_032)
 DATA = bytes(510) + b"\x55\xaa" + NOISE + bytes(4 * MIB) + NOISE
 CONTAINER = {

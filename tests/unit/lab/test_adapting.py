@@ -21,7 +21,7 @@ def test_every_example_can_do_without(file: Path) -> None:
     assert [node.loopback for node in after.nodes] == [node.loopback for node in before.nodes]
     assert [str(cable) for cable in after.cables] == [str(cable) for cable in before.cables]
     assert not any(cable.bond or cable.vlan for cable in after.cables)
-    assert bool(said) == (file.stem in {"bonded", "colo", "rented", "uplink", "vlans"})
+    assert bool(said) == (file.stem in {"bonded", "colo", "home", "rented", "uplink", "vlans"})
     plan.from_topology(after, "lab", ("full", Path("/image")), userspace_ovs=True)
 
 

@@ -85,6 +85,7 @@ class Here(FakeHost):
         return Result(tuple(argv), 0, done.stdout.decode(), "")
 
 
+@pytest.mark.needs("wipefs")
 async def test_what_was_formatted_meanwhile_is_left_alone(file):
     """Its first 4 KiB are still empty."""
     with file.open("r+b") as there:

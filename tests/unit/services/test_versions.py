@@ -21,6 +21,7 @@ def asked(*command: str) -> str:
     ("command", "package"),
     [(("ls", "-l"), "coreutils"), (("sh", "-c", 'exec dpkg "$@"', "dpkg", "-l"), "dpkg"), (("sh", "-s"), "")],
 )
+@pytest.mark.needs("dpkg")
 def test_the_package_of_a_command(command: tuple[str, ...], package: str) -> None:
     name, _, system = asked(*command).rpartition(", ")
     assert name.partition(" ")[0] == package
