@@ -25,7 +25,7 @@ def lab(tmp_path_factory):
     """node1 is a cluster by itself. node2 has the kernel of Debian 13, and node3 that of Debian testing."""
     single, file = yaml.safe_load((ROOT / TRIANGLE).read_text()), tmp_path_factory.mktemp("keys") / "single.yaml"
     del single["cables"], single["nodes"]["node2"], single["nodes"]["node3"]
-    file.write_text(yaml.safe_dump(single | {"ceph": {"replicas": 1}}))
+    file.write_text(yaml.safe_dump(single | {"ceph": {"replicas": 1}, "firewall": {"enabled": False}}))
     options = (
         "--release",
         "forky",

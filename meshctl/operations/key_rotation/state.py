@@ -15,6 +15,7 @@ from meshctl.services.ceph import key_types
 RECORD = "meshctl/key-rotation"
 """The config-key with the checksums of the keys that a rotation replaces. It exists until the rotation is complete."""
 ADMIN, INCUS, INTERIM = "client.admin", "client.incus", f"client.{key_types.INTERIM}"
+_ELECTION = 120
 _PENDING_KEYS = 17
 """The first release of Ceph in which a daemon can have two keys."""
 
@@ -83,3 +84,11 @@ async def set_cipher(cluster: Cluster, keys: Keys, name: str) -> None:
     if keys.best_type == key_types.NEW and f'"{key_types.OLD}"' in json.dumps(keys.monmap[name]):
         # The change causes an election, which can outlast the timeout of `ceph.tell`.
         await cluster.leader.run(["ceph", "mon", "set", name, key_types.NEW], reason="the old type of key is insecure")
+        await cluster.leader.until("the monitors' election", lambda: _absent_monitors(cluster), timeout=_ELECTION)
+
+
+async def _absent_monitors(cluster: Cluster) -> str:
+    """Name the monitors outside the quorum. The command itself waits while there is no quorum."""
+    result = await cluster.leader.query(["ceph", "quorum_status", "--format=json"], timeout=_ELECTION)
+    absent = {node.name for node in cluster.topology.voters} - set(json.loads(result.stdout)["quorum_names"])
+    return ", ".join(f"{name} is not in the quorum" for name in sorted(absent))
