@@ -8,7 +8,7 @@ from collections.abc import Collection
 from meshctl.services.disks.label import crc32c
 
 SIZE = 8589934592
-FINISHED = {"mkfs_done": "yes", "ready": "ready"}
+FINISHED = {"ready": "ready"}  # The labels of Ceph 18, as in disk_host.py, also have `mkfs_done`.
 
 
 def label(uuid: str, *, damaged: bool = False, kind: str = "main", **said: str) -> bytes:

@@ -52,7 +52,7 @@ def bluestore_label(head: bytes) -> Label | None:
         uuid=head[len(_START) :][:36].decode("ascii", "replace"),
         fsid=_value(head, "ceph_fsid"),
         osd=int(osd) if osd and osd.isdecimal() else None,
-        finished=(_value(head, "mkfs_done"), _value(head, "ready")) == ("yes", "ready"),
+        finished=_value(head, "ready") == "ready",  # It is written last. Ceph 20 has no `mkfs_done`.
         whole=_checksum_matches(head),
         database=any(words in head for words in _DATABASES),
     )
