@@ -47,7 +47,7 @@ incus:
       image: debian
       networks: {eth0: {network: inside, address: 192.168.2.10}}
       devices: {films: {type: disk, source: /mnt/meshctl/films, path: /srv/films, readonly: true}}
-    office: {type: virtual-machine, iso: windows.iso, windows: true}
+    office: {type: virtual-machine, iso: windows.iso, windows: true}  # put your ISO beside this file
     zigbee:
       type: virtual-machine
       image: debian-vm

@@ -73,6 +73,7 @@ nav:
       - reference/cli.md
       - reference/topology.md
       - reference/lint.md
+      - reference/issues.md
       - reference/ports.md
       - reference/installed.md
       - reference/security.md

@@ -49,7 +49,7 @@ class Finding:
     """An occurrence of a known issue on a host, with the evidence and the fix."""
 
     issue: str
-    """The issue's name, as listed in docs/how-to/doctor.md."""
+    """The issue's name, as listed in docs/reference/issues.md."""
     host: str
     evidence: str
     fix: str

@@ -27,6 +27,7 @@ def test_a_written_example_is_valid_and_complete(name):
     Path("site").mkdir()
     assert run(["init", "--example", name, "--out", "site/t.yaml"]) == 0
     assert run(["validate", "site/t.yaml"]) == 0
+    Path("site/windows.iso").touch()  # The owner must bring it, as the example `home` says.
     assert all(file.path.exists() for file in named_files(load(Path("site/t.yaml"))))
     assert "topology.schema.json" not in Path("site/t.yaml").read_text()
 
@@ -81,4 +82,4 @@ def test_a_former_name_gives_the_same_cluster(tmp_path):
 
 def test_names_complete():
     items = BashComplete(root, {}, "meshctl", "_MESHCTL_COMPLETE").get_completions(["init", "--example"], "home")
-    assert {item.value for item in items} == {"home-lan", "homelab-single"}
+    assert {item.value for item in items} == {"home", "home-lan", "homelab-single"}

@@ -9,10 +9,11 @@ from typing import ClassVar
 
 import pytest
 
-from meshctl.condition.gather import ORDER, Examination, abilities, examine, known_issues
+from meshctl.condition.gather import ORDER, Examination, abilities, examine
 from meshctl.condition.hosts import AbsentHost, ImpatientHost
 from meshctl.condition.layers import check_layers
 from meshctl.condition.margin import may_fail
+from meshctl.condition.reference import issues_page
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, Part, State, answer_or_error
 from meshctl.contract.role import Problem, Role
@@ -154,9 +155,7 @@ def test_what_a_living_run_has_set_is_no_issue() -> None:
 
 
 def test_every_issue_is_documented_and_no_other() -> None:
-    page = (ROOT / "docs" / "how-to" / "doctor.md").read_text()
-    rows = dict(line.strip("| ").split(" | ")[:2] for line in page.splitlines() if line.startswith("| `"))
-    assert rows == {f"`{name}`": issue.summary for name, issue in known_issues().items()}
+    assert (ROOT / "docs/reference/issues.md").read_text() == issues_page(), "run `make docs`"
 
 
 def test_layers_come_from_the_cables_upwards() -> None:

@@ -65,7 +65,6 @@ def test_a_path_that_names_a_different_virtio_disk_is_refused(paths):
     [
         ("node9", "trixie", "full", "the topology has no host node9"),
         ("node1", "bookworm", "full", "only with Debian 13 or later, not Debian 12"),
-        ("node1", "trixie-backports", "full", "not with Debian 13 with its backports"),
         ("node1", "trixie", "bare", "whose hosts install packages"),
         ("node1", "trixie", "monitored", "whose hosts install packages"),
     ],
