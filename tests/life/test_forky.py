@@ -13,6 +13,8 @@ from tests.life.life import Life
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+FOR_RBD_MAP = {"packages": {"extra": ["qemu-utils", "qemu-block-extra"]}}
+
 
 def new_cluster(cluster, random):
     log = (cluster.directory / "meshctl.log").read_text()
@@ -39,7 +41,7 @@ def measured(name, event):
 
 def life(name):
     events = [("new_cluster", new_cluster), *(measured(*one) for one in SHORT_LIFE), ("read", shared_storage.read)]
-    options = {"all_features": False, "to_repository": True, "sections": shared_storage.SECTIONS}
+    options = {"all_features": False, "to_repository": True, "sections": shared_storage.SECTIONS | FOR_RBD_MAP}
     lab_options = ("--release", "forky", "--image", "bare")
     return Life(name, ROOT / "build/life-forky", "triangle", 1, events, lab_options=lab_options, **options)
 

@@ -15,7 +15,7 @@ from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NODES = ("node1", "node2", "node3")
-SETTINGS = "ssh: {user: ubuntu}\nincus: {virtual_machines: false}\n"
+SETTINGS = "ssh: {user: ubuntu}\nincus: {virtual_machines: false}\npackages: {extra: [qemu-utils, qemu-block-extra]}\n"
 CONVERT = r"""set -eu
 apt-get -q update
 DEBIAN_FRONTEND=noninteractive apt-get -qy --no-install-recommends install rust-coreutils sudo-rs netplan.io cloud-init </dev/null
