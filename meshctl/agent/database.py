@@ -169,19 +169,22 @@ OVN_OBJECTS = " UNION ALL ".join(
     f"SELECT DISTINCT n.id, p.name, n.name, {columns} {_OF_NETWORK.format(table)} "
     f"WHERE n.type = {OVN} AND n.state = 1 AND ({condition})"
     for table, columns, condition in (
-        ("config", "'router', ''", "x.key LIKE 'ipv_.address' AND x.value NOT IN ('', 'none')"),
+        ("config", "'router', 0, ''", "x.key LIKE 'ipv_.address' AND x.value NOT IN ('', 'none')"),
         (
             "forwards",
-            "'forward', x.listen_address",
+            f"'forward', {_HAS_PORTS}, x.listen_address",
             (
                 f"{_HAS_PORTS} OR x.id IN "
                 "(SELECT network_forward_id FROM networks_forwards_config WHERE key = 'target_address')"
             ),
         ),
-        ("load_balancers", "'load-balancer', x.listen_address", _HAS_PORTS),
+        ("load_balancers", "'load-balancer', 1, x.listen_address", _HAS_PORTS),
     )
 )
-"""The query for the objects that OVN must have: the network's id, project and name, the kind, and any address."""
+"""The query for the objects that OVN must have.
+
+A row has the network's id, project and name, and the object's kind, whether it has ports, and any address.
+"""
 
 
 def instances_elsewhere(member: str) -> str:

@@ -18,6 +18,7 @@ _GROUPS = ("--columns=name,ha_chassis", "list", "HA_Chassis_Group")
 _CHASSIS = ("--columns=_uuid,chassis_name,priority,external_ids", "list", "HA_Chassis")
 
 _BALANCERS = ("--columns=name", "list", "Load_Balancer")
+_NAT_RULES = ("--columns=external_ip", "find", "NAT", "type=dnat")
 _PORT_GROUPS = ("--columns=name", "list", "Port_Group")
 
 
@@ -34,7 +35,7 @@ def routers_command(host: Host, topology: Topology, without: str = "") -> list[s
 
 def objects_command(host: Host, topology: Topology) -> list[str]:
     """Return the command that lists the OVN objects that implement Incus forwards, load balancers and ACLs."""
-    return [*_listing(host, topology), *_BALANCERS, "--", *_PORT_GROUPS]
+    return [*_listing(host, topology), *_BALANCERS, "--", *_NAT_RULES, "--", *_PORT_GROUPS]
 
 
 def attachments_command(host: Host, topology: Topology) -> list[str]:
@@ -114,10 +115,9 @@ def _is_witness(row: Mapping[str, Any]) -> bool:
 
 @parser
 def names(output: str) -> frozenset[str]:
-    """Return all object names in the output of `objects_command`."""
-    return frozenset(
-        str(row["name"]) for line in output.splitlines() if line.strip() for row in _rows(json.loads(line))
-    )
+    """Return all object names in the output of `objects_command`. A NAT rule's name is its address."""
+    rows = (row for line in output.splitlines() if line.strip() for row in _rows(json.loads(line)))
+    return frozenset(str(row.get("external_ip") or row["name"]) for row in rows)
 
 
 @dataclass(frozen=True, slots=True)

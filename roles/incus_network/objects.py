@@ -27,7 +27,7 @@ def problems(
     for network in routed:
         yield from checks.router_problems(topology, host, found, network, " ".join(routers.argv))
     for name in numbers:
-        for what, pattern, count in _objects(topology, name, numbers):
+        for what, pattern, count in _objects(topology, name, numbers, names):
             there = matching(names, pattern)
             if len(there) < count:
                 seen = ", ".join(there) or "none"
@@ -46,14 +46,17 @@ def _routed(topology: Topology, networks: Mapping[str, Resource]) -> Iterator[Ro
                 )
 
 
-def _objects(topology: Topology, name: str, numbers: Mapping[str, str]) -> Iterator[tuple[str, str, int]]:
+def _objects(
+    topology: Topology, name: str, numbers: Mapping[str, str], names: set[str]
+) -> Iterator[tuple[str, str, int]]:
     """Yield a description, a name pattern and a count for each OVN object that the network must have.
 
     `numbers` maps each network to its name in OVN, such as `incus-net5`. The patterns follow `getLoadBalancerName` in
-    driver_ovn.go.
+    driver_ovn.go. A forward without ports needs no load balancer if OVN's `names` have a NAT rule for it.
     """
     own, section = numbers[name], topology.incus.networks[name]
-    for listen in (*section.forwards, *section.load_balancers):
+    balanced = (listen for listen, one in section.forwards.items() if one.ports or str(listen) not in names)
+    for listen in (*balanced, *section.load_balancers):
         yield f"load balancer for {listen} on the network {name}", f"{own}-lb-{listen}-*", 1
     for other in sorted(definitions.peers(topology, name) & numbers.keys()):
         yield f"peering from {name} to {other}", f"{own}-lr-lrp-peer-{numbers[other].removeprefix('incus-')}", 1

@@ -149,15 +149,17 @@ def test_a_solicitation_has_a_source_and_a_valid_checksum(host):
     assert (sum(struct.unpack("!32H", sent[0][22:])) + 32 + 58) % 0xFFFF == 0
 
 
-def test_a_forward_that_is_not_attached_to_its_router_is_missing():
-    rows = [(2, "default", "svc", "router", ""), (2, "default", "svc", "forward", "192.0.2.5")]
+@pytest.mark.parametrize("has_ports", [0, 1])
+def test_a_forward_that_is_not_attached_to_its_router_is_missing(has_ports):
+    rows = [(2, "default", "svc", "router", 0, ""), (2, "default", "svc", "forward", has_ports, "192.0.2.5")]
 
     def missing(routers):
-        tables = (routers, [[["uuid", "a"], "incus-net2-lb-192.0.2.5-tcp"]], [])
+        tables = (routers, [[["uuid", "a"], "incus-net2-lb-192.0.2.5-tcp"]], [[["uuid", "dnat"], "192.0.2.5"]], [])
         return [one.kind for one in networks.missing_objects(rows, "\n".join(json.dumps({"data": t}) for t in tables))]
 
-    assert missing([["incus-net2-lr", ["uuid", "a"]]]) == []
-    assert missing([["incus-net2-lr", ["set", []]]]) == ["forward"]
+    assert missing([["incus-net2-lr", ["uuid", "a"], ["set", []]]]) == []
+    assert missing([["incus-net2-lr", ["set", []], ["uuid", "snat"]]]) == ["forward"]
+    assert missing([["incus-net2-lr", ["set", []], ["uuid", "dnat"]]]) == ["forward"] * has_ports
     assert missing([]) == ["router", "forward"]
 
 

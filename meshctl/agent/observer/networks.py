@@ -15,8 +15,9 @@ from .uplink import has_carrier
 
 INCOMPLETE, CONFLICT = "network-incomplete", "address-conflict"
 LIST = (
-    *("--columns=name,load_balancer", "list", "Logical_Router", "--"),
+    *("--columns=name,load_balancer,nat", "list", "Logical_Router", "--"),
     *("--columns=_uuid,name", "list", "Load_Balancer", "--"),
+    *("--columns=_uuid,external_ip", "find", "NAT", "type=dnat", "--"),
     *("--columns=name,mac,networks", "list", "Logical_Router_Port"),
 )
 
@@ -45,13 +46,17 @@ def _elements(value: Any) -> list[Any]:
 
 
 def missing_objects(rows: Iterable[Sequence[Any]], listing: str) -> Iterator[Missing]:
-    """Compare the rows of `database.OVN_OBJECTS` with the output of `LIST`. A forward works only on its router."""
-    routers, balancers, _ = _tables(listing)
-    names = {uuid: name for (_, uuid), name in balancers}
-    attached = {router: [names[uuid] for _, uuid in _elements(own)] for router, own in routers}
-    for number, project, network, kind, address in rows:
+    """Compare the rows of `database.OVN_OBJECTS` with the output of `LIST`. A forward works only on its router.
+
+    Incus 7.0.2 implements a forward without ports as a NAT rule, and Incus 6.0.4 as a load balancer.
+    """
+    routers, balancers, rules, _ = _tables(listing)
+    names = {uuid: name for (_, uuid), name in (*balancers, *rules)}
+    attached = {router: [names.get(uuid, "") for one in own for _, uuid in _elements(one)] for router, *own in routers}
+    for number, project, network, kind, has_ports, address in rows:
         own = attached.get(f"incus-net{number}-lr")
-        if own is None or (address and not any(name.startswith(f"incus-net{number}-lb-{address}-") for name in own)):
+        balanced = any(name.startswith(f"incus-net{number}-lb-{address}-") for name in own or ())
+        if own is None or (address and not balanced and (has_ports or address not in own)):
             yield Missing(project, network, kind, address)
 
 
