@@ -31,6 +31,8 @@ class Blocks(Protocol):
 class _Overlay(fuse_server.FileSystem):
     """A directory in which the file N is the disk from its sector N on. Writes stay in memory."""
 
+    cached = True  # fuse2fs reads one block at a time.
+
     def __init__(self, disk: Blocks) -> None:
         self._disk = disk
         self._written: dict[int, bytes] = {}

@@ -22,6 +22,9 @@ except ImportError:  # Only some tasks need them.
 class FileSystem:
     """An empty and read-only file system, whose methods a subclass replaces."""
 
+    cached = False
+    """Whether the kernel may cache the files and read ahead."""
+
     def attributes(self, path: str) -> tuple[int, int, int]:
         """Return the type, the size and the modification time in nanoseconds."""
         raise FileNotFoundError(errno.ENOENT, path)
@@ -90,7 +93,7 @@ class _Requests:
 
     async def open(self, inode: int, _flags: int, _context: object) -> Any:
         self._open[handle := next(self._handles)] = self._paths[inode]
-        return pyfuse3.FileInfo(fh=handle, direct_io=True)
+        return pyfuse3.FileInfo(fh=handle, direct_io=not self._files.cached)
 
     async def read(self, handle: int, offset: int, size: int) -> Any:
         return await trio.to_thread.run_sync(_answer, self._files.read, self._open[handle], size, offset, handle)
