@@ -28,6 +28,7 @@ from . import (
     gateways,
     nb,
     rebuilding,
+    sequence_number,
     uplinks,
     wanted,
 )
@@ -102,6 +103,7 @@ class IncusNetworkRole(Role):
         if missing:
             await rebuilding.converge(host, self.topology)
         await acl_ports.converge(host, self.topology)
+        await sequence_number.converge(host, self.topology)
         await self._gateways(host, cluster)
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:

@@ -83,3 +83,10 @@ async def test_what_is_no_longer_named_is_left_and_told(topology, hosts, incus):
         f"the network {name!r} was removed from the topology but still exists in Incus"
         for name in ("lan", "dmz", "web", "db")
     ]
+
+
+@pytest.mark.parametrize(("number", "changes"), [("0", 1), ("7", 0)])
+async def test_the_sequence_number_of_ovn_is_started(topology, hosts, number, changes):
+    hosts["node1"].on("ovn-nbctl * get NB_Global . nb_cfg", f"{number}\n")
+    await apply(topology, hosts)
+    assert sum(line.endswith("nb_cfg=1") for line in hosts["node1"].ran) == changes
