@@ -14,6 +14,7 @@ cables:
 
 mesh:
   loopbacks: 10.50.1.0/24
+  links: 192.168.11.0/24
 
 uplink: {nic: eth3, gateway: 172.31.0.1/24, range: 172.31.0.200-172.31.0.239}
 
