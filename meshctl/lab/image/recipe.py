@@ -180,6 +180,8 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     files = _FILES | (_VM_FILES if RUNS_VMS else {})
     if release == "forky":  # Its unit has Type=notify, so chronyd must not fork.
         files[_CHRONY] = files[_CHRONY].replace(" -x ", " -x -n ")
+    if RELEASES[release].incus != "6.0" and RUNS_VMS:  # With the baseline `host`, Incus expects a wide address bus.
+        files[_QEMU] = files[_QEMU].replace("+popcnt", "+popcnt,+pdpe1gb,phys-bits=46")
     if name in {"full", "monitored"}:
         offered = (*MONITORING, *ZABBIX, NUT_CLIENT, NUT_SERVER, KEEPALIVED) if name == "monitored" else ()
         return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, files=files, release=release)
