@@ -43,7 +43,7 @@ nav:
           - how-to/certify.md
       - Run workloads:
           - how-to/instances.md
-      - how-to/guests.md
+          - how-to/guests.md
           - how-to/virtual-machines.md
           - how-to/import-instances.md
           - how-to/access.md
