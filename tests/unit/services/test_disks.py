@@ -118,6 +118,8 @@ def test_a_partition_table_without_partitions(head, *, blank):
 def test_labels():
     said = {"ceph_fsid": FSID, "whoami": "12", **FINISHED}
     assert bluestore_label(label(RUNS, **said)) == Label(RUNS, FSID, 12)
-    assert bluestore_label(label(RUNS, **said)[:200]) == Label(RUNS, FSID, None, finished=False, whole=False)
+    assert bluestore_label(label(RUNS, **said).partition(b"ready")[0]) == Label(
+        RUNS, FSID, None, finished=False, whole=False
+    )
     assert bluestore_label(b"bluestore block device\n" + RUNS.encode()) == Label(RUNS, finished=False, whole=False)
     assert bluestore_label(struct.pack("<I", 6) + b"whoami") is None
