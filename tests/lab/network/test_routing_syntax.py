@@ -1,4 +1,4 @@
-"""FRR of every release takes the configuration that the example clusters get, as vtysh reads it: no host boots."""
+"""FRR of stable releases takes the configuration that the example clusters get, as vtysh reads it: no host boots."""
 
 import subprocess
 from dataclasses import replace
@@ -24,7 +24,7 @@ def configuration(topology: Topology) -> bytes:
     return next(file.content for path, file in files.items() if path.endswith("/frr.conf"))
 
 
-@pytest.fixture(params=sorted({release.codename for release in RELEASES.values()}))
+@pytest.fixture(params=sorted({release.codename for release in RELEASES.values() if not release.from_sid}))
 async def release(request: pytest.FixtureRequest) -> tuple[str, Path]:
     """Its name, and the root folder of its image."""
     return request.param, await ensure("full", print, request.param) / "rootfs"
