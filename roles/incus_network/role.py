@@ -70,11 +70,12 @@ class IncusNetworkRole(Role):
         Raises RefusedError if an existing network has the same name but a different type, or is Errored and in use.
         """
         del node
-        (ca, client, key), missing, seen, outdated, _ = await asyncio.gather(
+        (ca, client, key), missing, seen, outdated, unnumbered, _ = await asyncio.gather(
             asyncio.gather(_pem(host, CA), _pem(host, CERTIFICATE), _pem(host, KEY)),
             rebuilding.find_missing(host, self.topology),
             _read_state(host),
             certificate.outdated_members(cluster),
+            sequence_number.is_zero(host, self.topology),
             oversized_mtu.note_restarts(cluster),
         )
         settings = wanted.settings(self.topology, ca, client, key)
@@ -103,7 +104,8 @@ class IncusNetworkRole(Role):
         if missing:
             await rebuilding.converge(host, self.topology)
         await acl_ports.converge(host, self.topology)
-        await sequence_number.converge(host, self.topology)
+        if unnumbered:
+            await sequence_number.start(host, self.topology)
         await self._gateways(host, cluster)
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:

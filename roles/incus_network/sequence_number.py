@@ -11,10 +11,12 @@ from meshctl.topology import Topology
 from . import nb
 
 
-async def converge(host: Host, topology: Topology) -> None:
-    """Set the number to 1 if it is 0. If OVN does not answer, the gate reports that."""
-    nbctl = ["ovn-nbctl", *nb.client(topology)]
-    read = [*nbctl, f"--timeout={host.patience(5)}", "--no-leader-only", "get", "NB_Global", ".", "nb_cfg"]
-    if (await host.query(read, ok=None)).stdout.strip() == "0":
-        argv = [*nbctl, f"--timeout={host.patience(30)}", "set", "NB_Global", ".", "nb_cfg=1"]
-        await host.run(argv, reason="newer releases of OVN need a sequence number to forward after a boot")
+async def is_zero(host: Host, topology: Topology) -> bool:
+    """Return whether the number is 0. If OVN does not answer, the gate reports that."""
+    nbctl = ["ovn-nbctl", *nb.client(topology), f"--timeout={host.patience(5)}", "--no-leader-only"]
+    return (await host.query([*nbctl, "get", "NB_Global", ".", "nb_cfg"], ok=None)).stdout.strip() == "0"
+
+
+async def start(host: Host, topology: Topology) -> None:
+    argv = ["ovn-nbctl", *nb.client(topology), f"--timeout={host.patience(30)}", "set", "NB_Global", ".", "nb_cfg=1"]
+    await host.run(argv, reason="newer releases of OVN need a sequence number to forward after a boot")

@@ -14,7 +14,7 @@ BASELINE, MARK = "instances.vm.cpu.x86_64.baseline", "user.meshctl.cpu"
 _GROUP = "/1.0/cluster/groups/default"
 
 
-def _keeps_cpu_type(server: Any) -> bool:
+def keeps_cpu_type(server: Any) -> bool:
     """Return whether Incus records a machine's CPU at its start, so that a new baseline affects no migration."""
     return int(server["environment"]["server_version"].split(".")[0]) >= 7  # noqa: PLR2004
 
@@ -27,8 +27,7 @@ def changes(config: Mapping[str, str], *, identical: bool) -> dict[str, str]:
 
 
 async def converge(host: Host, cluster: Cluster) -> None:
-    if not await incusapi.read(host, "/1.0", _keeps_cpu_type):
-        return
+    """Set the baseline in a cluster whose Incus keeps the CPU type."""
     machines = [one for one in (await read_inventory(host)).instances if one.is_vm and one.running]
     if not all('"cpu_type"' in one.config.get(BOOT_STATE, "") for one in machines):
         return  # An earlier Incus has started such a machine, and a migration would change its CPU.

@@ -76,7 +76,9 @@ class InstancesRole(Role):
             await self._configure(host, cluster)
 
     async def _configure(self, host: Host, cluster: Cluster) -> None:
-        config = await incusapi.read(host, "/1.0", incusapi.config)
+        config, keeps_cpu = await incusapi.read(
+            host, "/1.0", lambda one: (incusapi.config(one), cpu_model.keeps_cpu_type(one))
+        )
         for key, value in changed_settings(self.topology, config).items():
             reason = "place instances according to free memory and incus.keep_apart"
             await host.run(["incus", "config", "set", f"{key}=-"], stdin=value.encode(), reason=reason)
@@ -90,7 +92,7 @@ class InstancesRole(Role):
         migrates = self.topology.incus.virtual_machines and not self.topology.is_single_host
         if migrates and live_default.DONE not in config:
             await live_default.enable_live_migration(host, cluster)
-        if migrates:
+        if migrates and keeps_cpu:
             await cpu_model.converge(host, cluster)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:

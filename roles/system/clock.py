@@ -45,6 +45,7 @@ class Clock:
     timer: Unit
     service: Unit
     outdated: bool
+    delays_orphan_mode: bool
 
 
 def files(topology: Topology, node: Node) -> Files:
@@ -63,15 +64,19 @@ def files(topology: Topology, node: Node) -> Files:
 
 async def read_clock(host: Host) -> Clock:
     """Read the state of chrony and `meshctl-chrony.timer` from the host."""
-    found, changed = await asyncio.gather(units(host, UNIT, TIMER, _SERVICE), unread(host, UNIT, CHRONY, ORPHAN))
-    return Clock(found[UNIT], found[TIMER], found[_SERVICE], bool(changed))
+    found, changed, option = await asyncio.gather(
+        units(host, UNIT, TIMER, _SERVICE),
+        unread(host, UNIT, CHRONY, ORPHAN),
+        host.query(["chronyd", "-p", _AT_ONCE], ok=None),
+    )
+    return Clock(found[UNIT], found[TIMER], found[_SERVICE], bool(changed), option.ok)
 
 
 async def start(host: Host, clock: Clock, written: frozenset[str]) -> None:
     """Enable and start chrony and `meshctl-chrony.timer`. Restart chronyd if its configuration has changed."""
     if not clock.chrony.enabled:
         await host.run(["systemctl", "enable", UNIT], reason="chrony would not start at boot")
-    if (await host.query(["chronyd", "-p", _AT_ONCE], ok=None)).ok:
+    if clock.delays_orphan_mode:
         written |= await host.put({ORPHAN: text(f"# {HEADER}\n{_AT_ONCE}\n")})
     if written & {CHRONY, ORPHAN} or clock.outdated or not clock.chrony.runs:
         reason = "chrony's peers changed" if clock.chrony.runs else "chrony is not running"
