@@ -18,7 +18,7 @@ for version in 1 2; do
     printf 'Package: own\nVersion: %s\nArchitecture: all\nMaintainer: none\nDescription: own\n' $version >p/DEBIAN/control
     dpkg-deb -b p $version.deb
 done
-{ cat p/DEBIAN/control; echo Filename: 2.deb; echo "Size: $(wc -c <2.deb)"; } >Packages
+{ cat p/DEBIAN/control; echo Filename: 2.deb; echo "Size: $(wc -c <2.deb)"; echo "SHA256: $(sha256sum 2.deb | head -c 64)"; } >Packages
 echo 'deb [trusted=yes] file:/srv/own ./' >/etc/apt/sources.list
 dpkg -i 1.deb && apt-get update
 """  # noqa: E501  (one command on each line)
