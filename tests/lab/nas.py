@@ -17,12 +17,17 @@ from tests.lab.guests import wait_for
 REST = 8000
 
 
-def write_topology(directory, more=""):
-    """Write an age key and the triangle with its recipient, and return the path of the topology."""
+def write_key(directory):
+    """Write an age key, and return its recipient."""
     identity = pyrage.x25519.Identity.generate()
     (directory / "key").touch(0o600)
     (directory / "key").write_text(str(identity))
-    recipients = f"secrets: {{age_recipients: [{identity.to_public()}]}}\n"
+    return str(identity.to_public())
+
+
+def write_topology(directory, more=""):
+    """Write an age key and the triangle with its recipient, and return the path of the topology."""
+    recipients = f"secrets: {{age_recipients: [{write_key(directory)}]}}\n"
     (directory / "my.yaml").write_text((ROOT / TRIANGLE).read_text() + recipients + more)
     return str(directory / "my.yaml")
 

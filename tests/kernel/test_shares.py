@@ -1,0 +1,117 @@
+"""The kernel's NFS and SMB clients on node1 use a NAS that falls silent. node2 is that NAS."""
+
+import json
+import os
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import yaml
+
+from meshctl.engine.discovery import roles_of
+from meshctl.engine.plan import transitive_needs
+from meshctl.lab.image.build import image_path
+from meshctl.lab.releases import BACKPORTS
+from meshctl.topology import load
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.fetched import fetch
+from tests.lab.guests import launch_containers, until, wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NAS, PASSWORD = "172.31.0.12", "a,b c=%d"
+SHARES = {
+    "nfs": f"{NAS}:/srv/nfs",
+    "smb": {"source": f"//{NAS}/smb", "user": "root", "secret": "password", "options": "uid=1000000"},
+}
+PACKAGES = {"node1": ("nfs-common", "cifs-utils"), "node2": ("nfs-kernel-server", "samba")}
+OFFER = """mkdir /srv/packages && tar -xC /srv/packages && rm -f /etc/apt/sources.list.d/* &&
+echo 'deb [trusted=yes] file:/srv/packages ./' >/etc/apt/sources.list && apt-get -q update"""
+SERVE = rf"""set -e
+DEBIAN_FRONTEND=noninteractive apt-get -qy --no-install-recommends install nfs-kernel-server samba </dev/null
+mkdir -m 777 /srv/nfs /srv/smb
+exportfs -o rw,no_root_squash,no_subtree_check 172.31.0.11:/srv/nfs
+printf '[smb]\npath = /srv/smb\nread only = no\n' >>/etc/samba/smb.conf
+yes '{PASSWORD}' | smbpasswd -sa root && systemctl restart smbd
+"""
+SILENCE = """table inet nas {
+    set silent { type ipv4_addr; flags timeout; elements = { 172.31.0.11 timeout 20m }; }
+    chain input { type filter hook input priority 0; ip saddr @silent drop; }
+}"""
+FOLDER = "incus config device add media {0} disk source=/mnt/meshctl/{0} path=/{0}"
+WRITER = "systemd-run -q incus exec media -- sh -c 'while echo; do sleep 1; done >/{}/log'"
+BOOT = "cat /proc/sys/kernel/random/boot_id"
+
+
+def bootstrap(lab, directory):
+    """Build only Incus and the shares, because an emulated CPU needs a long time for Ceph and OVN."""
+    file = directory / "single.yaml"
+    below = transitive_needs({role.name: role.needs for role in roles_of(load(file))})["shares"]
+    return json.loads(lab.ok("-ojson", "bootstrap", str(file), "--only", "shares", *below, "--yes", timeout=1800))
+
+
+def offer(lab, node, directory):
+    folder = fetch(image_path("kernel", BACKPORTS) / "rootfs", directory / node, *PACKAGES[node])[0].parent
+    pack = ["sh", "-c", "apt-ftparchive packages . >Packages && tar -c Packages *.deb"]
+    lab.ssh(node, OFFER, given=subprocess.check_output(pack, cwd=folder))
+
+
+@pytest.fixture(scope="module")
+def directory(tmp_path_factory):
+    found, topology = tmp_path_factory.mktemp("nas"), yaml.safe_load((ROOT / TRIANGLE).read_text())
+    del topology["nodes"]["node3"], topology["cables"][1:]
+    (found / "both.yaml").write_text(yaml.safe_dump(topology))
+    del topology["nodes"]["node2"], topology["cables"]
+    (found / "single.yaml").write_text(
+        yaml.safe_dump(topology | {"shares": SHARES, "timeouts": {"command": 600, "gate": 600, "slow": 3}})
+    )
+    (found / "password").touch(0o600)
+    (found / "password").write_text(PASSWORD)
+    return found
+
+
+@pytest.fixture(scope="module")
+def lab(directory):
+    options = ("--backports", "--kernel=node1", "--kernel=node2")  # test_key_types.py needs the same image.
+    yield from running_lab(f"nas{os.getpid()}", *options, topology=str(directory / "both.yaml"))
+
+
+def assert_written_to_the_nas(lab, name):
+    for share in SHARES:
+        until(lab, "node1", f"echo {name} | dd of=/mnt/meshctl/{share}/{name} conv=fsync", 200)
+        assert lab.ssh("node2", f"cat /srv/{share}/{name}") == f"{name}\n"
+
+
+def test_the_shares_are_mounted(lab, directory):
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda node: offer(lab, node, directory), PACKAGES))
+    lab.ssh("node2", SERVE)
+    bootstrap(lab, directory)
+    assert_written_to_the_nas(lab, "first")
+    assert PASSWORD not in lab.ssh("node1", "journalctl -b; cat /proc/mounts")
+
+
+def test_a_silent_nas_does_not_hang_meshctl(lab, directory):
+    launch_containers(lab, media="-s local")
+    for share in SHARES:
+        lab.ssh("node1", FOLDER.format(share))
+        lab.ssh("node1", WRITER.format(share))
+        until(lab, "node2", f"test -e /srv/{share}/log", 60)
+    lab.ssh("node2", "nft -f -", given=SILENCE)
+    report = bootstrap(lab, directory)
+    assert report["changed"] == 0
+    assert all(f"the share {share} is unavailable" in str(report["notes"]) for share in SHARES), report["notes"]
+
+
+def test_the_host_reboots_with_unwritten_data_and_mounts_the_shares_when_they_return(lab):
+    before, began = lab.ssh("node1", BOOT), time.monotonic()
+    lab.ssh("node1", "systemd-run -q --on-active=1 systemctl reboot")
+    wait_for("the reboot", lambda: lab.there("node1", BOOT).stdout not in {"", before}, 600)
+    print(f"the reboot took {time.monotonic() - began:.0f} s")
+    until(lab, "node1", "systemctl is-active multi-user.target", 200)
+    for share in SHARES:
+        lab.ssh("node1", f"! mkdir -p /mnt/meshctl/{share}/a && ! touch /mnt/meshctl/.{share}/a")
+    lab.ssh("node2", "nft delete table inet nas")
+    assert_written_to_the_nas(lab, "second")
+    until(lab, "node1", "incus exec media -- busybox cat /nfs/second /smb/second || ! sleep 5", 300)

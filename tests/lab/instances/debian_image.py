@@ -1,0 +1,59 @@
+"""A container image of Debian with systemd and cloud-init. The lab cannot download the public one.
+
+Like that one, it gets its cloud-init data from templates. Docker's packages are in a repository on its own disk.
+"""
+
+import asyncio
+import hashlib
+import subprocess
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import yaml
+
+from meshctl.lab.image.build import mmdebstrap
+from meshctl.lab.names import IMAGES
+from meshctl.lab.releases import NEWEST
+
+_PACKAGES = "systemd-sysv,udev,dbus,iproute2,cloud-init,netplan.io,busybox-static,iptables"
+_REPOSITORY = """export APT_CONFIG="$MMDEBSTRAP_APT_CONFIG" && mkdir "$1/srv/packages" && cd "$1/srv/packages" &&
+apt-get -qyd -o Dir::Cache::archives="$PWD" install docker.io docker-cli && apt-ftparchive packages . >Packages"""
+_ASSEMBLE = """set -eu
+rm -rf rootfs/etc/apt/sources.list.d/* rootfs/etc/apt/apt.conf.d/99mmdebstrap rootfs/etc/hostname
+rm -rf rootfs/dev/* rootfs/usr/share/locale rootfs/usr/share/doc rootfs/usr/share/man
+: >rootfs/etc/resolv.conf
+echo 'deb [trusted=yes] file:/srv/packages ./' >rootfs/etc/apt/sources.list
+echo 'datasource_list: [NoCloud]' >rootfs/etc/cloud/cloud.cfg.d/50-lab.cfg
+echo force-unsafe-io >rootfs/etc/dpkg/dpkg.cfg.d/50-lab
+chroot rootfs systemctl -q enable systemd-networkd.service
+tar -cf image.tar metadata.yaml templates rootfs
+"""
+_TEMPLATES = {
+    "meta-data": "instance-id: {{ instance.name }}\nlocal-hostname: {{ instance.name }}\n",
+    "user-data": '{{ config_get("cloud-init.user-data", "#cloud-config") }}\n',
+    "network-config": '{{ config_get("cloud-init.network-config", "{version: 2, ethernets: {eth0: {dhcp4: on}}}") }}\n',
+}
+
+
+def _write_metadata(directory):
+    (directory / "templates").mkdir()
+    templates = {}
+    for name, text in _TEMPLATES.items():
+        (directory / "templates" / name).write_text(text)
+        templates[f"/var/lib/cloud/seed/nocloud-net/{name}"] = {"when": ["create", "copy"], "template": name}
+    metadata = {"architecture": "x86_64", "creation_date": 1, "templates": templates}
+    (directory / "metadata.yaml").write_text(yaml.safe_dump(metadata))
+
+
+def debian_image():
+    """Return the path of the image, which is built at the first call."""
+    final = IMAGES / f"debian-{hashlib.sha256(Path(__file__).read_bytes()).hexdigest()[:16]}.tar"
+    if not final.exists():
+        with TemporaryDirectory(dir=IMAGES) as name:
+            scratch = Path(name)
+            options = ["--variant=minbase", f"--include={_PACKAGES}", f"--customize-hook={_REPOSITORY}"]
+            asyncio.run(mmdebstrap(NEWEST, str(scratch / "rootfs"), options, scratch))
+            _write_metadata(scratch)
+            subprocess.run(["sh", "-c", _ASSEMBLE], cwd=scratch, check=True, timeout=600)
+            (scratch / "image.tar").rename(final)
+    return final
