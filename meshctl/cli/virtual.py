@@ -1,5 +1,5 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
-"""Refuse to replace or remove OSDs in a cluster that runs any OSD inside a virtual machine."""
+"""Refuse to remove OSDs in a cluster that runs any OSD inside a virtual machine."""
 
 from typing import TYPE_CHECKING
 

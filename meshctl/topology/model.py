@@ -280,11 +280,10 @@ class Topology(Settings):
     def can_heal(self) -> bool:
         """Whether the cluster is able to restart the instances of a failed host on the other hosts.
 
-        Quorum and data must survive the loss of one host. OSDs must not run in virtual machines, because evacuating a
-        host would stop them.
+        Quorum and data must survive the loss of one host.
         """
         quorum = len(self.voters) > 2  # noqa: PLR2004  (a majority)
-        return quorum and len(self.instance_hosts) > 1 and self.replicas > 1 and not self.vm_disks
+        return quorum and len(self.instance_hosts) > 1 and self.replicas > 1
 
     @property
     def fails_over_fast(self) -> bool:

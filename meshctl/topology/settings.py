@@ -160,7 +160,7 @@ class Incus(Section):
     healing: bool | None = Field(
         None,
         description="Whether the Ceph-backed instances of a failed host are restarted on the other hosts. Default: "
-        "enabled with three or more hosts, unless the data has only one replica or OSDs run in virtual machines. "
+        "enabled with three or more hosts, unless the data has only one replica. "
         "See docs/explanation/healing.md.",
     )
     healing_delay: int = Field(

@@ -71,7 +71,11 @@ async def stop_osds(node: Node, host: Host, found: DiskOsds) -> None:
     records += [purge.Record("lvm" if one.lvm else "raw", one.osd, one.uuid) for one in labels if one.osd is not None]
     await free_databases(node, host, records)
     await purge.clear_records(host, records, ())
-    await host.until("the disk's OSDs to be down", lambda: _up(host, found.numbers), timeout=FAILURE_DETECTION)
+    await wait_down(host, found.numbers)
+
+
+async def wait_down(host: Host, osds: Collection[int]) -> None:
+    await host.until("the disk's OSDs to be down", lambda: _up(host, osds), timeout=FAILURE_DETECTION)
 
 
 async def _up(host: Host, osds: Collection[int]) -> str:

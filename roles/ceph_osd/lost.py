@@ -1,7 +1,7 @@
 """Find and remove OSDs whose failed disk has been replaced with an empty disk."""
 
 import json
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from meshctl.contract.membership import FAILURE_DETECTION, despite_errors
 from meshctl.errors import RefusedError, WaitError
@@ -32,15 +32,16 @@ async def lost_osds(host: Host, disks: Collection[DiskFacts], known: ClusterOsds
     }
     if not (empty and missing):
         return ()
-    for uuid, device in (await _all_osd_devices(host)).items():
-        if uuid in missing:
-            raise RefusedError(
-                host.name,
-                f"{empty.title} is empty, and osd.{missing[uuid]}, which is down, is on {device}, "
-                "which is not in the topology",
-                advice=MOVED,
-            )
+    await refuse_if_elsewhere(host, missing, f"{empty.title} is empty")
     return tuple(sorted(missing.values()))
+
+
+async def refuse_if_elsewhere(host: Host, missing: Mapping[str, int], seen: str) -> None:
+    """Raise RefusedError if a disk of the host has one of the missing OSDs, which are given by UUID."""
+    for uuid, device in (await _all_osd_devices(host) if missing else {}).items():
+        if uuid in missing:
+            what = f"{seen}, and osd.{missing[uuid]}, which is down, is on {device}, which is not in the topology"
+            raise RefusedError(host.name, what, advice=MOVED)
 
 
 def waiting_numbers(

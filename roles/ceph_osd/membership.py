@@ -5,13 +5,14 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.maintenance import any_other_host, observer
+from meshctl.contract.maintenance import any_other_host
 from meshctl.contract.membership import BACKFILL_TIMEOUT, FAILURE_DETECTION, Membership, despite_errors
 from meshctl.errors import ConnectError, ConnectionLost, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import CONFIG_DUMP, Command, Setting, ask, copying, osd_outage, tell
 from meshctl.services.ceph.osdmap import buckets, osds_by_uuid
 from meshctl.services.disks import read_disks
+from meshctl.services.incus.osd_machines import has_machine
 from meshctl.services.parsing import parser
 from meshctl.topology import Node
 
@@ -52,11 +53,10 @@ async def remove_member(node: Node, host: Host, cluster: Cluster) -> None:
 
 
 async def wait_recovered(node: Node, host: Host, cluster: Cluster) -> None:
-    """Wait until every placement group is clean."""
+    """Wait until every placement group is clean. The role ceph_vm waits for OSDs in virtual machines."""
     del host
-    asked = observer(node, cluster)
-    unclean = despite_errors(lambda: osd_outage.unclean(asked))
-    await copying.Copying(cluster, asked, "clean placement groups", unclean, every=1).wait(seconds=BACKFILL_TIMEOUT)
+    if not node.vm_disks:
+        await osd_outage.wait_refilled(node, cluster)
 
 
 async def blockers(node: Node, cluster: Cluster) -> list[str]:
@@ -145,10 +145,18 @@ async def _capacity_blockers(other: Host, osds: Collection[int], serving: Collec
 
 async def _stale_osds(node: Node, host: Host, cluster: Cluster) -> tuple[int, ...]:
     seen = await _entries(node, any_other_host(node, cluster), cluster)
-    if not seen.osds:
+    if not seen.osds or await _runs_machines(node, host):
         return ()
     here = await _uuids(node, host, frozenset(cluster.wiped(node)))
     return tuple(osd for osd, uuid in seen.osds.items() if uuid not in here)
+
+
+async def _runs_machines(node: Node, host: Host) -> bool:
+    """Return whether the host has virtual machines for OSDs. They can hide its disks, and are created after a purge."""
+    try:
+        return any([await has_machine(host, disk) for disk in node.vm_disks])
+    except (ConnectError, ConnectionLost):
+        return False
 
 
 async def _entries(node: Node, other: Host, cluster: Cluster) -> Entries:
@@ -161,7 +169,7 @@ async def _entries(node: Node, other: Host, cluster: Cluster) -> Entries:
 
 async def _uuids(node: Node, host: Host, to_wipe: frozenset[str]) -> frozenset[str]:
     """Return the UUIDs of the OSDs on the node's current machine, including disks moved from the old machine."""
-    staying = [disk.path for disk in node.disks if disk.path not in to_wipe]
+    staying = [disk.path for disk in node.osd_disks if disk.path not in to_wipe]
     try:
         found = await read_disks(host, staying)
     except (ConnectError, ConnectionLost):

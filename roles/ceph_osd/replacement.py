@@ -13,11 +13,12 @@ from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import OSD_DUMP, Command, ask, copying, osd_outage, tell
 from meshctl.services.disks import Verdict, describe, smart_faults
+from meshctl.services.incus.osd_machines import delete_machine
 from meshctl.services.systemd.units import units
 from meshctl.topology import Disk, Node
 
-from . import purge, shrinking
-from .lookup import DiskOsds, find_osds, stop_osds
+from . import purge, shrinking, virtual
+from .lookup import DiskOsds, find_osds, stop_osds, wait_down
 
 _MOVING = frozenset({"backfilling", "backfill_wait", "recovering", "recovery_wait", "peering", "activating", "unknown"})
 """The states of a placement group whose data is still being copied."""
@@ -30,11 +31,12 @@ async def place(node: Node, disk: Disk, host: Host, cluster: Cluster) -> Place:
 
     Raises RefusedError if there is no such OSD, or if the new disk is not installed yet.
     """
-    found = await find_osds(node, disk, host)
+    found = await (virtual.find_osds(disk, host) if disk.vm else find_osds(node, disk, host))
     wiped = disk.path in cluster.wiped(node) and found.verdict not in {Verdict.MISSING, Verdict.UNUSABLE}
     names = tuple(f"osd.{osd}" for osd in found.numbers)
     if found.here:
         signs = await _failure_signs(host, found)
+        signs += tuple(f"osd.{osd.id} is down" for osd in found.osds if disk.vm and not (osd.up or osd.new))
         return Place(names, found.title, signs or ("the disk shows no sign of failure",), ready=wiped, works=not signs)
     if not found.osds:
         raise RefusedError(
@@ -43,7 +45,7 @@ async def place(node: Node, disk: Disk, host: Host, cluster: Cluster) -> Place:
             f"{disk.path} {found.verdict.value}",
             advice=f"`meshctl bootstrap {cluster.topology.source}` creates an OSD on an empty disk.",
         )
-    if not (wiped or found.verdict is Verdict.EMPTY):
+    if not (wiped or found.verdict in {Verdict.EMPTY, Verdict.OURS}):
         raise RefusedError(
             node.name,
             f"{names[0]} has lost its disk, {found.former}, and there is no replacement: "
@@ -61,14 +63,13 @@ async def retire(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
     The OSD IDs stay reserved for the new disk. If the old disk is already missing, its OSDs are cleaned up later, when
     the new OSD is created.
     """
+    if disk.vm:
+        await _retire_machine(node, disk, host, cluster)
+        return
     found = await find_osds(node, disk, host)
     if not found.here:
         return
-    running = [osd.id for osd in found.osds if osd.up]
-    if running:
-        await _drain(cluster, node, host, running)
-    else:
-        await _wait_until_served(node, host, found.numbers)
+    await _wait_until_spare(cluster, node, host, found)
     reason = f"{disk.path} is being replaced"
     await stop_osds(node, host, found)
     await purge.purge(host, found.numbers, reason=reason, keep=found.numbers)
@@ -76,6 +77,27 @@ async def retire(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
         await tell(
             host, [{"prefix": "osd unset-group", "flags": "noup", "who": held}], reason="the new OSD must come up"
         )
+
+
+async def _retire_machine(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:
+    """Remove the OSDs of a disk with `vm`, and its virtual machine unless that already serves the new disk.
+
+    A new machine registers a new OSD, so the old ID is kept only while the old disk is installed.
+    """
+    found = await virtual.find_osds(disk, host)
+    await _wait_until_spare(cluster, node, host, found)
+    if found.here or found.verdict is not Verdict.OURS:
+        await delete_machine(host, disk)
+    await wait_down(host, found.numbers)
+    kept = found.numbers if found.here and disk.path not in cluster.wiped(node) else ()
+    await purge.purge(host, found.numbers, reason=f"{disk.path} is being replaced", keep=kept)
+
+
+async def _wait_until_spare(cluster: Cluster, node: Node, host: Host, found: DiskOsds) -> None:
+    if running := [osd.id for osd in found.osds if osd.up]:
+        await _drain(cluster, node, host, running)
+    else:
+        await _wait_until_served(node, host, found.numbers)
 
 
 async def _failure_signs(host: Host, found: DiskOsds) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from typing import Any
 
 from meshctl.services.apt.distributions import Distribution
 from meshctl.services.incus import MARK
+from meshctl.services.incus.osd_machines import STOP_TIMEOUT
 from meshctl.services.templates import environment
 from meshctl.topology import Disk, Node, Topology, endpoint
 
@@ -25,9 +26,6 @@ MEMORY = 2 << 30
 GATEWAY = "169.254.0.1"
 """The gateway address of the virtual machine, which is the host side of its Incus `routed` NIC."""
 
-STOP_TIMEOUT = 120
-"""The timeout in seconds for the virtual machine to shut down."""
-
 _SCRIPT = "/usr/local/sbin/meshctl-osd"
 _UNIT = "meshctl-osd.service"
 
@@ -38,11 +36,6 @@ class Access:
 
     fsid: str
     keyring: str = field(repr=False)
-
-
-def name(disk: Disk) -> str:
-    """Return the name of the disk's virtual machine, derived from the machine's unique IP address."""
-    return f"osd-{str(disk.vm).replace('.', '-')}"
 
 
 def public_image(release: Distribution) -> Json:

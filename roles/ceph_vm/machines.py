@@ -12,6 +12,7 @@ from meshctl.services import incus as incusapi
 from meshctl.services.apt import software
 from meshctl.services.ceph import CONF
 from meshctl.services.ceph.fsid import fsid
+from meshctl.services.incus.osd_machines import STOP_TIMEOUT, machine_name
 from meshctl.services.parsing import parser
 from meshctl.topology import Disk, Node
 
@@ -51,7 +52,7 @@ async def ensure_running(host: Host, cluster: Cluster, disks: Iterable[tuple[Nod
     """
     current = await read_instances(host)
     for node, disk in disks:
-        name = definition.name(disk)
+        name = machine_name(disk)
         machine = current.get(name)
         if machine is None:
             await _create(host, cluster, node, disk)
@@ -65,10 +66,10 @@ async def ensure_running(host: Host, cluster: Cluster, disks: Iterable[tuple[Nod
 
 async def stop(host: Host, name: str) -> None:
     """Shut a virtual machine down cleanly, so that its OSD notifies the monitors."""
-    path, body = f"{INSTANCES}/{name}/state", {"action": "stop", "timeout": definition.STOP_TIMEOUT}
+    path, body = f"{INSTANCES}/{name}/state", {"action": "stop", "timeout": STOP_TIMEOUT}
     reason = "the OSD must stop while it can still notify the monitors"
     try:
-        await incusapi.change(host, "PUT", path, body, reason=reason, timeout=definition.STOP_TIMEOUT + incusapi.CHANGE)
+        await incusapi.change(host, "PUT", path, body, reason=reason, timeout=STOP_TIMEOUT + incusapi.CHANGE)
     except CommandError as error:
         advice = f"Run `incus stop --force {name}`, which does not harm the OSD. Then run the command again."
         raise CommandError(error.host, error.argv, error.status, error.stderr, advice=advice) from error
@@ -80,7 +81,7 @@ async def rebuild(host: Host, cluster: Cluster, node: Node, disk: Disk) -> None:
     The new Ceph version is recorded as the last step. If the rebuild is interrupted, the next run still sees the old
     version and repeats the rebuild.
     """
-    name = definition.name(disk)
+    name = machine_name(disk)
     path, reason = f"{INSTANCES}/{name}", f"{name} was built for a different version of Ceph"
     await incusapi.change(host, "PATCH", path, await _settings(host, cluster, node, disk), reason=reason)
     await _from_image(host, f"{path}/rebuild", {}, reason)
@@ -94,7 +95,7 @@ async def ceph_version(host: Host) -> str:
 
 
 async def _create(host: Host, cluster: Cluster, node: Node, disk: Disk) -> None:
-    name, body = definition.name(disk), await _settings(host, cluster, node, disk)
+    name, body = machine_name(disk), await _settings(host, cluster, node, disk)
     body["config"][definition.VERSION] = await ceph_version(cluster.host(node))
     body |= {"name": name, "type": "virtual-machine", "profiles": []}
     reason = f"{disk.path} of {node.name} has no virtual machine {name} yet"

@@ -7,9 +7,10 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Maintenance, any_other_host
 from meshctl.host.base import Host
 from meshctl.services.ceph import osd_outage
+from meshctl.services.incus.osd_machines import machine_name
 from meshctl.topology import Node
 
-from . import definition, machines
+from . import machines
 
 
 async def drain(node: Node, host: Host, cluster: Cluster) -> None:
@@ -19,7 +20,7 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
         return
     other = any_other_host(node, cluster)
     instances = await machines.read_instances(other)
-    running = [name for name in map(definition.name, node.vm_disks) if name in instances and instances[name].running]
+    running = [name for name in map(machine_name, node.vm_disks) if name in instances and instances[name].running]
     if running:
         await osd_outage.refuse_unless_spare(node, cluster)
     for name in running:

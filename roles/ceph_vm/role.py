@@ -6,13 +6,16 @@ from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
+from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services.ceph import OSD_DUMP, survey
 from meshctl.services.ceph.osdmap import Osd, addresses, osds_by_uuid
+from meshctl.services.disks import Verdict, read_disks
 from meshctl.services.disks.overwriting import ceph_purposes, overwritten_disks
+from meshctl.services.incus.osd_machines import machine_name
 from meshctl.topology import Disk, Node
 
-from . import definition, machines
+from . import machines
 
 
 class CephVmRole(Role):
@@ -20,7 +23,7 @@ class CephVmRole(Role):
 
     name: ClassVar[str] = "ceph_vm"
     summary: ClassVar[str] = "OSDs in virtual machines"
-    needs: ClassVar[frozenset[str]] = frozenset({"ceph_mon", "incus_network"})
+    needs: ClassVar[frozenset[str]] = frozenset({"ceph_mon", "incus_network", "wipe"})
     scope: ClassVar[Scope] = Scope.CLUSTER
     poll: ClassVar[float] = 5.0
 
@@ -35,6 +38,19 @@ class CephVmRole(Role):
     def is_in_topology(self) -> bool:
         """Return whether an OSD runs in a virtual machine."""
         return bool(self._all)
+
+    async def prepare(self, cluster: Cluster) -> None:
+        """Raise RefusedError if a disk has an OSD that was removed, which its machine would try to start forever."""
+        if not self._all:
+            return
+        reading = cluster.each(lambda node, host: read_disks(host, [disk.path for disk in node.vm_disks]))
+        found, (dump,) = await asyncio.gather(reading, survey(cluster.leader, OSD_DUMP))
+        for node, disk in self._all:
+            facts = found[node.name][disk.path]
+            removed = any(one.finished and one.uuid not in dump.read(osds_by_uuid) for one in facts.osds)
+            if removed and disk.path not in cluster.wiped(node):
+                advice = f"Install an empty disk, or erase this one by adding --wipe {node.name}:{disk.path}."
+                raise RefusedError(node.name, f"{facts.title} {Verdict.PURGED.value}", advice=advice)
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create the missing virtual machines, and start any that are stopped.
@@ -52,7 +68,7 @@ class CephVmRole(Role):
             return []
         (dump,) = await survey(cluster.leader, OSD_DUMP)
         osds, where = {one.id: one for one in dump.read(osds_by_uuid).values()}, dump.read(addresses)
-        by_address = {address: osds[osd] for osd, address in where.items() if osd in osds}
+        by_address = {where.get(one.id): one for one in sorted(osds.values(), key=lambda one: one.up)}
         if down := [one for node, disk in self._all for one in _osd_problems(node, disk, by_address.get(str(disk.vm)))]:
             return down
         pings = (_ping_problems(host, disk) for host in cluster.hosts.values() for _, disk in self._all)
@@ -74,18 +90,17 @@ async def _ping_problems(host: Host, disk: Disk) -> list[Problem]:
     argv = ["ping", "-c1", "-w3", str(disk.vm)]
     if (await host.query(argv, ok=None)).ok:
         return []
-    what = f"the virtual machine {definition.name(disk)} does not answer this host"
-    advice = (
-        f"Check the route with `ip route get {disk.vm}`, and the machine with `incus info {definition.name(disk)}`."
-    )
+    what = f"the virtual machine {machine_name(disk)} does not answer this host"
+    advice = f"Check the route with `ip route get {disk.vm}`, and the machine with `incus info {machine_name(disk)}`."
     return [Problem(host.name, what, "an answer", "none", " ".join(argv), advice)]
 
 
 def _osd_problems(node: Node, disk: Disk, osd: Osd | None) -> Iterator[Problem]:
-    name = definition.name(disk)
+    name = machine_name(disk)
     if osd and osd.up and osd.in_:
         return
     state = f"osd.{osd.id} is {'up' if osd.up else 'down'} and {'in' if osd.in_ else 'out'}" if osd else "none"
     what, command = f"{disk.path} has no working OSD", f"incus info {name}"
     advice = f"Check the virtual machine's console for progress and errors: incus console {name} --show-log"
+    advice += f". If the disk has failed: meshctl disk replace {node.name}:{disk.path}" if osd else ""
     yield Problem(node.name, what, f"an OSD at {disk.vm}, up and in", state, command, advice)

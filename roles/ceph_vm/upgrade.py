@@ -5,9 +5,10 @@ from meshctl.contract.upgrade import Daemons, Upgrade
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services.ceph import osd_outage
+from meshctl.services.incus.osd_machines import machine_name
 from meshctl.topology import Node
 
-from . import definition, machines
+from . import machines
 from .maintenance import drain, restore
 
 PACKAGES = ("ceph-osd",)
@@ -20,7 +21,7 @@ async def rebuild(node: Node, host: Host, cluster: Cluster) -> None:
     """
     instances, version = await machines.read_instances(host), await machines.ceph_version(host)
     built_for = {name: machine.version for name, machine in instances.items() if machine.managed}
-    outdated = [disk for disk in node.vm_disks if built_for.get(definition.name(disk), version) != version]
+    outdated = [disk for disk in node.vm_disks if built_for.get(machine_name(disk), version) != version]
     if not outdated:
         return
     await osd_outage.set_maintenance(node, host, cluster)

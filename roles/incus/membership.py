@@ -38,6 +38,7 @@ async def stale_members(node: Node, host: Host, cluster: Cluster) -> list[str]:
         *(
             f"instance {one.name} {'moves to another host' if mobility.is_on_ceph(one, found) else lost}"
             for one in found.on(node.name)
+            if not one.runs_an_osd
         ),
         f"{node.name}'s membership in Incus, with its local volumes",
     ]

@@ -127,6 +127,25 @@ def test_the_fence_stays_while_a_disk_is_open_and_instances_wait_for_the_osds(re
     assert (own.report.state, returned.done[2:]) == ("watching", ["map", "restore"])
 
 
+def test_an_osd_in_a_virtual_machine_is_a_sign_of_life(world):
+    world.osd_up, world.osd_address = True, "10.50.1.13"
+    world.passes(600, *world.others)
+    assert world.done == []
+
+
+@pytest.mark.parametrize(("groups", "proof"), [("active+degraded", ["map"]), ("undersized+peered", [])])
+def test_the_machine_of_an_osd_starts_first_even_if_data_is_unavailable(returned, groups, proof):
+    ran = {"volatile.last_state.power": "RUNNING", "user.meshctl": "true", "cluster.evacuate": "stop"}
+    for name in ("bound", "osd-10-50-1-13"):
+        returned.add(name, "node3", vm=True, running=False, config=ran)
+    returned.osd_up, returned.osd_address, returned.groups = False, "10.50.1.13", groups
+    returned.passes(600, own := returned.agent(3), *returned.others)
+    assert returned.done == ["release", "blocklist rm", *proof, "restore", "start osd-10-50-1-13"]
+    returned.osd_up, returned.groups = True, "active+clean"
+    returned.passes(60, own, *returned.others)
+    assert (own.report.state, returned.done[-1]) == ("watching", "start bound")
+
+
 def test_a_restoration_that_fails_is_tried_ever_more_rarely(returned):
     returned.failing = {"restore"}
     returned.passes(1800, own := returned.agent(3))

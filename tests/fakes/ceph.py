@@ -131,7 +131,13 @@ class World:
             }
             for number, (name, pool) in enumerate(self.pools.items(), 1)
         ]
-        return {"fsid": FSID, "osds": osds, "pools": pools, "blocklist": dict.fromkeys(self.banned, "later")}
+        return {
+            "fsid": FSID,
+            "osds": osds,
+            "pools": pools,
+            "crush_node_flags": {},
+            "blocklist": dict.fromkeys(self.banned, "later"),
+        }
 
     def on_osd_blocklist(self, command: dict[str, Any]) -> str:
         change = self.banned.add if command["blocklistop"] == "add" else self.banned.discard
@@ -155,7 +161,7 @@ class World:
             }
             for osd in self.osds.values()
         ]
-        return {"nodes": [{"id": -1}, *hosts, *osds]}
+        return {"nodes": [{"id": -1, "type": "root"}, *hosts, *osds]}
 
     def on_osd_metadata(self, command: dict[str, Any]) -> list[dict[str, Any]]:
         assert "id" in command["keep"], "there is much more"

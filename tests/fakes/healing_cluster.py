@@ -178,7 +178,8 @@ class Cluster(World):
     def _tree(self):
         hosts = [{"id": -n, "name": f"node{n}", "type": "host", "children": [n - 1]} for n in (1, 2, 3)]
         states = {one["osd"]: "up" if one["up"] else "down" for one in self.osds()}
-        return {"nodes": [*hosts, *({"id": n, "type": "osd", "status": states[n], "reweight": 1} for n in states)]}
+        osds = ({"id": n, "name": f"osd.{n}", "type": "osd", "status": states[n], "reweight": 1} for n in states)
+        return {"nodes": [*hosts, *osds]}
 
     def _tick(self):
         self.scheduler.after(TICK, self._tick)

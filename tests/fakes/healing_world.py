@@ -49,16 +49,19 @@ class World(IncusDaemons):
                 )
         told = {
             "osd dump": {"osds": self.osds(), "blocklist": set(self.blocklist), "flags": "", "pools": [POOL]},
+            "osd tree": {"nodes": [{"name": "node3", "children": [2]}]},
             "config-key dump": dict(self.keys),
-            "status": {"quorum_names": ["node3"], "pgmap": {"pgs_by_state": [{"state_name": "active+clean"}]}},
+            "status": {"quorum_names": ["node3"], "pgmap": {"pgs_by_state": [{"state_name": self.groups}]}},
             "fs dump": {"filesystems": [{"mdsmap": {"info": self.servers}}]},
             "mon dump": {"mons": [{"name": "node3"}]},
         }
         return [told.get(one["prefix"]) for one in commands]
 
     def osds(self):
-        return [{"osd": 2, "up": self.osd_up, "in": 1, "public_addr": "10.50.1.3:6800/1"}]
+        return [{"osd": 2, "up": self.osd_up, "in": 1, "public_addr": f"{self.osd_address}:6800/1"}]
 
+    osd_address = "10.50.1.3"
+    groups = "active+clean"
     ran = ()
     watchers = ("10.50.1.3",)
 

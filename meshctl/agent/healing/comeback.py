@@ -6,6 +6,7 @@ service.
 
 import logging
 from contextlib import suppress
+from typing import Any
 
 from meshctl.agent import database, fencing
 from meshctl.agent.database import NORMAL
@@ -72,6 +73,8 @@ class Comeback:
         record = storage.record(member.name)
         if record.flaps and member.state != NORMAL:
             return Report(State.FLAPPING, f"the host was lost {len(record.losses)} times within a day")
+        if self._start_osd_machines(member, storage):
+            return Report(State.RETURNING, "the virtual machines of its OSDs are starting")
         if fault := self._fault(member, storage):
             return Report(State.RETURNING, fault)
         if not self._watch.lasted("well", HEALTHY_SECONDS * 4 ** len(self._failures)):
@@ -86,10 +89,28 @@ class Comeback:
         _log.warning("%s is restored; instances that cannot move live stay where they are", member.name)
         return Report(State.WATCHING)
 
-    def _resume(self, member: Member) -> None:
+    def _start_osd_machines(self, member: Member, storage: Storage) -> bool:
+        """Start the stopped virtual machines that run the host's OSDs, and return whether there were any.
+
+        Incus starts nothing on an evacuated member, so the member returns to service first. That must not depend on
+        Ceph's data, which may be unavailable without these OSDs.
+        """
+        if not member.online or all(osd["up"] or member.runs_itself(osd) for osd in storage.osds(member)):
+            return False
+        own = moving.read_inventory(self._system).on(member.name)
+        stopped = [one for one in own if one.runs_an_osd and one.should_run and moving.is_stopped(self._system, one)]
+        if stopped and member.state != NORMAL:
+            (status,) = self._system.ceph({"prefix": "status", "format": "json"})
+            self._resume(member, prove_mapping=_all_active(status))
+        for one in stopped:
+            moving.start_or_mark(self._system, one)
+        return bool(stopped)
+
+    def _resume(self, member: Member, *, prove_mapping: bool = True) -> None:
         """Put the member back into service, without starting or moving an instance."""
         try:
-            moving.prove_mapping(self._system)
+            if prove_mapping:
+                moving.prove_mapping(self._system)
             self._system.sql(*database.claim(member.name))
             self._system.incus("POST", f"/1.0/cluster/members/{member.name}/state", {"action": "restore"})
         except OSError as failure:
@@ -165,14 +186,18 @@ class Comeback:
     def _fault(self, member: Member, storage: Storage) -> str:
         if not member.online:
             return "the other Incus members receive no heartbeat from this host"
-        if down := [f"osd.{osd['osd']}" for osd in storage.osds(self._address) if osd["in"] and not osd["up"]]:
+        if down := [f"osd.{osd['osd']}" for osd in storage.osds(member) if osd["in"] and not osd["up"]]:
             return f"OSDs are down: {', '.join(down)}"
         status, monmap = self._system.ceph(*({"prefix": word, "format": "json"} for word in ("status", "mon dump")))
         if member.name in {mon["name"] for mon in monmap["mons"]} - set(status["quorum_names"]):
             return "the host's monitor is not in the quorum"
-        if any("active" not in group["state_name"].split("+") for group in status["pgmap"]["pgs_by_state"]):
+        if not _all_active(status):
             return "some of Ceph's placement groups are not active"
         return readiness.ovn_controller_fault(self._system)
+
+
+def _all_active(status: dict[str, Any]) -> bool:
+    return all("active" in group["state_name"].split("+") for group in status["pgmap"]["pgs_by_state"])
 
 
 def _should_move_back(one: Instance, found: Inventory, name: str) -> bool:

@@ -40,6 +40,10 @@ class Member:
         """Whether instances may start on the member."""
         return self.online and self.state == NORMAL
 
+    def runs_itself(self, osd: dict[str, Any]) -> bool:
+        """Return whether an OSD of the OSD map last ran at the member's address."""
+        return bool(osd["public_addr"].startswith(f"{self.address}:"))
+
 
 @dataclass(frozen=True)
 class Record:
@@ -70,10 +74,11 @@ class Record:
 
 @dataclass(frozen=True)
 class Storage:
-    """Ceph's OSD map, and the agents' entries in the config-key store."""
+    """Ceph's OSD map and CRUSH tree, and the agents' entries in the config-key store."""
 
     osdmap: dict[str, Any]
     keys: dict[str, str]
+    tree: dict[str, Any]
 
     def record(self, name: str) -> Record:
         """Return the healing record of a host, or an empty record if none is stored."""
@@ -94,9 +99,10 @@ class Storage:
         """Return whether the OSDs reject every client at this address."""
         return fencing.whole_host(address) in self.osdmap["blocklist"]
 
-    def osds(self, address: str) -> list[dict[str, Any]]:
-        """Return the OSDs that last ran at this address."""
-        return [osd for osd in self.osdmap["osds"] if osd["public_addr"].startswith(f"{address}:")]
+    def osds(self, member: Member) -> list[dict[str, Any]]:
+        """Return the OSDs that last ran at a member's address, or in its virtual machines, as CRUSH tells."""
+        listed = [osd for one in self.tree["nodes"] if one["name"] == member.name for osd in one["children"]]
+        return [osd for osd in self.osdmap["osds"] if member.runs_itself(osd) or osd["osd"] in listed]
 
 
 def members(system: System) -> dict[str, Member]:
@@ -106,5 +112,9 @@ def members(system: System) -> dict[str, Member]:
 
 def storage(system: System) -> Storage:
     """Read the current OSD map and the agents' records from Ceph."""
-    commands = ({"prefix": "osd dump", "keep": ["osds", "blocklist"]}, {"prefix": "config-key dump", "key": KEYS})
+    commands = (
+        {"prefix": "osd dump", "keep": ["osds", "blocklist"]},
+        {"prefix": "config-key dump", "key": KEYS},
+        {"prefix": "osd tree"},
+    )
     return Storage(*system.ceph(*({**one, "format": "json"} for one in commands)))

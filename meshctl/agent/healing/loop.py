@@ -81,7 +81,7 @@ class Agent:
     def _down(self, member: Member, storage: Storage) -> bool:
         """Return whether a member appears to be down. This test succeeds a few seconds before a takeover can begin."""
         signs = member.online or self._system.date() - storage.last_alive(member.name) < member.threshold
-        return not (signs or member.name == self._name or any(osd["up"] for osd in storage.osds(member.address)))
+        return not (signs or member.name == self._name or any(osd["up"] for osd in storage.osds(member)))
 
     def _avoid(self, addresses: Sequence[str]) -> None:
         """Block OVN connections to the given addresses.

@@ -102,7 +102,7 @@ class Takeover:
         stopped or hung.
         """
         silence = min(member.silence, self._system.date() - storage.last_alive(member.name))
-        stores = any(osd["up"] for osd in storage.osds(member.address))
+        stores = any(osd["up"] for osd in storage.osds(member))
         limit = self._system.stretched(self._silence)
         if member.online or stores or silence < limit:
             return False

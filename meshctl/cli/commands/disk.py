@@ -53,7 +53,6 @@ def replace(
     from meshctl.topology import load
 
     loaded = load(topology)
-    refuse_vm_disks(loaded, "disk replace")
     node, disk = disk_of(loaded, name)
     disks = named_disks(loaded, wipe, Limits(nodes=frozenset({node.name})))
     operation = asyncio.run(_consent(options, loaded, (node, disk), disks, working=working, yes=yes))
@@ -95,6 +94,8 @@ def show(operation: "ReplaceDisk") -> Iterator[str]:
         yield "If an earlier replacement of this disk was interrupted, meshctl will now finish that replacement."
         return
     yield from _steps(place, daemons)
+    if operation.disk.vm:
+        yield "The new OSD may get another number, and a new virtual machine."
 
 
 def _steps(place: "Place", daemons: str) -> Iterator[str]:

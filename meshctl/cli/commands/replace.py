@@ -15,7 +15,6 @@ from meshctl.cli.prompt.consent import confirm_by_name
 from meshctl.cli.prompt.wiping import named_disks, wipe_option
 from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.wrapping import echo, echo_lines
-from meshctl.cli.virtual import refuse_vm_disks
 
 if TYPE_CHECKING:
     from meshctl.host.known_hosts import Confirm
@@ -54,7 +53,6 @@ def replace(
     from meshctl.topology import load
 
     loaded = load(topology)
-    refuse_vm_disks(loaded, "replace")
     chosen = node_named(loaded, node)
     disks = named_disks(loaded, wipe, Limits(nodes=frozenset({node})))
     stale = asyncio.run(_consent(options, loaded, chosen, Consent(yes, host_key, disks)))

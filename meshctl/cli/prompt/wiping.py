@@ -49,7 +49,7 @@ def disk_of(topology: "Topology", word: str) -> "tuple[Node, Disk]":
     """Return the node and the disk that NODE:DISK refers to. Raises UsageError if the topology has no such disk."""
     from meshctl.errors import UsageError
 
-    known = {f"{node.name}:{disk.path}": (node, disk) for node in topology.nodes for disk in node.disks}
+    known = {f"{node.name}:{disk.path}": (node, disk) for node in topology.nodes for disk in node.osd_disks}
     if word in known:
         return known[word]
     raise UsageError(

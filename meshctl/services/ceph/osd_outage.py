@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import RESTORE_TIMEOUT, any_other_host, observer
+from meshctl.contract.membership import BACKFILL_TIMEOUT, despite_errors
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.host.wait import listed
@@ -122,6 +123,13 @@ def group(verb: str, node: Node, *flags: str) -> Command:
 async def _flags(node: Node, host: Host) -> set[str]:
     (dump,) = await ask(host, DUMP)
     return set(dump.read(host_flags).get(node.name, ()))
+
+
+async def wait_refilled(node: Node, cluster: Cluster) -> None:
+    """Wait until every placement group is clean after a node has got new OSDs."""
+    asked = observer(node, cluster)
+    pending = despite_errors(lambda: unclean(asked))
+    await copying.Copying(cluster, asked, "clean placement groups", pending, every=1).wait(seconds=BACKFILL_TIMEOUT)
 
 
 async def osds_of(node: Node, host: Host, cluster: Cluster) -> tuple[int, ...]:

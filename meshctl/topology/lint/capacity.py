@@ -116,14 +116,13 @@ def too_few_disks(topology: Topology) -> Iterator[Hit]:
 
 @rule(Severity.WARNING)
 def healing_impossible(topology: Topology) -> Iterator[Hit]:
-    """Check that a cluster with `incus.healing` has enough hosts and replicas, and no OSDs in virtual machines.
+    """Check that a cluster with `incus.healing` has enough hosts and replicas.
 
     Healing restarts the instances of a failed host on the other hosts, which is impossible with fewer hosts or
-    replicas. If OSDs ran in virtual machines, a host that returns after a failure would wait for its own OSD, whose
-    virtual machine is still stopped.
+    replicas.
     """
     if topology.incus.healing and not topology.can_heal:
         yield (
             ("incus", "healing"),
-            "healing stays off: it needs three voters, two hosts for instances, two replicas and no OSDs in VMs",
+            "healing stays off: it needs three voters, two hosts for instances and two replicas",
         )

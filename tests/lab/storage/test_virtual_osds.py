@@ -1,4 +1,4 @@
-"""The OSD of node3 runs in a virtual machine, through maintenance, an upgrade and a loss of power."""
+"""The OSD of node3 runs in a virtual machine, through maintenance, an upgrade, healing and replacements."""
 
 import json
 import os
@@ -11,8 +11,9 @@ from meshctl.lab.hosts.machines import leader
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.cloud_image import cloud_image
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.guests import Guest, instances, wait_for
-from tests.lab.healing.outages import without_power
+from tests.lab.guests import Guest, instances, launch_containers, runs, until, wait_for
+from tests.lab.healing.outages import STATE, others, without_power
+from tests.lab.hosts.replacement import SUM, fingerprint
 from tests.lab.newer import Newer
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -83,6 +84,49 @@ def test_a_second_bootstrap_changes_nothing(lab):
     assert ceph(lab, f"osd find {osd(lab)['osd']}")["crush_location"]["host"] == "node3"
 
 
+@pytest.fixture(scope="module")
+def checksum(lab):
+    lab.ssh("node1", "head -c 16M /dev/urandom | rbd --no-progress import --object-size 512K - incus/precious")
+    return lab.ssh("node1", SUM)
+
+
+def assert_replaced(lab, before, checksum):
+    """A new OSD has taken the place of the old one. It is the primary OSD for a part of the image that is read."""
+    assert (osd(lab)["uuid"] != before["uuid"], len(ceph(lab, "osd ls"))) == (True, 3)
+    wait_until_healthy(lab, 120)
+    assert ceph(lab, f"pg ls-by-primary {osd(lab)['osd']}")["pg_stats"]
+    assert lab.ssh("node1", SUM) == checksum
+    assert lab.bootstrap()["changed"] == 0
+
+
+def test_a_lost_host_is_healed_and_starts_its_osd_when_it_returns(lab):
+    before = osd(lab)
+    launch_containers(lab, web="--target node3")
+    with without_power(lab, "node3"):
+        wait_for("the takeover", lambda: any(runs(lab, node, "web") for node in others("node3")), 200)
+    wait_for("the OSD to be up", lambda: osd(lab)["up"], 900)
+    until(lab, "node3", f"{STATE} | grep watching || ! sleep 5", 400)
+    assert_serves_again(lab, before)
+
+
+def test_the_disk_is_replaced(lab, checksum):
+    before, command = osd(lab), ("disk", "replace", lab.topology, "node3:/dev/sdb", "--yes=node3:/dev/sdb")
+    assert "put the new disk in its place" in " ".join(lab.ok(*command, "--working").split())
+    assert MACHINE not in instances(lab)
+    for arguments in (command, ("bootstrap", lab.topology, "--yes")):
+        refused = lab.call(*arguments)
+        assert (refused.returncode, "--wipe" in refused.stdout + refused.stderr) == (6, True), refused
+    lab.ok(*command, "--wipe=node3:/dev/sdb", timeout=1500)
+    assert_replaced(lab, before, checksum)
+
+
+def test_the_host_is_replaced(lab, checksum):
+    before = osd(lab)
+    lab.ok("lab", "renew", lab.topology, "node3")
+    lab.ok("replace", lab.topology, "node3", "--yes=node3", f"--host-key={fingerprint(lab, 'node3')}", timeout=2400)
+    assert_replaced(lab, before, checksum)
+
+
 def test_evacuate_and_restore(lab, guest):
     before, state = osd(lab), guest.state()
     lab.ok("evacuate", lab.topology, "node3", "--yes")
@@ -119,11 +163,3 @@ def test_an_upgrade_rebuilds_the_machine_and_keeps_the_osd(lab, guest, tmp_path)
     assert_serves_again(lab, before)
     guest.assert_kept_running(state)
     assert lab.report("upgrade", lab.topology, "--yes")["changed"] == 0
-
-
-def test_after_a_loss_of_power_it_starts_by_itself(lab):
-    before = osd(lab)
-    with without_power(lab, "node3"):
-        wait_for("the OSD to be down", lambda: not osd(lab)["up"], 120)
-    wait_for("the OSD to be up", lambda: osd(lab)["up"], 900)
-    assert_serves_again(lab, before)

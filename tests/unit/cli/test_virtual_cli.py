@@ -1,4 +1,4 @@
-"""Commands that replace or remove OSDs are refused where OSDs run in virtual machines."""
+"""Commands that remove OSDs are refused where OSDs run in virtual machines."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from meshctl.cli.main import run
 from tests.roles.preflight.virtual_disks import MESH, PATH, TEXT
 
 
-@pytest.mark.parametrize("command", ["replace node1", "remove node1", "recover", f"disk replace node1:{PATH}"])
+@pytest.mark.parametrize("command", ["remove node1", "recover", f"disk remove node1:{PATH}"])
 def test_they_are_refused_before_any_host_is_asked(
     command: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
