@@ -155,6 +155,7 @@ class World:
         osds = [
             {
                 "id": osd["osd"],
+                "type": "osd",
                 "device_class": self.classes.get(osd["osd"], "hdd"),
                 "crush_weight": self.weights.get(osd["osd"], 2**33 / 2**40),
                 "primary_affinity": self.affinities.get(osd["osd"], 1),
