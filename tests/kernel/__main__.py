@@ -54,6 +54,7 @@ def main(words):
     folder.mkdir(parents=True, exist_ok=True)
     results, lab = Results(folder / "results.jsonl"), lab_in(folder)
     if given.list:
+        print(*(f"{name}: {stage.__doc__.splitlines()[0]}" for name, stage in STAGES.items()), sep="\n", end="\n\n")
         print(results.table(list(STAGES)))
         return 0
     if given.destroy:
