@@ -25,6 +25,8 @@ netplan reads files in name order, so this file overrides those of the installer
 _TIMES = f'stat -c "%.9Z %n" {PATH} /run/systemd/netif/links/* 2>/dev/null; :'
 
 _TEMPLATES = environment(__package__)
+GENERATE = ("sh", "-c", "umask 022 && netplan generate")
+"""With a strict umask, netplan 1.2 writes files that networkd cannot read, and all NICs lose their addresses."""
 
 
 class Netplan(Renderer):
@@ -59,7 +61,7 @@ class Netplan(Renderer):
         terminal.
         """
         if change.written or change.sight.late:
-            await host.run(["netplan", "generate"], reason=f"{PATH} has not been converted for networkd yet")
+            await host.run(GENERATE, reason=f"{PATH} has not been converted for networkd yet")
         if not change.sight.ready:
             await host.run(["sh", "-c", START], reason="systemd-networkd is not running yet")
             return

@@ -38,7 +38,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         await release(host, held, now, (), reason=reason)
         await erase(host, *paths, reason=reason)
         if netplan.PATH in paths:
-            await host.run(["netplan", "generate"], reason=reason)
+            await host.run(netplan.GENERATE, reason=reason)
         if (await host.query(["systemctl", "is-active", "systemd-networkd.service"], ok=None)).ok:
             await networkd.reload(host, reason=reason)
 

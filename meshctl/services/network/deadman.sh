@@ -84,7 +84,7 @@ install_unit() {
 		ConditionPathExists=/var/lib/meshctl/rollback/pending
 		DefaultDependencies=no
 		RequiresMountsFor=/var/lib/meshctl/rollback
-		After=systemd-remount-fs.service
+		After=systemd-remount-fs.service netplan-configure.service
 		Before=systemd-networkd.service network-pre.target sysinit.target shutdown.target
 		Conflicts=shutdown.target
 
@@ -122,6 +122,7 @@ forget() {
 }
 
 rollback() {
+	umask 022 # netplan and ifup write files that other users read, such as networkd's.
 	if is_pending "$1"; then
 		: >"$D/report.new"
 		restore_files

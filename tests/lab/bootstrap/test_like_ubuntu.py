@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from meshctl.errors import without_sudo_warnings
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -59,6 +60,7 @@ def lab(tmp_path_factory):
 def test_the_hosts_become_a_cluster_with_only_the_new_type_of_key(lab):
     assert "sudoers" not in lab.ok("bootstrap", lab.topology, "--yes", timeout=1800)
     assert lab.bootstrap()["changed"] == 0
+    assert without_sudo_warnings(lab.there("node1", "sudo -n sh -c 'echo own >&2'").stderr) == "own\n"
     assert "auth_allowed_ciphers aes256k\n" in lab.ssh("node1", "sudo ceph mon dump")
     assert "AUTH_INSECURE" not in lab.ssh("node1", "sudo ceph health detail")
 

@@ -251,8 +251,9 @@ def test_netplan_makes_networkds_files_anew(root: Root, word: str) -> None:
     root.ok("arm", "t1", "15", path, "--", "eth1")
     root.write(path, "network: {}\n")
     root.write("/proc/sys/kernel/random/boot_id", "next-boot\n")
+    (root.tools / "netplan").write_text(f'{OTHER}echo "umask $(umask)" >>"$LOG"')
     root.ok("rollback", word)
-    assert root.asked("netplan") == ["netplan generate"]
+    assert (root.asked("netplan"), root.asked("umask")) == (["netplan generate"], ["umask 0022"])
     assert not root.file(path).exists()
 
 

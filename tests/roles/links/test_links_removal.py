@@ -21,7 +21,9 @@ def kernel_of(mesh: Topology, ours: str) -> Kernel:
     kernel.configure()
     kernel.nics["br-up"] = {"up": True, "mtu": 1500, "addresses": set()}
     kernel.show()
-    kernel.host.on(OURS, ours).on("ip addr del *").on("ip link del *").on("rm -rf *").on("netplan generate")
+    kernel.host.on(OURS, ours).on("ip addr del *").on("ip link del *").on("rm -rf *").on(
+        "sh -c umask 022 && netplan generate"
+    )
     paths = dict.fromkeys(line.partition(":")[0] for line in ours.splitlines())
     kernel.host.on("sh -c for path; *", "".join(f"{path}\n" for path in paths))
     return kernel
@@ -49,7 +51,7 @@ async def test_one_file_for_all(mesh: Topology, path: str) -> None:
         "ip addr del 10.50.1.1/32 dev lo",
         f"{ERASE} {path}",
     ]
-    netplans = ["netplan generate"] if path == netplan.PATH else []
+    netplans = ["sh -c umask 022 && netplan generate"] if path == netplan.PATH else []
     assert host.ran == [*told, *netplans, "networkctl reload"]
     assert [line.split(f" {deadman.FOLDER} ")[1].split()[0] for line in host.safeguards] == ["arm", "confirm"]
 

@@ -112,7 +112,9 @@ def test_examples() -> None:
 def hosts(mesh: Topology) -> dict[str, Kernel]:
     found = {node.name: fresh(node) for node in mesh.nodes}
     for kernel in found.values():
-        kernel.host.on("netplan generate").on("ip link set *").on("ip address replace *").on("grep -qE *")
+        kernel.host.on("sh -c umask 022 && netplan generate").on("ip link set *").on("ip address replace *").on(
+            "grep -qE *"
+        )
     return found
 
 
@@ -202,7 +204,11 @@ async def test_netplan_is_generated_and_networkd_told() -> None:
     kernels = hosts(topology)
     host = await apply(topology, kernels)
     assert host.written == [netplan.PATH]
-    assert host.ran == ["netplan generate", "networkctl reload", "networkctl reconfigure lo eth1 eth2 eth3"]
+    assert host.ran == [
+        "sh -c umask 022 && netplan generate",
+        "networkctl reload",
+        "networkctl reconfigure lo eth1 eth2 eth3",
+    ]
     assert (await apply(topology, kernels)).ran == []
 
 
@@ -218,7 +224,7 @@ async def test_netplan_that_nobody_has_told_of_its_file() -> None:
         kernel.host.on("sh -c stat *")
 
     kernel.host.on("networkctl reload", then=read)
-    assert (await apply(topology, kernels)).ran[0] == "netplan generate"
+    assert (await apply(topology, kernels)).ran[0] == "sh -c umask 022 && netplan generate"
 
 
 def test_devices_configured_before_the_file_was_written() -> None:
