@@ -1,6 +1,6 @@
 """Errors are read by tired people."""
 
-from meshctl.errors import CommandError, ConnectError, HostsError, RefusedError, shown
+from meshctl.errors import CommandError, ConnectError, HostsError, RefusedError, shown, without_sudo_warnings
 
 SCRIPT = '\nset -eu\ndisk=$1\nrm -rf -- "$disk"\n'
 
@@ -20,3 +20,12 @@ def test_of_several_hosts_each_is_named_and_the_gravest_counts() -> None:
     error = HostsError([ConnectError("node1", "is off", advice="Look."), RefusedError("node3", "is in use")])
     assert str(error) == "node1: is off\nnode3: is in use"
     assert (error.advice, error.exit_code) == ("Look.", 6)
+
+
+def test_the_complaints_of_sudo_rs_do_not_hide_the_error():
+    complaint = (
+        "/etc/sudoers.d/ceph-smartctl:3:20: wildcards are not allowed in command arguments\n"
+        "ceph ALL=NOPASSWD: /usr/sbin/smartctl -x --json=o /dev/*\n"
+        "                   ^~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~\n"
+    )
+    assert without_sudo_warnings(f"{complaint * 2}no such disk\n") == "no such disk\n"
