@@ -25,6 +25,7 @@ from meshctl.engine.steps import for_cluster, host_step, in_turn, with_id_suffix
 from meshctl.host.base import Host
 from meshctl.operations import reboot, single_host
 from meshctl.operations.gates import health_gate, wait_for_gate
+from meshctl.operations.key_rotation.shared import finish_switch
 from meshctl.operations.key_rotation.steps import NEW_TYPE, Rotation
 from meshctl.operations.maintenance import cleanup_steps, return_instances_steps
 from meshctl.operations.operation import Operation, Part, Parts, Session
@@ -58,6 +59,7 @@ class UpgradeCluster(Operation):
     async def run(self, session: Session) -> Report:
         """Check the available upgrades again, now that the hosts are locked, and apply them."""
         cluster, roles, nodes = session.cluster, session.roles, session.cluster.topology.nodes
+        await finish_switch(cluster)
         self.offers = await self.ask(roles, cluster)
         unequal = has_missed_upgrade(roles, self.offers)
         old, new = cleanup_steps(roles, nodes), package_steps(roles, nodes, self.offers, at_once=unequal)

@@ -19,5 +19,9 @@ EVENTS = [
 ]
 
 
+def life(name):
+    return Life(name, ROOT / "build/life-keys", "triangle", 1, EVENTS, all_features=False)
+
+
 def test_a_killed_rotation_locks_nobody_out():
-    Life(f"keys{os.getpid()}", ROOT / "build/life-keys", "triangle", 1, EVENTS, all_features=False).run()
+    life(f"keys{os.getpid()}").run()

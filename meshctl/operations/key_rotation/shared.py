@@ -1,5 +1,6 @@
 """Replace the keys that all hosts share. The monitors get them in one transaction, and each host follows by itself."""
 
+from meshctl.agent import ceph_keys
 from meshctl.agent.ceph_keys import STAGED, UNIT
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host, text
@@ -16,6 +17,7 @@ from .state import ADMIN, INCUS, Keys, read_keys
 
 _SPACING = 20
 """The seconds between the restarts of two monitors."""
+_HAS_STAGED_KEY = 'grep -s "key = " "$1" | grep -qsFf - "$2"'
 _SERVICE = f"""# {HEADER}
 [Unit]
 Description=Installs Ceph's new keys as soon as the monitors have them (meshctl)
@@ -49,6 +51,14 @@ async def rotate(cluster: Cluster, *, with_incus: bool) -> None:
         await cluster.each(lambda node, host: _stage(node, host, cluster, keyring))
         await cluster.leader.run(["ceph", "auth", "import", "-i", STAGED], reason="all hosts have the new keys")
     await cluster.each(lambda _node, host: _wait_for_switch(host, len(cluster.topology.voters)))
+    await cluster.each(lambda _node, host: agent.remove_service(host, UNIT, STAGED, reason="the host has the new keys"))
+
+
+async def finish_switch(cluster: Cluster) -> None:
+    """Wait for the hosts if a killed run has given the monitors new keys. Ceph may not answer until then."""
+    argv = ["sh", "-c", _HAS_STAGED_KEY, "sh", ceph_keys.ADMIN, STAGED]
+    if any(result.ok for result in (await cluster.each(lambda _node, host: host.query(argv, ok=None))).values()):
+        await cluster.each(lambda _node, host: _wait_for_switch(host, len(cluster.topology.voters)))
 
 
 async def _stage(node: Node, host: Host, cluster: Cluster, keyring: str) -> None:
@@ -63,4 +73,3 @@ async def _wait_for_switch(host: Host, monitors: int) -> None:
         return f"{UNIT} has not finished" if await present(host, STAGED) else ""
 
     await host.until("the new keys", pending, timeout=120 + _SPACING * monitors, every=2)
-    await agent.remove_service(host, UNIT, STAGED, reason="the host uses the new keys")

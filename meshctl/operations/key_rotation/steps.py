@@ -130,6 +130,7 @@ class RotateKeys(Operation):
 
     async def run(self, session: Session) -> Report:
         roles, nodes = session.roles, session.cluster.topology.nodes
+        await shared.finish_switch(session.cluster)
         first = [cleanup_steps(roles, nodes), in_turn(return_instances_steps(roles, nodes), health_gate(roles))]
         rotation = Rotation(session, everything=True)
         parts = Parts(session, [*first, *rotation.parts])
