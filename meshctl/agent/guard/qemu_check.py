@@ -11,10 +11,13 @@ from meshctl.agent.system import System
 _FAILURE = (
     "systemctl is-active -q incus.service && "
     'journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID incus.service)" | '
-    'grep -F -m 1 "QEMU failed to run feature checks"'
+    'grep -F -m 1 -e "QEMU failed to run feature checks" -e "locate a UEFI firmware" | grep -vF UEFI'
 )
 FAILURE = ("sh", "-c", _FAILURE)
-"""The command that prints a line if the running Incus has finished its startup, and its check of QEMU has failed."""
+"""The command that prints a line if the running Incus has finished its startup, and its check of QEMU has failed.
+
+Missing firmware does not count. That is normal on hosts for containers, and a restart does not help.
+"""
 
 _log = logging.getLogger(__name__)
 
