@@ -75,7 +75,7 @@ def rebuild_steps(topology: Topology, roles: Sequence[Role], node: Node) -> list
     """
     steps = dict(bootstrap_plan(topology, roles, INFRASTRUCTURE).steps)
     for layer in layers(roles, Membership):
-        if layer.offers.wait_recovered:
+        if layer.offers.wait_recovered and layer.role.is_in_topology():
             below = tuple(f"{name}.verify" for name in sorted({layer.name, *layer.offers.uses}))
             recovered = replace(layer_step(layer.name, "wait for", node, layer.offers.wait_recovered), needs=below)
             for step in steps.values():
