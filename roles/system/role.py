@@ -15,7 +15,7 @@ from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node
 
-from . import auto_reboot, clock, conflicts, hosts, journal, packages, reboot_due, sysctls
+from . import auto_reboot, clock, cloud_init, conflicts, hosts, journal, packages, reboot_due, sysctls
 from .parse import addresses, domain
 
 SYSCTL = "/etc/sysctl.d/90-meshctl.conf"
@@ -34,7 +34,6 @@ UPGRADE_EXCLUSIONS = {
 
 Without these files, an automatic upgrade could restart the same daemon on every host within one hour.
 """
-CLOUD = "/etc/cloud/cloud.cfg.d"
 HOSTNAME = ("cat", "/proc/sys/kernel/hostname")
 FULL_NAME = ("hostname", "-f")
 """The command that prints the host's FQDN. It needs a timeout, because it queries DNS if /etc/hosts has no domain."""
@@ -128,7 +127,7 @@ class System(Role):
             host.query(["cat", "--", hosts.PATH], ok=(0, 1)),
             host.query(HOSTNAME),
             host.query(["timeout", host.patience(5), *FULL_NAME], ok=None),
-            host.query(["test", "-d", CLOUD], ok=(0, 1)),
+            host.query(["test", "-d", cloud_init.DIRECTORY], ok=(0, 1)),
             host.query(software.query(self.topology), ok=(0, 1)),
             host.query(sysctls.read_command(self._settings(node)), ok=(0, 2)),
             host.query(["find", *paths, "-maxdepth", "0", "-writable"], ok=(0, 1)),
@@ -168,8 +167,8 @@ class System(Role):
         advertised = sysctls.accept_ra_setting(node)
         if seen.sysctls.get(advertised.path) in {advertised.only_from, advertised.value}:
             files[SYSCTL_ROUTER] = _render("sysctl.conf.j2", settings=[advertised])
-        if seen.cloud_init:  # cloud-init would rewrite /etc/hostname and /etc/hosts at every boot.
-            files[f"{CLOUD}/99-meshctl.cfg"] = text("preserve_hostname: true\nmanage_etc_hosts: false\n")
+        if seen.cloud_init:
+            files |= cloud_init.FILES
         return {path: file for path, file in files.items() if path != mirrors.PROXY}  # `_configure_apt` writes it.
 
     async def _configure_apt(self, host: Host, seen: SystemState, *, redirected: bool) -> None:

@@ -225,6 +225,8 @@ async def test_cloud_init_is_told_to_keep_the_names(mesh: Topology) -> None:
     host = stock().on("test -d *")
     await apply(mesh, host)
     assert b"preserve_hostname: true" in host.files["/etc/cloud/cloud.cfg.d/99-meshctl.cfg"].content
+    drop_in = host.files["/etc/systemd/system/cloud-.service.d/meshctl.conf"].content
+    assert b"CLOUD_CFG=/etc/cloud/cloud.cfg.d/99-meshctl.cfg" in drop_in
 
 
 async def test_host_wide_settings_are_noted_where_they_can_not_be_written(mesh: Topology) -> None:
