@@ -12,7 +12,7 @@ import yaml
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.plan import transitive_needs
 from meshctl.lab.image.build import image_path
-from meshctl.lab.releases import BACKPORTS
+from meshctl.lab.releases import NEWEST
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.fetched import fetch
@@ -52,7 +52,7 @@ def bootstrap(lab, directory):
 
 
 def offer(lab, node, directory):
-    folder = fetch(image_path("kernel", BACKPORTS) / "rootfs", directory / node, *PACKAGES[node])[0].parent
+    folder = fetch(image_path("kernel", NEWEST) / "rootfs", directory / node, *PACKAGES[node])[0].parent
     pack = ["sh", "-c", "apt-ftparchive packages . >Packages && tar -c Packages *.deb"]
     lab.ssh(node, OFFER, given=subprocess.check_output(pack, cwd=folder))
 
@@ -73,7 +73,7 @@ def directory(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def lab(directory):
-    options = ("--backports", "--kernel=node1", "--kernel=node2")  # test_key_types.py needs the same image.
+    options = ("--kernel=node1", "--kernel=node2")
     yield from running_lab(f"nas{os.getpid()}", *options, topology=str(directory / "both.yaml"))
 
 
