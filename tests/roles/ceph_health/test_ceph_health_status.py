@@ -156,3 +156,13 @@ def test_a_single_copy_that_waits_for_itself_is_a_known_issue() -> None:
     )
     assert "`ceph osd down 0`" in finding.fix
     assert condition_from_state(MESH, replace(healthy(), groups=waiting[2:])).findings == ()
+
+
+def test_old_keys_alone_do_not_make_ceph_broken():
+    def state_with(*errors):
+        checks = dict.fromkeys(errors, "an error")
+        status = replace(healthy().status, health="HEALTH_ERR", checks=checks, errors=frozenset(errors))
+        return condition_from_state(MESH, replace(healthy(), status=status)).state
+
+    assert state_with("AUTH_INSECURE_SERVICE_KEY_TYPE") is not State.BROKEN
+    assert state_with("AUTH_INSECURE_SERVICE_KEY_TYPE", "MON_DISK_CRIT") is State.BROKEN
