@@ -20,6 +20,8 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 DISK = "{path: '/dev/disk/by-path/pci-0000:03:00.0-nvme-1', vm: 10.50.1.11}"
 ADDRESS, MACHINE = "10.50.1.13", "osd-10-50-1-13"
+EMULATED = 3000
+"""The seconds for a command that waits for the emulated machine."""
 
 
 def test_without_an_iommu_nothing_is_changed(tmp_path: Path) -> None:
@@ -47,7 +49,7 @@ def build(lab):
     assert "`incus image import FILE --alias meshctl-osd`" in " ".join((first.stdout + first.stderr).split())
     shutil.copyfile(cloud_image(), f"/proc/{leader(lab.name, 'node1')}/root/root/cloud.tar")
     lab.ssh("node1", "incus image import -q /root/cloud.tar --alias meshctl-osd && rm /root/cloud.tar")
-    lab.ok("bootstrap", lab.topology, "--yes", timeout=1500)
+    lab.ok("bootstrap", lab.topology, "--yes", timeout=EMULATED)
 
 
 @pytest.fixture(scope="module")
@@ -116,14 +118,14 @@ def test_the_disk_is_replaced(lab, checksum):
     for arguments in (command, ("bootstrap", lab.topology, "--yes")):
         refused = lab.call(*arguments)
         assert (refused.returncode, "--wipe" in refused.stdout + refused.stderr) == (6, True), refused
-    lab.ok(*command, "--wipe=node3:/dev/sdb", timeout=1500)
+    lab.ok(*command, "--wipe=node3:/dev/sdb", timeout=EMULATED)
     assert_replaced(lab, before, checksum)
 
 
 def test_the_host_is_replaced(lab, checksum):
     before = osd(lab)
     lab.ok("lab", "renew", lab.topology, "node3")
-    lab.ok("replace", lab.topology, "node3", "--yes=node3", f"--host-key={fingerprint(lab, 'node3')}", timeout=2400)
+    lab.ok("replace", lab.topology, "node3", "--yes=node3", f"--host-key={fingerprint(lab, 'node3')}", timeout=EMULATED)
     assert_replaced(lab, before, checksum)
 
 
@@ -134,7 +136,7 @@ def test_evacuate_and_restore(lab, guest):
     assert f"osd.{before['osd']} marked itself down" in lab.ssh("node1", "ceph log last 200")
     names = [f"away{number}" for number in range(20)]
     lab.ssh("node1", f"for name in {' '.join(names)}; do echo $name | rados -p incus put $name -; done")
-    lab.ok("restore", lab.topology, "node3", "--yes", timeout=1500)
+    lab.ok("restore", lab.topology, "node3", "--yes", timeout=EMULATED)
     assert_serves_again(lab, before)
     assert guest.host() == "node3"
     guest.assert_kept_running(state)
@@ -145,7 +147,7 @@ def test_evacuate_and_restore(lab, guest):
 
 def test_reboot(lab, guest):
     before, state = osd(lab), guest.state()
-    report = json.loads(lab.ok("-o", "json", "reboot", lab.topology, "--nodes=node3", "--yes", timeout=1500))
+    report = json.loads(lab.ok("-o", "json", "reboot", lab.topology, "--nodes=node3", "--yes", timeout=EMULATED))
     assert [one["host"] for one in report["rebooted"]] == ["node3"]
     assert_serves_again(lab, before)
     guest.assert_kept_running(state)
@@ -157,7 +159,7 @@ def test_an_upgrade_rebuilds_the_machine_and_keeps_the_osd(lab, guest, tmp_path)
     newer.offer(lab)
     steps = lab.report("upgrade", lab.topology, "--dry-run")["runbook"]
     assert steps[-1].startswith("OSDs in virtual machines on node3, one by one")
-    lab.ok("upgrade", lab.topology, "--yes", timeout=2400)
+    lab.ok("upgrade", lab.topology, "--yes", timeout=EMULATED)
     assert lab.ssh("node1", f"incus config get {MACHINE} user.meshctl.ceph").strip() == newer.versions["ceph-osd"]
     assert "Setting up ceph-osd" in lab.ssh("node3", f"incus console {MACHINE} --show-log")
     assert_serves_again(lab, before)
