@@ -101,6 +101,8 @@ def _quoted_command(argv: Sequence[str]) -> str:
 
 _LONG_COMMAND = 80
 _SUDO_WARNINGS = re.compile(r"\A(?:(?:sudo(?:-rs)?: )?/etc/sudoers\S*:\d+:\d+: .*\n.*\n *\^~*\n)+")
+_INCUS_GREETING = re.compile(r"(?m)^(If this is your first time|To start your first|Or for a virtual).*: incus .*\n+")
+"""The client prints this at its first use on a host. Its advice to run `incus admin init` is wrong for a cluster."""
 
 
 def without_sudo_warnings(stderr: str) -> str:
@@ -118,7 +120,8 @@ class CommandError(HostError):
         self.status = status
         self.stderr = stderr
         self.stdout = stdout
-        output = " / ".join((without_sudo_warnings(stderr).strip() or stdout.strip()).splitlines()[-3:])
+        errors = _INCUS_GREETING.sub("", without_sudo_warnings(stderr))
+        output = " / ".join((errors.strip() or stdout.strip()).splitlines()[-3:])
         outcome = f"{_quoted_command(argv)} exited with {status}"
         super().__init__(host, f"{output} ({outcome})" if output else f"{outcome} and printed nothing", advice=advice)
 

@@ -29,3 +29,13 @@ def test_the_complaints_of_sudo_rs_do_not_hide_the_error():
         "                   ^~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~~\n"
     )
     assert without_sudo_warnings(f"{complaint * 2}no such disk\n") == "no such disk\n"
+
+
+def test_the_greeting_of_incus_is_no_part_of_an_error():
+    stderr = (
+        "If this is your first time running Incus on this machine, you should also run: incus admin init\n"
+        "To start your first container, try: incus launch images:ubuntu/24.04\n"
+        "Or for a virtual machine: incus launch images:ubuntu/24.04 --vm\n\nError: This server is not clustered\n"
+    )
+    error = CommandError("node1", ["incus"], 1, stderr)
+    assert error.message == "Error: This server is not clustered (`incus` exited with 1)"
