@@ -18,6 +18,7 @@ from meshctl.topology.instances import Entry
 from . import iso
 from .definition import PROFILES, WINDOWS_SIZES, Settings, iso_volume, volumes, wanted_settings
 from .differences import Difference, describe, differences
+from .generated_disks import MAY_SEED, missing_disks
 from .survey import ENTRY, IMAGE, KEYS, Survey
 
 Json = Any
@@ -25,7 +26,6 @@ _TIMEOUT = 1800.0
 """The timeout in seconds for a change, which may include downloading and unpacking an image."""
 _SHUTDOWN = 300
 """The number of seconds that a guest gets to shut down. It is never killed."""
-_NEEDS_AGENT_DISK, _AGENT_SOURCE = "image.requirements.cdrom_agent", "agent:config"
 
 
 async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:
@@ -33,6 +33,7 @@ async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     section, wanted = entry.section, wanted_settings(cluster.topology, entry)
     await _create_volumes(host, cluster, entry, survey)
     records = {ENTRY: str(entry), KEYS: " ".join(sorted(wanted)), IMAGE: section.image or "", **_creation_mark()}
+    records |= {MAY_SEED: "true"} if section.is_vm and section.image else {}
     wanted = (WINDOWS_SIZES if section.windows else {}) | wanted
     body = edited({"config": {}, "devices": {}, "profiles": ["default"]}, wanted | records, entry, survey)
     options = [f"--profile={name}" for name in body.pop("profiles")] or ["--no-profiles"]
@@ -41,7 +42,7 @@ async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     stdin = json.dumps(body, ensure_ascii=False)
     advice = "Check the entry, and that the hosts can get its image. To continue without it, use --skip-instances."
     await _run(host, argv, _creation_reason(entry, wanted), advice, stdin.encode())
-    await _add_agent_disk(host, entry)
+    await _add_generated_disks(host, entry)
 
 
 def _creation_reason(entry: Entry, wanted: Settings) -> str:
@@ -50,19 +51,13 @@ def _creation_reason(entry: Entry, wanted: Settings) -> str:
     return f"there is no instance {entry}" + (f"; it gets {', '.join(shown)}" if wanted else "")
 
 
-async def _add_agent_disk(host: Host, entry: Entry) -> None:
-    """Give a stopped virtual machine the disk with the Incus agent, if its image cannot start without one."""
+async def _add_generated_disks(host: Host, entry: Entry) -> None:
     if not entry.section.is_vm:
         return
-    # The query fails in a dry run, which has not created the instance.
-    required = await host.query([*entry.command("config", "get"), _NEEDS_AGENT_DISK], ok=(0, 1))
-    if required.stdout.strip().lower() not in {"true", "1", "yes", "on"}:
-        return
-    devices = await incusapi.read(host, entry.path(), lambda instance: list(instance["expanded_devices"].values()))
-    if not any(device.get("source") == _AGENT_SOURCE for device in devices):
-        argv = [*entry.command("config", "device", "add"), "agent", "disk", f"source={_AGENT_SOURCE}"]
-        advice = f'Add a disk with `source: "{_AGENT_SOURCE}"` to incus.instances.{entry.key}.devices.'
-        await _run(host, argv, f"the image of {entry} needs the agent on a disk", advice)
+    for name, source in (await missing_disks(host, entry)).items():
+        argv = [*entry.command("config", "device", "add"), name, "disk", f"source={source}"]
+        advice = f'Add a disk with `source: "{source}"` to incus.instances.{entry.key}.devices.'
+        await _run(host, argv, f"the image of {entry} needs a disk with {source}", advice)
 
 
 def _creation_mark() -> Settings:
@@ -94,7 +89,7 @@ async def update(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     if (own := [one for one in now if not one.volume]) or deleted - recorded:
         await _put(host, entry, survey, own, wanted | deleted)
     if instance["status"] == "Stopped":
-        await _add_agent_disk(host, entry)
+        await _add_generated_disks(host, entry)
     return later
 
 
