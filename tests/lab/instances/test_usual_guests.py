@@ -164,6 +164,7 @@ def test_all_answer_after_a_restore_on_new_hosts(lab, directory):
     lab.ok("lab", "down", lab.topology)
     lab.ok("lab", "up", lab.topology, "--release", "forky")
     install_stand_ins(lab)
+    (directory / "home.yaml").unlink()
     nas.run("restore-backup", f"restic:{nas.path('home')}")
     with nas.serving(), http_server(lab, NAS, directory), serving_registry(lab, HERE, 5000):
         nas.run("bootstrap", "--yes", "--skip-instances")
