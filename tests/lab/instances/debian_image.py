@@ -3,19 +3,11 @@
 Like that one, it gets its cloud-init data from templates. Docker's packages are in a repository on its own disk.
 """
 
-import asyncio
-import hashlib
-import subprocess
-from pathlib import Path
-from tempfile import TemporaryDirectory
-
 import yaml
 
-from meshctl.lab.image.build import mmdebstrap
-from meshctl.lab.names import IMAGES
-from meshctl.lab.releases import NEWEST
+from tests.lab.guest_images import cached_image
 
-_PACKAGES = "systemd-sysv,udev,dbus,iproute2,cloud-init,netplan.io,busybox-static,iptables"
+_PACKAGES = ("systemd-sysv", "udev", "dbus", "iproute2", "cloud-init", "netplan.io", "busybox-static", "iptables")
 _REPOSITORY = """export APT_CONFIG="$MMDEBSTRAP_APT_CONFIG" && mkdir "$1/srv/packages" && cd "$1/srv/packages" &&
 apt-get -qyd -o Dir::Cache::archives="$PWD" install docker.io docker-cli && apt-ftparchive packages . >Packages"""
 _ASSEMBLE = """set -eu
@@ -35,25 +27,9 @@ _TEMPLATES = {
 }
 
 
-def _write_metadata(directory):
-    (directory / "templates").mkdir()
-    templates = {}
-    for name, text in _TEMPLATES.items():
-        (directory / "templates" / name).write_text(text)
-        templates[f"/var/lib/cloud/seed/nocloud-net/{name}"] = {"when": ["create", "copy"], "template": name}
-    metadata = {"architecture": "x86_64", "creation_date": 1, "templates": templates}
-    (directory / "metadata.yaml").write_text(yaml.safe_dump(metadata))
-
-
 def debian_image():
-    """Return the path of the image, which is built at the first call."""
-    final = IMAGES / f"debian-{hashlib.sha256(Path(__file__).read_bytes()).hexdigest()[:16]}.tar"
-    if not final.exists():
-        with TemporaryDirectory(dir=IMAGES) as name:
-            scratch = Path(name)
-            options = ["--variant=minbase", f"--include={_PACKAGES}", f"--customize-hook={_REPOSITORY}"]
-            asyncio.run(mmdebstrap(NEWEST, str(scratch / "rootfs"), options, scratch))
-            _write_metadata(scratch)
-            subprocess.run(["sh", "-c", _ASSEMBLE], cwd=scratch, check=True, timeout=600)
-            (scratch / "image.tar").rename(final)
-    return final
+    seed = "/var/lib/cloud/seed/nocloud-net"
+    templates = {f"{seed}/{name}": {"when": ["create", "copy"], "template": name} for name in _TEMPLATES}
+    files = {f"templates/{name}": text for name, text in _TEMPLATES.items()}
+    files["metadata.yaml"] = yaml.safe_dump({"architecture": "x86_64", "creation_date": 1, "templates": templates})
+    return cached_image("debian", _PACKAGES, _REPOSITORY, _ASSEMBLE, files)
