@@ -25,6 +25,7 @@ def fetch(rootfs: Path, folder: Path, *packages: str, release: str = RELEASE, ba
         "Dir::State::status": rootfs / "var/lib/dpkg/status",
         "Dir::Cache": folder,
         "APT::Sandbox::User": "root",  # the folder is closed to others
+        "Debug::NoLocking": "true",  # The image is only read, at times by two tests.
     }
     given = "".join(f'{name} "{value}";\n' for name, value in own.items())
     options.write_text(asyncio.run(mirror.proxy_options()) + given)
