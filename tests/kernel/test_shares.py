@@ -64,7 +64,7 @@ def directory(tmp_path_factory):
     (found / "both.yaml").write_text(yaml.safe_dump(topology))
     del topology["nodes"]["node2"], topology["cables"]
     (found / "single.yaml").write_text(
-        yaml.safe_dump(topology | {"shares": SHARES, "timeouts": {"command": 600, "gate": 600, "slow": 3}})
+        yaml.safe_dump(topology | {"shares": SHARES, "timeouts": {"command": 600, "gate": 600, "slow": 6}})
     )
     (found / "password").touch(0o600)
     (found / "password").write_text(PASSWORD)
