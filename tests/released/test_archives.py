@@ -11,7 +11,7 @@ from tests.released.archive import ARCHIVES, FILES, LINES
 TOPOLOGY = ARCHIVES.with_name("topologies") / "triangle.yaml"
 
 
-@pytest.fixture(params=["0.2.0"])
+@pytest.fixture(params=["0.2.0", "0.3.0"])
 def archives(request):
     """Return the full archive and the incremental one."""
     full, incremental = sorted((ARCHIVES / request.param).glob("*.age"))
