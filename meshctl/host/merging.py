@@ -8,8 +8,15 @@ entries from the output by name.
 from meshctl.host import filing
 from meshctl.host.batch import Question
 
-SHOW_UNITS = ("systemctl", "show", "--all", "-p", "Id,ActiveState,UnitFileState,NeedDaemonReload,Job", "--")
-"""The command that shows the state of systemd units. The unit names are appended."""
+SHOW_UNITS = (
+    *("systemctl", "show", "--all", "-p", "Id,ActiveState,UnitFileState,NeedDaemonReload,Job"),
+    *("meshctl-nonexistent.service", "--"),
+)
+"""The command that shows the state of systemd units. The unit names are appended.
+
+Before systemd 257, NeedDaemonReload ignores a drop-in whose directory is missing from systemd's cache of paths
+(systemd issue 31752). The search for a unit that does not exist renews that cache.
+"""
 
 SHOW_STATES = ("systemctl", "show", "--all", "-p", "Id,ActiveState,UnitFileState,Job", "--")
 """A faster variant of SHOW_UNITS. It omits NeedDaemonReload, which makes systemd search all drop-in directories."""

@@ -17,7 +17,7 @@ from meshctl.host.base import File, Files, Host, text
 from meshctl.services import slow_hosts
 from meshctl.services.ceph import ASK, CONF, key_types
 from meshctl.services.ceph.fsid import fsid
-from meshctl.services.systemd.units import units
+from meshctl.services.systemd.units import reload_if_stale, units
 from meshctl.services.templates import environment, program
 from meshctl.services.voters import refuse_unsafe_change
 from meshctl.topology import Node, Topology, endpoint
@@ -148,8 +148,8 @@ class CephConfigRole(Role):
             await host.run(
                 ["sh", "-c", _COMPILE, "sh", MODULES], reason="the manager's modules are not compiled", ok=None
             )
-        if (MGR_DROPIN in written or seen.stale_units) and await _stale_units(node, host):
-            await host.run(["systemctl", "daemon-reload"], reason="the manager's unit file changed")
+        if MGR_DROPIN in written or seen.stale_units:
+            await reload_if_stale(host, _manager_unit(node), reason="the manager's unit file changed")
         if node.voter and seen.store != "complete":
             await self._create_store(node, host)
 
@@ -321,28 +321,22 @@ def _keys(host: Host, path: str, content: str | None) -> Mapping[str, str]:
 
 
 async def _read_state(node: Node, host: Host) -> _HostState:
-    store, stale_units, directories, compiled = await asyncio.gather(
+    store, manager, directories, compiled = await asyncio.gather(
         host.query(["sh", "-c", _STORE, "sh", _store(node)]),
-        _stale_units(node, host),
+        units(host, _manager_unit(node)),
         host.query(["stat", "-c", "%U:%G %a %n", "--", *_ceph_directories(node)], ok=(0, 1)),
         host.query(["test", "-d", f"{MODULES}/__pycache__"], ok=(0, 1)),
     )
     return _HostState(
         store=store.stdout.strip(),
-        stale_units=stale_units,
+        stale_units=manager[_manager_unit(node)].stale,
         directories=frozenset(line.removeprefix("ceph:ceph 750 ") for line in directories.stdout.splitlines()),
         compiled=compiled.ok,
     )
 
 
-async def _stale_units(node: Node, host: Host) -> bool:
-    """Return whether the Ceph manager is running with an outdated unit file.
-
-    A stopped manager is never outdated, because systemd reads the unit file when it starts the manager.
-    """
-    service = f"ceph-mgr@{node.name}.service"
-    unit = (await units(host, service))[service]
-    return unit.stale and unit.active
+def _manager_unit(node: Node) -> str:
+    return f"ceph-mgr@{node.name}.service"
 
 
 async def _read_store_and_fsid(node: Node, host: Host) -> tuple[str, str | None]:

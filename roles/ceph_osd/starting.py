@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from meshctl.host.base import Host
 from meshctl.services.ceph import start
 from meshctl.services.disks import Label
-from meshctl.services.systemd.units import start_units, units
+from meshctl.services.systemd.units import reload_if_stale, start_units, units
 from meshctl.services.together import together
 
 _TARGETS = ("ceph-osd.target", "ceph.target")
@@ -27,7 +27,10 @@ async def converge(host: Host, labels: Iterable[Label]) -> None:
 async def _converge_raw(host: Host, labels: Sequence[Label]) -> None:
     if services := [f"ceph-osd@{label.osd}.service" for label in labels]:
         activations = [f"meshctl-osd@{label.osd}.service" for label in labels]
-        await start(host, await units(host, *services, *activations, *_TARGETS, files=False), *services)
+        seen = await units(host, *services, *activations, *_TARGETS)
+        if any(seen[name].stale for name in activations):
+            await reload_if_stale(host, *activations, reason="the unit that activates OSDs has changed")
+        await start(host, seen, *services)
 
 
 async def _converge_lvm(host: Host, label: Label) -> None:

@@ -201,8 +201,8 @@ class Frr(Role):
         reason = self._restart_reason(seen, wanted)
         if written & {DROP_IN, route_retry.FILE}:
             await host.run(["systemctl", "daemon-reload"], reason="FRR's unit has changed")
-        elif reason:  # An interrupted run may have written the drop-in without reloading systemd.
-            await reload_if_stale(host, UNIT, reason="FRR's unit has changed")
+        elif seen.stale:  # An interrupted run may have written the files without reloading systemd.
+            await reload_if_stale(host, UNIT, route_retry.UNIT, reason="FRR's unit has changed")
         if not seen.enabled:
             await host.run(["systemctl", "enable", UNIT], reason="FRR would not start at boot")
         if reason:

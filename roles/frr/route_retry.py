@@ -6,7 +6,7 @@ again. `meshctl bootstrap` also triggers a retry when it finds refused routes.
 
 from meshctl.host.base import Files, Host, text
 from meshctl.services.systemd import resident
-from meshctl.services.systemd.units import Unit, reload_if_stale, start_units, unread
+from meshctl.services.systemd.units import Unit, start_units, unread
 from meshctl.services.templates import environment
 from meshctl.topology import Topology
 
@@ -32,7 +32,6 @@ async def start_service(host: Host, service: Unit) -> None:
     if not service.runs:
         await start_units(host, UNIT, reason="the service that reinstalls lost routes is not running")
     elif await unread(host, UNIT, SCRIPT, FILE):
-        await reload_if_stale(host, UNIT, reason=f"{UNIT} has changed")
         await start_units(host, UNIT, reason="the service that reinstalls lost routes has changed", restart=True)
 
 

@@ -43,6 +43,8 @@ class FrrState:
 
     active: bool
     enabled: bool
+    stale: bool
+    """Whether systemd has not loaded the current files of frr.service or meshctl-frr-routes.service."""
     daemons: frozenset[str]
     running: str
     saved: str | None
@@ -65,7 +67,7 @@ async def observe(host: Host, routes: Iterable[Sequence[str]], asking: Sequence[
     running daemons, the running configuration and the routes that the protocols have learned, in that order.
     """
     found, running, saved, daemons_file, left, tables = await asyncio.gather(
-        units(host, UNIT, route_retry.UNIT, files=False),
+        units(host, UNIT, route_retry.UNIT),
         host.query(asking, ok=None),
         host.read(CONF),
         host.read(DAEMONS),
@@ -84,6 +86,7 @@ async def observe(host: Host, routes: Iterable[Sequence[str]], asking: Sequence[
     return FrrState(
         active=found[UNIT].active,
         enabled=found[UNIT].enabled,
+        stale=any(unit.stale for unit in found.values()),
         daemons=daemons,
         running=configuration,
         saved=saved,

@@ -73,13 +73,13 @@ class IncusRole(Role):
 
     async def _adapt_unit(self, node: Node, host: Host, found: Census) -> None:
         changed = await host.put(self.render(node))
-        seen = await units(host, *HELPER_UNITS, files=False)
+        seen = await units(host, *HELPER_UNITS)
         if idle := [unit for unit in HELPER_UNITS if not seen[unit].enabled]:  # enabling a unit also reloads systemd
             await host.run(["systemctl", "enable", *idle], reason="these units would not start at boot")
         elif changed:
             await host.run(["systemctl", "daemon-reload"], reason="Incus' units have changed")
-        elif node.name in found.unread:
-            await reload_if_stale(host, census.SERVICE, *census.UNITS, reason="Incus' units have changed")
+        elif node.name in found.unread or any(unit.stale for unit in seen.values()):
+            await reload_if_stale(host, *HELPER_UNITS, SERVICE, *census.UNITS, reason="Incus' units have changed")
 
     async def _converge_member(self, node: Node, host: Host, cluster: Cluster, found: Census) -> None:
         state = found.states[node.name]

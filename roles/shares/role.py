@@ -15,7 +15,7 @@ from meshctl.services.secret_files import read_secret
 from meshctl.services.systemd import agent
 from meshctl.services.systemd.removal import present, present_anywhere
 from meshctl.services.systemd.resident import unit_file, watchdog_settings
-from meshctl.services.systemd.units import units
+from meshctl.services.systemd.units import unread
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.shares import Share
@@ -69,8 +69,9 @@ class SharesRole(Role):
         if not (await host.query(["test", "-L", f"{SHARES}/{name}"], ok=(0, 1))).ok:
             argv = ["sh", "-c", _CREATE, "sh", mount_point(name), f"{LINKS}/{name}", f"{SHARES}/{name}"]
             await host.run(argv, reason=f"the share {name} has no mount point")
-        written, unit = await host.put({**self._credentials(node, name), **self._mount(name)}), mount_unit(name)
-        if written or (await units(host, unit))[unit].stale:
+        files, unit = {**self._credentials(node, name), **self._mount(name)}, mount_unit(name)
+        # Any role's reload resets NeedDaemonReload, so only the time of the mount shows that it is outdated.
+        if await host.put(files) or await unread(host, unit, *files):
             reason = f"the share {name} has changed"
             await host.run(["systemctl", "daemon-reload"], reason=reason)
             await host.run(["systemctl", "restart", "--no-block", unit], reason=reason)

@@ -7,6 +7,7 @@ api() { section "$1"; timeout 20 incus query "$2" 2>&1; }
 ask units systemctl list-units --all --plain --no-legend --full --type=service,timer,socket,mount,path,target
 # What a unit that failed has said: the undisturbed run has none, so that a difference brings its reason along.
 ask failures sh -c 'systemctl list-units --failed --plain --no-legend | while read -r unit _; do journalctl --boot --output=cat --lines=20 --unit="$unit"; done'
+ask stale-units sh -c 'systemctl show -p Id,NeedDaemonReload none.service "*.service" | grep -B1 =yes'
 ask unit-files systemctl list-unit-files --no-legend --state=enabled,enabled-runtime,masked,masked-runtime,linked
 ask addresses ip -o -4 addr show
 ask links ip -o link show

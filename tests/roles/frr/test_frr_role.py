@@ -91,6 +91,15 @@ async def test_killed_after_writing_the_files(mesh: Topology) -> None:
     assert host.ran == ["systemctl daemon-reload", "systemctl restart frr.service"]
 
 
+async def test_killed_after_writing_a_drop_in_that_needs_no_restart(mesh: Topology) -> None:
+    host = FrrHost()
+    await apply(mesh, host)
+    host.forget()
+    host.unit("active", "enabled\nNeedDaemonReload=yes")
+    await apply(mesh, host)
+    assert host.ran == ["systemctl daemon-reload"]
+
+
 async def test_edited_file_is_repaired_without_a_command(mesh: Topology) -> None:
     host = FrrHost()
     await apply(mesh, host)

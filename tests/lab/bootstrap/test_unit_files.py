@@ -1,0 +1,47 @@
+"""A run was killed between writing a unit file and reloading systemd. The next run reloads it, whichever file it was.
+
+The hosts run Debian 12, whose systemd does not notice a new directory of drop-ins by itself.
+"""
+
+import os
+from itertools import zip_longest
+
+import pytest
+
+from tests.lab.conftest import running_lab
+from tests.lab.load import NODES
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+FILES = "find /etc/systemd/system -type f -path '*meshctl*' | sort"
+LOADED_AT = "systemctl show -P UnitsLoadTimestampMonotonic"
+FORGET = """set -e
+case {path} in
+*.d/*) d=$(dirname {path}); mv $d /root/away; systemctl daemon-reload; mv /root/away $d ;;
+*) touch {path} ;;
+esac
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    for lab in running_lab(f"units{os.getpid()}", "--release", "bookworm"):
+        lab.bootstrap()
+        yield lab
+
+
+def forget(lab, node, path):
+    """Make a file newer than systemd's copy, and return the time of systemd's last reload."""
+    lab.ssh(node, FORGET.format(path=path))
+    return lab.ssh(node, LOADED_AT)
+
+
+def test_each_file_is_loaded_by_the_next_run(cluster):
+    paths, missed = cluster.ssh("node1", FILES).split(), []
+    assert len(paths) > 15
+    for group in zip_longest(*[iter(paths)] * len(NODES)):  # A reload covers a whole host, so each gets one file.
+        before = {node: (path, forget(cluster, node, path)) for node, path in zip(NODES, group, strict=True) if path}
+        cluster.bootstrap()
+        missed += [path for node, (path, time) in before.items() if cluster.ssh(node, LOADED_AT) == time]
+    assert missed == []
+    assert cluster.bootstrap()["changed"] == 0
