@@ -9,7 +9,7 @@ FUZZ ?= long
 VENV := .venv
 BIN := $(VENV)/bin
 EVERY_CORE := -n auto --dist worksteal  # for tests that need no lab
-TWO_LABS := -n 2 --dist loadgroup  # one mostly waits for its daemons
+TWO_LABS := -n 2 --dist loadgroup --no-loadscope-reorder  # tests/lab/conftest.py sets the order
 NO_LAB := -m "not lab and not vagrantfile"
 CAN_INSTALL := { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; }
 HAS_LAB = $(BIN)/python -m meshctl.lab.kernel_features $@
