@@ -1,6 +1,7 @@
 """Who may import whom (docs/architecture.md): sideways or downwards only."""
 
 import ast
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -76,3 +77,9 @@ def test_the_layers_are_all_there() -> None:
 def test_healing_and_the_route_watch_do_not_import_each_other(one, other):
     imported = {name for path in (ROOT / "meshctl/agent" / one).glob("*.py") for name in imports(path)}
     assert not {name for name in imported if name.startswith(f"meshctl.agent.{other}")}
+
+
+def test_no_test_imports_from_a_test_file() -> None:
+    """The pattern also finds imports in the programs that tests hold in strings."""
+    pattern = re.compile(r"^\s*(from|import) tests\b.*[. ]test_\w+", re.MULTILINE)
+    assert [path for path in (ROOT / "tests").rglob("*.py") if pattern.search(path.read_text())] == []

@@ -3,21 +3,10 @@
 import json
 
 from meshctl.cli.view.diffs import as_json, lines, overview
-from meshctl.contract.role import Problem
 from meshctl.engine.events import Change
-from meshctl.engine.preview import Preview, Unknown
+from meshctl.engine.preview import Preview
+from tests.unit.cli.previews import DIFF, PREVIEW
 from tests.unit.cli.schemas import check
-
-DIFF = "--- a/etc/x\n+++ b/etc/x\n@@ -1 +1 @@\n-old\n+new\n"
-PREVIEW = Preview(
-    changes=(
-        Change("frr@node2", "node2", "file", "/etc/x", "content differs", DIFF),
-        Change("frr@node2", "node2", "service", "systemctl reload frr", "OSPF differs"),
-        Change("smoke@node1", "node1", "command", "sh -c " + "x" * 300, "does it work?"),
-    ),
-    unknown=(Unknown("ovn@node1", "node1", "no socket", ("frr@node2", "system@node2")),),
-    problems=(("preflight.verify", Problem("node3", "no disk", "/dev/sdb", "nothing", advice="Plug it in.")),),
-)
 
 
 def plain(*, whole: bool = False, preview: Preview = PREVIEW) -> list[str]:

@@ -21,7 +21,7 @@ from meshctl.cli import failures
 from meshctl.cli.prompt.consent import confirm_bootstrap
 from meshctl.cli.options import Options
 from meshctl.topology import load
-from tests.unit.cli.test_plan import PREVIEW
+from tests.unit.cli.previews import PREVIEW
 
 try:
     asyncio.run(confirm_bootstrap(Options(), load(Path("t.yaml")), PREVIEW, "meshctl plan t.yaml"))
