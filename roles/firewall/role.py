@@ -9,6 +9,7 @@ from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
 from meshctl.services.network import deadman
 from meshctl.services.systemd.removal import erase, give_back, present, stop
+from meshctl.services.systemd.units import reload_if_stale, units
 from meshctl.services.templates import environment
 from meshctl.topology import Node
 
@@ -30,6 +31,7 @@ LOADED = "/run/meshctl-firewall"
 CHECK = ("sh", "-s", "--", LOADED, RULES, AT_BOOT)
 _SCRIPT = Path(__file__).with_name("check.sh").read_bytes()
 _ABSENT = "absent"
+_UNITS = (UNIT, "nftables.service")
 
 
 class Firewall(Role):
@@ -60,8 +62,10 @@ class Firewall(Role):
         if not files:
             await remove_firewall(host, reason="the topology disables the firewall")
             return
-        differing, fault = await asyncio.gather(host.differing(files), _fault(host))
+        differing, fault, seen = await asyncio.gather(host.differing(files), _fault(host), units(host, *_UNITS))
         if not differing and not fault:
+            if any(unit.stale for unit in seen.values()):
+                await reload_if_stale(host, *_UNITS, reason="the firewall's units have changed")
             return
         if fault == _ABSENT:
             await refuse_outside_clients(self.topology, node, host, cluster)

@@ -4,10 +4,13 @@ The hosts run Debian 12, whose systemd does not notice a new directory of drop-i
 """
 
 import os
+import shlex
 from itertools import zip_longest
 
 import pytest
 
+from meshctl.host.merging import SHOW_UNITS
+from meshctl.services.systemd.units import parse
 from tests.lab.conftest import running_lab
 from tests.lab.load import NODES
 
@@ -34,6 +37,14 @@ def forget(lab, node, path):
     """Make a file newer than systemd's copy, and return the time of systemd's last reload."""
     lab.ssh(node, FORGET.format(path=path))
     return lab.ssh(node, LOADED_AT)
+
+
+def test_a_new_directory_of_drop_ins_is_noticed(cluster):
+    create = "cd /etc/systemd/system && mkdir ssh.service.d && echo [Unit] >ssh.service.d/owner.conf"
+    plain = "systemctl show -p Id,ActiveState,NeedDaemonReload"
+    for query, noticed in ((plain, False), (shlex.join(SHOW_UNITS), True)):
+        assert parse(cluster.ssh("node1", f"{create} && {query} ssh.service"))["ssh.service"].stale == noticed
+        cluster.ssh("node1", "rm -r /etc/systemd/system/ssh.service.d && systemctl daemon-reload")
 
 
 def test_each_file_is_loaded_by_the_next_run(cluster):

@@ -33,7 +33,7 @@ TIME-WAIT 0 0 10.50.1.1:3300 172.31.0.50:40004
 def host_with(fault: str = "absent", sockets: str = BARE) -> FakeHost:
     """One whose rules are in force as soon as they were loaded."""
     host = FakeHost("node1").on(LOOK, fault).on("ss -Htan", sockets)
-    host.on(f"systemctl enable {UNIT}")
+    host.on(f"systemctl enable {UNIT}").on("systemctl show *")
     return host.on(LOAD, then=lambda: host.on(LOOK))
 
 
@@ -50,6 +50,14 @@ async def test_a_second_run_changes_nothing() -> None:
         assert await apply(host) == []
         assert sorted(host.written) == [UNIT_FILE, BESIDE_NFTABLES, RULES]
         assert host.ran == [f"systemctl enable {UNIT}", LOAD]
+
+
+async def test_systemd_is_reloaded_if_it_lacks_only_the_drop_in() -> None:
+    host = host_with()
+    await apply(host)
+    host.on("systemctl *").on("systemctl show *", "Id=nftables.service\nActiveState=active\nNeedDaemonReload=yes\n")
+    await apply(host)
+    assert host.ran[2:] == ["systemctl daemon-reload"]
 
 
 async def test_the_change_is_confirmed_over_a_new_connection() -> None:
