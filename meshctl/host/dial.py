@@ -182,7 +182,7 @@ class Dialer:
             return await retrying(self._attempt, node, client, deadline)
         except _NotYetError as last:
             error = last.error
-            error.args = (f"{error.message}; tried for {limit:g} s",)
+            error.args = (f"{error.message}; tried for {round(limit, 1):g} s",)
             error.message = error.args[0]
             raise error from last.__cause__
 
