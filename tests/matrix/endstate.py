@@ -212,12 +212,17 @@ def northbound(text: str) -> list[str]:
     Incus draws them from a generator that is seeded with the network's name in OVN, and in that is the number of a row
     (incus-net2), which counts attempts: addChassisGroupEntry in internal/server/network/driver_ovn.go. Seen: number 2
     gives three hosts 23317, 5509 and 10166 each time, number 3 gives them 18765, 11972 and 12033.
+    The active gateway differs for the same reason, but must be the host with the highest priority.
     """
-    table, rows = "", []
+    table, rows, priorities = "", [], {}
     for line in _rows(text):
         table = line if line.endswith(" table") else table
-        rows.append(re.sub(r",\d+$", ",PRIORITY", line) if table == "HA_Chassis table" else line)
-    return rows
+        chassis = re.fullmatch(r"(\w+,([^,]+),.*),(\d+)", line) if table == "HA_Chassis table" else None
+        if chassis:
+            priorities[chassis[2]] = int(chassis[3])
+        rows.append(f"{chassis[1]},PRIORITY" if chassis else line)
+    highest = max(priorities, key=priorities.get, default="")
+    return [row.replace(f"{{hosting-chassis={highest}}}", "{hosting-chassis=HIGHEST}") for row in rows]
 
 
 _OF_INCUS = {
