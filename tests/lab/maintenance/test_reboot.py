@@ -69,7 +69,8 @@ def test_a_host_that_is_missed_is_not_taken_away(cluster: Lab) -> None:
 
 def test_evacuate_and_restore(cluster: Lab) -> None:
     cluster.ok("evacuate", cluster.topology, "node2", "--yes")
-    left = cluster.ssh("node2", "systemctl", "list-units", "--no-legend", "--state=running", "--type=service")
+    left = cluster.ssh("node2", "systemctl list-units --plain --no-legend --state=running -t service | cut -d' ' -f1")
+    assert "frr.service" in left
     assert not any(word in left for word in ("ceph-osd", "ceph-mon", "ceph-mgr", "ovn-", "incus.service")), left
     assert host_flags(cluster) == {}, "noout would outlive the run"
     cluster.ok("restore", cluster.topology, "node2", "--yes")
