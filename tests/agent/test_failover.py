@@ -24,6 +24,7 @@ class World:
         self.routes = {(one, other) for one in NAMES for other in NAMES if one != other}
         self.links, self.up, self.quorum = set(self.routes), set(NAMES), set(NAMES)
         self.flags, self.min_size, self.skew, self.locked = "sortbitwise", 2, {}, False
+        self.electing = False
         self.inboxes, self.requests = defaultdict(list), defaultdict(list)
         self.watches = {name: self.watch(name, root, delay) for name in NAMES}
         self.passes(1)
@@ -125,7 +126,7 @@ class HostSystem(SimulatedSystem):
             world.effects.append("election")
             world.quorum = {self._name, *reached}
             return [None]
-        if not reached:
+        if not reached or world.electing:
             raise TimeoutError("no quorum")
         return [world.answer(command) for command in commands]
 
@@ -219,6 +220,22 @@ def test_one_host_alone_marks_nothing(world):
 def test_an_old_vote_does_not_count(world):
     world.keys["meshctl/failover/node3/node2"] = str(world.now - 6)
     test_one_host_alone_marks_nothing(world)
+
+
+@pytest.mark.parametrize("cause", ["no quorum", "restart"])
+def test_votes_that_were_not_withdrawn_are_deleted_when_the_routes_are_stable(world, tmp_path, cause):
+    world.lose("node3")
+    world.passes(20)
+    world.reconnect()
+    if cause == "restart":
+        world.watches = {name: world.watch(name, tmp_path, 10) for name in NAMES}
+    else:
+        world.electing = True
+    world.passes(5)
+    world.electing = False
+    assert "meshctl/failover/node3/node1" in world.keys
+    world.passes(STABLE)
+    assert list(world.keys) == ["meshctl/failover/node3"]
 
 
 def test_a_host_without_a_watch_prevents_the_marking(world):

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from meshctl.agent.failover.loop import STABLE
 from meshctl.errors import MeshctlError
 from meshctl.lab import running, snapshots
 from meshctl.lab.names import paths
@@ -22,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[2]
 EMPTY = "matrix-empty"
 
 _RUN_SECONDS = 900
-_SAME_SECONDS = 60
+_SAME_SECONDS = 60 + STABLE  # Only then does a host delete a vote that it has failed to withdraw.
 _START_SECONDS = 900
 _AGAIN_SECONDS = 5
 _ATTEMPTS = 3

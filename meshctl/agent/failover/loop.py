@@ -59,6 +59,7 @@ class RouteWatch:
         if routed and self._unsettled and now - self._changed > STABLE:
             if marking.release(self._system, self._name):
                 _log.warning("this host's routes are stable, so its OSDs may come up")
+            marking.delete_leftover_votes(self._system, routed, self._name)
             monitor.drop_ignored_requests(self._system, self._name)
             self._unsettled = False
 

@@ -101,6 +101,14 @@ def withdraw(system: System, name: str, voter: str) -> None:
     system.ceph({"prefix": "config-key rm", "key": _vote_key(name, voter)})
 
 
+def delete_leftover_votes(system: System, names: Collection[str], voter: str) -> None:
+    """Delete the voter's votes on these hosts. A vote stays if `withdraw` fails or the service restarts before it."""
+    (keys,) = system.ceph(_dump())
+    for name in names:
+        if _vote_key(name, voter) in keys:
+            withdraw(system, name, voter)
+
+
 def mark_down(system: System, ballot: Ballot) -> MarkingHistory:
     """Mark a host's OSDs down, and hold them down if the host flaps. Return the host's new record.
 
