@@ -1,8 +1,5 @@
 """A topology for the firewall, and the marker of the tests that load its rules."""
 
-import os
-import shutil
-
 import pytest
 import yaml
 
@@ -20,4 +17,4 @@ def triangle(**more) -> Topology:
     return loads(yaml.safe_dump(text), TRIANGLE)
 
 
-real = pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("nft"), reason="needs root and nft")
+real = pytest.mark.needs("root", "nft")

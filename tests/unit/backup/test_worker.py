@@ -18,7 +18,7 @@ from meshctl.backup.repository.workers import TaskError, Worker
 from meshctl.errors import HostError, SecretsError, UsageError
 from meshctl.secrets import Seal
 
-pytestmark = pytest.mark.skipif(not shutil.which("restic"), reason="restic is not installed")
+pytestmark = pytest.mark.needs("restic")
 
 PASSWORD = keys.Password()
 TAGS = tags(cluster="home", run="20270101T000000Z")

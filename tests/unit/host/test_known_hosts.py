@@ -1,7 +1,6 @@
 import subprocess
 from dataclasses import replace
 from pathlib import Path
-from shutil import which
 
 import asyncssh
 import pytest
@@ -46,7 +45,7 @@ def test_revoked_keys_are_seen_alone(known: KnownHosts, port: int) -> None:
     assert known.trust(NODE, port) == Trust((), (KEY,))
 
 
-@pytest.mark.skipif(which("ssh-keygen") is None, reason="needs ssh-keygen")
+@pytest.mark.needs("ssh-keygen")
 def test_openssh_understands_the_file_and_the_advice_replaces_the_key(known: KnownHosts) -> None:
     known.record(NODE, 2222, KEY)
     advice = known.changed(NODE, 2222, OTHER, known.trust(NODE, 2222)).advice

@@ -1,6 +1,5 @@
 """The lock's scripts in the shells that /bin/sh may be; what needs a connection is in tests/ssh/test_lock.py."""
 
-import shutil
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,7 +13,7 @@ from meshctl.host.quoting import ENVIRONMENT, SUDO, join, one_line
 
 ANNA = Holder("anna", "laptop7", "2026-11-20 11:40:51 UTC", "20261120T114051Z-bootstrap", "4711")
 SHELLS = [
-    pytest.param(words, marks=pytest.mark.skipif(not shutil.which(words[0]), reason="not installed"), id=words[-1])
+    pytest.param(words, marks=pytest.mark.needs(words[0]), id=words[-1])
     for words in (["dash"], ["bash", "--posix"], ["busybox", "sh"])
 ]
 
