@@ -33,7 +33,7 @@ def arguments(words: Sequence[str]) -> argparse.Namespace:
 def main(words: Sequence[str]) -> int:
     """0 when no point has failed."""
     given = arguments(words)
-    arena = Arena(given.lab, given.topology, given.folder)
+    arena = Arena(given.lab, given.topology, given.folder, revision(ROOT))
     arena.open()
     try:
         return _matrix(arena, given)
@@ -44,7 +44,7 @@ def main(words: Sequence[str]) -> int:
 
 def _matrix(arena: Arena, given: argparse.Namespace) -> int:
     ends = time.monotonic() + 60 * given.minutes
-    results = Results(given.folder / "results.jsonl", revision(ROOT))
+    results = Results(given.folder / "results.jsonl", arena.code)
     wanted = [point for point in points(arena.journal) if re.search(given.only, str(point))]
     groups = _groups([point for point in wanted if given.again or not results.done(point)], given)
     if given.list:

@@ -59,18 +59,20 @@ class Arena:
     name: str
     topology: Path
     folder: Path
+    code: str
+    """The hash of meshctl's code. Other code leaves other files on the hosts, such as the agent's archive."""
     journal: Journal = field(init=False)
     wanted: EndState = field(init=False)
     runs: int = 0
     """Undisturbed bootstraps so far."""
 
     def open(self) -> None:
-        """Boot the lab and record the undisturbed run, unless an earlier call left both."""
+        """Boot the lab and record the undisturbed run, unless an earlier call with the same code left both."""
         self.folder.mkdir(parents=True, exist_ok=True)
         self._patiently(running.up, load(self.topology), name=self.name)
         if EMPTY not in snapshots.names(self.name):
             self._patiently(snapshots.save, self.name, EMPTY)
-        log, state = self.folder / "undisturbed.jsonl", self.folder / "undisturbed.json"
+        log, state = (self.folder / f"undisturbed-{self.code}.{suffix}" for suffix in ("jsonl", "json"))
         if not state.exists():
             log.unlink(missing_ok=True)
             self.reset()
