@@ -206,7 +206,13 @@ class HostLock:
 
     def error(self) -> LostLockError:
         """Return the error that explains why the lock was lost."""
-        return LostLockError(self.host.name, f"this run has lost its lock: {self._lost}", advice=_LOST_ADVICE)
+        advice = f"{_STOPPED} {self._way_out()}"
+        return LostLockError(self.host.name, f"this run has lost its lock: {self._lost}", advice=advice)
+
+    def _way_out(self) -> str:
+        if not self._taken_away:
+            return f"Check that {self.host.name} is up and reachable, then run the same command again to continue."
+        return _EXPIRED_ADVICE if self._lost == _REASONS["expired"] else _REVOKED_ADVICE
 
     def _late(self) -> HostError:
         limit = self._limits.settle
@@ -229,10 +235,16 @@ _ADVICE = (
     "before its next change, use `meshctl unlock TOPOLOGY`, which shows the lock's owner and asks for confirmation."
 )
 
-_LOST_ADVICE = (
-    "This run stopped before its next change. Commands that had already started will finish on their own. Find out "
-    "who is working on the cluster (`meshctl unlock TOPOLOGY` shows who holds the lock), then run the same command "
-    "again to continue."
+_STOPPED = "This run stopped before its next change. Commands that had already started will finish on their own."
+
+_REVOKED_ADVICE = (
+    "Find out who is working on the cluster (`meshctl unlock TOPOLOGY` shows who holds the lock), then run the same "
+    "command again to continue."
+)
+
+_EXPIRED_ADVICE = (
+    "The machine that runs meshctl was suspended or overloaded, or its network stalled. Run the same command again to "
+    "continue. If that happens often, raise timeouts.slow in the topology."
 )
 
 _BROKEN = "the lock process on the host was terminated (by `meshctl unlock` or by a shutdown)"

@@ -70,6 +70,18 @@ async def test_a_lock_whose_connection_has_ended_is_free_at_once(
             pass
 
 
+async def test_the_advice_for_a_host_that_went_down_blames_no_other_operator(
+    host: SshHost, server: Server, limits: Limits
+) -> None:
+    async with locked({"node1": host}, ANNA, limits=limits) as lease:
+        server.connections[0].abort()
+        await asyncio.wait({lease._locks[0]._pulse})
+        with pytest.raises(LostLockError, match="the SSH connection was closed") as caught:
+            await host.run(["true"], reason="test")
+    assert "Check that node1 is up and reachable" in caught.value.advice
+    assert "unlock" not in caught.value.advice
+
+
 async def at_work(lease: locked, inside: asyncio.Event) -> None:
     """A run that goes on until it loses the lock."""
     async with lease:
@@ -78,14 +90,15 @@ async def at_work(lease: locked, inside: asyncio.Event) -> None:
 
 
 @asynccontextmanager
-async def losing(lease: locked, because: str) -> AsyncIterator[None]:
+async def losing(lease: locked, because: str, advice: str = "who is working on the cluster") -> AsyncIterator[None]:
     """A run that has the lock, and must have lost it soon after the end of the body."""
     inside = asyncio.Event()
     task = asyncio.create_task(at_work(lease, inside))
     await inside.wait()
     yield
-    with pytest.raises(LostLockError, match=because):
+    with pytest.raises(LostLockError, match=because) as caught:
         await asyncio.wait_for(task, 10)
+    assert advice in caught.value.advice
 
 
 async def test_a_killed_holder_frees_the_lock_and_ends_the_run(host: SshHost, other: SshHost, limits: Limits) -> None:
@@ -98,7 +111,8 @@ async def test_a_killed_holder_frees_the_lock_and_ends_the_run(host: SshHost, ot
 async def test_a_host_without_heartbeat_frees_the_lock(host: SshHost, other: SshHost, limits: Limits) -> None:
     """The connection stays: as when the controller was stopped, or a partition swallows what it sends."""
     silent = replace(limits, beat=60, host=0.3)
-    async with losing(locked({"node1": host}, ANNA, limits=silent), "received no heartbeat from this run"):
+    lease = locked({"node1": host}, ANNA, limits=silent)
+    async with losing(lease, "received no heartbeat from this run", "raise timeouts.slow"):
         await free(other, limits)
         async with locked({"node1": other}, BOB, limits=limits):
             pass
