@@ -243,8 +243,8 @@ _REVOKED_ADVICE = (
 )
 
 _EXPIRED_ADVICE = (
-    "The machine that runs meshctl was suspended or overloaded, or its network stalled. Run the same command again to "
-    "continue. If that happens often, raise timeouts.slow in the topology."
+    "The host or the machine that runs meshctl was suspended or overloaded, or the network stalled. Run the same "
+    "command again to continue. If that happens often, raise timeouts.slow in the topology."
 )
 
 _BROKEN = "the lock process on the host was terminated (by `meshctl unlock` or by a shutdown)"
