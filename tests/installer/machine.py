@@ -10,7 +10,8 @@ from pathlib import Path
 
 ADDRESS, MAC = "192.0.2.11", "52:54:00:00:02:11"
 FIRMWARE = Path("/usr/share/OVMF")
-CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt"  # An Intel model would need page table isolation, which is slow here.
+# An Intel model would need page table isolation, which is slow here. The firmware can hang without RDRAND.
+CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand"
 FAILED = "Installation step failed|Debootstrap Error|Base system installation error|Kernel panic|has stopped|Go Back"
 
 

@@ -7,7 +7,8 @@ import sys
 from pathlib import Path
 
 REAL = "/usr/bin/qemu-system-x86_64.real"
-CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt"
+# Without RDRAND, the firmware reads virtio-rng, and hangs if a timer interrupts that (tianocore/edk2#11987).
+CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand"
 
 
 def emulated_config(text: str) -> str:
