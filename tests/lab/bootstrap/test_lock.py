@@ -98,6 +98,7 @@ def test_of_two_at_once_one_is_refused(cluster: Lab) -> None:
     assert locks(cluster) == []
 
 
+@pytest.mark.long
 def test_looking_goes_on_meanwhile(cluster: Lab) -> None:
     drift(cluster)
     with bootstrap(cluster) as run:
@@ -137,6 +138,7 @@ def test_a_killed_run_holds_up_nobody(cluster: Lab) -> None:
     assert code == 0, said
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["the lease expires", "unlock"])
 def test_a_stopped_run_changes_nothing_when_it_goes_on(cluster: Lab, how: str) -> None:
     drift(cluster)

@@ -44,6 +44,7 @@ def test_the_page_has_what_goes_on(cluster: Lab, tmp_path) -> None:
         assert event in html
 
 
+@pytest.mark.long
 def test_what_verify_finds_status_says(cluster: Lab) -> None:
     """Ceph is content with one manager, and only the gate of the standby ones isn't."""
     spare = next(

@@ -8,7 +8,7 @@ import pytest
 from meshctl.lab.names import paths
 from tests.lab.conftest import Lab, running_lab
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 # A file of the image that is gone, a folder of the image that was replaced, owner, mode, attribute, hole, device, disk.
 MAKE = """

@@ -101,6 +101,7 @@ def armings(lab: Lab) -> list[str]:
     return [lab.ssh(node, script).strip() for node in ("node1", "node2", "node3")]
 
 
+@pytest.mark.long
 def test_working_host_that_is_cut_off_comes_back_as_it_was(lab: Lab, breaking: str) -> None:
     before = state(lab, "node2")
     done = lab.call("bootstrap", breaking, "--yes")

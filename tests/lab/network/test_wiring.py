@@ -90,7 +90,7 @@ MATRIX = (
     ),
 )
 
-OFTEN = {"missing", "switch", "two at once"}
+OFTEN = {"two at once"}
 """Those for `make test`, the others are for `make test-long`. The role's unit tests judge all of them."""
 
 CASES = [

@@ -54,6 +54,7 @@ def test_every_certificate_is_listed(cluster: Lab) -> None:
     assert all(one["days_left"] > 700 and one["state"] == "ok" for one in found.values())
 
 
+@pytest.mark.long
 def test_renewal_is_no_outage(cluster: Lab) -> None:
     before, daemons = serials(cluster), {node: cluster.ssh(node, DAEMONS) for node in NODES}
     incus = {node: cluster.ssh(node, "systemctl show -P InvocationID incus") for node in NODES}
@@ -74,6 +75,7 @@ def test_renewal_is_no_outage(cluster: Lab) -> None:
     assert cluster.bootstrap()["changed"] == 0
 
 
+@pytest.mark.long
 def test_one_host_alone(cluster: Lab) -> None:
     before = serials(cluster)
     assert cluster.report("certs", "renew", cluster.topology, "--yes", "--node", "node3")["ok"]
