@@ -48,7 +48,8 @@ async def _data_condition(cluster: Cluster) -> Condition:
     """
     quorums, silent = split(await cluster.each(lambda node, host: answer_or_error(_has_quorum(node, host))))
     in_quorum = [name for name, has in quorums.items() if has]
-    if not in_quorum and is_majority(late_hosts(silent), [node.name for node in cluster.topology.voters]):
+    voters = [node.name for node in cluster.topology.voters]
+    if not quorums or (not in_quorum and is_majority(late_hosts(silent), voters)):
         return no_answer(silent)
     if not in_quorum:
         detail = "no reachable monitor has a quorum"

@@ -126,7 +126,8 @@ def derive_condition(topology: Topology, looks: Mapping[str, HostStatus], silent
     quorums = tuple(quorum(topology, database, looks) for database in databases(topology))
     lost = {one.letter: seen for one, seen in zip(databases(topology), quorums, strict=True) if not seen.alive}
     late = {letter: late_hosts(silent) | {name for name in looks if letter in looks[name].late} for letter in lost}
-    if lost and all(is_majority(late[letter], seen.voters) for letter, seen in lost.items()):
+    # If every reachable server is late, the voters are only a guess. After `recover`, one server is the whole quorum.
+    if lost and all(looks.keys() <= late[one] or is_majority(late[one], seen.voters) for one, seen in lost.items()):
         return no_answer({**silent, **{name: Part(State.BROKEN, TOO_SLOW) for name in looks if looks[name].late}})
     daemons = {name: look.daemons for name, look in looks.items()}
     rows = next((look.chassis for look in looks.values() if look.chassis is not None), None)

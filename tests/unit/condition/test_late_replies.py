@@ -62,11 +62,27 @@ def test_incus_may_have_a_leader_among_the_late_members(third, expected):
     assert (verdict(found), "no leader" in found.detail) == (expected, expected == "broken")
 
 
+def without_servers(name, *late):
+    look = healthy()[name]
+    return replace(look, daemons=replace(look.daemons, servers={"nb": None, "sb": None}), late=frozenset(late))
+
+
 @MAJORITIES
 def test_ovn_may_have_a_leader_among_the_late_servers(third, expected):
-    look = healthy()["node1"]
-    look = replace(look, daemons=replace(look.daemons, servers={"nb": None, "sb": None}), late=frozenset({"nb", "sb"}))
-    assert verdict(ovn.derive_condition(MESH, {"node1": look}, {"node2": OFF, "node3": third})) == expected
+    looks = {"node1": without_servers("node1", "nb", "sb"), "node2": without_servers("node2")}
+    assert verdict(ovn.derive_condition(MESH, looks, {"node3": third})) == expected
+
+
+@MAJORITIES
+@pytest.mark.parametrize("layer", [ceph_mon, ceph_health, incus, ovn])
+async def test_the_late_survivor_of_a_recovery_may_be_the_whole_quorum(layer, third, expected):
+    hosts = [absent("node1", OFF), absent("node2", OFF), absent("node3", third)]
+    assert verdict(await layer.condition(cluster_of(MESH, hosts))) == expected
+
+
+def test_the_late_ovn_servers_of_a_survivor_may_be_the_whole_quorum():
+    looks = {"node3": without_servers("node3", "nb", "sb")}
+    assert verdict(ovn.derive_condition(MESH, looks, {"node1": OFF, "node2": OFF})) == "unknown"
 
 
 def test_followers_prove_that_a_late_ovn_leader_exists():
