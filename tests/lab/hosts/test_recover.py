@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.advice import doctor
 from tests.lab.conftest import ROOT, Lab, running_lab
 from tests.lab.hosts.recovery import CEPH, SUM, WRITE, mons, recovered_again, settled
 
@@ -88,7 +87,8 @@ def test_one_survivor_goes_on_with_the_data(lab: Lab, tmp_path: Path) -> None:
 
 def test_doctor_and_recover_end_a_stall_of_the_only_copies(lab: Lab) -> None:
     assert "laggy" in lab.ssh("node3", STALL)
-    cause, *effects = [(one["issue"], one["host"]) for one in doctor(lab)["issues"]]
+    found = json.loads(lab.call("-o", "json", "doctor", lab.topology).stdout)
+    cause, *effects = [(one["issue"], one["host"]) for one in found["issues"]]
     assert cause == ("stalled-single-copy", "node3")
     assert effects in ([], [("writes-stalled", "node3")])  # The observer's test write may not have timed out yet.
     assert recovered_again(lab)["changed"] == 1
@@ -111,7 +111,7 @@ def test_the_survivor_becomes_three_again(lab: Lab) -> None:
     assert lab.ssh("node1", READ_LEASE) == "0.150000\n"
     again = lab.bootstrap()
     assert (again["ok"], again["changed"]) == (True, 0)
-    found = doctor(lab)
+    found = json.loads(lab.call("-o", "json", "doctor", lab.topology).stdout)
     assert (found["state"], found["issues"], found["problems"]) == ("healthy", [], []), found
 
 
