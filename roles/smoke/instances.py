@@ -104,15 +104,21 @@ class Instances:
         await host.run(argv, reason=reason, timeout=LAUNCH, ok=None)
 
     async def run(self) -> None:
-        """Test the containers and the virtual machine, in parallel or, on slow hosts, one after the other."""
+        """Test the containers and boot the virtual machine, in parallel or, on slow hosts, one after the other.
+
+        The migration comes last. If it fails, the agent restarts Incus on the source, which would interrupt the launch
+        of a container there and so hide the cause.
+        """
         pool, servers, _ = await asyncio.gather(self._pool(), dns.servers(self._topology, self._lead), self._prepare())
         if self._route is None:
             await self._test_containers(pool, servers)
-        elif timers(self._topology).smoke_in_turn:
+            return
+        if timers(self._topology).smoke_in_turn:
             await self._test_containers(pool, servers)
-            await machine.check(self._cluster, self._route, pool)
+            await machine.boot(self._cluster, self._route, pool)
         else:
-            await together(self._test_containers(pool, servers), machine.check(self._cluster, self._route, pool))
+            await together(self._test_containers(pool, servers), machine.boot(self._cluster, self._route, pool))
+        await machine.migrate(self._cluster, self._route, pool)
 
     async def _test_containers(self, pool: str, servers: list[str]) -> None:
         """Launch the test containers and check their network.

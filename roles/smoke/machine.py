@@ -67,8 +67,8 @@ async def choose_route(cluster: Cluster) -> Route | None:
     return next(pairs, alone) if timers(cluster.topology).smoke_moves else alone
 
 
-async def check(cluster: Cluster, route: Route, pool: str) -> None:
-    """Start the test VM, wait for its firmware, and migrate it live if possible.
+async def boot(cluster: Cluster, route: Route, pool: str) -> None:
+    """Start the test VM and wait for its firmware.
 
     Raise HostError or WaitError on failure. The virtual machine is then kept for inspection until the next run.
     """
@@ -85,10 +85,15 @@ async def check(cluster: Cluster, route: Route, pool: str) -> None:
         )
 
     await host.until(f"the firmware of {NAME}", firmware_missing, timeout=START, every=0.5)
+
+
+async def migrate(cluster: Cluster, route: Route, pool: str) -> None:
+    """Migrate the running test VM live if possible. Raise HostError on failure."""
     if not timers(cluster.topology).smoke_moves:
         cluster.note(_NOT_MOVED)
-    elif route.target and pool == incus.remote_pool:
-        await _incus(host, "test that virtual machines migrate live", "move", "--target", route.target)
+    elif route.target and pool == cluster.topology.incus.remote_pool:
+        source = cluster.hosts[route.source]
+        await _incus(source, "test that virtual machines migrate live", "move", "--target", route.target)
         await _check_arrival(cluster.hosts[route.target])
 
 

@@ -89,6 +89,16 @@ async def test_on_slow_hosts_the_virtual_machine_waits_for_the_containers(triang
     assert (order.index("vm") < len(NODES)) == overlaps
 
 
+async def test_the_virtual_machine_moves_only_after_the_containers_have_passed(triangle, able):
+    """A failed migration restarts Incus on its source, which would interrupt the launch of a container there."""
+    order = []
+    for host in able.values():
+        host.on("incus exec *", OK, then=lambda: order.append("ping"))
+        host.on("incus move *", then=lambda: order.append("move"))
+    await apply(triangle, able)
+    assert order == ["ping"] * len(NODES) + ["move"]
+
+
 @pytest.mark.parametrize(("slow", "moved"), [(9, True), (10, False)])
 async def test_very_slow_hosts_start_the_virtual_machine_and_say_that_it_was_not_moved(triangle, able, slow, moved):
     notes = []
