@@ -33,24 +33,35 @@ def state(lab: Lab, node: str) -> str:
     return lab.ssh(node, f"{FILES}; {KERNEL}")
 
 
-def test_bare_host_that_is_cut_off_comes_back_as_it_was(lab: Lab, breaking: str) -> None:
+@pytest.fixture(scope="module")
+def cut_off(lab: Lab, breaking: str) -> tuple[str, subprocess.CompletedProcess[str]]:
+    """Cut off the bare node2 with a bootstrap. Return the host's earlier state and the result of that bootstrap."""
     lab.ok("validate", breaking)
     lab.ok("bootstrap", lab.topology, "--only", "wiring", "--yes")  # leaves the NICs up that were down before
-    before = state(lab, "node2")
-    done = lab.call("bootstrap", breaking, "--yes")
+    return state(lab, "node2"), lab.call("bootstrap", breaking, "--yes")
+
+
+def test_bare_host_that_is_cut_off_comes_back_as_it_was(lab: Lab, cut_off) -> None:
+    before, done = cut_off
     assert done.returncode == 4
     check_message(done.stderr + done.stdout, f"removed {OURS.format('eth2')}, which had 172.31.0.254/30")
     assert state(lab, "node2") == before
     assert lab.ssh("node2", "systemctl list-timers 'meshctl-rollback*' --no-legend") == ""
+    assert DEADLINE <= seconds_until(lab, "node2", r"Started meshctl-rollback-\w+\.service") < DEADLINE + 6
 
-    assert DEADLINE <= seconds_until_rolled_back(lab, "node2") < DEADLINE + 6
+
+@pytest.mark.long
+@pytest.mark.usefixtures("cut_off")
+def test_rollback_ends_soon_after_the_deadline(lab: Lab) -> None:
+    """The script's duration depends on its share of the CPU and the disk, so this test needs a quiet machine."""
+    assert DEADLINE <= seconds_until(lab, "node2", r"\.service: Deactivated successfully") < DEADLINE + 6
 
 
-def seconds_until_rolled_back(lab: Lab, node: str) -> float:
-    """By the host's own journal: from the timer's start until all is back."""
+def seconds_until(lab: Lab, node: str, pattern: str) -> float:
+    """Return the seconds from the start of the rollback timer to a line in the host's own journal."""
     lines = lab.ssh(node, "journalctl -b -o short-unix -u 'meshctl-rollback-*'").splitlines()
     began = next(line for line in lines if "Started meshctl-rollback" in line and ".timer" in line)
-    ended = next(line for line in lines if ".service: Deactivated successfully" in line)
+    ended = next(line for line in lines if re.search(pattern, line))
     return float(ended.split()[0]) - float(began.split()[0])
 
 
