@@ -216,6 +216,20 @@ def test_the_working_copy_of_the_uefi_variables_is_a_link_during_a_migration(tmp
     assert left == [("OVMF_VARS.fd", False, "written meanwhile")] * mirrored
 
 
+def test_a_copy_is_not_restored_into_another_image_that_has_taken_the_device(tmp_path):
+    mapping, system, written = tmp_path / "sys/devices/rbd/0", IncusDaemons(tmp_path), []
+    system.run = lambda *argv: written.append(argv[-1])
+    volume = volumes.Volume("/dev/rbd0", "/", "shop_vm", system)
+    mapping.mkdir(parents=True)
+    (mapping / "pool").write_text("incus\n")
+    (mapping / "name").write_text("virtual-machine_shop_vm\n")
+    volume.restore_copy()
+    (mapping / "name").write_text("container_web\n")
+    with pytest.raises(OSError, match="now belongs to the image incus/container_web"):
+        volume.restore_copy()
+    assert written == ["rbd:incus/virtual-machine_shop_vm"]
+
+
 @dataclass
 class Journal:
     """A host whose Incus has logged `line` about QEMU."""

@@ -166,6 +166,8 @@ class Volume:
         """
         mapping = self.system.path("/sys/devices/rbd") / self.device.removeprefix("/dev/rbd")
         image = "/".join((mapping / part).read_text().strip() for part in ("pool", "name"))
+        if not image.endswith(f"/virtual-machine_{self.name}"):
+            raise OSError(f"{self.device} now belongs to the image {image}")
         self.system.run("qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", str(self._copy), f"rbd:{image}")
 
     def publish(self, state: str) -> None:
