@@ -3,23 +3,27 @@
 import json
 import os
 import time
+from pathlib import Path
 
 import pytest
 
+from meshctl.agent.guard.migrations import STALLED
 from tests.lab.conftest import ROOT, running_lab
-from tests.lab.guests import SMALL, Guest, sabotaged, wait_for
+from tests.lab.guests import SMALL, Guest, sabotaged, until, wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 RELEASES = {"incus6": (), "incus7": ("--backports",)}
 READY = "grep -q ^ready /run/meshctl-instances/vm.state"
-HANG = "os.system('(sleep 1.5; pkill -STOP -f qemu-system.*-incomin[g]) &')"
+HANG = "os.system('timeout 120 python3 /root/hang_qemu.py {} </dev/null >/dev/null 2>&1 &')"
+SIGNAL = "pkill -{} -f qemu-system.*-incomin[g]"
 
 
 @pytest.fixture(scope="module", params=RELEASES)
 def lab(request):
     for lab in running_lab(f"live{os.getpid()}", *RELEASES[request.param]):
         assert lab.bootstrap()["ok"]
+        lab.ssh("node2", "cat >/root/hang_qemu.py", given=Path(__file__).with_name("hang_qemu.py").read_text())
         yield lab
 
 
@@ -42,7 +46,7 @@ def test_ten_moves_in_a_row_leave_the_volume_clean(lab, guest):
     guest.assert_clean_volume()
 
 
-@pytest.mark.parametrize("action", ["sys.exit('no memory today')", HANG], ids=["fails", "stalls"])
+@pytest.mark.parametrize("action", ["sys.exit('no memory today')", HANG.format("midway")], ids=["fails", "stalls"])
 def test_a_move_that_fails_is_cancelled_and_the_guest_answers(lab, guest, action):
     before, began = guest.state(), time.monotonic()
     with sabotaged(lab, ["node2"], action):
@@ -58,6 +62,30 @@ def test_a_move_that_fails_is_cancelled_and_the_guest_answers(lab, guest, action
     assert lab.ssh("node1", "incus config get vm volatile.eth1.host_name").startswith("tap")
     lab.ssh("node1", "timeout 120 incus move -q vm --target node2")
     guest.assert_kept_running(before)
+    guest.assert_clean_volume()
+
+
+def hang_at_the_end(lab, seconds):
+    """The target has received the whole guest and hangs, and the source has ended its own copy."""
+    with sabotaged(lab, ["node2"], HANG.format("end")):
+        assert lab.there("node1", f"timeout {seconds} incus move -q vm --target node2").returncode == 124
+    assert lab.there("node1", "pgrep qemu-system").returncode == 1
+
+
+def test_a_target_that_hangs_at_the_end_is_awaited_or_killed_as_the_manual_says(lab, guest):
+    before = guest.state()
+    hang_at_the_end(lab, STALLED + 20)
+    lab.ssh("node2", SIGNAL.format("CONT"))
+    wait_for("the end of the move", lambda: guest.host() == "node2", 60)
+    guest.assert_kept_running(before)
+    lab.ssh("node1", "timeout 120 incus move -q vm --target node1")
+    before = guest.state()
+    hang_at_the_end(lab, 30)
+    lab.ssh("node2", SIGNAL.format("KILL"))
+    until(lab, "node1", "! incus operation list -f csv | grep RUNNING", 60)
+    lab.ssh("node1", "timeout 120 incus start vm")
+    assert guest.state().boot_id != before.boot_id
+    guest.assert_lost_no_write(before)
     guest.assert_clean_volume()
 
 
