@@ -4,6 +4,7 @@
 """
 
 import ctypes
+import fcntl
 import functools
 import http.client
 import json
@@ -19,7 +20,7 @@ import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import Future
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -44,6 +45,7 @@ OPERATION = 1800
 """The timeout for moving or starting instances, in seconds."""
 _MOST_DATAGRAMS = 1000
 _ETH_P_ALL, _SO_ATTACH_FILTER = 3, 26
+_FIFREEZE, _FITHAW = 0xC0045877, 0xC0045878
 
 
 @functools.cache
@@ -117,14 +119,32 @@ class System:
         except FileNotFoundError:
             return ""
 
-    def flush(self, mount_point: str) -> None:
-        """Write the pending changes of a file system to its disk."""
-        directory = os.open(self.path(mount_point), os.O_RDONLY | os.O_DIRECTORY)
+    @contextmanager
+    def _open_directory(self, name: str) -> Iterator[int]:
+        directory = os.open(self.path(name), os.O_RDONLY | os.O_DIRECTORY)
         try:
-            if ctypes.CDLL(None, use_errno=True).syncfs(directory):
-                raise OSError(ctypes.get_errno(), f"syncfs {mount_point}: {os.strerror(ctypes.get_errno())}")
+            yield directory
         finally:
             os.close(directory)
+
+    def flush(self, mount_point: str) -> None:
+        """Write the pending changes of a file system to its disk."""
+        with self._open_directory(mount_point) as directory:
+            if ctypes.CDLL(None, use_errno=True).syncfs(directory):
+                raise OSError(ctypes.get_errno(), f"syncfs {mount_point}: {os.strerror(ctypes.get_errno())}")
+
+    def freeze_and_thaw(self, mount_point: str, device: str) -> None:
+        """Freeze and thaw the file system of a device through one descriptor, which outlasts a lazy unmount.
+
+        fsfreeze opens the path each time. It would leave an unmounted volume frozen, or freeze the host's own disk.
+        """
+        with self._open_directory(mount_point) as directory:
+            if os.fstat(directory).st_dev != self.path(device).stat().st_rdev:
+                raise OSError(f"{device} is no longer mounted")
+            with suppress(OSError):  # This succeeds only if a process that was killed has left the volume frozen.
+                fcntl.ioctl(directory, _FITHAW)
+            fcntl.ioctl(directory, _FIFREEZE)
+            fcntl.ioctl(directory, _FITHAW)
 
     def write_synced(self, directory: str) -> None:
         """Write one block to a nameless file in a directory, and wait until it is on the disk."""

@@ -5,10 +5,7 @@ Incus mounts it read-write on both hosts, and the target rewrites files in it. I
 flushes all changes before the migration and writes nothing afterwards.
 """
 
-import fcntl
-import os
 import re
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -18,7 +15,6 @@ STATE = "/run/meshctl-instances"
 """The runtime directory of the migration monitor, with each volume's state file and pre-migration copy."""
 
 _HELD = "meshctl-variables.held"
-_FIFREEZE, _FITHAW = 0xC0045877, 0xC0045878
 
 READY, MOVING = "ready", "moving"
 """The states that a volume's state file can begin with. After a failed migration, "ready" is followed by the error."""
@@ -92,20 +88,8 @@ class Volume:
 
         Thawing also corrects the superblock. After a migration, the source host has recorded there that the file system
         is unmounted, although this host still has it mounted.
-
-        Incus may unmount the volume at any moment, so all steps use one descriptor. fsfreeze opens the path each time,
-        and would then leave the volume frozen, or freeze the host's own disk.
         """
-        directory = os.open(self._files, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            if os.fstat(directory).st_dev != self.system.path(self.device).stat().st_rdev:
-                raise OSError(f"{self.device} is no longer mounted")
-            with suppress(OSError):  # This succeeds only if a guard that was killed has left the volume frozen.
-                fcntl.ioctl(directory, _FITHAW)
-            fcntl.ioctl(directory, _FIFREEZE)
-            fcntl.ioctl(directory, _FITHAW)
-        finally:
-            os.close(directory)
+        self.system.freeze_and_thaw(self.mount_point, self.device)
 
     def divert_tpm(self) -> None:
         """Mount a tmpfs over the TPM directories, so that swtpm does not write to the volume.
