@@ -32,6 +32,10 @@ def pipes(process):
 
 
 def main(moment):
+    """Poll, because /proc announces nothing. The intervals are short, because the transfer can last only a second.
+
+    QEMU closes its pipe from Incus when the transfer is complete.
+    """
     while not (process := receiving_process()):
         time.sleep(0.005)
     during = pipes(process)
