@@ -24,8 +24,7 @@ mesh:
   links: 192.168.24.0/24
 
 uplink:
-  nic: eth0                              # the NIC that the host's address is on
-  bridge: lan                            # created by meshctl
+  bridge: lan                            # created by meshctl on each host's management NIC
   gateway: 172.31.14.1/24                # your router
   range: 172.31.14.200-172.31.14.239     # for the OVN routers; exclude this range from your router's DHCP pool
   dns: [172.31.14.1]                     # most home routers are also DNS servers

@@ -106,7 +106,8 @@ module Machines
     return [] unless topology["uplink"]
 
     network = topology["uplink"].fetch("gateway")
-    [{ "name" => node["uplink_nic"] || topology["uplink"].fetch("nic"), "to" => "uplink", "gateway" => network }]
+    name = node["uplink_nic"] || topology["uplink"]["nic"] || node.fetch("management_nic", "eth0")
+    [{ "name" => name, "to" => "uplink", "gateway" => network }]
   end
 
   # The system's disk is sda, unit 0 of the same controller. The box gives the letters in the order of the units.

@@ -13,14 +13,15 @@ from .survey import Found, Survey
 def proposal(survey: Survey) -> Mapping[str, str] | None:
     """Propose an `uplink` section that uses the management LAN.
 
-    Return None unless all hosts are on the same LAN and use the same NIC name for it.
+    Return None unless all hosts are on the same LAN, and one section suits them all.
     """
     addresses = [_address(host) for host in survey.hosts]
     first = survey.hosts[0].facts
     around = [one for one in networks(first.networks) if all(address and address in one for address in addresses)]
     router = next((one for one in networks([first.gateway]) if around), None)
     network = max(around, key=lambda one: one.prefixlen, default=None)
-    if router is None or network is None or not router.subnet_of(network) or not (nic := _nic(survey)):
+    nic = _nic(survey)
+    if router is None or network is None or not router.subnet_of(network) or nic is None:
         return None
     gateway = IPv4Interface(f"{first.gateway}/{network.prefixlen}")
     free = free_range(gateway, [address for address in addresses if address])
@@ -32,20 +33,24 @@ def _address(host: Found) -> IPv4Address | None:
     return next((one.network_address for one in networks([host.facts.reached or host.address])), None)
 
 
-def _nic(survey: Survey) -> Mapping[str, str]:
-    """Choose the uplink interface.
+def _nic(survey: Survey) -> Mapping[str, str] | None:
+    """Return the keys that choose the uplink's interface, or None if no choice suits all hosts.
 
-    A second NIC on the LAN is preferred. Without one, the uplink shares the management interface through a bridge.
+    A second NIC on the LAN is preferred. Otherwise the section names no NIC, so that each host shares its own
+    management interface, whatever its name. That interface must be a bridge, or meshctl must create one.
     """
     if seconds := set.intersection(*(_additional_lan_nics(survey, host) for host in survey.hosts)):
         return {"nic": min(seconds)}
-    names = {host.management for host in survey.hosts}
-    if len(names) > 1 or "" in names:
+    if not all(host.management for host in survey.hosts):
+        return None
+    bridged = [_has_management_bridge(host) for host in survey.hosts]
+    if all(bridged):
         return {}
-    (name,) = names
-    bridged = all(one.bridge for host in survey.hosts for one in host.facts.stacked if one.name == name)
-    stacked = any(one.name == name for one in survey.hosts[0].facts.stacked)
-    return {"nic": name} if stacked and bridged else {"nic": name, "bridge": BRIDGE}
+    return None if any(bridged) else {"bridge": BRIDGE}
+
+
+def _has_management_bridge(host: Found) -> bool:
+    return any(one.bridge and one.name == host.management for one in host.facts.stacked)
 
 
 def _additional_lan_nics(survey: Survey, host: Found) -> set[str]:

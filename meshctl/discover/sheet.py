@@ -89,7 +89,7 @@ def unknown_uplink(nic: str = "eth3", known: str = "") -> Iterator[str]:
 def shared_lan(settings: Mapping[str, str]) -> Iterator[str]:
     """Yield a commented-out `uplink` section that connects instances to the hosts' LAN."""
     known = {
-        "bridge": "created by meshctl; the host's address moves to it",
+        "bridge": "created by meshctl on each host's LAN port; the host's address moves to it",
         "range": "must be outside the LAN's DHCP pool",
     }
     yield "# OVN networks can use the hosts' LAN (docs/how-to/uplink.md). If these addresses are free, uncomment:"

@@ -149,6 +149,9 @@ def _mesh(survey: Survey) -> Iterator[str]:
     if len(survey.hosts) > 1 and not survey.cables() and (own := survey.hosts[0].management):
         yield "# Without cables, the cluster can use the LAN (docs/how-to/links.md). To do so, uncomment:"
         yield f"# segment: {{nic: {own}}}"
+        for host in survey.hosts:
+            if host.management not in {own, ""}:
+                yield f"# In that case, also set `segment_nic: {host.management}` for {host.name}."
         yield ""
     if nic := survey.uplink():
         yield from unknown_uplink(nic, "has this name on all hosts, and is on a separate network")

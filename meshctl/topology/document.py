@@ -229,9 +229,11 @@ class MeshSection(Section):
 class Uplink(Section):
     """The physical network that connects the OVN routers to the outside. See docs/how-to/uplink.md."""
 
-    nic: NicName = Field(
+    nic: NicName | None = Field(
+        None,
         description="The interface that connects each host to the uplink network: a NIC without a host address, or "
-        "an existing bridge. To use a NIC that has the host's address, also set `bridge`."
+        "an existing bridge. To use a NIC that has the host's address, also set `bridge`. "
+        "Default: each host's `management_nic`.",
     )
     vlan: VlanId | None = Field(
         None, description="The VLAN id of the uplink network. meshctl creates the VLAN interface, such as `eth3.200`."

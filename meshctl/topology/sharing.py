@@ -1,7 +1,7 @@
 """Decide how the uplink, the `lan` networks and the host itself share a host's interfaces."""
 
 from meshctl.topology.cabling import Attachment, Uplinked
-from meshctl.topology.document import Document
+from meshctl.topology.document import Document, NodeSection, Uplink
 from meshctl.topology.interfaces import LAN_BRIDGE, may_be_bridge, vlan_parent
 from meshctl.topology.networks import NetworkSection
 
@@ -20,10 +20,16 @@ def uplink_interfaces(document: Document, node: str) -> Uplinked | None:
     if uplink is None or (section.witness and not uplink.bgp):
         return None
     # Incus takes over a plain NIC, but it leaves a bridge and everything else on that bridge intact.
-    nic = section.uplink_nic or uplink.nic
+    nic = _uplink_plug(uplink, section)
     shared = (nic, uplink.vlan) in _places(document, node).values() and (uplink.vlan or not may_be_bridge(nic))
     default = LAN_BRIDGE if (nic, uplink.vlan) == (section.management_nic, None) else UPLINK_BRIDGE
     return Uplinked(nic, uplink.vlan, uplink.bridge or (default if uplink.bgp or shared else None))
+
+
+def _uplink_plug(uplink: Uplink, section: NodeSection) -> str:
+    """Return the interface that connects a host to the uplink network, below the uplink's VLAN and bridge."""
+    management = vlan_parent(section.management_nic) if uplink.vlan else section.management_nic
+    return section.uplink_nic or uplink.nic or management
 
 
 def management_bridge(document: Document, node: str) -> str | None:
@@ -61,5 +67,5 @@ def _place(document: Document, node: str, network: NetworkSection) -> Place:
     if nic := network.nic_of(node):
         return nic, network.vlan
     if uplink:
-        return section.uplink_nic or uplink.nic, network.vlan or uplink.vlan
+        return _uplink_plug(uplink, section), network.vlan or uplink.vlan
     return vlan_parent(section.management_nic) if network.vlan else section.management_nic, network.vlan

@@ -79,7 +79,15 @@ def _uplink(node: Node, facts: HostFacts, nics: Mapping[str, Nic]) -> Iterator[P
         if not any(mac in {nic.mac, nic.permanent} for nic in nics.values()):
             yield _wrong_mac_problem(node, name, mac, nics.get(name))
     elif name and name not in nics and name not in dict(node.paths):
-        yield from _renamed_nic_problems(node, name, facts) or [_missing_nic_problem(node, name, nics, "the uplink")]
+        yield from _renamed_nic_problems(node, name, facts) or [_missing_uplink_problem(node, name, nics)]
+
+
+def _missing_uplink_problem(node: Node, name: str, nics: Mapping[str, Nic]) -> Problem:
+    advice = (
+        f"Set `uplink_nic` for {node.name} to the name that the NIC has on this host. "
+        "If the uplink is the hosts' own LAN port, delete `uplink.nic` instead."
+    )
+    return replace(_missing_nic_problem(node, name, nics, "the uplink"), advice=advice)
 
 
 def _wrong_mac_problem(node: Node, name: str, mac: str, actual: Nic | None) -> Problem:

@@ -90,6 +90,24 @@ def _why_not_shareable(topology: Topology, node: Node) -> str:
     return ""
 
 
+@rule(Severity.WARNING)
+def unequal_lan_ports(topology: Topology) -> Iterator[Hit]:
+    """Check that `uplink.nic` is the management NIC of all hosts or of none.
+
+    If the LAN ports of the hosts have different names, the name of one host's LAN port can belong to a spare port on
+    another host. The uplink would then use that spare port. Without `uplink.nic`, each host uses its own
+    `management_nic`, or its `uplink_nic` if it has one.
+    """
+    nic = topology.uplink.nic if topology.uplink else None
+    nodes = [node for node in topology.nodes if nic and node.uplink_plug == nic]
+    sharing = [node.name for node in nodes if node.management_trunk == nic]
+    others = [node.name for node in nodes if node.name not in sharing]
+    if sharing and others:
+        text = f"{nic} is the management NIC of {', '.join(sharing)}, but another port on {', '.join(others)}"
+        advice = "delete `nic` to use each host's management NIC, and set `uplink_nic` for a host that uses another"
+        yield ("uplink", "nic"), f"{text}; {advice}"
+
+
 @rule(Severity.ERROR)
 def bridge_name(topology: Topology) -> Iterator[Hit]:
     """Check that the uplink bridge does not have the name of a NIC.

@@ -19,7 +19,7 @@ from meshctl.host.fake import FakeHost
 from meshctl.services.disks import DiskFacts
 from meshctl.services.network.probing import LinkProbe, end
 from meshctl.services.network.segments import segments
-from meshctl.topology import End, load, loads
+from meshctl.topology import End, Topology, load, loads
 from meshctl.topology.settings import Ssh
 from tests.fakes.disk_facts import told
 from tests.unit.cli.schemas import validator
@@ -98,15 +98,30 @@ ONE = "node1:eth0 node2:eth0 node3:eth0"
 SHARED = "#   gateway: 172.31.0.1/24\n#   range: 172.31.0.200-172.31.0.239    # must be outside the LAN's DHCP pool\n"
 
 
+def _uncommented(text: str) -> Topology:
+    """Load a generated file after enabling the `uplink` and `incus` sections that it proposes."""
+    head, _, offered = text.partition("# uplink:")
+    return loads(f"{head}uplink:" + offered.replace("\n#  ", "\n ").replace("# incus:", "incus:"), Path("x"))
+
+
+def _with_lan_port(host: Found, name: str) -> Found:
+    nics = tuple(replace(nic, name=name) if nic.name == "eth0" else nic for nic in host.facts.nics)
+    return replace(host, facts=replace(host.facts, nics=nics))
+
+
+def test_the_proposal_bridges_lan_ports_with_different_names(found: Survey) -> None:
+    ports = ["eno1", "enp3s0", "enp0s31f6"]
+    unequal = replace(found, hosts=tuple(map(_with_lan_port, found.hosts, ports)))
+    made = _uncommented(_at_home(unequal, "node1:eno1 node2:enp3s0 node3:enp0s31f6"))
+    assert [(node.uplink_plug, node.management_bridge) for node in made.nodes] == [(port, "lan") for port in ports]
+
+
 def test_instances_can_be_in_the_only_lan(found: Survey) -> None:
     alone = _at_home(found, ONE)
-    assert (
-        f"# uplink:\n#   nic: eth0\n#   bridge: lan    # created by meshctl; the host's address moves to it\n{SHARED}"
-        in alone
-    )
+    assert "# uplink:\n#   bridge: lan    # created by meshctl on each host's LAN port;" in alone
+    assert f"the host's address moves to it\n{SHARED}" in alone
     assert f"# uplink:\n#   nic: eth3\n{SHARED}" in _at_home(found, f"{ONE} {UPLINK}")
-    head, _, offered = alone.partition("# uplink:")
-    made = loads(f"{head}uplink:" + offered.replace("\n#  ", "\n ").replace("# incus:", "incus:"), Path("x"))
+    made = _uncommented(alone)
     assert made.incus.networks[made.default_network].type == "lan"
     assert made.uplink
     assert made.nodes[0].lan_bridge == "lan"
@@ -118,7 +133,11 @@ def test_a_bridge_that_is_there_is_used(found: Survey) -> None:
                 stacked=(Stacked("vmbr0", (host.address,), frozenset({"eth0"}), bridge=True),)))
         for host in found.hosts
     )  # fmt: skip
-    assert f"# uplink:\n#   nic: vmbr0\n{SHARED}" in _at_home(replace(found, hosts=hosts), ONE)
+    text = _at_home(replace(found, hosts=hosts), ONE)
+    assert f"# uplink:\n{SHARED}" in text
+    assert {(node.uplink_nic, node.management_bridge) for node in _uncommented(text).nodes} == {("vmbr0", None)}
+    mixed = replace(found, hosts=(hosts[0], *found.hosts[1:]))
+    assert "Uncomment and complete this section" in _at_home(mixed, ONE)
 
 
 def test_nics_are_pinned_where_the_kernel_gives_their_names_to_no_other(found: Survey) -> None:

@@ -188,6 +188,9 @@ CASES = {
         "- node2:eth1 <-> node3:eth2",
         "- node2:eth1 <-> node3:eth2\n  - {cable: 'node2:eth1 <-> node3:eth2', vlan: 5}",
     ),
+    "unequal-lan-ports": TRIANGLE.replace("172.31.0.11,", "172.31.0.11, management_nic: eth3,").replace(
+        "nic: eth3\n", "nic: eth3\n  bridge: lan\n"
+    ),
     "uplink-reserved": TRIANGLE.replace("nic: eth3", "nic: eth0"),
     "bridge-name": TRIANGLE.replace("nic: eth3", "nic: eth3\n  bridge: eth0"),
     "bond-name": bonded(cable="node1:lo <-> node2:bond0"),
@@ -340,7 +343,7 @@ BRIDGED = HOME.replace("disks:", "management_nic: br0, disks:").replace("nic: et
         ),
         (HOME.replace("nic: eth3", "nic: eth0"), "uplink-reserved", "set `bridge: lan` so that meshctl moves"),
         (
-            THREE_PORTS.replace("disks:", "management_nic: wlan0, disks:").replace("nic: eth0", "nic: wlan0"),
+            THREE_PORTS.replace("disks:", "management_nic: wlan0, disks:"),
             "uplink-reserved",
             "wireless",
         ),

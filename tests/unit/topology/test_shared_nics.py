@@ -14,7 +14,7 @@ from meshctl.roles.nics import slots
 from meshctl.roles.preflight import shared_nics
 from meshctl.roles.preflight.parse import Nic
 from meshctl.services.network import firewall
-from meshctl.topology import TopologyError, load, loads
+from meshctl.topology import TopologyError, load, loads, warnings_of
 from meshctl.topology.connectivity import switch_failure
 from tests.lab.in_lan import example
 
@@ -141,3 +141,36 @@ def test_firewall_advice_never_opens_the_management_nic(owner):
     advice = firewall.fix(topology("one-port").nodes[0], ruleset, [], passing=False)
     assert "br-lan" not in advice
     assert "10.50.21.2" in advice
+
+
+LAN_PORTS = {"node1": "eno1", "node2": "enp3s0", "node3": "enp0s31f6"}
+
+
+def with_unequal_lan_ports(**uplink):
+    """Return the text of the example `three-ports` for hosts whose LAN ports have different names."""
+    document = example("three-ports")
+    for name, nic in LAN_PORTS.items():
+        document["nodes"][name]["management_nic"] = nic
+    document["uplink"] |= uplink
+    return yaml.safe_dump(document)
+
+
+def test_an_uplink_without_a_nic_bridges_the_management_nic_of_each_host():
+    text = with_unequal_lan_ports()
+    nodes = loads(text, Path("my.yaml")).nodes
+    assert {node.name: node.uplink_plug for node in nodes} == LAN_PORTS
+    assert {(node.management_bridge, node.uplink_nic) for node in nodes} == {("lan", "lan")}
+    assert not warnings_of(text, Path("my.yaml"))
+
+
+def test_an_uplink_without_a_nic_has_its_vlan_on_the_management_nic_of_each_host():
+    nodes = loads(with_unequal_lan_ports(vlan=7), Path("my.yaml")).nodes
+    assert [node.uplinked.tagged for node in nodes] == [f"{nic}.7" for nic in LAN_PORTS.values()]
+    assert {node.management_bridge for node in nodes} == {None}
+
+
+def test_an_uplink_that_names_the_lan_port_of_one_host_keeps_its_meaning_and_gets_a_warning():
+    text = with_unequal_lan_ports(nic="eno1")
+    assert {node.uplink_plug for node in loads(text, Path("my.yaml")).nodes} == {"eno1"}
+    (warning,) = warnings_of(text, Path("my.yaml"))
+    assert "eno1 is the management NIC of node1, but another port on node2, node3; delete `nic`" in warning.message
