@@ -335,9 +335,7 @@ def test_capitals_are_kept_and_tell_no_names_apart() -> None:
 
 
 def test_all_faults_are_named_at_once() -> None:
-    text = (
-        TRIANGLE.replace("172.31.0.12", "non sense").replace("nic: eth3", "nick: eth3").replace("cluster:", "clutter:")
-    )
+    text = TRIANGLE.replace("172.31.0.12", "non sense").replace("cluster:", "clutter:")
     assert len(faults(text).splitlines()) == 3
 
 
