@@ -28,7 +28,7 @@ ifupdown2 runs hooks in no defined order.
 """
 STEP = "/usr/local/lib/meshctl/step-clock"
 """The script with which the same timer steps a wrong clock as soon as a time server answers."""
-_SERVICE = "meshctl-chrony.service"
+SERVICE = "meshctl-chrony.service"
 _UNIT_DIRECTORY = "/etc/systemd/system"
 
 _TEMPLATES = environment(__package__)
@@ -57,7 +57,7 @@ def files(topology: Topology, node: Node) -> Files:
         "loopbacks": topology.loopbacks,
         "step": STEP,
     }
-    paths = {CHRONY: "chrony.conf.j2"} | {f"{_UNIT_DIRECTORY}/{name}": f"{name}.j2" for name in (_SERVICE, TIMER)}
+    paths = {CHRONY: "chrony.conf.j2"} | {f"{_UNIT_DIRECTORY}/{name}": f"{name}.j2" for name in (SERVICE, TIMER)}
     rendered = {path: text(_TEMPLATES.get_template(template).render(**values)) for path, template in paths.items()}
     return {**rendered, STEP: text(program(Path(__file__).with_name("step-clock.sh")), mode=0o755)}
 
@@ -65,11 +65,11 @@ def files(topology: Topology, node: Node) -> Files:
 async def read_clock(host: Host) -> Clock:
     """Read the state of chrony and `meshctl-chrony.timer` from the host."""
     found, changed, option = await asyncio.gather(
-        units(host, UNIT, TIMER, _SERVICE),
+        units(host, UNIT, TIMER, SERVICE),
         unread(host, UNIT, CHRONY, ORPHAN),
         host.query(["chronyd", "-p", _AT_ONCE], ok=None),
     )
-    return Clock(found[UNIT], found[TIMER], found[_SERVICE], bool(changed), option.ok)
+    return Clock(found[UNIT], found[TIMER], found[SERVICE], bool(changed), option.ok)
 
 
 async def start(host: Host, clock: Clock, written: frozenset[str]) -> None:
@@ -81,7 +81,7 @@ async def start(host: Host, clock: Clock, written: frozenset[str]) -> None:
     if written & {CHRONY, ORPHAN} or clock.outdated or not clock.chrony.runs:
         reason = "chrony's peers changed" if clock.chrony.runs else "chrony is not running"
         await start_units(host, UNIT, reason=reason, restart=True)
-    updated = clock.timer.runs and f"{_UNIT_DIRECTORY}/{_SERVICE}" in written
+    updated = clock.timer.runs and f"{_UNIT_DIRECTORY}/{SERVICE}" in written
     if updated or clock.timer.stale or clock.service.stale:
         await host.run(["systemctl", "daemon-reload"], reason=f"{TIMER} or its service has changed")
     if not (clock.timer.enabled and clock.timer.runs):

@@ -8,7 +8,7 @@ from meshctl.services.apt.software import AHEAD
 from meshctl.services.systemd.removal import copy_of, erase, fates, give_back, present, stop, withdraw
 from meshctl.topology import Node
 
-from . import auto_reboot, cloud_init, hosts, journal
+from . import auto_reboot, cloud_init, hosts, journal, unit_locale
 from .clock import CHRONY, ORPHAN, TIMER, UNIT
 from .role import SYSCTL_ROUTER
 
@@ -46,6 +46,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     await journal.remove_directory(host, reason=reason)
     await auto_reboot.remove(host, reason=reason)
     await stop(host, TIMER, reason=reason)
+    await unit_locale.remove_drop_in(host, reason=reason)
     await withdraw(host, CHRONY, UNIT, reason=reason)
     if (await fates(host, [HOSTNAME])).back:
         await give_back(host, [HOSTNAME], reason=reason)

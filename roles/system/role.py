@@ -15,7 +15,7 @@ from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node
 
-from . import auto_reboot, clock, cloud_init, conflicts, hosts, journal, packages, reboot_due, sysctls
+from . import auto_reboot, clock, cloud_init, conflicts, hosts, journal, packages, reboot_due, sysctls, unit_locale
 from .parse import addresses, domain
 
 SYSCTL = "/etc/sysctl.d/90-meshctl.conf"
@@ -88,6 +88,7 @@ class System(Role):
             **{path: _render(template) for path, template in UPGRADE_EXCLUSIONS.items()},
             **mirrors.proxy_files(self.topology.packages),
             **clock.files(self.topology, node),
+            **unit_locale.FILES,
         }
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
@@ -107,6 +108,7 @@ class System(Role):
         await ceph_source.configure(host, self.topology, seen.release, exists=bool(ceph))
         await self._configure_apt(host, seen, redirected=redirected)
         written = await host.put(self._files(node, seen))
+        await unit_locale.load_drop_in(host)
         if volatile:
             await journal.create_directory(host)
         await auto_reboot.configure(host, reboots)

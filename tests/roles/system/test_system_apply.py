@@ -24,6 +24,8 @@ from tests.roles import golden
 DEBIAN = 'PRETTY_NAME="Debian GNU/Linux 13 (trixie)"\nID=debian\nVERSION_ID="13"\n'
 STOCK_HOSTS = "127.0.0.1\tlocalhost\n127.0.1.1\tnode1\n"
 RESOLVED = "10.50.1.1 STREAM node1\n10.50.1.1 DGRAM\n10.50.1.2 STREAM node2\n10.50.1.3 STREAM node3\n"
+UNIT_STATES = "systemctl show * chrony.service *"
+ENVIRONMENT = "systemctl show -P Environment meshctl-chrony.service"
 ALL = sorted({package for d in distributions.SUPPORTED for package in (*d.packages, *d.machines, *distributions.TOOLS)})
 
 
@@ -54,8 +56,8 @@ def stock() -> FakeHost:
     host.on("dpkg-query *", listing()).on("apt-get -s *", status=100)
     host.on("grep -sH *", kernel(net_ipv4_ip_forward=0))
     host.on("find /proc/sys/*", "\n".join(s.path for s in sysctls.SETTINGS))
-    host.on("systemctl show *", clocks())
-    host.on(f"systemctl enable --now {TIMER}", then=_then(host, "systemctl show *", clocks(timer="active")))
+    host.on(UNIT_STATES, clocks()).on(ENVIRONMENT, "LC_ALL=C\n")
+    host.on(f"systemctl enable --now {TIMER}", then=_then(host, UNIT_STATES, clocks(timer="active")))
     host.on(f"sh -c * chrony.service {CHRONY} *").on("chronyd -p *", status=1)
     host.on("getent *", RESOLVED)
     host.on("hostname node1", then=_then(host, "cat /proc/sys/kernel/hostname", "node1\n"))
@@ -120,11 +122,21 @@ async def test_chrony_is_restarted_when_a_killed_run_only_wrote_its_file(mesh: T
     assert host.ran == ["systemctl restart chrony.service"]
 
 
+async def test_systemd_loads_the_locale_when_a_killed_run_only_wrote_the_drop_in(mesh: Topology) -> None:
+    host = stock()
+    await apply(mesh, host)
+    host.ran.clear()
+    host.on(ENVIRONMENT, "\n").on("systemctl daemon-reload", then=_then(host, ENVIRONMENT, "LC_ALL=C\n"))
+    for _ in range(2):
+        await apply(mesh, host)
+        assert host.ran == ["systemctl daemon-reload"]
+
+
 async def test_chrony_is_enabled_and_started(mesh: Topology) -> None:
     host = stock()
     await apply(mesh, host)
     host.ran.clear()
-    host.on("systemctl show *", clocks(chrony="inactive", timer="active", stale="yes"))
+    host.on(UNIT_STATES, clocks(chrony="inactive", timer="active", stale="yes"))
     host.on("systemctl daemon-reload")
     host.on("systemctl enable chrony.service")
     await apply(mesh, host)
