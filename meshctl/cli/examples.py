@@ -21,6 +21,7 @@ SUMMARIES = {
     "triangle": "Three hosts, each cabled directly to the other two",
     "small-pcs": "Three small PCs with a dual-port 10G card each",
     "three-ports": "Three PCs with two mesh ports and one LAN port each",
+    "three-pcs": "The same, with LAN ports that have different names",
     "home-lan": "Three PCs with separate LAN ports for SSH and instances",
     "home": "The usual guests of a home, with a router and a NAS",
     "one-port": "Three mini PCs whose only port carries everything",

@@ -1,14 +1,16 @@
 """Unplug, reconnect and rearrange the cables of a lab."""
 
+import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from meshctl.lab.errors import LabError
 from meshctl.lab.locks import locked
 from meshctl.lab.names import lab_namespace, paths
-from meshctl.lab.network import plugs, wiring
+from meshctl.lab.network import negotiation, plugs, wiring
+from meshctl.lab.network.holds import Hold
 from meshctl.lab.network.mute import mute, unmute
-from meshctl.lab.plan import CablePlan, LabPlan
+from meshctl.lab.plan import CablePlan, HostPlan, LabPlan, NicPlan, PcPlan
 from meshctl.lab.proc import ip_batch
 from meshctl.lab.running import existing_plan
 
@@ -59,16 +61,42 @@ async def cut_silently(name: str, a: str, b: str, *, one_way: bool = False) -> l
 async def heal(name: str, a: str, b: str) -> list[str]:
     """Repair the cables between two endpoints, whether they were unplugged or were silently dropping packets.
 
-    A NIC regains its carrier if the host at the other end is powered on.
+    A NIC regains its carrier if the host at the other end is powered on. The NICs of PCs negotiate first.
     """
     lab = existing_plan(name)
     if ends := _switch_ports(lab, a, b):
         await _replug(lab, lambda now: plugs.restore_ports(now, ends, plugs.planned_plugs(lab)))
         await unmute(name, ends)
         return _switch_cable_names(lab, ends)
+    await asyncio.sleep(max(host.pc.carrier_seconds if host.pc else 0 for host in lab.hosts))
     cables = await _set_cable_state(name, a, b, "up")
     await unmute(name, [end[2] for cable in cables for end in (cable.a, cable.b)])
     return [str(cable) for cable in cables]
+
+
+async def renegotiate(name: str, ends: Sequence[str], seconds: float | None = None) -> None:
+    """Take the links of NICs (`HOST:NIC`, or `HOST` for all its mesh NICs) away, and return when they are back.
+
+    `seconds` defaults to the time that the NIC of a PC needs for its carrier.
+    """
+    lab = existing_plan(name)
+    nics = [found for end in ends for found in _named_nics(lab, end)]
+    await wiring.set_hold(lab, [nic.panel for _, nic in nics], Hold.RESET, held=True)
+    try:
+        await asyncio.sleep((nics[0][0].pc or PcPlan()).carrier_seconds if seconds is None else seconds)
+    finally:
+        await asyncio.gather(*(negotiation.release(lab, nic, host.pc, Hold.RESET) for host, nic in nics))
+
+
+def _named_nics(lab: LabPlan, end: str) -> list[tuple[HostPlan, NicPlan]]:
+    node, name = split_end(end)
+    host = lab.host(node)
+    found = [(host, nic) for nic in host.nics if nic.name == name or (name is None and nic.name in host.mesh)]
+    if not found:
+        known = ", ".join(f"{node}:{nic.name}" for nic in host.nics)
+        missing = f"NIC {name}" if name else "mesh NICs"
+        raise LabError(f"{node} of lab {lab.name} has no {missing}", advice=f"The NICs of {node} are {known}.")
+    return found
 
 
 def _switch_ports(lab: LabPlan, a: str, b: str) -> list[str]:

@@ -9,6 +9,7 @@ from meshctl.lab.releases import NEWEST, RELEASES
 
 _OTHER_IMAGES = {
     "bare": "Use --image full.",
+    "pc": "Omit --pc or --kernel.",
     "monitored": "Delete `monitoring`, `ups` and `floating` from the topology, or omit --kernel.",
 }
 

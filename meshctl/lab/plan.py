@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 Segments = Sequence[frozenset["End"]]
 
 DISK_SIZE = 8 << 30
+SPANNING_TREE_SECONDS = 30  # A port listens and then learns, each for IEEE 802.1D's default forward delay of 15 s.
 CABLE_MTU = 65521  # The MTU of patch panel ports exceeds that of any NIC, so that only the NICs limit packets.
 
 
@@ -38,6 +39,17 @@ class DiskPlan:
     path: str
     file: str
     size: int
+
+
+@dataclass(frozen=True, slots=True)
+class PcPlan:
+    """The delays of a host that imitates a PC, in seconds."""
+
+    carrier_seconds: float = 4
+    """The time that a NIC needs for its carrier after it is brought up or its MTU changes."""
+    blocking_seconds: float = 0
+    """The time for which the LAN's switch then drops the NIC's frames."""
+    lease_seconds: int = 86400
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +74,8 @@ class HostPlan:
     mesh_on_management: bool = False
     kernel: bool = False
     """Whether the host boots its own kernel in QEMU, instead of running as a container."""
+    pc: PcPlan | None = None
+    """The host's delays if it imitates a newly installed PC (`meshctl.lab.pcs`)."""
 
     @property
     def tunnel_nics(self) -> tuple[str, ...]:
@@ -162,7 +176,7 @@ class LabPlan:
         """Return the plan as indented JSON, which `from_json` can read."""
         content = asdict(self)
         for host in content["hosts"]:
-            for key in ("mesh_on_management", "kernel"):
+            for key in ("mesh_on_management", "kernel", "pc"):
                 if not host[key]:  # Released versions reject unknown keys, and tests run them in labs.
                     del host[key]
         return json.dumps(content, indent=1) + "\n"
@@ -203,7 +217,8 @@ def _host_from(raw: dict[str, Any]) -> HostPlan:
     nics = tuple(NicPlan(**n) for n in raw.pop("nics"))
     disks = tuple(DiskPlan(**d) for d in raw.pop("disks"))
     files = tuple((path, content) for path, content in raw.pop("files", ()))
-    return HostPlan(**raw | {"mesh": tuple(raw["mesh"])}, nics=nics, disks=disks, files=files)
+    pc = PcPlan(**raw.pop("pc")) if "pc" in raw else None
+    return HostPlan(**raw | {"mesh": tuple(raw["mesh"])}, nics=nics, disks=disks, files=files, pc=pc)
 
 
 def from_topology(
@@ -238,7 +253,7 @@ def from_topology(
     controller = lan or management.free_address(network, taken)
     hosts += tuple(_providers(topology, name, network, [*taken, str(controller.ip)]))
     if isinstance(controller, IPv4Interface) and any(one.in_lan for one in topology.incus.networks.values()):
-        hosts += (_dhcp_server(topology, name, controller, hosts),)
+        hosts += (dhcp_server(topology, name, controller, hosts),)
     return LabPlan(
         name,
         image[0],
@@ -263,7 +278,7 @@ def _lan(topology: "Topology") -> IPv4Interface | IPv6Interface | None:
     return next((gateway for gateway in gateways if configured and configured[0] in gateway.network), None)
 
 
-def _dhcp_server(topology: "Topology", lab: str, router: IPv4Interface, hosts: Sequence[HostPlan]) -> HostPlan:
+def dhcp_server(topology: "Topology", lab: str, router: IPv4Interface, hosts: Sequence[HostPlan]) -> HostPlan:
     """Plan the machine from which instances in the management network get their addresses."""
     taken = [str(router.ip), *(host.management.split("/")[0] for host in hosts)]
     taken += [str(topology.floating.address)] if topology.floating else []
@@ -334,7 +349,7 @@ def panel_end(topology: "Topology", node: str, nic: str) -> str:
 
 def _host(topology: "Topology", node: "Node", address: str, nics: tuple[NicPlan, ...], disk_size: int) -> HostPlan:
     disks = tuple(DiskPlan(path, f"disk{i}.img", disk_size) for i, path in enumerate(topology.devices(node.name)))
-    bridge = node.management_nic if _bridged(node) else ""
+    bridge = node.management_nic if is_bridged(node) else ""
     return HostPlan(
         node.name,
         address,
@@ -348,7 +363,7 @@ def _host(topology: "Topology", node: "Node", address: str, nics: tuple[NicPlan,
     )
 
 
-def _bridged(node: "Node") -> bool:
+def is_bridged(node: "Node") -> bool:
     """Return whether the topology assumes that the host's management address is already on a bridge."""
     from meshctl.topology.interfaces import may_be_bridge  # noqa: PLC0415  (supervisors need no topology)
 
@@ -358,7 +373,7 @@ def _bridged(node: "Node") -> bool:
 
 def _management_nic(node: "Node") -> str:
     """Return the name of the physical management NIC. If the topology names a bridge, choose an unused name."""
-    if not _bridged(node):
+    if not is_bridged(node):
         return node.management_nic
     taken = {plug.nic for plug in node.plugs}
     return next(nic for nic in (f"eth{i}" for i in range(100)) if nic not in taken)

@@ -6,16 +6,16 @@ import socket
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from meshctl.lab import capabilities, kernel_features, kernels, plan, releases, requirements, sockets
+from meshctl.lab import capabilities, kernel_features, kernels, pcs, plan, releases, requirements, sockets
 from meshctl.lab.errors import LabError
 from meshctl.lab.hosts import cgroups, disks, machines, qemu, seed
 from meshctl.lab.image import build, guest
-from meshctl.lab.image.recipe import KERNEL
+from meshctl.lab.image.recipe import KERNEL, PC
 from meshctl.lab.locks import locked
 from meshctl.lab.names import NETNS, LabPaths, check_lab_name, host_namespace, lab_lock, namespaces_of, paths
 from meshctl.lab.network import wiring
 from meshctl.lab.network.netns import acall_in
-from meshctl.lab.plan import HostPlan, LabPlan
+from meshctl.lab.plan import HostPlan, LabPlan, PcPlan
 from meshctl.lab.proc import run, wait_until
 from meshctl.lab.threads import with_threads
 
@@ -47,6 +47,7 @@ async def up(
     backports: bool = False,
     kernel: Collection[str] = (),
     threads: Sequence[str] = (),
+    pc: PcPlan | None = None,
     disk_size: int = plan.DISK_SIZE,
     progress: Progress = _silent,
 ) -> LabPlan:
@@ -54,14 +55,18 @@ async def up(
 
     If the lab exists, only its powered-off hosts are started. The name defaults to the cluster's name. The `releases`
     module interprets `release` and `backports`. The hosts in `kernel` boot their own kernel, as do those that already
-    have one. `threads` limits the CPUs of hosts. Raise LabError if a lab of that name has different hosts.
+    have one. `threads` limits the CPUs of hosts. With `pc`, the hosts are newly installed PCs, which have their own
+    image. Raise LabError if a lab of that name has different hosts.
     """
     requirements.check()
     if capabilities.loads_modules():
         progress(ON_THIS_MACHINE)
-    if image_name == "bare" and topology.uplink and topology.uplink.bgp:
+    if pc:
+        image_name = PC
+    if image_name in {"bare", PC} and topology.uplink and topology.uplink.bgp:
         raise LabError(
-            f"the provider's routers need FRR, which the image {image_name!r} lacks", advice="Use --image full."
+            f"the provider's routers need FRR, which the image {image_name!r} lacks",
+            advice="Omit --pc." if pc else "Use --image full.",
         )
     lab_name = check_lab_name(name or topology.cluster)
     await asyncio.to_thread(kernel_features.check)
@@ -70,6 +75,8 @@ async def up(
     chosen = now | releases.choose_releases(
         [node.name for node in topology.nodes], release, backports=backports, now=now
     )
+    if pc:
+        pcs.check(topology, chosen)
     if image_name == "full" and (topology.monitoring or topology.ups or topology.floating):
         image_name = "monitored"
     with_kernel = {*kernel, *(host.name for host in (stored.hosts if stored else ()) if host.kernel)}
@@ -81,6 +88,8 @@ async def up(
     image = (image_name, next(iter(images.values())))
     shim = not capabilities.kernel_has_ovs()
     wanted = plan.from_topology(topology, lab_name, image, userspace_ovs=shim, disk_size=disk_size)
+    if pc:
+        wanted = pcs.with_pcs(wanted, topology, pc)
     wanted = with_threads(wanted.with_releases(chosen, own_images | images), threads, stored)
     for host in with_kernel:
         wanted = wanted.with_kernels([host], own_images[chosen[host]])
@@ -102,7 +111,7 @@ async def _prepare(lab: LabPlan) -> LabPlan:
         return lab
     if not stored.same_as(lab):
         raise LabError(
-            f"lab {lab.name} already exists with a different topology, image, release, kernel or CPU",
+            f"lab {lab.name} already exists with a different topology, image, release, kernel, CPU or delay",
             advice=f"Remove lab {lab.name} with `meshctl lab down`, or choose a different name with --lab=NAME.",
         )
     return stored

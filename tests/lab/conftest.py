@@ -15,6 +15,8 @@ from meshctl.lab.login import ssh_argv
 
 ROOT = Path(__file__).resolve().parents[2]
 TRIANGLE = "topologies/triangle.yaml"
+THREE_PCS = "topologies/three-pcs.yaml"
+ONE_PC = "tests/lab/one-pc.yaml"
 
 
 @dataclass(frozen=True)
@@ -69,6 +71,11 @@ def running_lab(name: str, *options: str, topology: str = TRIANGLE) -> Iterator[
         yield lab
     finally:
         lab.ok("lab", "down", lab.topology)
+
+
+def running_pcs(name: str, *options: str, topology: str = THREE_PCS) -> Iterator[Lab]:
+    """Yield a fresh lab of PCs as Debian's installer leaves them, and remove it afterwards."""
+    yield from running_lab(name, "--pc", *options, topology=topology)
 
 
 @pytest.fixture(scope="session")

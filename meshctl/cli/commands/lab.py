@@ -17,6 +17,7 @@ from meshctl.cli.view.wrapping import echo
 from meshctl.textfile import check_new
 
 if TYPE_CHECKING:
+    from meshctl.lab.plan import PcPlan
     from meshctl.lab.status import CableStatus, HostStatus, LabStatus
 
 _snapshot_argument = click.argument("snapshot", metavar="SNAPSHOT")
@@ -66,9 +67,28 @@ def group() -> None:
     multiple=True,
     help="Let Incus see only this many CPU threads on a host, to try unequal hosts. May be repeated.",
 )
+@click.option(
+    "--pc",
+    is_flag=True,
+    help="Boot PCs as Debian's installer leaves them, with ifupdown, DHCP, a German locale, and NICs that negotiate.",
+)
+@click.option(
+    "--carrier-delay",
+    metavar="SECONDS",
+    type=click.FloatRange(0, 60),
+    help="With --pc: the time that a NIC needs for its carrier (default: 4).",
+)
+@click.option("--spanning-tree", is_flag=True, help="With --pc: block a LAN port for 30 s after it gets its carrier.")
+@click.option(
+    "--lease-time",
+    metavar="SECONDS",
+    type=click.IntRange(30, 86400),
+    help="With --pc: the duration of the router's DHCP leases (default: one day).",
+)
 @click.pass_obj
 def up(
     options: Options,
+    /,
     topology: Path,
     image: str,
     releases: tuple[str, ...],
@@ -76,6 +96,7 @@ def up(
     kernel: tuple[str, ...],
     threads: tuple[str, ...],
     backports: bool,
+    **pc_options: Any,
 ) -> None:
     """Boot the topology's hosts and connect their cables and uplink. Running hosts are not changed."""
     from meshctl.lab import running
@@ -92,10 +113,32 @@ def up(
             backports=backports,
             kernel=kernel,
             threads=threads,
+            pc=_pc_plan(image, **pc_options),
             progress=_progress,
         )
     )
     _show(options, "up", [name])
+
+
+def _pc_plan(
+    image: str, *, pc: bool, carrier_delay: float | None, spanning_tree: bool, lease_time: int | None
+) -> "PcPlan | None":
+    """Return the delays that the options of `lab up` ask for, or None without --pc."""
+    from meshctl.errors import UsageError
+    from meshctl.lab.plan import SPANNING_TREE_SECONDS, PcPlan
+
+    if not pc:
+        if carrier_delay is not None or spanning_tree or lease_time:
+            raise UsageError("--carrier-delay, --spanning-tree and --lease-time apply only to PCs", advice="Add --pc.")
+        return None
+    if image != "full":
+        raise UsageError("PCs have their own image, which has none of the cluster's packages", advice="Omit --image.")
+    usual = PcPlan()
+    return PcPlan(
+        carrier_seconds=usual.carrier_seconds if carrier_delay is None else carrier_delay,
+        blocking_seconds=SPANNING_TREE_SECONDS if spanning_tree else 0,
+        lease_seconds=lease_time or usual.lease_seconds,
+    )
 
 
 @group.command(short_help="Adapt a topology to this machine's kernel.", epilog=examples("lab adapt --out lab.yaml"))
@@ -198,6 +241,20 @@ def heal(options: Options, topology: Path, a: str, b: str) -> None:
     from meshctl.lab import cables
 
     _change(options, "heal", topology, lambda name: cables.heal(name, a, b))
+
+
+@group.command(short_help="Interrupt the links of NICs for some seconds.", epilog=examples("lab flap node1:eth1"))
+@topology_argument
+@click.argument("ends", metavar="HOST[:NIC]…", nargs=-1, required=True)
+@click.option(
+    "--seconds", type=click.FloatRange(0, 3600), help="Time without a carrier (default: 4, or as in `lab up`)."
+)
+@click.pass_obj
+def flap(options: Options, topology: Path, ends: tuple[str, ...], seconds: float | None) -> None:
+    """Let NICs negotiate their links again, and wait until the links are back. HOST means all its mesh NICs."""
+    from meshctl.lab import cables
+
+    _change(options, "flap", topology, lambda name: cables.renegotiate(name, ends, seconds))
 
 
 @group.command(short_help="Plug cables into other NICs.", epilog=examples("lab replug --swap node1:eth1 node1:eth2"))

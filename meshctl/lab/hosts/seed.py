@@ -58,7 +58,8 @@ async def seed(lab: LabPlan, host: HostPlan, upper: Path, public_key: str) -> st
     upper.chmod(0o755)
     root = RootFiles(upper, lab.image_of(host) / "rootfs")
     root.write("etc/machine-id", f"{uuid.uuid4().hex}\n", 0o444)
-    _network(root, host)
+    if not host.pc:
+        _network(root, host)
     root.write("etc/hosts", "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n")
     if lab.ssh_port != 22:  # noqa: PLR2004
         root.write("etc/ssh/sshd_config.d/50-lab.conf", f"Port {lab.ssh_port}\n")

@@ -19,7 +19,7 @@ from meshctl.lab.hosts.machines import boot_argv, boot_environment
 from meshctl.lab.image.rootfiles import RootFiles
 from meshctl.lab.locks import held_for_life
 from meshctl.lab.names import paths
-from meshctl.lab.network import carriers, wiring
+from meshctl.lab.network import carriers, negotiation, wiring
 from meshctl.lab.network.shim import Shim
 from meshctl.lab.plan import HostPlan, LabPlan
 
@@ -73,11 +73,15 @@ async def _run_container(lab: LabPlan, host: HostPlan, power: asyncio.Event, cgr
     )
     # Routers have no OVS. A single host has OVS but no cables.
     has_ovs = bool(host.tunnel_nics) or host == lab.hosts[0]
-    shim = asyncio.create_task(_keep_running(lambda: Shim(lab, host).run())) if lab.userspace_ovs and has_ovs else None
+    tasks = []
+    if lab.userspace_ovs and has_ovs:
+        tasks.append(asyncio.create_task(_keep_running(lambda: Shim(lab, host).run())))
+    if pc := host.pc:
+        tasks.append(asyncio.create_task(_keep_running(lambda: negotiation.follow(lab, host, pc))))
     status = await _until_off(process, power, cgroup)
-    if shim:
-        shim.cancel()
-        await asyncio.wait({shim})
+    for task in tasks:
+        task.cancel()
+        await asyncio.wait({task})
     return status
 
 

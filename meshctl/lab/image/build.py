@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 
 from meshctl.lab.errors import LabError
 from meshctl.lab.image import mirror
-from meshctl.lab.image.recipe import RELEASE, Recipe, recipe
+from meshctl.lab.image.recipe import LOCALES, RELEASE, Recipe, recipe
 from meshctl.lab.image.rootfiles import RootFiles
 from meshctl.lab.locks import locked
 from meshctl.lab.names import IMAGES
@@ -64,6 +64,8 @@ async def _build(wanted: Recipe, final: Path) -> None:
         if wanted.offered:
             await _repository(root, building / "repo")
         await asyncio.to_thread(_finish, wanted, root)
+        if LOCALES in wanted.files:
+            await run(["chroot", str(root), "/usr/sbin/locale-gen"], seconds=BUILD_SECONDS)
     except BaseException:
         _remove(building)
         raise

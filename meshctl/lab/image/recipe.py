@@ -143,6 +143,36 @@ _KERNEL_FILES = {name: _FILES[name] for name in _SHARED_FILES} | {
     "var/.updated": "",
 }
 
+PC = "pc"
+"""The name of the image for hosts as Debian's installer leaves them."""
+
+# The packages of a default installation that configure the network or the clock, run timers, or conflict with the
+# cluster's packages. The installer omits sudo if root has a password.
+_PC_PACKAGES = (
+    *(package for package in _HOST if package != "sudo"),
+    *("busybox", "ca-certificates", "cron", "dhcpcd-base", "e2fsprogs", "ifupdown", "iputils-ping", "locales"),
+    *("logrotate", "netbase", "nftables", "procps", "systemd-timesyncd"),
+)
+_PC_MASKED = tuple(
+    unit for unit in _MASKED if not unit.endswith(".timer") and not unit.startswith(("apt-daily", "user@"))
+)
+
+_HOTPLUG = """[Unit]
+Description=Pass new network devices to ifupdown
+
+[Service]
+RuntimeDirectory=lab-hotplug
+ExecStart=/usr/lib/lab/hotplug
+"""
+LOCALES = "etc/locale.gen"
+_PC_FILES = {
+    LOCALES: "de_DE.UTF-8 UTF-8\n",
+    "etc/default/locale": "LANG=de_DE.UTF-8\n",
+    "etc/systemd/system/lab-hotplug.service": _HOTPLUG,
+    "etc/systemd/system/networking.service.d/50-lab.conf": "[Unit]\nWants=lab-hotplug.service\n",
+    "usr/lib/lab/hotplug": Path(__file__).with_name("hotplug.sh").read_text(),
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Recipe:
@@ -170,11 +200,12 @@ class Recipe:
 
 
 def recipe(name: str, release: str = RELEASE) -> Recipe:
-    """Return the recipe of the image `full`, `bare`, `monitored` or `kernel`.
+    """Return the recipe of the image `full`, `bare`, `monitored`, `kernel` or `pc`.
 
     `full` has all cluster packages installed. `bare` has only sshd, and offers the cluster packages in a local
     repository. `monitored` is `full` plus a local repository for `monitoring`, `ups` and `floating`. `kernel` has
-    the packages of `full`, Debian's kernel and AppArmor, and replaces no program.
+    the packages of `full`, Debian's kernel and AppArmor, and replaces no program. `pc` is like `bare`, but has
+    ifupdown instead of systemd-networkd, a German locale and Debian's timers.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
     files = _FILES | (_VM_FILES if RUNS_VMS else {})
@@ -188,6 +219,9 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     if name == KERNEL:
         packages = tuple(sorted({*_HOST, *stack, *_KERNEL_PACKAGES}))
         return Recipe(KERNEL, packages, files=_KERNEL_FILES, diverted=(), release=release)
+    if name == PC:
+        enabled = ("networking.service", "ssh.service")
+        return Recipe(PC, _PC_PACKAGES, stack, (), enabled, _PC_MASKED, files | _PC_FILES, release=release)
     if name == "bare":
         alternatives = (*NETWORKS, *(LIKE_UBUNTU if RELEASES[release].from_sid else ()))
         return Recipe("bare", _HOST, offered=stack, alternatives=alternatives, files=files, release=release)

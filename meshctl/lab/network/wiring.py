@@ -8,7 +8,7 @@ The state of the cabling is stored only in the kernel.
   (`meshctl.lab.network.plugs`).
 * A cut cable is a bridge that is down.
 * A port is up, and its host sees a carrier, if the cable is intact and the far host is on, or if the port is
-  connected to a switch.
+  connected to a switch. A NIC that negotiates holds both ends of its cable down (`meshctl.lab.network.holds`).
 """
 
 import json
@@ -18,6 +18,7 @@ from typing import Any
 
 from meshctl.lab.locks import locked
 from meshctl.lab.names import NETNS, host_namespace, lab_namespace, paths
+from meshctl.lab.network.holds import Hold, hold_commands, holds_of
 from meshctl.lab.network.kernelnet import stop_tx_offload
 from meshctl.lab.network.netns import acall_in
 from meshctl.lab.network.plugs import Plugs, alias_commands, bridge_of, current_plugs, is_switch, planned_plugs
@@ -91,7 +92,9 @@ async def plug_in(lab: LabPlan, host: HostPlan) -> None:
         lines.append(f"link set {nic.panel} alias {host.name}:{nic.name}")
         bridge = bridges.get(nic.panel, None if nic.name in host.mesh else nic.bridge)
         lines += [f"link set {nic.panel} master {bridge}"] if bridge else []
-        if nic.name not in host.mesh:
+        if host.pc:
+            lines.append(f"link set {nic.panel} group {int(Hold.NEGOTIATING)}")
+        elif nic.name not in host.mesh:
             lines.append(f"link set {nic.panel} up")
     await ip_batch(lab_namespace(lab.name), lines)
     if lab.userspace_ovs and not host.kernel:
@@ -158,12 +161,25 @@ async def update_carriers_locked(lab: LabPlan) -> None:
     await ip_batch(lab_namespace(lab.name), carrier_commands(current_plugs(lab, present), mesh, present))
 
 
+async def set_hold(lab: LabPlan, ports: Collection[str], hold: Hold, *, held: bool) -> None:
+    """Add a hold to patch panel ports or remove it from them, and update the carriers."""
+    in_lan = {nic.panel for host in lab.hosts for nic in host.nics if nic.name not in host.mesh}
+    async with locked(paths(lab.name).panel_lock, "the patch panel", PANEL_SECONDS):
+        present = await links(lab.name)
+        lines = hold_commands(ports, hold, present, held=held)
+        for port in in_lan.intersection(ports, present):
+            lines.append(f"link set {port} {'down' if held or holds_of(present[port]) & ~hold else 'up'}")
+        await ip_batch(lab_namespace(lab.name), lines)
+        await update_carriers_locked(lab)
+
+
 def carrier_commands(plugs: Plugs, mesh: Collection[str], present: Mapping[str, dict[str, Any]]) -> list[str]:
     """Return the `ip` commands that set each patch panel port up or down to match the cabling."""
     wanted = dict.fromkeys(sorted(mesh), False)
+    ready = {port for port, link in present.items() if not holds_of(link)}
     for bridge, ends in plugs.items():
         whole = bridge in present and is_up(present[bridge])
-        wanted |= {end: whole and (is_switch(bridge) or _far_end(end, ends, present)) for end in ends}
+        wanted |= {end: whole and end in ready and (is_switch(bridge) or _far_end(end, ends, ready)) for end in ends}
     return [
         f"link set {end} {'up' if up else 'down'}"
         for end, up in wanted.items()
@@ -171,5 +187,5 @@ def carrier_commands(plugs: Plugs, mesh: Collection[str], present: Mapping[str, 
     ]
 
 
-def _far_end(end: str, ends: Collection[str], present: Mapping[str, dict[str, Any]]) -> bool:
-    return any(far in present for far in ends if far != end)
+def _far_end(end: str, ends: Collection[str], ready: Collection[str]) -> bool:
+    return any(far in ready for far in ends if far != end)
