@@ -4,9 +4,9 @@
 cluster: three-pcs
 
 nodes:
-  node1: {address: 172.31.14.11, management_nic: eno1, uplink_nic: eno1, disks: [/dev/sdb]}
-  node2: {address: 172.31.14.12, management_nic: enp3s0, uplink_nic: enp3s0, disks: [/dev/sdb]}
-  node3: {address: 172.31.14.13, management_nic: enp0s31f6, uplink_nic: enp0s31f6, disks: [/dev/sdb]}
+  node1: {address: 172.31.14.11, management_nic: eno1, disks: [/dev/sdb]}
+  node2: {address: 172.31.14.12, management_nic: enp3s0, disks: [/dev/sdb]}
+  node3: {address: 172.31.14.13, management_nic: enp0s31f6, disks: [/dev/sdb]}
 
 cables:
   - node1:enp1s0f0 <-> node2:enp1s0f1
@@ -18,8 +18,7 @@ mesh:
   links: 192.168.25.0/24
 
 uplink:
-  nic: eno1
-  bridge: lan                            # created by meshctl
+  bridge: lan                            # created by meshctl on each host's management NIC
   gateway: 172.31.14.1/24                # your router
   range: 172.31.14.200-172.31.14.239     # for the OVN routers; exclude this range from your router's DHCP pool
   dns: [172.31.14.1]

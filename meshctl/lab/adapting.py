@@ -40,7 +40,8 @@ def _vlans(document: Section) -> Iterator[str]:
     for key in ("uplink", "segment"):
         section = document.get(key) or {}
         if tag := section.pop("vlan", None):
-            section["nic"] += f".{tag}"
+            # Without `nic`, the uplink's VLAN is on each host's management NIC.
+            section["nic"] = f"{section['nic']}.{tag}" if "nic" in section else f"vlan{tag}"
             for node in document["nodes"].values():
                 if f"{key}_nic" in node:
                     node[f"{key}_nic"] += f".{tag}"

@@ -9,7 +9,6 @@ mesh:
   links: 192.168.26.0/24
 
 uplink:
-  nic: eno1
   bridge: lan
   gateway: 172.31.14.1/24
   range: 172.31.14.200-172.31.14.239
