@@ -15,12 +15,15 @@ facts() {
     section reached; reached
     section devices
     for nic in /sys/class/net/*; do device "$nic"; done
+    section wireless
+    for radio in /sys/class/net/*/phy80211; do [ ! -e "$radio" ] || basename "${radio%/*}"; done
     for at in /dev/sd[a-z] /dev/sd[a-z][a-z] /dev/vd[a-z] /dev/xvd[a-z] /dev/hd[a-z] /dev/mmcblk[0-9] \
         /dev/nvme[0-9]n[0-9] /dev/nvme[0-9][0-9]n[0-9]; do
         [ -b "$at" ] || continue
         disk "$at"
         real=$(readlink -f "$at")
         section removable "$at"; cat "/sys/block/${real##*/}/removable"
+        section sysfs "$at"; readlink -f "/sys/block/${real##*/}"
         section ids "$at"; find /dev/disk/by-id -lname "*/${real##*/}"
     done
 }

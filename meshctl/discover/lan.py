@@ -37,11 +37,12 @@ def _nic(survey: Survey) -> Mapping[str, str] | None:
     """Return the keys that choose the uplink's interface, or None if no choice suits all hosts.
 
     A second NIC on the LAN is preferred. Otherwise the section names no NIC, so that each host shares its own
-    management interface, whatever its name. That interface must be a bridge, or meshctl must create one.
+    management interface, whatever its name. That interface must be a bridge, or meshctl must create one, which Linux
+    does not allow for Wi-Fi.
     """
     if seconds := set.intersection(*(_additional_lan_nics(survey, host) for host in survey.hosts)):
         return {"nic": min(seconds)}
-    if not all(host.management for host in survey.hosts):
+    if any(host.on_wifi or not host.management for host in survey.hosts):
         return None
     bridged = [_has_management_bridge(host) for host in survey.hosts]
     if all(bridged):
@@ -54,7 +55,8 @@ def _has_management_bridge(host: Found) -> bool:
 
 
 def _additional_lan_nics(survey: Survey, host: Found) -> set[str]:
-    """Return the host's additional NICs on the management switch, even if they have a DHCP address."""
+    """Return the host's additional wired NICs on the management switch, even if they have a DHCP address."""
     management = survey.management()
     lans = [one for one in survey.segments if one.kind is Kind.SWITCH and management & set(one.ends)]
-    return {end.nic for lan in lans for end in lan.ends if end.node == host.name} - host.management_nics
+    nics = {end.nic for lan in lans for end in lan.ends if end.node == host.name}
+    return nics - host.management_nics - host.facts.wireless

@@ -1,6 +1,7 @@
 """Parse the output of facts.sh into typed host facts."""
 
 import json
+import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -9,6 +10,7 @@ from meshctl.services.apt.distributions import os_release
 from meshctl.services.disks import DiskFacts, Speed
 from meshctl.services.disks.facts import of_sections, sections
 from meshctl.services.parsing import parser
+from meshctl.topology.values import DISK_PATH
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +44,8 @@ class FoundDisk:
     removable: bool
     speed: Speed | None = None
     """The disk's write speed, if it was measured."""
+    sysfs: str = ""
+    """The disk's directory in /sys/devices, whose path names the buses that lead to the disk."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +69,8 @@ class HostFacts:
     """The address on which the host accepted the SSH connection."""
     gateway: str = ""
     """The gateway of the host's default route."""
+    wireless: frozenset[str] = frozenset()
+    """The names of the Wi-Fi NICs."""
 
 
 @parser
@@ -88,6 +94,7 @@ def host_facts(output: str, ports: Collection[str] = ()) -> HostFacts:
         proxmox=bool(found.get(("proxmox", ""))),
         reached=found.get(("reached", ""), ""),
         gateway=_gateway(found.get(("routes", ""), "")),
+        wireless=frozenset(found.get(("wireless", ""), "").split()),
     )
 
 
@@ -146,14 +153,22 @@ def _addresses(link: dict[str, Any]) -> tuple[str, ...]:
 
 
 def _disks(found: Mapping[tuple[str, str], str]) -> tuple[FoundDisk, ...]:
-    """Return each disk once, together with a path that stays the same across reboots.
-
-    The path is the disk's shortest link in /dev/disk/by-id. Links that start with `wwn-` or `nvme-eui.` are ignored,
-    because they do not show the disk's model.
-    """
+    """Return each disk once, together with a path that stays the same across reboots."""
     disks: dict[str, FoundDisk] = {}
     for path, facts in of_sections(found).items():
-        ids = [one for one in found["ids", path].split() if not one.split("/")[-1].startswith(("wwn-", "nvme-eui."))]
-        stable = min(ids, key=lambda one: (len(one), one), default=path)
-        disks.setdefault(facts.real, FoundDisk(facts, stable, found["removable", path] == "1"))
+        stable, removable = stable_path(found["ids", path].split()) or path, found["removable", path] == "1"
+        disks.setdefault(facts.real, FoundDisk(facts, stable, removable, sysfs=found.get(("sysfs", path), "")))
     return tuple(disks.values())
+
+
+def stable_path(links: Collection[str]) -> str:
+    """Return the shortest of a disk's links in /dev/disk/by-id that a topology accepts, or "" if there is none.
+
+    udev allows more characters in these names than a topology does, such as `#`. Links that start with `wwn-` or
+    `nvme-eui.` are the last choice, because they do not show the disk's model.
+    """
+
+    def preference(link: str) -> tuple[bool, int, str]:
+        return link.rpartition("/")[2].startswith(("wwn-", "nvme-eui.")), len(link), link
+
+    return min((link for link in links if re.fullmatch(DISK_PATH, link)), key=preference, default="")

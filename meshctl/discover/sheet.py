@@ -58,11 +58,11 @@ class Sheet:
             yield from _node(entry)
         yield ""
         yield "cables:" if self.cables else f"cables: []    # {self.no_cables}"
-        yield from (f"  - {cable}" for cable in self.cables)
+        yield from (f"  - {word(cable)}" for cable in self.cables)
 
 
 def _node(entry: Entry) -> Iterator[str]:
-    yield f"  {entry.name}:"
+    yield f"  {word(entry.name)}:"
     yield from (f"    {key}: {value}" for key, value in entry.settings.items())
     if entry.disks:
         yield "    disks:"
@@ -81,7 +81,7 @@ def unknown_uplink(nic: str = "eth3", known: str = "") -> Iterator[str]:
     """Yield a commented-out `uplink` section for the operator to complete."""
     yield "# Instances need an uplink to reach external networks. Uncomment and complete this section:"
     yield "# uplink:"
-    yield f"#   nic: {nic}{f'    # {known}' if known else ''}"
+    yield f"#   nic: {word(nic)}{f'    # {known}' if known else ''}"
     yield "#   gateway: 203.0.113.1/24"
     yield "#   range: 203.0.113.100-203.0.113.199"
 

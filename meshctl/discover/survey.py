@@ -10,19 +10,17 @@ from pathlib import Path
 
 from meshctl.errors import HostError
 from meshctl.host.base import Host
-from meshctl.services.disks import LOOK, Verdict, describe, judge_disk
+from meshctl.services.disks import LOOK
 from meshctl.services.network.management import REACHED
 from meshctl.services.network.probing import LinkProbe, probe
 from meshctl.services.network.segments import Kind, Segment, segments
 from meshctl.services.parsing import parse_output
 from meshctl.topology import End
 
+from .disks import drawback, unfit
 from .parse import FoundDisk, HostFacts, Nic, host_facts
 
 SCRIPT = REACHED + LOOK + Path(__file__).with_name("facts.sh").read_bytes()
-
-SMALLEST_OSD = 5 << 30
-"""The minimum size of an OSD disk in bytes. ceph-volume rejects disks smaller than 5 GB."""
 
 _NODE_NAME = re.compile(r"[A-Za-z]([A-Za-z0-9-]{0,38}[A-Za-z0-9])?")
 _GENERIC_HOSTNAMES = {"localhost", "debian", "ubuntu", "host", "server"}
@@ -57,8 +55,27 @@ class Found:
 
     @property
     def usable(self) -> list[FoundDisk]:
-        """Disks that may become OSDs."""
-        return [disk for disk in self.facts.disks if not unfit(disk)]
+        """The disks that are proposed as OSDs."""
+        return [disk for disk in self.facts.disks if not self.why_not_proposed(disk)]
+
+    @property
+    def on_wifi(self) -> bool:
+        """Whether the host was reached through a Wi-Fi NIC."""
+        return bool(self.management_nics & self.facts.wireless)
+
+    def why_not_proposed(self, disk: FoundDisk) -> str:
+        """Return the reason why a disk is not proposed as an OSD, or "" if it is."""
+        return unfit(disk) or drawback(disk, self.facts.disks)
+
+    def oddities(self) -> Iterator[str]:
+        """Yield a warning for each part of the host that is unsuitable for a cluster."""
+        if self.facts.proxmox:
+            yield f"{self.name} {_PROXMOX}"
+        if self.on_wifi:
+            yield f"{self.name} is reached by Wi-Fi ({self.management}), which instances cannot share; use a LAN cable"
+        for disk in self.facts.disks:
+            if not unfit(disk) and (reason := drawback(disk, self.facts.disks)):
+                yield f"{self.name}: the empty disk {disk.stable} is {reason}; to use it anyway, list it under `disks`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +116,8 @@ class Survey:
 
     def oddities(self) -> Iterator[str]:
         """Yield a warning for each host or connection that is unsuitable for a cluster."""
-        yield from (f"{host.name} {_PROXMOX}" for host in self.hosts if host.facts.proxmox)
+        for host in self.hosts:
+            yield from host.oddities()
         uplink, management = self.uplink(), self.management()
         for segment in self.segments:
             ends = [str(end) for end in segment.ends]
@@ -171,12 +189,3 @@ def _short_hostname(hostname: str) -> str:
     """Return a hostname without its domain, or "" if it is invalid or a generic installer default."""
     name = hostname.partition(".")[0]
     return name if _NODE_NAME.fullmatch(name) and name.lower() not in _GENERIC_HOSTNAMES else ""
-
-
-def unfit(disk: FoundDisk) -> str:
-    """Return the reason why a disk cannot become an OSD, or "" if it can."""
-    if judge_disk(disk.facts, None) is not Verdict.EMPTY:
-        return describe(disk.facts)
-    if disk.removable:
-        return "removable"
-    return "" if disk.facts.size >= SMALLEST_OSD else "too small for an OSD"

@@ -13,10 +13,11 @@ from meshctl.topology.lint.addresses import is_kernel_name
 from meshctl.topology.settings import Ssh
 
 from . import lan
+from .disks import SMALL
 from .parse import FoundDisk, Nic
 from .prefixes import free_links, free_loopbacks, networks
-from .sheet import Entry, Sheet, lan_network, mesh, scalar, shared_lan, unknown_uplink
-from .survey import Found, Survey, unfit
+from .sheet import Entry, Sheet, lan_network, mesh, scalar, shared_lan, unknown_uplink, word
+from .survey import Found, Survey
 
 _JUMBO = 9000
 
@@ -76,7 +77,7 @@ def _head(survey: Survey, frame: Frame) -> Iterator[str]:
         for nic in facts.nics:
             yield f"  {nic.name:<15} {nic.mac}  {_nic(survey, host, nic)}"
         for disk in facts.disks:
-            yield f"  {disk.facts.path:<15} {_disk(disk.facts)}; {unfit(disk) or 'empty'}"
+            yield f"  {disk.facts.path:<15} {_disk(disk.facts)}; {host.why_not_proposed(disk) or 'empty'}"
     for oddity in survey.oddities():
         yield f"LOOK: {oddity}"
 
@@ -103,13 +104,13 @@ def purpose(survey: Survey, host: Found, nic: Nic) -> str:
 
 
 def _node(survey: Survey, host: Found, frame: Frame) -> Entry:
-    settings = {"address": host.address}
+    settings = {"address": word(host.address)}
     if host.management not in {"eth0", ""}:
-        settings["management_nic"] = host.management
+        settings["management_nic"] = word(host.management)
     kept = frame.nodes.get(host.name, {})
     settings |= {key: scalar(value) for key, value in kept.items() if key != "disks"}
     if macs := _pins(survey, host, frame):
-        settings["macs"] = f"{{{', '.join(f'{nic}: {scalar(mac)}' for nic, mac in macs.items())}}}"
+        settings["macs"] = f"{{{', '.join(f'{word(nic)}: {scalar(mac)}' for nic, mac in macs.items())}}}"
     return Entry(host.name, settings, list(_disks(host, kept.get("disks") or ())))
 
 
@@ -146,17 +147,32 @@ def _mesh(survey: Survey) -> Iterator[str]:
     if ends and all(nic and nic.max_mtu >= _JUMBO for nic in ends):
         yield f"  # mtu: {_JUMBO}    # all cable NICs support jumbo frames"
     yield ""
-    if len(survey.hosts) > 1 and not survey.cables() and (own := survey.hosts[0].management):
-        yield "# Without cables, the cluster can use the LAN (docs/how-to/links.md). To do so, uncomment:"
-        yield f"# segment: {{nic: {own}}}"
-        for host in survey.hosts:
-            if host.management not in {own, ""}:
-                yield f"# In that case, also set `segment_nic: {host.management}` for {host.name}."
-        yield ""
+    yield from _segment(survey)
+    yield from _uplink(survey)
+
+
+def _segment(survey: Survey) -> Iterator[str]:
+    """Yield a commented-out `segment` section for several wired hosts that have no cables between them."""
+    own = survey.hosts[0].management
+    if len(survey.hosts) == 1 or survey.cables() or not own or any(host.on_wifi for host in survey.hosts):
+        return
+    yield "# Without cables, the cluster can use the LAN (docs/how-to/links.md). To do so, uncomment:"
+    yield f"# segment: {{nic: {word(own)}}}"
+    for host in survey.hosts:
+        if host.management not in {own, ""}:
+            yield f"# In that case, also set `segment_nic: {word(host.management)}` for {host.name}."
+    yield ""
+
+
+def _uplink(survey: Survey) -> Iterator[str]:
+    """Yield the commented-out sections that connect instances to the outside."""
     if nic := survey.uplink():
         yield from unknown_uplink(nic, "has this name on all hosts, and is on a separate network")
     elif shared := lan.proposal(survey):
         yield from shared_lan(shared)
+    elif any(host.on_wifi for host in survey.hosts):
+        yield "# Instances cannot share a Wi-Fi NIC. To give them a way out, use a NAT bridge (docs/how-to/uplink.md)."
+        return
     else:
         yield from unknown_uplink()
     yield ""
@@ -169,9 +185,12 @@ def _disk(disk: DiskFacts) -> str:
 
 
 def _disk_comment(disk: FoundDisk) -> str:
-    if disk.speed is None:
-        return _disk(disk.facts)
-    return f"{_disk(disk.facts)}; {disk.speed.writes:.0f} synchronous writes/s: {fitness(disk.speed, disk.facts)}"
+    remarks = [_disk(disk.facts)]
+    if disk.facts.size < SMALL:
+        remarks.append("very small for Ceph")
+    if disk.speed:
+        remarks.append(f"{disk.speed.writes:.0f} synchronous writes/s: {fitness(disk.speed, disk.facts)}")
+    return "; ".join(remarks)
 
 
 def _size(number: int) -> str:

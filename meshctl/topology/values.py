@@ -115,10 +115,11 @@ Mailbox = Annotated[
     _like("an address like bob@example.net"),
 ]
 Room = Annotated[str, StringConstraints(pattern=r"^![A-Za-z0-9._:-]{1,254}$"), _like("a room id like !abc:example.net")]
-# No path component may begin with a dot, which rules out /dev/../etc/passwd.
+DISK_PATH = r"^/dev(/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+$"
+"""The pattern for a disk. No path component may begin with a dot, which rules out /dev/../etc/passwd."""
 DiskPath = Annotated[
     str,
-    StringConstraints(pattern=r"^/dev(/[A-Za-z0-9_:+@-][A-Za-z0-9._:+@-]*)+$", max_length=255),
+    StringConstraints(pattern=DISK_PATH, max_length=255),
     _like("a disk like /dev/sdb or /dev/disk/by-id/…"),
 ]
 # A disk, or a directory outside /dev. No path component may begin with a dot.

@@ -201,7 +201,6 @@ def as_json(survey: "Survey", text: str, faults: list[str], out: Path | None) ->
 
 
 def _host(survey: "Survey", host: "Found") -> dict[str, Any]:
-    from meshctl.discover.survey import unfit
     from meshctl.discover.write import purpose
     from meshctl.services.disks import figures
     from meshctl.topology import End
@@ -219,7 +218,7 @@ def _host(survey: "Survey", host: "Found") -> dict[str, Any]:
     disks = [
         {
             "path": disk.facts.path, "name": disk.stable, "model": disk.facts.model, "serial": disk.facts.serial,
-            "size": disk.facts.size, "unfit": unfit(disk), **figures(disk.speed, disk.facts),
+            "size": disk.facts.size, "unfit": host.why_not_proposed(disk), **figures(disk.speed, disk.facts),
         }
         for disk in facts.disks
     ]  # fmt: skip

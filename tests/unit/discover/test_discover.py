@@ -10,9 +10,10 @@ import yaml
 
 from meshctl.cli.commands import discover as command
 from meshctl.cli.main import run
-from meshctl.discover.parse import FoundDisk, HostFacts, Nic, Stacked, _stacked, host_facts
+from meshctl.discover.disks import unfit
+from meshctl.discover.parse import FoundDisk, HostFacts, Nic, Stacked, _stacked, host_facts, stable_path
 from meshctl.discover.speeds import with_speeds
-from meshctl.discover.survey import Found, Survey, names_for, survey, unfit
+from meshctl.discover.survey import Found, Survey, names_for, survey
 from meshctl.discover.write import Frame, preserved_sections, topology_text
 from meshctl.errors import ConnectionLost
 from meshctl.host.fake import FakeHost
@@ -322,7 +323,7 @@ async def test_speeds_of_empty_disks_are_noted_beside_them(found: Survey) -> Non
     made = await with_speeds(found, hosts, said.append)
     text = topology_text(made, Frame("triangle", Ssh()))
     assert text.count("synchronous writes/s") == 1
-    assert "      - /dev/sdb    # 8.6 GB; 310 synchronous writes/s: slow for Ceph\n" in text
+    assert "      - /dev/sdb    # 8.6 GB; very small for Ceph; 310 synchronous writes/s: slow for Ceph\n" in text
     assert any("node2: /dev/sdb could not be measured" in line for line in said)
     assert "node3: /dev/sdb is not measured: is in use by qemu (process 4711)" in said
     assert third.ran == []
@@ -345,3 +346,69 @@ def test_the_settings_of_a_disk_are_kept_and_it_is_listed_once(found):
     disk = {"path": found.hosts[0].usable[0].stable, "class": "hdd"}
     text = topology_text(found, Frame("triangle", Ssh(), nodes={"node1": {"disks": [disk]}}))
     assert yaml.safe_load(text)["nodes"]["node1"]["disks"] == [disk]
+
+
+def test_no_bridge_and_no_mesh_is_proposed_on_wifi(found: Survey) -> None:
+    text = _at_home(found, ONE, wireless=frozenset({"eth0"}))
+    assert "LOOK: node1 is reached by Wi-Fi (eth0)" in text
+    assert not any(proposal in text for proposal in ("bridge: lan", "type: lan"))
+    assert f"# uplink:\n#   nic: eth3\n{SHARED}" in _at_home(found, f"{ONE} {UPLINK}", wireless=frozenset({"eth0"}))
+    assert "bridge: lan" in _at_home(found, f"{ONE} {UPLINK}", wireless=frozenset({"eth3"}))
+    hosts = tuple(replace(host, facts=replace(host.facts, wireless=frozenset({"eth0"}))) for host in found.hosts)
+    assert "segment:" not in topology_text(Survey(hosts, {}, ()), Frame("home", Ssh()))
+
+
+def test_wifi_and_the_bus_of_a_disk_are_read() -> None:
+    sysfs = "/sys/devices/pci0000:00/0000:00:14.0/usb2/2-1/2-1:1.0/host4/target4:0:0/4:0:0:0/block/sdb"
+    facts = host_facts((DATA / "lab.txt").read_text() + f"\n@@ wireless\neth0\n@@ sysfs /dev/sdb\n{sysfs}\n")
+    assert (facts.wireless, facts.disks[0].sysfs) == ({"eth0"}, sysfs)
+
+
+def _empty_disk(path: str, gigabytes: int, sysfs: str = "") -> FoundDisk:
+    return FoundDisk(DiskFacts(path, path, "block", gigabytes * 10**9, readable=True), path, False, sysfs=sysfs)
+
+
+SSD, OPTANE = _empty_disk("/dev/sda", 500), _empty_disk("/dev/nvme0n1", 14)
+USB = _empty_disk("/dev/sdc", 2000, "/sys/devices/pci0000:00/0000:00:14.0/usb2/2-1/2-1:1.0/host4/block/sdc")
+
+
+def _with_disks(found: Survey, *disks: FoundDisk) -> Survey:
+    return replace(found, hosts=tuple(replace(host, facts=replace(host.facts, disks=disks)) for host in found.hosts))
+
+
+@pytest.mark.parametrize(
+    ("disk", "reason"), [(USB, "connected by USB"), (_empty_disk("/dev/mmcblk0", 64), "eMMC"), (OPTANE, "much smaller")]
+)
+def test_an_unsuitable_empty_disk_is_named_but_not_proposed(found: Survey, disk: FoundDisk, reason: str) -> None:
+    text = topology_text(_with_disks(found, SSD, disk), Frame("c", Ssh()))
+    assert [one.path for one in loads(text, Path("x")).nodes[0].disks] == ["/dev/sda"]
+    assert f"LOOK: node1: the empty disk {disk.stable} is {reason}" in text
+
+
+def test_a_small_disk_is_proposed_with_a_remark_if_the_host_has_no_better_one(found: Survey) -> None:
+    text = topology_text(_with_disks(found, OPTANE, USB), Frame("c", Ssh()))
+    assert "- /dev/nvme0n1    # 14.0 GB; very small for Ceph\n" in text
+
+
+@pytest.mark.parametrize(
+    ("links", "chosen"),
+    [
+        (["wwn-0x5", "ata-SSD_123_1", "ata-SSD_123"], "/dev/disk/by-id/ata-SSD_123"),
+        (["ata-SSD_#123", "wwn-0x5002538e40a1b2c3"], "/dev/disk/by-id/wwn-0x5002538e40a1b2c3"),
+        (["ata-SSD_#123", "nvme-Größe=1", r"usb-A\x20B"], ""),
+    ],
+)
+def test_only_an_id_that_a_topology_accepts_is_written(links: list[str], chosen: str) -> None:
+    assert stable_path([f"/dev/disk/by-id/{link}" for link in links]) == chosen
+
+
+@pytest.mark.parametrize("name", ["null", "true", "10", "1.5"])
+def test_a_nic_whose_name_yaml_would_misread_is_quoted(found: Survey, name: str) -> None:
+    hosts = tuple(_with_lan_port(host, name) for host in found.hosts)
+    made = loads(topology_text(replace(found, hosts=hosts), Frame("c", Ssh())), Path("x"))
+    assert made.nodes[0].management_nic == name
+
+
+def test_a_host_whose_name_yaml_would_misread_is_quoted(found: Survey) -> None:
+    alone = Survey((replace(found.hosts[0], name="null"),), {}, ())
+    assert loads(topology_text(alone, Frame("c", Ssh())), Path("x")).nodes[0].name == "null"
