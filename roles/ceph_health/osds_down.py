@@ -1,22 +1,20 @@
-"""Diagnose OSDs that are down on running hosts (failed disk or stopped daemon), and disks that are failing."""
+"""Diagnose OSDs that are down on running hosts (failed disk or stopped daemon), and disks that SMART warns of."""
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Finding, KnownIssue, answer_or_error
+from meshctl.contract.condition import Finding, KnownIssue, answer_or_error, split
 from meshctl.errors import HostError
 from meshctl.host.base import Host
-from meshctl.services.disks import DiskFacts, Verdict, describe, judge_disk, read_disks, smart_faults
+from meshctl.services.disks import DiskFacts, Verdict, describe, judge_disk, read_disks
+from meshctl.services.disks.smart import read_smart, smart_findings
 from meshctl.topology import Node
 
 from .state import CephState
 
 DEAD_DISK = KnownIssue(
     "dead-disk", "An OSD is down and its disk is missing, broken or empty, so some data has fewer copies."
-)
-FAILING_DISK = KnownIssue(
-    "failing-disk", "A disk reports through SMART that it is failing, so its OSD will be lost soon."
 )
 STOPPED_OSD = KnownIssue(
     "stopped-osd", "An OSD is not running although its disk is present, so its copies of the data become outdated."
@@ -43,26 +41,19 @@ async def down_osds(cluster: Cluster, ceph: CephState) -> tuple[Finding, ...]:
     )
 
 
-async def failing_disks(cluster: Cluster) -> tuple[Finding, ...]:
-    """Return a diagnosis for each configured disk whose SMART data predicts a failure."""
-    results = await cluster.each(
-        lambda node, host: answer_or_error(smart_faults(host, [disk.path for disk in node.disks]))
-    )
-    return tuple(
-        Finding(
-            FAILING_DISK.name,
-            name,
-            f"{path}: {'; '.join(faults)}",
-            f"{_command(cluster.topology.source, name, path)} takes the disk's OSD out of service. "
-            "Run it while the other copies of the data are still "
-            "intact. Then swap the disk and run the command again.",
-            f"smartctl -a {path}",
-            remedy=_command(cluster.topology.source, name, path),
-        )
-        for name, disks in results.items()
-        if not isinstance(disks, HostError)
-        for path, faults in disks.items()
-    )
+async def smart_warnings(cluster: Cluster) -> tuple[Finding, ...]:
+    """Return a diagnosis for each configured disk that SMART reports as failing, hot or worn."""
+    results = await cluster.each(lambda node, host: answer_or_error(read_smart(host, [one.path for one in node.disks])))
+    findings: list[Finding] = []
+    for name, disks in split(results)[0].items():
+        for path, disk in disks.items():
+            command = _command(cluster.topology.source, name, path)
+            replacement = (
+                f"{command} takes the disk's OSD out of service. Run it while the other copies of the data are still "
+                "intact. Then swap the disk and run the command again."
+            )
+            findings += smart_findings(name, path, disk, replacement=replacement, remedy=command)
+    return tuple(findings)
 
 
 def _command(topology: object, node: str, path: str) -> str:

@@ -21,13 +21,14 @@ from meshctl.contract.condition import (
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services.ceph import ask_monitor
+from meshctl.services.disks.smart import SMART_ISSUES
 from meshctl.services.parsing import parser
 from meshctl.topology import Node, Topology
 
 from .checks import OLD_DAEMON_KEYS
 from .diagnosis import FLAG_LEFT, FULL_OSD, PAUSED, STALLED, STRAY, diagnose, pause_flags, problems, stalled_groups
 from .kernel_clients import BLOCKED_CLIENT, blocked_clients
-from .osds_down import DEAD_DISK, FAILING_DISK, OSD_DOWN_CHECKS, STOPPED_OSD, down_osds, failing_disks
+from .osds_down import DEAD_DISK, OSD_DOWN_CHECKS, STOPPED_OSD, down_osds, smart_warnings
 from .slow_disk import SLOW_DISK
 from .state import CephState, read_state
 
@@ -37,7 +38,7 @@ async def condition(cluster: Cluster) -> Condition:
 
     The queries run in parallel, so that a hung disk does not delay the other queries.
     """
-    found, disk_findings = await asyncio.gather(_data_condition(cluster), failing_disks(cluster))
+    found, disk_findings = await asyncio.gather(_data_condition(cluster), smart_warnings(cluster))
     return replace(found, findings=(*found.findings, *disk_findings))
 
 
@@ -158,6 +159,6 @@ STATUS = Status(
     condition=condition,
     known_issues=(
         *(FLAG_LEFT, PAUSED, FULL_OSD, STALLED, STRAY),
-        *(DEAD_DISK, FAILING_DISK, SLOW_DISK, STOPPED_OSD, BLOCKED_CLIENT),
+        *(DEAD_DISK, *SMART_ISSUES, SLOW_DISK, STOPPED_OSD, BLOCKED_CLIENT),
     ),
 )

@@ -1,9 +1,10 @@
-"""Report package versions, pending reboots and slow DNS lookups."""
+"""Report package versions, pending reboots, slow DNS lookups and the health of the system disks."""
 
+import asyncio
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from meshctl.contract.cluster import Cluster
@@ -19,6 +20,7 @@ from meshctl.contract.condition import (
     split,
 )
 from meshctl.host.base import Host
+from meshctl.services.disks.smart import SMART_ISSUES, read_system_smart, smart_findings
 from meshctl.services.parsing import parse_output, parser
 
 SCRIPT = Path(__file__).with_name("status.sh").read_bytes()
@@ -72,8 +74,27 @@ class HostReport:
 
 async def condition(cluster: Cluster) -> Condition:
     """Run `status.sh` on every host, and summarize the package versions, pending reboots and DNS delays."""
-    reports, silent = split(await cluster.each(lambda _node, host: answer_or_error(_read_report(host))))
-    return condition_from_reports(reports, silent) if reports else no_answer(silent)
+    results, disk_findings = await asyncio.gather(
+        cluster.each(lambda _node, host: answer_or_error(_read_report(host))), _system_disk_warnings(cluster)
+    )
+    reports, silent = split(results)
+    found = condition_from_reports(reports, silent) if reports else no_answer(silent)
+    return replace(found, findings=(*found.findings, *disk_findings))
+
+
+async def _system_disk_warnings(cluster: Cluster) -> list[Finding]:
+    """Return a diagnosis for each system disk that SMART reports as failing, hot or worn."""
+    results = await cluster.each(lambda _node, host: answer_or_error(read_system_smart(host)))
+    findings: list[Finding] = []
+    for name, disks in split(results)[0].items():
+        replacement = (
+            "This is a system disk. Replace it in its RAID array if it has one. Otherwise back up what is in "
+            f"the pool {cluster.topology.incus.local_pool}, move the host's instances away, install the system on a "
+            f"new disk, and run `meshctl replace {cluster.topology.source} {name}`."
+        )
+        for path, disk in disks.items():
+            findings += smart_findings(name, path, disk, replacement=replacement, remedy="")
+    return findings
 
 
 async def _read_report(host: Host) -> HostReport:
@@ -190,4 +211,4 @@ def _hangs(reports: Mapping[str, HostReport]) -> Iterator[Finding]:
             yield NIC_HANGS.on(host, f"the kernel reports a hardware unit hang of {nic}", fix, "dmesg | grep Hang")
 
 
-STATUS = Status(condition=condition, known_issues=(DNS_STALLS, NIC_HANGS))
+STATUS = Status(condition=condition, known_issues=(DNS_STALLS, NIC_HANGS, *SMART_ISSUES))

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 
 from meshctl.agent import backup_state, release
+from meshctl.agent.smart import health
 from meshctl.agent.system import TIMERS, System
 
 from .sample import Settings, sample
@@ -20,8 +21,7 @@ _FIGURES = {
     "read_bytes_sec": "read_bytes_per_second",
     "write_bytes_sec": "written_bytes_per_second",
 }
-# In the exit status of smartctl(8), bit 3 means "DISK FAILING" and bit 4 that an attribute passed its threshold.
-_SMART = 'smartctl -q silent --nocheck=standby -H "$1"; echo $(($? & 24))'
+_SMART = ("smartctl", "--json=c", "--nocheck=standby", "-H", "-A")
 
 
 def ceph(settings: Settings, system: System) -> Iterator[str]:
@@ -81,4 +81,5 @@ def _is_evicted(system: System, mount_point: str) -> bool:
 def smart(settings: Settings, system: System) -> Iterator[str]:
     """Report the SMART health of each disk, if smartmontools is installed."""
     for disk in settings["disks"] if system.path("/usr/sbin/smartctl").exists() else ():
-        yield sample("disk_failing", system.run("sh", "-c", _SMART, "sh", disk).strip() != "0", disk=disk)
+        report = json.loads(system.run(*_SMART, disk, check=False) or "{}")
+        yield sample("disk_failing", bool(health(report).faults), disk=disk)

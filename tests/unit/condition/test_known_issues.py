@@ -7,6 +7,8 @@ from meshctl.condition.gather import known_issues
 LAB = Path(__file__).parents[2] / "lab"
 ON_FAKES_ALONE = {
     "failing-disk",  # the lab's disks have no SMART
+    "hot-disk",  # the lab's disks have no SMART
+    "worn-disk",  # the lab's disks have no SMART
     "mixed-cpu-vendors",  # the lab's hosts share one CPU
     "weak-cpu",  # the lab's hosts share one CPU
     "untested-incus",  # Debian has only the tested versions
