@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from meshctl.errors import ConnectError, HostsError, MeshctlError
 from meshctl.host.base import Host
+from meshctl.host.reconnection import Reconnection
 from meshctl.host.reservations import Reservations
 from meshctl.state import StateFolder
 from meshctl.topology import Node, Topology
@@ -68,6 +69,9 @@ class Cluster:
 
     reservations: Reservations = field(default_factory=Reservations, compare=False, repr=False)
     """The hosts and instances for which this run pauses healing and alerts."""
+
+    reconnection: Reconnection = field(default_factory=Reconnection, compare=False, repr=False)
+    """The means by which the executor connects again. A role only needs to let ConnectionLost propagate."""
 
     @property
     def lacks_hosts(self) -> bool:

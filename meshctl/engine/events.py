@@ -33,7 +33,7 @@ class State(StrEnum):
     BLOCKED = "blocked"
     """The step could not run because one of its dependencies failed."""
     INTERRUPTED = "interrupted"
-    """The operator stopped the run before the step finished."""
+    """The operator stopped the run, or the run lost a connection, before the step finished."""
 
     @property
     def good(self) -> bool:

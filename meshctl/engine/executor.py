@@ -1,7 +1,7 @@
 """The executor, which runs a plan's steps concurrently, each as soon as its dependencies have succeeded.
 
 A failed step blocks only the steps that depend on it. Ctrl-C cancels the running steps and marks the report as
-interrupted.
+interrupted. So does a lost connection that the run has restored, because its caller then starts the plan again.
 """
 
 import asyncio
@@ -75,6 +75,8 @@ class Executor:
         self._harmless: set[str] = set()
         self._notes: list[str] = []
         self._interrupted = False
+        self._withheld: list[StepFinished] = []
+        """The events of the steps that failed or were blocked without a connection, which may yet be repeated."""
         self._cluster = cluster
         self._ended = {step_id: asyncio.Event() for step_id in plan.steps}
 
@@ -89,18 +91,37 @@ class Executor:
         tasks = [asyncio.create_task(self._when_ready(step), name=step.id) for step in order]
         try:
             await asyncio.gather(*tasks)
+            self._interrupted = await self._reconnected()
         except asyncio.CancelledError:
             self._interrupted = True
         finally:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+        self._publish_withheld()
         for step in order:
             if step.id not in self._results:
                 self._finish(step, State.INTERRUPTED, self._now())
         report = self._report()
         self._emit(RunFinished(report))
         return report
+
+    async def _reconnected(self) -> bool:
+        """Connect again if steps have failed for the lack of a connection. Healing does not wait meanwhile."""
+        if not self._withheld:
+            return False
+        async with self._cluster.reservations.suspended():
+            return await self._cluster.reconnection.restore()
+
+    def _publish_withheld(self) -> None:
+        """Report the withheld steps. If they will be repeated, they have not failed and have blocked nothing."""
+        for event in self._withheld:
+            result = event.result
+            if not self._cluster.reconnection.restored:
+                self._emit(event)
+            elif result.state is State.FAILED:
+                self._results[result.step.id] = replace(result, state=State.INTERRUPTED, problems=())
+                self._emit(StepFinished(self._results[result.step.id]))
 
     async def _when_ready(self, step: Step) -> None:
         for need in step.needs:
@@ -126,13 +147,25 @@ class Executor:
             detailed = await with_versions(error, self._cluster.hosts)
             found = (_with_node_names(problem, self._cluster.topology) for problem in _problems(detailed, step))
             late = all(isinstance(one, CommandTimeout | WaitError) for one in single(error))
-            self._finish(step, State.FAILED, started, await self._with_overload(found) if late else tuple(found))
+            await self._fail(step, started, await self._with_overload(found) if late else tuple(found), error)
         except Exception as error:  # noqa: BLE001  (a defect of one role must not take the others' steps down)
             crash = _bug(error, step)
             self._finish(step, State.FAILED, started, (crash,), trace=traceback.format_exc())
         else:
-            done = State.CHANGED if self._changes[step.id] else State.OK
-            self._finish(step, State.FAILED if problems else done, started, problems)
+            if problems:
+                await self._fail(step, started, problems)
+            else:
+                self._finish(step, State.CHANGED if self._changes[step.id] else State.OK, started)
+
+    async def _fail(
+        self, step: Step, started: float, problems: tuple[Problem, ...], error: MeshctlError | None = None
+    ) -> None:
+        reconnection = self._cluster.reconnection
+        if not await reconnection.explains(step.id, error):
+            self._finish(step, State.FAILED, started, problems)
+            return
+        self._emit(Progressed(step, f"lost the connection to {', '.join(reconnection.lost_hosts)}", self._now()))
+        self._withheld.append(StepFinished(self._store(step, State.FAILED, started, problems)))
 
     async def _do(self, step: Step) -> tuple[Problem, ...]:
         if step.kind is Kind.VERIFY:
@@ -216,9 +249,15 @@ class Executor:
     def _finish(
         self, step: Step, state: State, started: float, problems: tuple[Problem, ...] = (), *, trace: str = ""
     ) -> None:
-        result = StepResult(step, state, started, self._now(), tuple(self._changes[step.id]), problems)
-        self._results[step.id] = result
-        self._emit(StepFinished(result, trace))
+        event = StepFinished(self._store(step, state, started, problems), trace)
+        if state is State.BLOCKED and self._withheld:
+            self._withheld.append(event)
+        else:
+            self._emit(event)
+
+    def _store(self, step: Step, state: State, started: float, problems: tuple[Problem, ...]) -> StepResult:
+        self._results[step.id] = StepResult(step, state, started, self._now(), tuple(self._changes[step.id]), problems)
+        return self._results[step.id]
 
     def _report(self) -> Report:
         return report_of(

@@ -5,6 +5,7 @@ for the guarantees and `lockscripts.py` for the host side.
 """
 
 import asyncio
+import secrets
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -41,6 +42,9 @@ class locked:  # noqa: N801  (lower case, like other context managers)
     cancellation can read the error from the attribute `lost`. If a host merely becomes unreachable, changes to that
     host are refused and the block continues. This is safe because no other run can lock the whole cluster as long as
     this run holds at least one lock.
+
+    A run that was cut off passes its previous lock as `after`. It then gets LostLockError if another run has held the
+    lock meanwhile.
     """
 
     def __init__(
@@ -50,10 +54,24 @@ class locked:  # noqa: N801  (lower case, like other context managers)
         *,
         limits: Limits = LIMITS,
         say: Callable[[str], None] = _ignore,
+        after: "locked | None" = None,
     ) -> None:
         self.lost: LostLockError | None = None
         """The error that explains why the body of the `async with` block was cancelled."""
-        self._make = partial(HostLock, holder=holder, limits=limits, on_lost=self._on_lost, again=self._again, say=say)
+        self.cut_off = False
+        """Whether a connection or a lock had been lost when the locks were released."""
+        self.series: str = after.series if after else secrets.token_hex(8)
+        self.once_held: set[str] = set(after.once_held) if after else set()
+        """The names of the hosts that this series of locks has held."""
+        self._make = partial(
+            HostLock,
+            holder=holder,
+            limits=limits,
+            series=self.series,
+            on_revoked=self._on_revoked,
+            again=self._again,
+            say=say,
+        )
         self._locks = [self._make(hosts[name]) for name in sorted(hosts)]
         self._retaking = asyncio.Lock()
         self._task: asyncio.Task[object] | None = None
@@ -63,8 +81,8 @@ class locked:  # noqa: N801  (lower case, like other context managers)
     async def __aenter__(self) -> Self:
         self._task = asyncio.current_task()
         try:
-            await self._locks[0].take()
-            await _all_or_first_error([lock.take() for lock in self._locks[1:]])
+            await self._take(self._locks[0])
+            await _all_or_first_error([self._take(lock) for lock in self._locks[1:]])
         except BaseException:
             await self._release()
             raise
@@ -107,18 +125,23 @@ class locked:  # noqa: N801  (lower case, like other context managers)
         if others and not any(lock.held for lock in others):
             raise old.error()
 
+    async def _take(self, lock: HostLock) -> None:
+        await lock.take(unbroken=lock.host.name in self.once_held)
+        self.once_held.add(lock.host.name)
+
     async def _retake(self, old: HostLock) -> str:
         place = next(number for number, lock in enumerate(self._locks) if lock.host is old.host)
         self._locks[place] = new = self._make(old.host)  # Register the lock first, so that it is always released.
         try:
-            await new.take(instead=old.epoch)
+            await new.take()
         except LockedError as error:
             await new.release()
             return error.message
         return ""
 
     async def _release(self) -> None:
-        await asyncio.gather(*(lock.release() for lock in self._locks))
+        self.cut_off = any(lock.lapsed or not lock.host.connected for lock in self._locks)
+        await asyncio.gather(*(lock.release(returning=self.cut_off) for lock in self._locks))
 
     async def _again(self, old: HostLock) -> HostLock:
         """Lock a reconnected host again, provided that another host stayed locked the whole time."""
@@ -130,13 +153,13 @@ class locked:  # noqa: N801  (lower case, like other context managers)
             if not others:
                 raise old.error()
             self._locks[place] = new = self._make(old.host)  # Register the lock first, so that it is always released.
-            await new.take(instead=old.epoch)
+            await new.take()
             if not any(lock.held for lock in others):
                 raise old.error()
             return new
 
-    def _on_lost(self, error: LostLockError, taken_away: bool) -> None:  # noqa: FBT001  (a callback's argument)
-        if not taken_away or self.lost is not None:
+    def _on_revoked(self, error: LostLockError) -> None:
+        if self.lost is not None:
             return
         self.lost = error
         if self._inside and self._task is not None and self._task is not asyncio.current_task():

@@ -12,6 +12,7 @@ from meshctl.host import batch, lockscripts
 from meshctl.host.channel import Dialogue, lost
 from meshctl.host.holder import Holder
 from meshctl.host.ssh import SshHost
+from meshctl.reminders import waiting_for
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,18 +32,26 @@ class Limits:
     """The time without a heartbeat after which the host releases the lock."""
     settle: float = 60.0
     """The time allowed for the lock script to respond and for the previous run's commands to finish."""
+    own_commands: float = 3600.0
+    """The time for which a run that was cut off waits for its own commands. Most of them time out earlier."""
 
     def slower(self, times: float) -> Self:
         """Return a copy with the timeouts multiplied by `times` (`timeouts.slow`)."""
-        return replace(self, silence=self.silence * times, host=self.host * times, settle=self.settle * times)
+        return replace(
+            self,
+            silence=self.silence * times,
+            host=self.host * times,
+            settle=self.settle * times,
+            own_commands=self.own_commands * times,
+        )
 
 
 class HostLock:
     """The lock of one host. Between `take()` and `release()`, every change first checks that the lock is still held.
 
-    The constructor takes three callbacks. `on_lost` is called when the lock is lost, and receives True if the lock was
-    revoked while the host was reachable. The callback `again` reacquires the lock after a reconnection, or raises an
-    error. The callback `say` shows the operator why acquiring the lock is delayed.
+    The constructor takes three callbacks. `on_revoked` is called when somebody takes the lock away. The callback
+    `again` reacquires the lock after a reconnection, or raises an error. The callback `say` shows the operator why
+    acquiring the lock is delayed. A lock replaces an earlier one of the same `series`.
     """
 
     def __init__(
@@ -51,17 +60,18 @@ class HostLock:
         holder: Holder,
         limits: Limits,
         *,
-        on_lost: Callable[[LostLockError, bool], None],
+        series: str,
+        on_revoked: Callable[[LostLockError], None],
         again: Callable[["HostLock"], Awaitable["HostLock"]],
         say: Callable[[str], None],
     ) -> None:
         self.host = host
         self._holder = holder
         self._limits = limits.slower(host.slow)
-        self._on_lost = on_lost
+        self._on_revoked = on_revoked
         self._again = again
         self._say = say
-        self.epoch = secrets.token_hex(8)
+        self.epoch = f"{series}-{secrets.token_hex(8)}"
         self.before = lockscripts.guard(limits.folder, self.epoch)
         self._buffer = b""
         self._held: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -70,6 +80,7 @@ class HostLock:
         self._answered = 0.0
         self._lost: str | None = None
         self._taken_away = False
+        self._expired = False
         self._dialogue: Dialogue | None = None
         self._pulse: asyncio.Task[None] | None = None
 
@@ -78,19 +89,29 @@ class HostLock:
         """Whether the lock was acquired and is not known to be lost."""
         return self._lost is None and self.host.guard is self
 
-    async def take(self, instead: str = "") -> None:
-        """Acquire the lock. `instead` is the ID of an earlier lock of this run, which the new lock replaces.
+    @property
+    def lapsed(self) -> bool:
+        """Whether the lock was lost because its connection was silent or closed, and nobody has taken it away."""
+        return self._lost is not None and not self._taken_away
+
+    async def take(self, *, unbroken: bool = False) -> None:
+        """Acquire the lock. With `unbroken`, raise LostLockError if another run has held it since this series did.
 
         If another run holds the lock, raises a LockedError that names that run. Other errors are those of `Host.run`.
         """
-        script = lockscripts.hold(self._limits.folder, self.epoch, self._limits.host, self._holder, instead)
+        limits = self._limits
+        script = lockscripts.hold(limits.folder, self.epoch, limits.host, self._holder, unbroken=unbroken)
         self._dialogue = await self.host.talk(script, "lock acquisition", self._hear)
         self._pulse = asyncio.create_task(self._beat(self._dialogue), name=f"heartbeat of {self.host.name}")
-        try:
-            async with asyncio.timeout(self._limits.settle):
-                await self._held
-        except TimeoutError:
-            raise self._late() from None
+        seconds = limits.settle
+        await asyncio.wait({self._held}, timeout=seconds)
+        if unbroken and self._waits_for:
+            seconds = limits.own_commands
+            with waiting_for(f"a command on {self.host.name}", lambda: self._waits_for, timeout=seconds):
+                await asyncio.wait({self._held}, timeout=seconds)
+        if not self._held.done():
+            raise self._late(seconds)
+        self._held.result()
         self.host.guard = self
 
     def expect_end(self) -> None:
@@ -98,10 +119,10 @@ class HostLock:
 
         The host accepts changes until it goes down.
         """
-        self._on_lost = lambda *_: None
+        self._on_revoked = lambda _error: None
 
-    async def release(self) -> None:
-        """Release the lock.
+    async def release(self, *, returning: bool = False) -> None:
+        """Release the lock. If the run is `returning`, the host remembers that this series was the last to hold it.
 
         If the lock was lost earlier, changes stay blocked, so pending tasks cannot alter the host.
         """
@@ -112,6 +133,8 @@ class HostLock:
             self._pulse.cancel()
             await asyncio.wait({self._pulse})
         if self._dialogue:
+            if not returning:
+                self._dialogue.write(lockscripts.GOODBYE)
             await self._dialogue.end(2)
         if self._held.done() and not self._held.cancelled():
             self._held.exception()  # Retrieve a late refusal, so that asyncio does not log it.
@@ -120,7 +143,8 @@ class HostLock:
         """Return the command prefix that checks the lock on the host, or raise LostLockError if the lock is lost."""
         if self._lost is None:
             return self.before
-        if self._taken_away or not self.host.connected or not (self._dialogue and self._dialogue.closed.done()):
+        reconnected = self.host.connected and self._dialogue is not None and self._dialogue.closed.done()
+        if self._taken_away or self._expired or not reconnected:
             raise self.error()
         return await (await self._again(self)).admit()
 
@@ -146,17 +170,23 @@ class HostLock:
         if word == "beat":
             self._answer(int(rest.rsplit(maxsplit=1)[-1]))
         elif word == "over":
-            self._lose(_REASONS.get(rest, rest), taken_away=True)
+            self._expired = rest == "expired"
+            self._lose(_REASONS.get(rest, rest), taken_away=not self._expired)
         elif word == "waits":
             self._waits_for = rest.strip() or "a command"
             self._say(f"{self.host.name}: a command from an earlier run is still running: {self._waits_for}")
-        elif self._held.done():
-            return
-        elif word == "held":
+        elif not self._held.done():
+            self._conclude(word, rest)
+
+    def _conclude(self, word: str, rest: str) -> None:
+        """Complete the acquisition with the answer of the lock script."""
+        if word == "held":
             self._answered = time.monotonic()
             self._held.set_result(None)
         elif word == "busy":
             self._held.set_exception(LockedError(self.host.name, f"locked by {Holder.decode(rest)}", advice=_ADVICE))
+        elif word == "overtaken":
+            self._held.set_exception(_overtaken(self.host.name, rest))
         elif word == "failed":
             self._held.set_exception(HostError(self.host.name, f"the host can't be locked: {rest}"))
 
@@ -190,7 +220,7 @@ class HostLock:
                 self._held.set_exception(HostError(self.host.name, text))
         elif dialogue.status is None:
             self._lose("the SSH connection was closed", taken_away=False)
-        else:
+        elif not self._expired:
             self._lose(_BROKEN, taken_away=True)
 
     def _lose(self, why: str, *, taken_away: bool) -> None:
@@ -202,7 +232,8 @@ class HostLock:
         if self._lost is None or (taken_away and not self._taken_away):
             self._lost = why
             self._taken_away = taken_away
-            self._on_lost(self.error(), taken_away)
+            if taken_away:
+                self._on_revoked(self.error())
 
     def error(self) -> LostLockError:
         """Return the error that explains why the lock was lost."""
@@ -210,18 +241,26 @@ class HostLock:
         return LostLockError(self.host.name, f"this run has lost its lock: {self._lost}", advice=advice)
 
     def _way_out(self) -> str:
-        if not self._taken_away:
-            return f"Check that {self.host.name} is up and reachable, then run the same command again to continue."
-        return _EXPIRED_ADVICE if self._lost == _REASONS["expired"] else _REVOKED_ADVICE
+        if self._taken_away:
+            return _REVOKED_ADVICE
+        if self._expired:
+            return _EXPIRED_ADVICE
+        return f"Check that {self.host.name} is up and reachable, then run the same command again to continue."
 
-    def _late(self) -> HostError:
-        limit = self._limits.settle
+    def _late(self, limit: float) -> HostError:
         if not self._waits_for:
             return HostError(self.host.name, f"the host can't be locked: the lock script timed out after {limit:g} s")
         text = f"a command from an earlier run did not finish within {limit:g} s: {self._waits_for}"
         return LockedError(
             self.host.name, text, advice="Wait for the command or check on the host why it hangs, then try again."
         )
+
+
+def _overtaken(host: str, holder: str) -> LostLockError:
+    """Return the error for a lock that somebody else has held or broken. `holder` is empty if the host cannot tell."""
+    what = f"it was held by {Holder.decode(holder)}" if holder else "another run or `meshctl unlock` had it"
+    message = f"this run has lost its lock: {what} while this run was cut off"
+    return LostLockError(host, message, advice=f"{_STOPPED} {_REVOKED_ADVICE}")
 
 
 _WAITING_INTERVAL = 0.1

@@ -7,8 +7,12 @@ The scripts share one directory:
     changes/  a file PID.START for each change, created before the epoch check; files of dead processes are ignored
 
 The *epoch* is a random ID that is generated each time the lock is acquired. It never repeats, even after a reboot has
-emptied /run. PID and START (field 22 of stat in proc(5)) identify a process uniquely, so the scripts can detect locally
-that it has exited.
+emptied /run. Its first part, the *series*, stays the same when a run acquires the lock again.
+PID and START (field 22 of stat in proc(5)) identify a process uniquely, so the scripts can detect locally that it has
+exited.
+
+Only a run that says goodbye removes `holder`. A run that was cut off therefore finds its own series there when it
+returns, unless another run, of any version, has held the lock meanwhile.
 
 A previous holder cannot change the host once a new holder has the lock. The new holder first writes its epoch and then
 waits for all processes in `changes/` to exit. A change first registers in `changes/` and then checks the epoch. So
@@ -35,6 +39,9 @@ A command can also exit with 75 by itself, so a lost lock is additionally report
 
 CHANGED = 3
 """The exit status of the `break_off` script if the lock is free or is now held by a different run."""
+
+GOODBYE = b"q"
+"""The last input of the `hold` script when the run will not acquire the lock again."""
 
 LIVES = r"""
 lives() {
@@ -75,7 +82,7 @@ words() { tr '\0\n' '\n ' <"/proc/${change%.*}/cmdline" 2>/dev/null | tail -n +5
 _HOLD = (
     r"""
 umask 077
-d=$1 mine=$2 limit=$3 about=$4 instead=$5 tag=$6
+d=$1 mine=$2 limit=$3 about=$4 unbroken=$5 tag=$6
 record() { [ -z "$tag" ] || logger -t "$tag" -- "$1 $about" 9>&- </dev/null >/dev/null 2>&1 & }
 say() { printf 'meshctl-lock %s\n' "$*"; }
 fail() { say "failed $*"; exit 1; }
@@ -84,25 +91,31 @@ fail() { say "failed $*"; exit 1; }
     + _CHANGING
     + r"""
 command -v flock >/dev/null || fail "flock is not installed (Debian package util-linux)"
+[ -e "$d/lock" ] || unbroken=
 [ -d "$d/changes" ] || mkdir -p "$d/changes" 2>/dev/null || fail "$d can't be created"
 { command exec 9>>"$d/lock"; } 2>/dev/null || fail "$d/lock can't be written"
 tries=0
 until flock -n 9; do
 if alive; then
-[ "$epoch" = "$instead" ] || { say "busy $whose"; exit 0; }
+[ "${epoch%-*}" = "${mine%-*}" ] || { say "busy $whose"; exit 0; }
 kill -KILL "$pid" 2>/dev/null
 fi
 tries=$((tries + 1))
 [ "$tries" -lt 100 ] || { say busy; exit 0; }
 sleep 0.02
 done
+if [ -n "$unbroken" ]; then
+epoch= whose=
+{ { read -r epoch _ && read -r whose; } <"$d/holder"; } 2>/dev/null
+[ "${epoch%-*}" = "${mine%-*}" ] || { say "overtaken $whose"; exit 0; }
+fi
 read -r stat </proc/$$/stat
 set -- ${stat##*) }
 line="$mine $$ ${20}"
 printf '%s\n%s\n' "$line" "$about" 2>/dev/null >"$d/holder.new" && mv -f "$d/holder.new" "$d/holder" ||
 fail "$d/holder can't be written"
 ours() { read -r seen <"$d/holder" && [ "$seen" = "$line" ]; } 2>/dev/null
-trap 'record unlocked; ours && rm -f "$d/holder"' EXIT
+trap 'record unlocked' EXIT
 held= told=
 while :; do
 if changing; then
@@ -116,13 +129,14 @@ fi
 beat=$(exec 9>&- 2>/dev/null; exec timeout "$limit" dd bs=64 count=1) || { say "over expired"; exit 0; }
 [ -n "$beat" ] || exit 0
 ours || { say "over broken"; exit 0; }
+case $beat in *q) rm -f "$d/holder"; exit 0 ;; esac
 say "beat $beat"
 done
 """
 )
 # The `until` loop retries if the lock was just acquired and its holder file is not written yet. The heartbeat reader
 # must not inherit the lock, because it outlives a killed holder. `record` runs in the background, so that a hanging
-# journald cannot block the lock.
+# journald cannot block the lock. A host without the file `lock` has rebooted, and no run has locked it since.
 
 _GUARD = (
     "d=$1 mine=$2; shift 2; now=; "
@@ -142,23 +156,24 @@ _BREAK = (
     + r"""
 alive && [ "$epoch" = "$shown" ] || exit 3
 kill -KILL "$pid"
-flock -w $((5 * ${MESHCTL_SLOW:-1})) "$d/lock" true
+flock -w $((5 * ${MESHCTL_SLOW:-1})) "$d/lock" rm -f "$d/holder"
 """
 )
 
 
-def hold(folder: str, epoch: str, seconds: float, holder: Holder, instead: str = "") -> list[str]:
+def hold(folder: str, epoch: str, seconds: float, holder: Holder, *, unbroken: bool = False) -> list[str]:
     """Return the command that acquires the lock and holds it until stdin closes or is idle for `seconds`.
 
-    `epoch` is the random ID of this lock acquisition. After a reconnection, `instead` is the ID of this run's previous
-    acquisition. The previous lock process is killed first, because the host may still consider its connection open.
+    `epoch` is the ID of this lock acquisition, in the form SERIES-RANDOM. A lock process of the same series is killed
+    first, because the host may still consider its connection open. With `unbroken`, the lock is only acquired if that
+    series was the last to hold it.
 
-    The command prints `held`, `busy HOLDER` or `failed WHY`. Before `held`, it prints `waits COMMAND` if a command of
-    the previous lock owner is still running. It then echoes each heartbeat as `beat DATA`, and prints `over WHY` if the
-    lock is lost.
+    The command prints `held`, `busy HOLDER`, `overtaken [HOLDER]` or `failed WHY`. Before `held`, it prints `waits
+    COMMAND` if a command of the previous lock owner is still running. It then echoes each heartbeat as `beat DATA`, and
+    prints `over WHY` if the lock is lost.
     """
     tag = JOURNAL_TAG if folder == FOLDER else ""
-    return ["sh", "-c", _HOLD, "sh", folder, epoch, f"{seconds:g}", holder.encode(), instead, tag]
+    return ["sh", "-c", _HOLD, "sh", folder, epoch, f"{seconds:g}", holder.encode(), "1" if unbroken else "", tag]
 
 
 def guard(folder: str, epoch: str) -> tuple[str, ...]:

@@ -32,6 +32,10 @@ Dial = Callable[[float | None], Awaitable[asyncssh.SSHClientConnection]]
 class Guard(Protocol):
     """The interface for checking that a command may modify a host. The lock in `hostlock.py` implements it."""
 
+    @property
+    def lapsed(self) -> bool:
+        """Whether the run has lost the permission because the host did not hear from it."""
+
     async def admit(self) -> tuple[str, ...]:
         """Return a command prefix that checks on the host whether this meshctl run may modify the host.
 
@@ -81,6 +85,11 @@ class SshHost(Host):
     def connected(self) -> bool:
         """Whether the connection is still considered open. A dead peer is detected within 8 seconds."""
         return not self._channels.connection.is_closed()
+
+    @property
+    def cut_off(self) -> bool:
+        """Whether the connection is closed, or was silent for so long that the run has lost the host's lock."""
+        return not self.connected or (self.guard is not None and self.guard.lapsed)
 
     async def open_connection(
         self, address: str, port: int

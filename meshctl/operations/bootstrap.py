@@ -127,6 +127,7 @@ class Verify(Operation):
 
     changes = False
     recorded = False
+    resumable = False  # It reports the present state within its timeout.
 
     async def run(self, session: Session) -> Report:
         """Run all health checks concurrently."""

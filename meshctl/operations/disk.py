@@ -1,7 +1,7 @@
 """The `disk replace` command, which replaces a failed or failing disk."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from meshctl.contract.ability import OnHost
@@ -14,7 +14,7 @@ from meshctl.engine.steps import layer_step
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.operations.membership import check_new_host, rebuild_steps
-from meshctl.operations.operation import Operation, Parts, Session
+from meshctl.operations.operation import Operation, Part, Parts, Session
 from meshctl.topology import Disk, Node
 
 
@@ -28,6 +28,8 @@ class ReplaceDisk(Operation):
     """The state of the disk when the operator confirmed the replacement."""
     working: bool = False
     """Whether to replace the disk even if it shows no fault."""
+    _retired: bool = field(default=False, init=False)
+    """Whether this run has taken the old disk out of service. The disk in its place is then the new one."""
 
     @property
     def stays(self) -> bool:
@@ -40,6 +42,8 @@ class ReplaceDisk(Operation):
     async def run(self, session: Session) -> Report:
         """Replace the disk, after checking that its state has not changed since the operator confirmed."""
         cluster, roles = session.cluster, session.roles
+        if self._retired:
+            return await self._rebuild(session, [])
         now = await disk_state(roles, self.node, self.disk, cluster)
         if (now.daemons, now.old, now.works) != (self.place.daemons, self.place.old, self.place.works):
             raise RefusedError(
@@ -49,13 +53,22 @@ class ReplaceDisk(Operation):
             )
         parts = [] if self.stays else [retire_steps(roles, self.node, self.disk)]
         if self.stays or now.ready:
-            await check_new_host(roles, self.node, cluster)
-            return await Parts(session, [*parts, rebuild_steps(cluster.topology, roles, self.node)]).run()
+            return await self._rebuild(session, parts)
         report = await Parts(session, parts).run()
         advice = (
             f"remove {now.old} from {self.node.name}, put the new disk in its place, and run the same command again"
         )
         return replace(report, notes=(*report.notes, *([advice] if report.ok else [])))
+
+    async def _rebuild(self, session: Session, retiring: Sequence[Part]) -> Report:
+        """Run the steps that retire the old disk, if there are any, and then set up the new disk."""
+        await check_new_host(session.roles, self.node, session.cluster)
+        rebuilding = rebuild_steps(session.cluster.topology, session.roles, self.node)
+        parts = Parts(session, [*retiring, rebuilding])
+        if await parts.each(retiring):
+            self._retired = True
+            await parts.one(rebuilding)
+        return parts.end()
 
     def as_json(self) -> dict[str, Any]:
         """Return the disk, its node and OSDs, and whether a new disk is installed, for the JSON report."""

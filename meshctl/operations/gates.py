@@ -79,7 +79,7 @@ async def _problems(role: Role, cluster: Cluster) -> list[Problem]:
         return await role.verify(cluster)
     except MeshctlError as error:
         errors = single(await with_versions(error, cluster.hosts))
-        # A run does not connect again to a host that it has lost.
+        # The run connects again only when this step has ended.
         return [replace(problem_of(one, ""), final=isinstance(one, ConnectionLost)) for one in errors]
 
 

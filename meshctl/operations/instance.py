@@ -48,9 +48,15 @@ class ChangeInstance(Operation):
 
     async def run(self, session: Session) -> Report:
         """Run the step. Healing leaves the instance alone meanwhile."""
+        if session.resumed and self.verb == "delete" and await _is_deleted(session.cluster, self.entry):
+            return await Steps([]).run(session)
         work, shown = for_cluster(partial(self.work, self.entry)), f"{self.verb} {self.entry}"
         step = host_step(session.cluster.first_node, self.verb, work, shown=shown)
         return await Steps([with_healing(step, str(self.entry))]).run(session)
+
+
+async def _is_deleted(cluster: Cluster, entry: Entry) -> bool:
+    return str(entry) not in await read_instances(cluster.leader)
 
 
 async def restart_instance(entry: Entry, cluster: Cluster) -> None:

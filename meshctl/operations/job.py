@@ -10,13 +10,17 @@ from pathlib import Path
 from meshctl.agent import reserved
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.discovery import discover, roles_of
-from meshctl.engine.events import Event, Report
+from meshctl.engine.events import Event, Report, RunFinished
 from meshctl.engine.unused import unused_roles
+from meshctl.errors import MeshctlError
+from meshctl.host.channel import lost
 from meshctl.host.clusterlock import locked
 from meshctl.host.holder import Holder
+from meshctl.host.reconnection import PATIENCE, Reconnection
 from meshctl.host.ssh import SshHost
 from meshctl.host.views import ReadOnlyHost
 from meshctl.operations import connection, history
+from meshctl.operations.attempts import Attempts
 from meshctl.operations.operation import Operation, Session
 from meshctl.operations.operator import Operator
 from meshctl.operations.run_log import RunLog
@@ -55,6 +59,8 @@ class Job:
     """The disks that may be wiped, as (node, path) pairs."""
     watch: tuple[Reader, ...] = ()
     """Additional event handlers, which are called after each event is logged."""
+    patience: float = PATIENCE
+    """The seconds for which the run tries to connect again."""
 
     @property
     def slug(self) -> str:
@@ -74,8 +80,9 @@ async def run_job(job: Job) -> tuple[Report, tuple[Path, ...]]:
         job.options.say(f"connecting to {count} host{'s' * (count != 1)}")
         async with _connect(job, state) as hosts:
             await importing
-            cluster = Cluster(job.topology, hosts, state, wipe=job.wipe)
-            return await _look(job, cluster, log) or await _run(job, cluster, hosts, log, began), log.files
+            reconnection = Reconnection(hosts if job.operation.resumable else {}, job.options.say, job.patience)
+            cluster = Cluster(job.topology, hosts, state, wipe=job.wipe, reconnection=reconnection)
+            return await Run(job, cluster, hosts, log, began).until_finished(), log.files
 
 
 def _connect(job: Job, state: StateFolder) -> AbstractAsyncContextManager[dict[str, SshHost]]:
@@ -84,38 +91,109 @@ def _connect(job: Job, state: StateFolder) -> AbstractAsyncContextManager[dict[s
     return connection.connect_for_job(job.topology, job.options, state, accept_new=job.accept_new, some=job.some)
 
 
-async def _look(job: Job, cluster: Cluster, log: RunLog) -> Report | None:
-    """Run the operation's read-only checks. If they finish the run, show their events and return the report."""
-    events: list[Event] = []
-    noting = replace(cluster, note=lambda text: job.options.say(f"note: {text}"))
-    if report := await job.operation.look(noting, events.append):
-        async with job.options.progress() as show:
-            for event in events:
-                _to_all(log.take, show)(event)
-    return report
+class Run:
+    """A job on connected hosts. After a lost connection, the operation starts again and skips what is done."""
 
+    def __init__(
+        self,
+        job: Job,
+        cluster: Cluster,
+        hosts: Mapping[str, SshHost],
+        log: RunLog,
+        holder: Holder,
+        *,
+        new_lock: Callable[..., locked] = locked,
+    ) -> None:
+        self._new_lock = new_lock
+        self._job, self._cluster, self._hosts, self._log, self._holder = job, cluster, hosts, log, holder
+        self._reconnection = cluster.reconnection
+        self._attempts = Attempts(cluster.reconnection)
+        self._approved = False
+        self._lost_lock: locked | None = None
 
-async def _run(job: Job, cluster: Cluster, hosts: Mapping[str, SshHost], log: RunLog, began: Holder) -> Report:
-    lock = partial(_cluster_lock, job, cluster, hosts, log)
-    async with lock() if job.operation.changes else nullcontext() as lease, job.options.progress() as show:
-        emit, roles = _to_all(log.take, *job.watch, show), roles_of(job.topology)
-        unused = await unused_roles(roles, cluster) if job.command in _OMITTING else frozenset()
-        report = await job.operation.run(Session(cluster, roles, emit, hosts, lease, unused, lock))
-        if job.operation.recorded and (why := await history.record_run(hosts, job.command, began, report)):
-            log.note("not_in_the_history", why=why)
-    return replace(report, stopped=lease.lost) if lease else report
+    async def until_finished(self) -> Report:
+        """Return the report of all attempts. Raises MeshctlError if the operation could not start."""
+        while True:
+            try:
+                report = await self._look() or await self._operate()
+            except MeshctlError as error:
+                if not await self._reconnected_after(error):
+                    return self._stopped_by(error)
+            else:
+                if report.stopped or not self._reconnection.restored:
+                    return report
+            self._log.note("reconnected")
+            self._reconnection.begin_attempt()
+            if self._approved:
+                self._attempts.begin_next()
 
+    async def _reconnected_after(self, error: MeshctlError) -> bool:
+        if self._reconnection.restored:  # The cleanup of the interrupted attempt has failed.
+            return True
+        return await self._reconnection.explains("", error) and await self._reconnection.restore()
 
-@asynccontextmanager
-async def _cluster_lock(job: Job, cluster: Cluster, hosts: Mapping[str, SshHost], log: RunLog) -> AsyncIterator[locked]:
-    holder = Holder.here(log.files[0].stem)
-    async with locked(hosts, holder, say=job.options.say) as lease:
-        log.note("locked", holder=str(holder))
-        throughout = (reserved.CLUSTER,) if job.command in _STOPPING else job.operation.reserves
-        async with cluster.reservations.published(hosts, holder, *throughout):
-            yield lease
-    if lease.lost:
-        log.note("lock_lost", error=str(lease.lost))
+    def _stopped_by(self, error: MeshctlError) -> Report:
+        if not self._attempts.resumed:
+            for note in self._reconnection.notes:
+                self._job.options.say(f"note: {note}")
+            raise error
+        report = self._attempts.stopped_by(error, self._job.topology.cluster)
+        self._log.take(RunFinished(report))
+        return report
+
+    async def _look(self) -> Report | None:
+        """Run the operation's read-only checks. If they finish the run, show their events and return the report."""
+        if self._approved:
+            return None
+        events: list[Event] = []
+        noting = replace(self._cluster, note=lambda text: self._job.options.say(f"note: {text}"))
+        report = await self._job.operation.look(noting, events.append)
+        if lost_hosts := self._reconnection.lost_hosts:  # The checks tolerate errors, and may have missed a refusal.
+            raise lost(lost_hosts[0], "the inspection of the hosts")
+        if report:
+            async with self._job.options.progress() as show:
+                for event in events:
+                    _to_all(self._log.take, show)(event)
+        self._approved = True
+        return report
+
+    async def _operate(self) -> Report:
+        job, cluster = self._job, self._cluster
+        async with self._lock() if job.operation.changes else nullcontext() as lease, job.options.progress() as show:
+            emit, roles = partial(self._emit, show), roles_of(job.topology)
+            unused = await unused_roles(roles, cluster) if job.command in _OMITTING else frozenset()
+            session = Session(cluster, roles, emit, self._hosts, lease, unused, self._lock, self._attempts.resumed)
+            report = self._attempts.merged(await job.operation.run(session))
+            if job.operation.recorded and not self._reconnection.restored:
+                await self._record(report)
+        return replace(report, stopped=lease.lost) if lease else report
+
+    def _emit(self, show: Reader, event: Event) -> None:
+        self._attempts.take(event)
+        if isinstance(event, RunFinished):
+            if self._reconnection.restored:  # The run goes on with another attempt.
+                return
+            event = RunFinished(self._attempts.merged(event.report))
+        _to_all(self._log.take, *self._job.watch, show)(event)
+
+    async def _record(self, report: Report) -> None:
+        if why := await history.record_run(self._hosts, self._job.command, self._holder, report):
+            self._log.note("not_in_the_history", why=why)
+
+    @asynccontextmanager
+    async def _lock(self) -> AsyncIterator[locked]:
+        job, holder = self._job, self._holder
+        lease = self._new_lock(self._hosts, holder, say=job.options.say, after=self._lost_lock)
+        try:
+            async with lease:
+                self._log.note("locked", holder=str(holder))
+                throughout = (reserved.CLUSTER,) if job.command in _STOPPING else job.operation.reserves
+                async with self._cluster.reservations.published(self._hosts, holder, *throughout):
+                    yield lease
+        finally:
+            self._lost_lock = lease if lease.cut_off else None
+        if lease.lost:
+            self._log.note("lock_lost", error=str(lease.lost))
 
 
 def _to_all(*readers: Reader) -> Reader:

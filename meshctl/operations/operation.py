@@ -57,6 +57,8 @@ class Session:
     """The roles whose steps this run omits."""
     lock: Callable[[], AbstractAsyncContextManager[Any]] = nullcontext
     """Take the cluster lock, for an operation that needs it only for a while and has set `changes` to false."""
+    resumed: bool = False
+    """Whether a lost connection has interrupted an earlier call of `run` on the same operation."""
 
     def plan(self, steps: Sequence[Step]) -> Plan:
         """Return a plan of the steps, without those of unused roles."""
@@ -70,6 +72,8 @@ class Operation(ABC):
     """Whether the operation may change hosts, and therefore needs to lock them."""
     recorded: bool = True
     """Whether the operation is recorded in the cluster's history."""
+    resumable: bool = True
+    """Whether the run connects again after a lost connection, and then calls `run` once more."""
 
     @property
     def reserves(self) -> tuple[str, ...]:

@@ -1,6 +1,6 @@
 """Detect which hosts need a reboot, and reboot them. A new boot ID confirms that a host has rebooted."""
 
-from contextlib import suppress
+from functools import partial
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, CommandTimeout, ConnectError, ConnectionLost, HostKeyError
@@ -16,6 +16,8 @@ BOOT = 900.0
 
 BOOT_ID = ("cat", "/proc/sys/kernel/random/boot_id")
 """The command that prints the boot ID. The ID changes at every boot, even in the lab's systemd-nspawn containers."""
+
+_SYSTEM_STATE = ("systemctl", "show", "--value", "--property=SystemState")
 
 # Prints one reason per line. The newest kernel is the installed image with the highest version. Containers have none.
 # A mapped library that was replaced is listed as deleted (proc(5)). memfds and files in /tmp are not libraries.
@@ -53,27 +55,46 @@ async def reboot(host: Host, machine: Machine, lease: Lease) -> None:
     Raises WaitError if the host does not shut down or does not come back.
     """
     async with lease.maintenance(host.name):
-        before = (await host.query(BOOT_ID)).stdout
-        with suppress(ConnectionLost):  # the host may go down before the command returns
-            await host.run(["systemctl", "reboot"], reason="the host is drained")
+        before = await boot_id(host)
+        unanswered = await _request_reboot(host)
         await host.until("the host to shut down", lambda: _why_not_down(machine), timeout=SHUTDOWN)
-        await host.until("the host to boot", lambda: _why_not_rebooted(machine, before), timeout=BOOT, rest=0)
+        booting = partial(_why_not_rebooted, machine, before, unanswered)
+        await host.until("the host to boot", booting, timeout=BOOT, rest=0)
+
+
+async def boot_id(host: Host) -> str:
+    """Return the ID that changes at every boot of the host."""
+    return (await host.query(BOOT_ID)).stdout
+
+
+async def _request_reboot(host: Host) -> ConnectionLost | None:
+    """Ask a host to reboot. Return the error if no answer came, which also happens if the host goes down at once."""
+    try:
+        await host.run(["systemctl", "reboot"], reason="the host is drained")
+    except ConnectionLost as error:
+        return error
+    return None
 
 
 async def _why_not_down(machine: Machine) -> str:
     return "its SSH connection is still up" if machine.connected else ""
 
 
-async def _why_not_rebooted(machine: Machine, before: str) -> str:
+async def _why_not_rebooted(machine: Machine, before: str, unanswered: ConnectionLost | None) -> str:
     """Return why the host has not finished rebooting, or "" if it has a new boot id.
 
-    HostKeyError is raised at once. Any other connection error may mean that the host is still booting.
+    HostKeyError is raised at once. Any other connection error may mean that the host is still booting. The error
+    `unanswered` is raised if the host is not shutting down, because the request has then never arrived.
     """
     try:
         await machine.reconnect()
-        now = (await machine.query(BOOT_ID)).stdout
+        if (await machine.query(BOOT_ID)).stdout != before:
+            return ""
+        state = (await machine.query(_SYSTEM_STATE)).stdout.strip() if unanswered else ""
     except HostKeyError:
         raise
     except (ConnectError, ConnectionLost, CommandError, CommandTimeout) as error:
         return error.message
-    return "" if now != before else "the host responds, but has not rebooted yet"
+    if unanswered and state != "stopping":
+        raise unanswered
+    return "the host responds, but has not rebooted yet"

@@ -71,6 +71,9 @@ class RebootHosts(Operation):
     """The reasons why each host needs a reboot. They are collected only if `if_needed` is set."""
     rebooted: dict[str, float] = field(default_factory=dict)
     """The duration of each host's reboot in seconds, from the first safety check to the last health check."""
+    _boot_ids: Mapping[str, str] = field(default_factory=dict, init=False)
+    _begun: dict[str, float] = field(default_factory=dict, init=False)
+    """The time on the monotonic clock at which the run turned to each host."""
 
     async def foresee(self, cluster: Cluster) -> list[Move]:
         """Select the hosts to reboot, and return the planned instance migrations.
@@ -95,24 +98,38 @@ class RebootHosts(Operation):
 
         The hosts are selected again first, because their state may have changed before the cluster was locked.
         """
-        await self._choose(session.cluster)
+        if not self._begun:
+            await self._choose(session.cluster)
         roles, nodes = session.roles, session.cluster.topology.nodes
-
-        each = {node.name: cycle(session, node) for node in self.nodes}
+        booted = await self._hosts_booted_meanwhile(session.cluster)
+        each = {
+            node.name: return_instances_steps(roles, [node]) if node.name in booted else cycle(session, node)
+            for node in self.nodes
+            if node.name not in self.rebooted
+        }
         last = return_instances_steps(roles, [node for node in nodes if node not in self.nodes])
         report = await self.one_by_one(session, cleanup_steps(roles, nodes), each, last)
         return replace(report, notes=(*report.notes, *self._notes()))
 
+    async def _hosts_booted_meanwhile(self, cluster: Cluster) -> set[str]:
+        """Return the hosts that this run rebooted before it lost a connection. They are not rebooted twice."""
+        now = await cluster.each(lambda _node, host: power.boot_id(host), self.nodes)
+        self._boot_ids = self._boot_ids or now
+        return {name for name in self._begun if now[name] != self._boot_ids[name]}
+
     async def one_by_one(self, session: Session, first: Part, each: Mapping[str, Part], last: Part = ()) -> Report:
         """Run each host's steps in turn until one fails or the maintenance window closes.
 
-        Nothing is changed if there is no host to reboot or the window is already closed.
+        Nothing is changed if there is no host to reboot or the window is already closed. A host that the run began
+        with before it lost a connection is finished even if the window has closed since.
         """
         parts = Parts(session, (first, *each.values(), *([last] if last else [])))
-        if each and self._may_start(parts) and await parts.one(first):
+        if (self._begun or (each and self._may_start(parts))) and await parts.one(first):
             for name, part in each.items():
-                started = time.monotonic()
-                if not self._may_start(parts) or not await parts.one(part):
+                if name not in self._begun and not self._may_start(parts):
+                    break
+                started = self._begun.setdefault(name, time.monotonic())
+                if not await parts.one(part):
                     break
                 self.rebooted[name] = time.monotonic() - started
             else:

@@ -148,7 +148,7 @@ class RecoverCluster(Operation):
         An incomplete backup is accepted, because some data cannot be read without a quorum. The run stops if the backup
         cannot be written at all.
         """
-        if self.backup:
+        if self.backup and not self.backup.contents:  # A resumed run keeps the backup from before its first change.
             saved = await self.backup.run(replace(session, emit=lambda _event: None))
             if saved.interrupted:
                 return saved

@@ -27,6 +27,9 @@ from tests.matrix.points import Point, moment
 SOON = 0.05
 """Seconds after a command was sent: it runs on the host by then, unless it takes less."""
 
+PATIENCE = 15.0
+"""The seconds for which the run tries to connect again. A host without power only returns after the run has ended."""
+
 STRUCK = "matrix: struck "
 
 
@@ -104,7 +107,8 @@ def main() -> int:
     trap = Trap(armed, strike)
     try:
         options = Options(lab=lab, output="json", log_file=Path(log))
-        return run(Job("bootstrap", load(Path(topology)), options, Bootstrap(), watch=(trap.take,)))
+        job = Job("bootstrap", load(Path(topology)), options, Bootstrap(), watch=(trap.take,), patience=PATIENCE)
+        return run(job)
     except Exception as error:  # noqa: BLE001  (as the command line does)
         return report(error, sys.stderr)
 

@@ -75,6 +75,8 @@ def _judge(point: Point, done: Ended) -> list[str]:
         return [] if done.code == KILLED else [f"the controller ended with {done.code}"]
     if done.code == 0:
         return []  # its work was done, or went on over another connection
+    if point.kind == "ssh":
+        return [f"the run did not survive the end of its connection: {_ending(done)}"]
     return _judge_report(point, done)
 
 

@@ -23,8 +23,8 @@ RESULTS = ["refused", "won"]
 class Locked(locked):
     """Each host has a folder of its own, although all are this machine."""
 
-    def __init__(self, hosts: dict[str, SshHost], holder: Holder, limits: Limits) -> None:
-        super().__init__(hosts, holder, limits=limits)
+    def __init__(self, hosts: dict[str, SshHost], holder: Holder, limits: Limits, **options) -> None:
+        super().__init__(hosts, holder, limits=limits, **options)
         make = self._make
         self._make = lambda host: apart(make(host), limits)  # type: ignore[assignment]
         self._locks = [self._make(hosts[name]) for name in sorted(hosts)]
@@ -32,7 +32,9 @@ class Locked(locked):
 
 def apart(lock: HostLock, limits: Limits) -> HostLock:
     own = of_host(limits, lock.host.name)
-    return HostLock(lock.host, lock._holder, own, on_lost=lock._on_lost, again=lock._again, say=lock._say)
+    series = lock.epoch.rpartition("-")[0]
+    callbacks = {"on_revoked": lock._on_revoked, "again": lock._again, "say": lock._say}
+    return HostLock(lock.host, lock._holder, own, series=series, **callbacks)
 
 
 def of_host(limits: Limits, name: str) -> Limits:

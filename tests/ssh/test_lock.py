@@ -111,11 +111,15 @@ async def test_a_killed_holder_frees_the_lock_and_ends_the_run(host: SshHost, ot
 async def test_a_host_without_heartbeat_frees_the_lock(host: SshHost, other: SshHost, limits: Limits) -> None:
     """The connection stays: as when the controller was stopped, or a partition swallows what it sends."""
     silent = replace(limits, beat=60, host=0.3)
-    lease = locked({"node1": host}, ANNA, limits=silent)
-    async with losing(lease, "received no heartbeat from this run", "raise timeouts.slow"):
+    async with locked({"node1": host}, ANNA, limits=silent) as lease:
         await free(other, limits)
         async with locked({"node1": other}, BOB, limits=limits):
             pass
+        with pytest.raises(LostLockError, match="received no heartbeat from this run") as caught:
+            await host.run(["true"], reason="test")
+        assert host.cut_off
+    assert "raise timeouts.slow" in caught.value.advice
+    assert lease.cut_off
 
 
 async def test_after_a_silence_nothing_is_changed_but_the_run_goes_on(

@@ -51,7 +51,8 @@ async def test_nobody_else_gets_the_lock_meanwhile(operators: Operators, limits:
 
 async def test_another_run_that_is_about_to_be_refused_is_waited_for(operators: Operators, limits: Limits) -> None:
     mine, others = operators
-    theirs = apart(HostLock(others["node1"], BOB, limits, on_lost=_ignore, again=_never, say=_ignore), limits)
+    callbacks = {"on_revoked": _ignore, "again": _never, "say": _ignore}
+    theirs = apart(HostLock(others["node1"], BOB, limits, series="bob", **callbacks), limits)
     async with Locked(mine, ANNA, limits) as lease:
         async with lease.maintenance("node1"):
             go_down(limits, "node1")

@@ -33,6 +33,7 @@ class RestoreBackup(Operation):
     lacking: list[str] = field(default_factory=list)
     differences: list[str] = field(default_factory=list)
     """The differences between this cluster and the cluster that was backed up."""
+    _set_aside: bool = field(default=False, init=False)
 
     async def run(self, session: Session) -> Report:
         """Check again what is missing, now that the hosts are locked, and restore the missing objects."""
@@ -49,13 +50,15 @@ class RestoreBackup(Operation):
         return replace(report, notes=(*notes, *report.notes))
 
     async def _roll_back(self, session: Session) -> Report:
-        """Set the selected instances aside, and then restore what is missing."""
+        """Set the selected instances aside, and then restore what is missing. A resumed run sets them aside once."""
 
         async def restore(cluster: Cluster) -> None:
+            self._set_aside = True
             for one in (await self.survey(cluster, cluster.note)).values():
                 await one.restore(cluster)
 
-        first, aside = session.cluster.first_node, await self.survey_rollback(session.cluster)
+        first = session.cluster.first_node
+        aside = {} if self._set_aside else await self.survey_rollback(session.cluster)
         steps = [layer_step(name, "set aside", first, for_cluster(one.restore)) for name, one in aside.items()]
         steps.append(layer_step("incus", "restore", first, for_cluster(restore)))
         return await Steps(in_turn(*(with_healing(step, *self.only) for step in steps))).run(session)

@@ -40,6 +40,9 @@ class BackupCluster(Operation):
         interrupted run leaves no archive. If the decryption key is available, the archive is read back and verified.
         """
         cluster = session.cluster
+        if session.resumed and self.volumes:  # The interrupted attempt has left snapshots under its timestamp.
+            self.volumes = replace(self.volumes, stamp=series.now())
+            self.path = self.path.with_name(self.volumes.name)
         reached = [node for node in cluster.topology.nodes if node.name in cluster.hosts]
         async with Archive(self.path, self.envelope) as archive:
             await archive.add(topology_piece(cluster.topology))

@@ -59,11 +59,12 @@ class BackupToRepository(Operation):
 
     async def run(self, session: Session) -> Report:
         cluster, seal = session.cluster, self.envelope.seal
+        self.contents, self.saved = None, ()
         if seal.identity:
             seal.decrypt(encrypt_secret(b"", seal.recipients), "a backup for secrets.age_recipients")
         await install_restic(cluster, self.access, session.lock)
         async with AsyncExitStack() as stack:
-            await (team := Team(cluster.hosts, self.access)).start(stack)
+            await (team := Team(cluster.hosts, self.access)).start(stack, resumed=session.resumed)
             inventory = await team.open(cluster.topology.cluster, seal)
             self.upload = upload = Upload(team, cluster.topology.cluster, series.now(), self.selection, inventory)
             publisher = Publisher(lambda: team.host, self.access.key)

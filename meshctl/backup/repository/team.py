@@ -8,8 +8,9 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from typing import Any
 
-from meshctl.errors import HostError, LockedError, SecretsError
+from meshctl.errors import HostError, LockedError, SecretsError, WaitError
 from meshctl.host.base import Host
+from meshctl.host.wait import until
 from meshctl.secrets import Seal
 
 from . import keys
@@ -17,6 +18,9 @@ from .access import Access
 from .inventory import Inventory
 from .keys import Found, Password
 from .workers import FULL, LOCKED, Listener, TaskError, Worker
+
+_ORPHANED = 150
+"""The seconds within which a worker ends by itself when it hears nothing from the controller (see `dispatcher.py`)."""
 
 
 class Team:
@@ -43,13 +47,16 @@ class Team:
             return [one for one in working if one not in self._resting] or working
         raise next((one.failure for one in able if one.failure), HostError(host, "the host is unreachable"))
 
-    async def start(self, stack: AsyncExitStack) -> None:
-        """Start the workers. Raises LockedError if another backup writes to this repository."""
+    async def start(self, stack: AsyncExitStack, *, resumed: bool = False) -> None:
+        """Start the workers. Raises LockedError if another backup writes to this repository.
+
+        A run that is `resumed` after a lost connection first waits for its earlier workers to end.
+        """
         for worker in self.workers:
             try:
                 await stack.enter_async_context(worker.running())
                 await keys.restic_version(worker)
-                free = await worker.call("claim", key=worker.access.key)
+                free = await _claim(worker, worker.patience(_ORPHANED) if resumed else 0)
             except HostError as error:
                 worker.failure = error
                 continue
@@ -148,6 +155,19 @@ class Team:
         working, each = self._working(host), 1 if self.workers[1:] else 2
         working = [one for one in working if one not in avoided] or working
         return [one for one in working if self._busy[one] < each and not (one.access.limit and self._busy.total())]
+
+
+async def _claim(worker: Worker, seconds: float) -> bool:
+    """Claim the repository on a worker's host, and return False if it stays claimed for that many seconds."""
+
+    async def why_not_claimed() -> str:
+        return "" if await worker.call("claim", key=worker.access.key) else "its worker is still running"
+
+    try:
+        await until(f"the interrupted backup on {worker.name} to end", why_not_claimed, timeout=seconds, rest=0)
+    except WaitError:
+        return False
+    return True
 
 
 async def _check_outside(worker: Worker) -> None:

@@ -142,7 +142,7 @@ def _write(options: Options, topology: "Topology", operation: "BackupCluster", k
     code = converge.run(converge.Job("backup", topology, options, operation, words, verdicts=VERDICTS, some=True))
     contents = operation.contents
     if contents and not options.json:
-        echo(f"{path}: {len(contents.members)} files, {operation.size / 1e6:.1f} MB encrypted")
+        echo(f"{operation.path}: {len(contents.members)} files, {operation.size / 1e6:.1f} MB encrypted")
         show_omissions(contents)
     return code or (UNHEALTHY if contents and contents.missing else 0)
 

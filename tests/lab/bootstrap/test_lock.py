@@ -139,7 +139,7 @@ def test_a_killed_run_holds_up_nobody(cluster: Lab) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("how", ["the lease expires", "unlock"])
+@pytest.mark.parametrize("how", ["another run", "unlock"])
 def test_a_stopped_run_changes_nothing_when_it_goes_on(cluster: Lab, how: str) -> None:
     drift(cluster)
     with bootstrap(cluster) as run:
@@ -151,12 +151,33 @@ def test_a_stopped_run_changes_nothing_when_it_goes_on(cluster: Lab, how: str) -
         else:
             assert cluster.call("unlock", cluster.topology).returncode == 1  # somebody has it, and nobody said yes
         until_free(cluster, 30)
+        if how == "another run":
+            inside(cluster, lock_briefly)
         assert drifted(cluster), "the run had passed FRR before it was stopped"
         run.signal(signal.SIGCONT)
         code, said = run.end()
     assert code == 5, said
     assert drifted(cluster)
     assert cluster.report("bootstrap", cluster.topology, *BOOTSTRAP)["ok"]
+    assert not drifted(cluster)
+
+
+async def lock_briefly(connected):
+    async with locked(connected.hosts, Holder.here("test")):
+        pass
+
+
+@pytest.mark.long
+def test_a_stopped_run_goes_on_if_nobody_had_the_lock_meanwhile(cluster: Lab) -> None:
+    drift(cluster)
+    with bootstrap(cluster) as run:
+        run.until_says("preflight")
+        run.signal(signal.SIGSTOP)
+        until_free(cluster, 30)
+        assert drifted(cluster), "the run had passed FRR before it was stopped"
+        run.signal(signal.SIGCONT)
+        code, said = run.end()
+    assert (code, "connected again" in said) == (0, True), said
     assert not drifted(cluster)
 
 

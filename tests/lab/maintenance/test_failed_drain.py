@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from meshctl.host.reconnection import PATIENCE
 from tests.lab import stalls
 from tests.lab.advice import follow
 from tests.lab.conftest import ROOT, running_lab
@@ -108,7 +109,7 @@ def test_the_osds_of_a_reboot_start_again_when_a_second_host_fails(lab):
             with stalls.power_loss(lab, "node3"):
                 wait_for_writes(lab)
                 run.send_signal(signal.SIGCONT)
-                assert run.wait(200)
+                assert run.wait(200 + PATIENCE)  # The run first tries to connect to node3 again.
                 stalls.stall_so_far(lab, ["node1"])
         finally:
             run.kill()

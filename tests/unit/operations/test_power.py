@@ -3,12 +3,12 @@
 import shutil
 import subprocess
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
 
 import pytest
 
-from meshctl.errors import CommandError, ConnectError, HostKeyError
+from meshctl.errors import CommandError, ConnectError, ConnectionLost, HostKeyError
 from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 from meshctl.operations.power import BOOT_ID, REASONS, hosts_needing_reboot, reboot
@@ -71,6 +71,23 @@ async def test_a_stranger_at_its_address_is_not_waited_for() -> None:
     with pytest.raises(HostKeyError):
         await reboot(node1, machine, lease)
     assert lease.said == ["node1 goes"]
+
+
+@pytest.mark.parametrize("state", ["running", "stopping"])
+async def test_an_unanswered_request_is_awaited_only_if_the_host_shuts_down(state: str) -> None:
+    class Asked(Machine):
+        async def query(self, argv):
+            return await super().query(argv) if argv == BOOT_ID else Result(argv, 0, f"{state}\n", "")
+
+    def lose_connection():
+        machine.connected = False
+        raise ConnectionLost("node1", "lost")
+
+    machine = Asked()
+    node1 = host(machine).on("systemctl reboot", then=lose_connection)
+    with pytest.raises(ConnectionLost) if state == "running" else nullcontext():
+        await reboot(node1, machine, Lease())
+    assert machine.attempts == (1 if state == "running" else 3)
 
 
 async def test_an_inhibited_reboot_is_an_error() -> None:

@@ -1,5 +1,6 @@
 """One host after the other, while the window is open."""
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from itertools import pairwise
 
@@ -9,6 +10,7 @@ from meshctl.engine.events import RunFinished, RunStarted, State, StepFinished
 from meshctl.engine.steps import host_step, in_turn
 from meshctl.errors import RefusedError
 from meshctl.host.fake import FakeHost
+from meshctl.operations.power import BOOT_ID
 from meshctl.operations.reboot import RebootHosts
 from meshctl.operations.window import Window
 from tests.clusters import cluster_of
@@ -102,3 +104,30 @@ async def test_outside_the_window_nothing_is_touched(rolling):
     operation = RebootHosts(TRIANGLE.nodes, Window.parse("01:00-05:00", lambda: next(clock)))
     report = await rolling(operation, power, [])
     assert (report.ok, report.results, power.order) == (True, (), [])
+
+
+async def test_a_resumed_run_finishes_its_host_although_the_window_has_closed(rolling):
+    clock = closing(after=2)
+    operation = RebootHosts(TRIANGLE.nodes, Window.parse("01:00-05:00", lambda: next(clock)))
+    await rolling(operation, Power(fails="node1"), [])
+    await rolling(operation, power := Power(), [])
+    assert (power.order, operation.remaining) == (["node1"], ["node2", "node3"])
+
+
+@pytest.mark.parametrize(("boot_id", "expected"), [("old", ["node2", "node3"]), ("new", ["node3"])])
+async def test_a_resumed_run_reboots_no_host_twice(boot_id, expected):
+    """The first attempt ends at node2, before or after that host has rebooted."""
+    hosts = [FakeHost(node.name).on(" ".join(BOOT_ID), "old") for node in TRIANGLE.nodes]
+    cluster, planned = cluster_of(TRIANGLE, hosts), []
+
+    class Toy(RebootHosts):
+        async def one_by_one(self, session, first, each, last=()):
+            planned[:] = [step.node for part in each.values() for step in part if step.role == "reboot"]
+            toys = {name: [host_step(TRIANGLE.node(name), "reboot", Power(fails="node2").reboot)] for name in each}
+            return await super().one_by_one(session, [], toys)
+
+    operation = Toy(TRIANGLE.nodes)
+    await operation.run(session(cluster))
+    hosts[1].on(" ".join(BOOT_ID), boot_id)
+    await operation.run(replace(session(cluster), resumed=True))
+    assert planned == expected
