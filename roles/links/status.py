@@ -163,7 +163,7 @@ def _unconfirmed(topology: Topology, host: str) -> Finding:
         UNCONFIRMED.name,
         host,
         f"{deadman.PENDING} exists",
-        f"Wait 15 s for the host to roll the change back. "
+        f"Wait up to {deadman.OUTAGE_DEADLINE:g} s for the host to roll the change back. "
         f"If the change remains, run `meshctl bootstrap {topology.source}`.",
         f"cat {deadman.PENDING}",
         leftover=True,

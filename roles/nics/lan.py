@@ -6,13 +6,14 @@ apply that configuration to the bridge instead.
 
 import asyncio
 from collections.abc import Mapping
+from ipaddress import ip_address
 from pathlib import Path
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
-from meshctl.errors import HostError, RefusedError
+from meshctl.errors import ConnectionLost, HostError, LostLockError, RefusedError
 from meshctl.host.base import File, Files, Host, text
-from meshctl.services.network import deadman, networkd
+from meshctl.services.network import deadman
 from meshctl.services.parsing import parse_output
 from meshctl.services.templates import environment
 from meshctl.topology import Node
@@ -31,11 +32,7 @@ DROP_IN = "meshctl.conf"
 INTERFACES = "/etc/network/interfaces.d/meshctl-lan"
 HOOK = "/etc/network/if-pre-up.d/meshctl-lan"
 
-DEADLINE = 40.0
-"""Seconds until the host rolls back an unconfirmed change. A DHCP client may need 10 s to regain its address."""
-SETTLING = 25.0
-
-SWITCH = 'ifdown "$1"; ifup "$1" "$2"'
+SCRIPT = Path(__file__).with_name("bridge.sh").read_bytes()
 _KEEPER = Path(__file__).with_name("keeper.sh").read_text()
 _BRIDGES = {"bridge", "openvswitch"}
 _TEMPLATES = environment(__package__)
@@ -59,31 +56,21 @@ async def converge(node: Node, host: Host, cluster: Cluster) -> None:
     kept = await _keeper(host, nic)
     _refuse(host, now, nic, bridge, kept)
     files = _files(nic, bridge, now[nic], kept)
-    async with deadman.guarded(host, files, {nic, bridge}, deadline=deadman.deadline(cluster.topology, DEADLINE)):
+    deadline = deadman.deadline(cluster.topology, deadman.OUTAGE_DEADLINE)
+    async with deadman.guarded(host, files, {nic, bridge}, deadline=deadline) as guard:
         await host.put(files)
         reason = f"instances also use {nic}, so the NIC and its addresses move to the bridge {bridge}"
-        if kept.program == "networkd":
-            await networkd.reload(host, reason=reason)
-        else:
-            await host.run(["sh", "-c", SWITCH, "switch", nic, bridge], reason=reason)
-        await wait_for_address(host, now[nic], bridge)
+        await guard.detach(SCRIPT, ["create", kept.program, bridge, nic, awaited_addresses(now[nic])], reason=reason)
 
 
-async def wait_for_address(host: Host, before: Device, to: str) -> None:
-    """Wait until an IP address has moved from one network device to another.
+def awaited_addresses(device: Device | None) -> str:
+    """Return the addresses of a device, one of which must appear on the device that replaces it, for `bridge.sh`.
 
-    `before` is the earlier state of the old device, and `to` is the name of the new device. One address is enough: an
-    IPv4 address appears immediately, but an IPv6 address appears only with the next router advertisement.
+    IPv6 addresses count only without IPv4, because they depend on router advertisements and may change. dhcpcd
+    assigns a link-local address when it gets no lease, so such an address never counts.
     """
-
-    async def lacking() -> str:
-        device = (await read_devices(host)).get(to)
-        if device is None or not device.addresses & before.addresses:
-            return f"{to} has {', '.join(sorted(device.addresses)) or 'no address' if device else 'not been created'}"
-        return ""
-
-    if before.addresses:
-        await host.until(f"{' or '.join(sorted(before.addresses))} on {to}", lacking, timeout=SETTLING)
+    addresses = sorted(one for one in (device.addresses if device else ()) if not ip_address(one).is_link_local)
+    return " ".join([address for address in addresses if ":" not in address] or addresses)
 
 
 async def problems(cluster: Cluster) -> list[Problem]:
@@ -159,7 +146,7 @@ class BridgeQueue:
                 raise HostError(host.name, f"the NIC was not bridged, because the same change failed on {self._failed}")
             try:
                 await converge(node, host, cluster)
-            except RefusedError:
+            except (RefusedError, ConnectionLost, LostLockError):  # After a loss, the run repeats the step.
                 raise
             except HostError:
                 self._failed = node.name

@@ -12,20 +12,6 @@ from . import lan
 _PATHS = (lan.NETDEV, lan.PORT, f"{lan.DIRECTORY}/*.network.d/{lan.DROP_IN}", lan.INTERFACES, lan.HOOK)
 _NAMES = ("sh", "-c", 'sed -n "s/^# bridge //p" "$@" 2>/dev/null; :', "names", lan.NETDEV, lan.HOOK)
 
-# The arguments are the bridge, the NIC and meshctl's files. The script has no terminal that could hang up, so it
-# continues if the SSH session is lost.
-_UNDO = """\
-bridge=$1 nic=$2
-shift 2
-if [ -e /etc/network/if-pre-up.d/meshctl-lan ]; then ifdown "$bridge" "$nic"; fi
-rm -f -- "$@"
-rmdir /etc/systemd/network/*.network.d 2>/dev/null
-ip link del dev "$bridge"
-if grep -qs "^iface $nic " /etc/network/interfaces /etc/network/interfaces.d/*; then ifup "$nic"; exit; fi
-networkctl reload
-networkctl reconfigure "$nic"
-"""
-
 
 async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
     """List the bridge that removal would delete, if meshctl created one."""
@@ -36,16 +22,15 @@ async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Delete meshctl's bridge and return its addresses to the NIC, regardless of the current topology."""
     del node
+    if await deadman.unconfirmed(host):
+        await deadman.take_back(host)
     for bridge, nic in await _created_bridges(host):
-        if await deadman.unconfirmed(host):
-            await deadman.take_back(host)
         before, paths = (await lan.read_devices(host)).get(bridge), await present(host, *_PATHS)
-        deadline = deadman.deadline(cluster.topology, lan.DEADLINE)
-        async with deadman.guarded(host, paths, {nic, bridge}, deadline=deadline):
-            argv = ["sh", "-c", _UNDO, "undo", bridge, nic, *paths]
-            await host.run(argv, reason=f"{nic} gets its addresses back from the bridge {bridge}", ok=None)
-            if before:
-                await lan.wait_for_address(host, before, nic)
+        program = "ifupdown" if lan.HOOK in paths else "networkd"
+        arguments = ["delete", program, bridge, nic, lan.awaited_addresses(before), *paths]
+        deadline = deadman.deadline(cluster.topology, deadman.OUTAGE_DEADLINE)
+        async with deadman.guarded(host, paths, {nic, bridge}, deadline=deadline) as guard:
+            await guard.detach(lan.SCRIPT, arguments, reason=f"{nic} gets its addresses back from the bridge {bridge}")
 
 
 async def _created_bridges(host: Host) -> list[tuple[str, str]]:

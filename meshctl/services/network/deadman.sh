@@ -2,11 +2,14 @@
 # Rolls back a change of the network that is not confirmed: after some seconds, or at the next boot.
 #
 #   arm TOKEN SECONDS PATH... -- NIC...   remember these files and NICs; roll back after SECONDS
-#   confirm TOKEN                         keep the change; nothing is left behind
+#   detach ARGUMENT...                    start the script on standard input in a unit; roll back at once if it fails
+#   confirm TOKEN [detached]              keep the change, once its script has succeeded; nothing is left behind
 #   rollback TOKEN|now|boot               take it back; prints what was done, also when it has been done before
 #
+# deadman.py puts the functions of ifupdown.sh before this script, and names its exit codes.
 # MESHCTL_ROOT is the root of another system (for tests).
 set -u
+export LC_ALL=C
 umask 077
 R=${MESHCTL_ROOT-}
 D=$R/var/lib/meshctl/rollback # what a power loss must not take: files, the token
@@ -98,8 +101,32 @@ install_unit() {
 	ln -sf "../$UNIT" "$U/sysinit.target.wants/$UNIT"
 }
 
+detach() {
+	is_pending now || exit 3
+	cat >"$K/change" || exit
+	systemd-run -q --collect --property=KillMode=process --unit="meshctl-change-$token" \
+		--setenv=MESHCTL_SLOW="${MESHCTL_SLOW:-1}" /bin/sh "$D/deadman" change "$token" "$@" && : >"$K/started"
+}
+
+# The unit of `detach` runs this function.
+change() {
+	token=$1
+	shift
+	umask 022
+	if sh "$K/change" "$@" </dev/null >"$K/output" 2>&1; then
+		: >"$K/succeeded"
+	else
+		: >"$K/failed"
+		systemctl start --no-block "meshctl-rollback-$token.service"
+	fi
+}
+
 confirm() {
 	is_pending "$1" || exit 3
+	if [ "${2-}" = detached ]; then
+		[ -e "$K/started" ] || exit 8
+		[ -e "$K/succeeded" ] || exit 7
+	fi
 	forget "$D"
 	rmdir "$R/var/lib/meshctl" 2>/dev/null || :
 }
@@ -125,6 +152,7 @@ rollback() {
 	umask 022 # netplan and ifup write files that other users read, such as networkd's.
 	if is_pending "$1"; then
 		: >"$D/report.new"
+		[ "$1" = boot ] || { stop_change; ifupdown down; }
 		restore_files
 		if [ "$1" = boot ]; then
 			networkd_was_active || systemctl stop --no-block systemd-networkd.socket systemd-networkd.service
@@ -138,6 +166,17 @@ rollback() {
 		forget
 	fi
 	[ "$1" = boot ] || cat "$D/report"
+}
+
+# The script must not continue during the rollback. Its last line tells how far it came.
+stop_change() {
+	[ -e "$K/started" ] && [ ! -e "$K/succeeded" ] || return 0
+	if [ -e "$K/failed" ]; then
+		tell "the change failed: $(tail -n 3 "$K/output" | paste -sd ' ')"
+	else
+		tell "the change did not finish: $(tail -n 1 "$K/output")"
+		systemctl kill "meshctl-change-$token.service"
+	fi
 }
 
 restore_files() {
@@ -181,7 +220,6 @@ restore_kernel() {
 		timeout $((10 * ${MESHCTL_SLOW:-1})) networkctl reload || timeout $((30 * ${MESHCTL_SLOW:-1})) systemctl restart systemd-networkd.service
 		while read -r nic; do timeout $((5 * ${MESHCTL_SLOW:-1})) networkctl reconfigure "$nic" 2>/dev/null; done <"$K/names"
 	fi
-	ifupdown down
 	remove_made
 	ifupdown up
 	for pass in 1 2; do
@@ -195,15 +233,16 @@ restore_kernel() {
 	done 2>/dev/null
 }
 
-# Its DHCP clients run for single devices, and an address without one ends with its lease.
+# Its DHCP clients run for single devices, and an address without one ends with its lease. A device goes down with the
+# changed files, which say how it was configured, and comes up with the restored ones.
 ifupdown() {
 	[ -e "$K/ifstate" ] || return
 	while read -r nic; do
 		[ "$(grep "^$nic=" "$K/ifstate")" != "$(grep "^$nic=" "$R/run/network/ifstate")" ] || continue
 		case $1 in
-		down) timeout $((10 * ${MESHCTL_SLOW:-1})) ifdown --force "$nic" </dev/null ;;
-		up) ! grep -q "^$nic=" "$K/ifstate" || timeout $((30 * ${MESHCTL_SLOW:-1})) ifup --force "$nic" </dev/null ;;
-		esac
+		down) ! grep -q "^$nic=" "$R/run/network/ifstate" || deconfigure "$nic" ;;
+		up) ! grep -q "^$nic=" "$K/ifstate" || configure "$nic" || tell "ifup $nic failed, so no lease is renewed there" ;;
+		esac </dev/null
 	done <"$K/names"
 } >/dev/null 2>&1
 
@@ -247,10 +286,12 @@ master_of() {
 	echo "$1" | sed -n 's/.* master \([^ ]*\).*/\1/p'
 }
 
-# A bond takes only what is down.
+# A bond takes only what is down. A bridge's port keeps its link.
 enslave() {
 	ip link set dev "$1" nomaster
-	[ -z "$2" ] || { ip link set dev "$1" down && ip link set dev "$1" master "$2"; }
+	[ -n "$2" ] || return 0
+	[ -d "$R/sys/class/net/$2/bridge" ] || ip link set dev "$1" down
+	ip link set dev "$1" master "$2"
 }
 
 # Those that a person or a network program has set; the kernel's come with the addresses, a routing daemon's are its own.
@@ -264,13 +305,20 @@ restore_routes() {
 		done
 }
 
-# One at a time: the lock is the folder itself, and is not handed down to what runs below.
-exec 9<"$D"
-flock -w $((60 * ${MESHCTL_SLOW:-1})) 9 || exit 6
 command=$1
 shift
+# The change runs without the lock, so that the rollback can interrupt it.
+if [ "$command" = change ]; then
+	change "$@"
+	exit
+fi
+
+# One at a time: the lock is the folder itself, and is not handed down to what runs below.
+exec 9<"$D"
+flock -w $((180 * ${MESHCTL_SLOW:-1})) 9 || exit 6
 case $command in
 arm) arm "$@" 9<&- ;;
+detach) detach "$@" 9<&- ;;
 confirm) confirm "$@" 9<&- ;;
 rollback) rollback "$@" 9<&- ;;
 esac

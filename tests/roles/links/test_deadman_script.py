@@ -29,7 +29,7 @@ case "$*" in
 "addr save dev "*) grep -q " $4[:@]" links && echo "saved $4" ;;
 "addr restore") echo "restored $(cat)" >>"$LOG" ;;
 "addr del "*) awk -v nic="$5" -v address="$3" '!($2 == nic && $4 == address)' addresses >new && mv new addresses ;;
-"link set "* | "link del "* | "-4 route add "*) ;;
+"link set "* | "link del "* | "-4 route add "* | "-4 address flush "*) ;;
 *) exit 1 ;;
 esac
 """
@@ -39,6 +39,13 @@ echo "systemctl $*" >>"$LOG"
 """
 OTHER = r"""#!/bin/sh
 echo "${0##*/} $*" >>"$LOG"
+"""
+IFDOWN = r"""#!/bin/sh
+echo "ifdown $*" >>"$LOG"
+[ "$1" != --no-act ] || printf 'dhcpcd -k %s\nip link set dev %s down\n' "$3" "$3" >&2
+"""
+IFQUERY = r"""#!/bin/sh
+cat "$KERNEL/options" 2>/dev/null
 """
 LINKS = """\
 1: lo: <LOOPBACK,UP,LOWER_UP> mtu 65536 qdisc noqueue state UNKNOWN
@@ -75,7 +82,7 @@ class Root:
         self.file(path).write_text(content)
         self.file(path).chmod(mode)
 
-    def call(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+    def call(self, *arguments: str, given: str = deadman.SCRIPT.decode()) -> subprocess.CompletedProcess[str]:
         """The script with these arguments, as the role has it called."""
         folder = str(self.file(deadman.FOLDER))
         code = deadman._INSTALL if arguments[0] == "arm" else deadman._COMMAND
@@ -83,7 +90,7 @@ class Root:
         environment |= {"LOG": str(self.log), "KERNEL": str(self.kernel)}
         self.log.write_text("")
         return subprocess.run(
-            ["sh", "-c", code, folder, *arguments], input=deadman.SCRIPT.decode(), env=environment,
+            ["sh", "-c", code, folder, *arguments], input=given, env=environment,
             capture_output=True, text=True, timeout=20, check=False,
         )  # fmt: skip
 
@@ -117,8 +124,8 @@ def root(tmp_path: Path) -> Root:
     for name, text in (("links", LINKS), ("addresses", ADDRESSES), ("routes", ROUTES)):
         (made.kernel / name).write_text(text)
     (made.kernel / "networkd").write_text("ActiveState=active\nUnitFileState=enabled\n")
-    others = ("networkctl", "systemd-run", "sleep", "netplan", "nft", "ifup", "ifdown")
-    tools = {"ip": IP, "systemctl": SYSTEMCTL} | dict.fromkeys(others, OTHER)
+    others = ("networkctl", "systemd-run", "sleep", "netplan", "nft", "ifup", "dhcpcd")
+    tools = {"ip": IP, "systemctl": SYSTEMCTL, "ifdown": IFDOWN, "ifquery": IFQUERY} | dict.fromkeys(others, OTHER)
     for name, text in tools.items():
         (made.tools / name).write_text(text)
         (made.tools / name).chmod(0o755)
@@ -195,8 +202,79 @@ def test_clients_of_ifupdown_are_told(root: Root) -> None:
     root.arm()
     root.write("/run/network/ifstate", "lo=lo\neth2=port\neth7=eth2\n")
     root.ok("rollback", "t1")
-    assert root.asked("ifdown") == [f"ifdown --force {nic}" for nic in ("eth2", "eth7")]
-    assert root.asked("ifup") == ["ifup --force eth2"]
+    assert root.asked("dhcpcd") == ["dhcpcd -k eth2", "dhcpcd -k eth7"]
+    assert root.asked("ifup") == ["ifup eth2"]
+
+
+@pytest.mark.parametrize(
+    ("options", "goes_down"),
+    [("", False), ("address: 10.0.0.5\ndns-nameservers: 10.0.0.1\n", False), ("bond-slaves: eth3\n", True)],
+)
+def test_a_link_goes_down_only_if_its_stanza_does_more_than_set_addresses(
+    root: Root, options: str, *, goes_down: bool
+) -> None:
+    (root.kernel / "options").write_text(options)
+    root.write("/run/network/ifstate", "eth2=eth2\n")
+    root.arm()
+    root.write("/run/network/ifstate", "eth2=port\n")
+    root.ok("rollback", "t1")
+    assert ("ifdown eth2" in root.asked("ifdown")) is goes_down
+    assert "ip link set dev eth2 down" not in root.asked("ip")
+
+
+def test_ifup_is_repeated_while_the_dhcp_client_gives_up(root: Root) -> None:
+    (root.tools / "ifup").write_text(f'{OTHER}[ "$(grep -c ^ifup "$LOG")" = 3 ]')
+    root.write("/run/network/ifstate", "eth2=eth2\n")
+    root.arm()
+    root.write("/run/network/ifstate", "")
+    assert root.ok("rollback", "t1") == []
+    assert root.asked("ifup") == ["ifup eth2"] * 3
+
+
+def test_a_detached_change_is_confirmed_only_after_its_script_has_succeeded(root: Root) -> None:
+    root.arm()
+    assert root.call("confirm", "t1", "detached").returncode == deadman._NOT_STARTED
+    assert root.call("detach", "lan", given='[ "$1" = lan ]').returncode == 0
+    [unit] = root.asked("systemd-run")
+    assert "--property=KillMode=process" in unit
+    assert root.call("confirm", "t1", "detached").returncode == deadman._STILL_RUNNING
+    root.ok(*unit.split("/deadman ")[1].split())
+    root.ok("confirm", "t1", "detached")
+    assert not root.file(deadman.PENDING).exists()
+
+
+def test_a_failed_script_starts_the_rollback_which_reports_its_output(root: Root) -> None:
+    root.arm()
+    root.call("detach", given="echo 'ifup: failed' >&2; exit 1")
+    root.ok("change", "t1")
+    assert root.asked("systemctl") == ["systemctl start --no-block meshctl-rollback-t1.service"]
+    assert root.call("confirm", "t1", "detached").returncode != 0
+    assert root.ok("rollback", "t1") == [f"{deadman._FAILED}ifup: failed"]
+
+
+def test_the_rollback_first_ends_a_script_that_still_runs(root: Root) -> None:
+    root.arm()
+    root.call("detach", given="true")
+    root.write("/run/meshctl-rollback/output", "starting\nlan has no address\n")
+    assert root.ok("rollback", "t1") == [f"{deadman._UNFINISHED}lan has no address"]
+    assert root.log.read_text().startswith("systemctl kill meshctl-change-t1.service\n")
+
+
+def test_no_script_starts_after_the_rollback(root: Root) -> None:
+    root.arm()
+    root.ok("rollback", "t1")
+    assert root.call("detach", given="true").returncode == 3
+    assert root.asked("systemd-run") == []
+
+
+def test_a_port_returns_to_its_bridge_without_going_down(root: Root) -> None:
+    (root.kernel / "links").write_text(LINKS.replace("mtu 1400 qdisc noqueue", "mtu 1400 qdisc noqueue master lan"))
+    root.write("/sys/class/net/lan/bridge/stp_state", "0\n")
+    root.arm()
+    (root.kernel / "now").write_text("3: eth2@if8: <UP> mtu 1400 qdisc noqueue state UP\n")
+    root.ok("rollback", "t1")
+    assert "ip link set dev eth2 master lan" in root.asked("ip")
+    assert "ip link set dev eth2 down" not in root.asked("ip")
 
 
 def test_mode_alone_is_put_back(root: Root) -> None:

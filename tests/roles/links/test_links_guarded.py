@@ -1,12 +1,13 @@
 """The links role and its dead-man switch: what is armed when, and what the operator reads afterwards."""
 
 import asyncio
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pytest
 
-from meshctl.errors import CommandTimeout, ConnectError, ConnectionLost, RolledBackError
+from meshctl.errors import CommandTimeout, ConnectError, ConnectionLost, LostLockError, RolledBackError
 from meshctl.host.base import HostChange, Result
 from meshctl.host.dryrun import BatchReader, DryRunHost, Unknowable
 from meshctl.host.fake import FakeHost
@@ -38,6 +39,7 @@ def steps(host: FakeHost) -> list[str]:
     return [
         ("fresh " if line.startswith("fresh: ") else "") + line.split(f" {deadman.FOLDER} ", 1)[1].split(" ", 1)[0]
         for line in host.safeguards
+        if deadman.FOLDER in line
     ]
 
 
@@ -124,7 +126,6 @@ async def test_nothing_is_changed_when_arming_fails(mesh: Topology, kernels: dic
 class CutHost(FakeHost):
     """Can't be reached over a new connection, until its timer has ended."""
 
-    error: Exception | None = None
     back: bool = True
     waited: list[float] = field(default_factory=list)
 
@@ -139,7 +140,7 @@ class CutHost(FakeHost):
         if fresh is not None:
             self.waited.append(fresh)
             if "confirm" in argv or not self.back:
-                raise self.error or ConnectError(self.name, "port 22 of 172.31.0.11 does not answer")
+                raise ConnectError(self.name, "port 22 of 172.31.0.11 does not answer")
         return await super().safeguard(argv, stdin=stdin, timeout=timeout, fresh=fresh)
 
 
@@ -179,10 +180,91 @@ async def test_host_that_stays_away(mesh: Topology, kernels: dict[str, Kernel]) 
 
 async def test_lost_answer_to_the_confirmation_is_no_rollback(mesh: Topology, kernels: dict[str, Kernel]) -> None:
     host = cut(kernels["node1"])
-    host.error = ConnectionLost("node1", "the SSH connection was lost")
     host.on(ROLLBACK, status=3)
     await apply(mesh, kernels)
     assert steps(host) == ["arm", "fresh rollback"]
+
+
+LOST = ConnectionLost("node1", "the SSH connection was lost")
+DETACH = f"sh {deadman.FOLDER}/deadman detach *"
+
+
+def _lose_connection() -> None:
+    raise LOST
+
+
+async def test_a_confirmation_is_repeated_if_its_connection_is_lost() -> None:
+    host = FakeHost()
+    host.slow = 0.01
+
+    def lose_once() -> None:
+        host.on(CONFIRM, status=3).on(ROLLBACK, status=3)
+        raise LOST
+
+    host.on(CONFIRM, then=lose_once)
+    async with deadman.guarded(host, [ETH1], ["eth1"]):
+        pass
+    assert steps(host) == ["arm", "fresh confirm", "fresh confirm", "fresh rollback"]
+
+
+@pytest.mark.parametrize("error", [LOST, LostLockError("node1", "this run has lost its lock")])
+async def test_an_interrupted_change_is_taken_back_and_left_to_the_run_to_repeat(error: Exception) -> None:
+    host = FakeHost().on(ROLLBACK, REPORT)
+    with pytest.raises(type(error)) as caught:
+        async with deadman.guarded(host, [ETH1], ["eth1"]):
+            raise error
+    assert caught.value is error
+    assert steps(host) == ["arm", "fresh rollback"]
+
+
+async def detach(host: FakeHost, deadline: float = 15) -> None:
+    host.slow = 0.0001
+    async with deadman.guarded(host, [ETH1], ["eth1"], deadline=deadline) as guard:
+        await guard.detach(b"true", ["argument"], reason="a test")
+
+
+async def test_a_detached_change_is_confirmed_after_its_outage_and_its_end() -> None:
+    host = FakeHost().on(DETACH, then=_lose_connection)
+    host.on(CONFIRM, status=7, then=lambda: host.on(CONFIRM))
+    await detach(host)
+    assert steps(host) == ["arm", "fresh confirm", "fresh confirm"]
+    assert host.safeguards[-1].endswith(" detached")
+
+
+async def test_a_detached_change_that_never_started_is_left_to_the_run_to_repeat() -> None:
+    host = FakeHost().on(DETACH, then=_lose_connection).on(CONFIRM, status=8).on(ROLLBACK, REPORT)
+    with pytest.raises(ConnectionLost):
+        await detach(host)
+    assert steps(host) == ["arm", "fresh confirm", "fresh rollback"]
+
+
+@pytest.mark.parametrize(
+    ("status", "line", "said"),
+    [
+        (3, "the change failed: ifup: failed to bring up eth0", "rolled back: ifup: failed to bring up eth0;"),
+        (7, "the change did not finish: lan has no address", "it did not finish within 0.05 s: lan has no address;"),
+    ],
+)
+async def test_the_rollback_of_a_detached_change_tells_what_its_script_said(status: int, line: str, said: str) -> None:
+    host = FakeHost().on(DETACH).on(CONFIRM, status=status).on(ROLLBACK, f"{line}\n")
+    with pytest.raises(RolledBackError, match=said):
+        await detach(host, 0.05)
+
+
+@pytest.mark.parametrize("missing", ["", "eth1 has no address"])
+async def test_the_effect_decides_about_a_change_that_interrupts_the_connection(missing: str) -> None:
+    host = FakeHost().on("networkctl reload", then=_lose_connection).on(ROLLBACK, REPORT)
+
+    async def probe() -> str:
+        return missing
+
+    async def reload() -> None:
+        await host.run(["networkctl", "reload"], reason="a test")
+
+    with pytest.raises(ConnectionLost) if missing else nullcontext():
+        async with deadman.guarded(host, [ETH1], ["eth1"]) as guard:
+            await guard.activate(reload(), "the address", probe, seconds=0.01)
+    assert steps(host) == ["arm", "fresh rollback" if missing else "fresh confirm"]
 
 
 async def test_change_that_fails_is_taken_back_at_once(mesh: Topology, kernels: dict[str, Kernel]) -> None:

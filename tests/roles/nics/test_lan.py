@@ -37,8 +37,7 @@ def fake(kept=NETWORKD, links=None):
     """A host that does what it is told to the bridge."""
     host = FakeHost("node1").on(LOOK, links or before()).on("cat -- *pending", status=1)
     host.on("sh -c * keeper eth0", kept)
-    host.on("networkctl reload", then=lambda: host.on(LOOK, AFTER))
-    return host.on("sh -c * switch eth0 lan", then=lambda: host.on(LOOK, AFTER))
+    return host.on("sh * detach create * lan eth0 172.31.14.11", then=lambda: host.on(LOOK, AFTER))
 
 
 async def run(host):
@@ -108,14 +107,22 @@ async def test_destroy_gives_the_nic_its_addresses_back():
     topology = golden.topology("triangle")  # whatever the topology says by now
     host = FakeHost("node1").on(LOOK, AFTER).on("cat -- *pending", status=1).on("sh -c sed *", "lan eth0\n")
     host.on("sh -c for pattern;*", f"{lan.NETDEV}\n{lan.PORT}\n")
-    host.on("sh -c * undo lan eth0 *", then=lambda: host.on(LOOK, before()))
+    host.on("sh * detach delete *", then=lambda: host.on(LOOK, before()))
     cluster = cluster_of(topology, {"node1": host})
     assert await REMOVAL.holdings(topology.nodes[0], host, cluster) == [
         "the bridge lan, whose addresses return to eth0"
     ]
     await REMOVAL.remove(topology.nodes[0], host, cluster)
     (ran,) = host.ran
-    assert ran.endswith(f"undo lan eth0 {lan.NETDEV} {lan.PORT}")
+    assert ran.endswith(f"delete networkd lan eth0 172.31.14.11 {lan.NETDEV} {lan.PORT}")
+
+
+@pytest.mark.parametrize(
+    ("addresses", "awaited"),
+    [({"fd00::5", "10.0.0.5", "169.254.7.7"}, "10.0.0.5"), ({"fd00::5", "fd00::6"}, "fd00::5 fd00::6")],
+)
+def test_an_ipv6_address_does_not_stand_in_for_a_missing_lease(addresses, awaited):
+    assert lan.awaited_addresses(Device("eth0", "", 1500, "", "", "", frozenset(addresses))) == awaited
 
 
 def test_devices_of_a_veth_have_nothing_below():

@@ -1,0 +1,151 @@
+"""The management NIC of a PC enters and leaves its bridge with the default timers, however slow its LAN is."""
+
+import os
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from meshctl.lab import dhcp
+from meshctl.services.network import deadman
+from tests.lab.conftest import ONE_PC, Lab, running_pcs
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NIC, BRIDGE, ADDRESS, GATEWAY = "eno1", "lan", "172.31.14.11", "172.31.14.1"
+LEASE_SECONDS = 120
+CREATE = ("bootstrap", ONE_PC, "--yes", "--only", "preflight", "nics")
+DESTROY = ("destroy", ONE_PC, "--yes", "one-pc")
+NO_DHCP = """
+set -e
+systemd-run -q --on-active=400 nft delete table inet nodhcp
+nft 'add table inet nodhcp; add chain inet nodhcp in { type filter hook input priority 0; }'
+nft 'add rule inet nodhcp in udp dport 67 drop'
+"""
+TO_NETWORKD = f"""
+printf '[Match]\\nName={NIC}\\n[Network]\\nDHCP=ipv4\\n' >/etc/systemd/network/10-lan.network
+sed -i '/{NIC}/,$d' /etc/network/interfaces
+systemctl enable systemd-networkd.service
+"""
+
+
+@pytest.fixture(scope="module")
+def lab() -> Iterator[Lab]:
+    options = ("--spanning-tree", "--lease-time", str(LEASE_SECONDS))
+    yield from running_pcs(f"bridge{os.getpid()}", *options, topology=ONE_PC)
+
+
+def wait_for(lab: Lab, command: str, seconds: float) -> None:
+    """Wait until the host is reachable and the command succeeds there."""
+    limit = time.monotonic() + seconds
+    while (done := lab.there("node1", command)).returncode:
+        assert time.monotonic() < limit, f"{command}: {done.stderr}{done.stdout}"
+        time.sleep(1)
+
+
+def reboot(lab: Lab) -> None:
+    boot = lab.ssh("node1", "cat /proc/sys/kernel/random/boot_id").strip()
+    lab.there("node1", "systemctl --no-block reboot")
+    wait_for(lab, f"! grep -q {boot} /proc/sys/kernel/random/boot_id", 180)
+
+
+def pause_dhcp_server(lab: Lab, seconds: float) -> None:
+    """Stop the router's DHCP server until a timer continues it."""
+    signal = "systemctl kill systemd-networkd.service --signal"
+    timer = f"systemd-run -q --on-active={seconds} --timer-property=AccuracySec=1s"
+    lab.ssh(dhcp.NAME, f"{timer} {signal} CONT && {signal} STOP")
+
+
+def lifetime(lab: Lab, device: str) -> int:
+    """Return the seconds for which the host's address is still valid."""
+    return int(lab.ssh("node1", f"ip -4 -o address show dev {device}").split("valid_lft ")[1].split("sec")[0])
+
+
+def check_network(lab: Lab, device: str) -> None:
+    """Check that this device alone has the address and the default route, and that no change is pending."""
+    addresses = lab.ssh("node1", "ip -4 -o address show scope global").splitlines()
+    assert [line.split()[1:4:2] for line in addresses] == [[device, f"{ADDRESS}/24"]]
+    assert lab.ssh("node1", "ip -4 route show default").split()[:5] == ["default", "via", GATEWAY, "dev", device]
+    assert lab.there("node1", f"test -e {deadman.PENDING}").returncode == 1
+    assert (lab.there("node1", f"test -e /sys/class/net/{BRIDGE}").returncode == 0) == (device == BRIDGE)
+
+
+def check_renewal(lab: Lab, device: str) -> None:
+    """Check that a DHCP client extends the lifetime of the address before it expires."""
+    before = lifetime(lab, device)
+    while (now := lifetime(lab, device)) <= before:
+        assert now > 5
+        before = now
+        time.sleep(2)
+
+
+def carrier_changes(lab: Lab) -> str:
+    return lab.ssh("node1", f"cat /sys/class/net/{NIC}/carrier_changes")
+
+
+def test_the_link_stays_up_and_the_bridge_survives_renewals_and_a_reboot(lab: Lab) -> None:
+    before = carrier_changes(lab)
+    lab.ok(*CREATE)
+    assert carrier_changes(lab) == before
+    check_network(lab, BRIDGE)
+    assert GATEWAY in lab.ssh("node1", "cat /etc/resolv.conf")
+    check_renewal(lab, BRIDGE)
+    reboot(lab)
+    check_network(lab, BRIDGE)
+    assert lab.report(*CREATE)["changed"] == 0
+
+
+def test_destroy_returns_the_network_although_the_dhcp_server_is_slow(lab: Lab) -> None:
+    before = carrier_changes(lab)
+    pause_dhcp_server(lab, 35)
+    lab.ok(*DESTROY)
+    assert carrier_changes(lab) == before
+    check_network(lab, NIC)
+    check_renewal(lab, NIC)
+
+
+def test_a_bridge_that_gets_no_lease_is_rolled_back(lab: Lab) -> None:
+    before = carrier_changes(lab)
+    lab.ssh(dhcp.NAME, NO_DHCP)
+    done = lab.call(*CREATE)
+    lab.ssh(dhcp.NAME, "nft delete table inet nodhcp")
+    said = " ".join((done.stdout + done.stderr).split())
+    assert done.returncode == 4, said
+    assert f"rolled back: it did not finish within 100 s: {BRIDGE} has " in said
+    assert f"instead of {ADDRESS}" in said
+    assert carrier_changes(lab) == before
+    check_renewal(lab, NIC)
+    check_network(lab, NIC)
+
+
+def test_a_failing_ifup_is_rolled_back_at_once(lab: Lab) -> None:
+    """The owner's command also makes meshctl use `ifdown`, so the switch blocks the port during the rollback."""
+    lab.ssh("node1", f"echo '    post-up test $IFACE = {NIC}' >>/etc/network/interfaces")
+    done = lab.call(*CREATE)
+    said = " ".join((done.stdout + done.stderr).split())
+    assert done.returncode == 4, said
+    assert "ifup: failed to bring up" in said
+    check_renewal(lab, NIC)
+    check_network(lab, NIC)
+
+
+def test_a_port_that_must_go_down_waits_for_spanning_tree(lab: Lab) -> None:
+    lab.ssh("node1", "sed -i 's/post-up test.*/post-down touch \\/run\\/went-down/' /etc/network/interfaces")
+    before = carrier_changes(lab)
+    lab.ok(*CREATE)
+    assert carrier_changes(lab) != before
+    lab.ssh("node1", "test -e /run/went-down")
+    check_network(lab, BRIDGE)
+    lab.ok(*DESTROY)
+    check_network(lab, NIC)
+
+
+def test_networkd_waits_for_a_slow_dhcp_server(lab: Lab) -> None:
+    lab.ssh("node1", TO_NETWORKD)
+    reboot(lab)
+    before = carrier_changes(lab)
+    for command, device in ((CREATE, BRIDGE), (DESTROY, NIC)):
+        pause_dhcp_server(lab, 30)
+        lab.ok(*command)
+        check_network(lab, device)
+    assert carrier_changes(lab) == before
