@@ -19,7 +19,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, TypeVar
@@ -200,6 +200,11 @@ class System:
         except OSError:
             return False
         return True
+
+    def reaches_any(self, *addresses: str) -> bool:
+        """Return whether one of the addresses responds to a ping. All are asked at the same time."""
+        with ThreadPoolExecutor() as pool:
+            return any(pool.map(self.reaches, addresses))
 
     def send_datagram(self, address: str, port: int, text: str, *, routed: bool = False) -> None:
         """Send text to a neighbour, unless it is `routed`. Nothing is sent on a dead link.

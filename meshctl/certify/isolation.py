@@ -20,7 +20,7 @@ _ARM = (
 
 
 def ruleset(topology: Topology, node: Node) -> str:
-    """Return the nftables table that drops all of a host's traffic in the mesh."""
+    """Return the nftables table that drops all of a host's traffic in the mesh, and all pings."""
     inward, outward = (" ".join(_drops(topology, node, *words)) for words in (("i", "saddr"), ("o", "daddr")))
     return (
         f"{_TABLE} {{ chain inward {{ type filter hook prerouting priority -300; {inward} }}; "
@@ -29,7 +29,11 @@ def ruleset(topology: Topology, node: Node) -> str:
 
 
 def _drops(topology: Topology, node: Node, direction: str, address: str) -> Iterator[str]:
-    """Yield the rules for one direction. On the management NIC, only the addresses of the other hosts are dropped."""
+    """Yield the rules for one direction. On the management NIC, only pings and the other hosts are dropped.
+
+    Healing would give a host that answers pings there more time than a lost one.
+    """
+    yield "icmp type echo-request drop; icmpv6 type echo-request drop;"
     yield from (f'{direction}ifname "{nic}" drop;' for nic in dict.fromkeys(port.nic for port in node.own_ports))
     loopbacks = (one for peer in topology.nodes if peer != node for one in (peer.loopback, peer.loopback6) if one)
     for one in dict.fromkeys((*map(str, loopbacks), *(port.peer_ip for port in node.lan_ports if port.peer_ip))):

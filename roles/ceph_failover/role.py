@@ -10,6 +10,7 @@ from meshctl.agent.verdict import SILENCE
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
+from meshctl.services.network.lan_addresses import lan_addresses
 from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.systemd.units import Unit, units
@@ -46,13 +47,14 @@ class CephFailoverRole(Role):
         return {resident.unit_file(UNIT): text(unit), SETTINGS: text(f"{json.dumps(self._settings(node), indent=1)}\n")}
 
     def _settings(self, node: Node) -> dict[str, object]:
-        delay = self.topology.incus.healing_delay
+        delay, lan = self.topology.incus.healing_delay, lan_addresses(self.topology, node)
         peers = [
             {
                 "name": peer.name,
                 "address": str(peer.loopback),
                 "links": [port.peer_ip or f"ff02::1%{port.nic}" for port in node.ports if port.peer == peer.name],
                 "incus_port": self.topology.incus.port,
+                "lan_address": lan.get(peer.name, ""),
             }
             for peer in self.topology.nodes
             if peer != node

@@ -6,6 +6,7 @@ from meshctl.agent.healing.states import State
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
+from meshctl.services.network.lan_addresses import lan_addresses
 from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.templates import environment
@@ -47,7 +48,8 @@ class HealingRole(Role):
             return {}
         ports = self.topology.ovn.northbound_port, self.topology.ovn.southbound_port
         delay = self.topology.incus.healing_delay
-        command = agent.command(self.topology, "heal", node.name, bracketed(node.loopback), delay, *ports)
+        lan = (f"{name}={address}" for name, address in lan_addresses(self.topology, node).items())
+        command = agent.command(self.topology, "heal", node.name, bracketed(node.loopback), delay, *ports, *lan)
         template = environment(__package__).get_template("healing.service.j2")
         unit = template.render(command=command, watchdog=resident.watchdog_settings(self.topology))
         return {resident.unit_file(UNIT): text(unit)}

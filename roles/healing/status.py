@@ -21,7 +21,7 @@ from .role import JOURNAL, problems
 from .service import state
 
 FLAPPING = KnownIssue(
-    "flapping-host", "A host failed three times within a day, so its instances are not moved back automatically."
+    "flapping-host", "A host failed three times within a day, so it stays out of service until it has run for a day."
 )
 FENCED = KnownIssue(
     "fenced-host",

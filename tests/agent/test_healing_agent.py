@@ -236,10 +236,13 @@ def test_so_does_one_that_is_removed_while_it_closes_its_disks(returned):
     assert returned.blocklist == {FENCE}
 
 
-def test_a_host_that_flaps_stays_out(returned):
+def test_a_host_that_flaps_stays_out_until_it_has_run_for_a_day(returned):
     returned.ceph(Record(out=True, losses=(1, 2, 3)).store_command("node3"))
     returned.passes(600, own := returned.agent(3))
     assert (own.report.state, returned.done) == ("flapping", ["release", "blocklist rm"])
+    returned.now += 86400
+    returned.passes(60, own)
+    assert (own.report.state, Record.of("node3", returned.keys)) == ("watching", Record())
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """Each file in `scenarios/` has faults with their times, and the log of all healing agents that must follow.
 
-A fault is `SECONDS HOST FAULT for SECONDS`, where FAULT is "power loss", "isolation" or a fault of `Faults.afflict`.
+A fault is `SECONDS HOST FAULT for SECONDS`, where FAULT is "power loss", "isolation", "card reset" or a fault of
+`Faults.afflict`.
 `tests/fakes/healing_cluster.py` describes the cluster. UPDATE_GOLDEN=1 rewrites the logs; read the diff afterwards.
 """
 
@@ -23,6 +24,7 @@ def begin(faults, host, fault, seconds):
     special = {
         "power loss": faults.power_off,
         "isolation": faults.isolate,
+        "card reset": faults.reset_card,
         "lock": lambda host, time: faults.lock(time, reserved.host(host.name)),
     }
     special.get(fault, lambda host, seconds: faults.afflict(host, fault, seconds))(host, seconds)

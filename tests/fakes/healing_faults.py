@@ -47,6 +47,12 @@ class Faults:
         self.cluster.cut(cable, seconds)
 
     def isolate(self, host, seconds):
+        """Cut a host off from the mesh and from the LAN."""
+        self.cluster.begin_fault(host, "LAN outage", seconds)
+        self.reset_card(host, seconds)
+
+    def reset_card(self, host, seconds):
+        """Cut a host off from the mesh alone."""
         for cable in self.cluster.cables():
             if host.name in cable:
                 self.cut(cable, seconds)
@@ -100,6 +106,7 @@ class SeededFaults(Faults):
             *[lambda host, seconds: self.afflict(host, choose(calls), seconds)] * 3,
             self.power_off,
             self.isolate,
+            self.reset_card,
             self._power_off_all,
             lambda host, _: self.kill_agent(host, choose(SERVICES)),
             lambda _, seconds: self.cut(choose(cluster.cables()), seconds),

@@ -179,11 +179,26 @@ class Process(SimulatedSystem):
         if self._cluster.fenced(self._host):
             raise OSError("the client is blocklisted")
 
-    def reaches(self, address):
-        (peer,) = (host for host in self._cluster.hosts.values() if host.address == address)
-        if not (answered := self._cluster.connected(self._host, peer)):
+    def reaches(self, *target):
+        return self.reaches_any(target[-1])
+
+    def reaches_any(self, *addresses):
+        if not (answered := any(map(self._answers_ping, addresses))):
             self.sleep(2)
         return answered
+
+    def _answers_ping(self, address):
+        """Answer for the address of a host in the mesh, for "link:NAME" and for "lan:NAME"."""
+        cluster, (network, _, name) = self._cluster, address.partition(":")
+        if not name:
+            (peer,) = (host for host in cluster.hosts.values() if host.address == address)
+            return cluster.connected(self._host, peer)
+        peer = cluster.hosts[name]
+        if cluster.suffers(peer, "power loss"):
+            return False
+        if network == "lan":
+            return not any(cluster.suffers(one, "LAN outage") for one in (self._host, peer))
+        return cluster.suffers(peer, "freeze") or cluster.cable_works(self._host, peer)
 
 
 def _instance_and_target(path):

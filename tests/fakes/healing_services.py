@@ -22,7 +22,8 @@ class HealingAgent(Process):
     """The error that ended the last check."""
 
     def prepare(self):
-        self.agent, self._due = self._cluster.agent(self._host.number, self), 0
+        lan = {name: f"lan:{name}" for name in self._cluster.hosts if name != self._host.name}
+        self.agent, self._due = self._cluster.agent(self._host.number, self, lan), 0
 
     @property
     def returning(self):
@@ -48,7 +49,10 @@ class RouteWatcher(Process):
 
     def prepare(self):
         self._others = {one.address: one for one in self._cluster.hosts.values() if one is not self._host}
-        peers = [Peer(one.name, address, (address,), 8443) for address, one in self._others.items()]
+        peers = [
+            Peer(one.name, address, (f"link:{one.name}",), 8443, f"lan:{one.name}")
+            for address, one in self._others.items()
+        ]
         self._watch = RouteWatch(self, self._host.name, self._host.address, 10, peers)
         self._host.datagrams.clear()
 
@@ -61,8 +65,9 @@ class RouteWatcher(Process):
         return self._host.address if self._others[address] in self._cluster.peers(self._host) else ""
 
     def send_datagram(self, address, port, text):
-        if self._cluster.cable_works(self._host, self._others[address]):
-            self._others[address].datagrams[self._host.name] = text
+        peer = self._cluster.hosts[address.removeprefix("link:")]
+        if self._cluster.cable_works(self._host, peer):
+            peer.datagrams[self._host.name] = text
 
     def datagrams(self, port):
         return [self._host.datagrams.pop(name) for name in list(self._host.datagrams)]

@@ -16,9 +16,9 @@ class World(IncusDaemons):
         self.now, self.keys, self.blocklist, self.servers = 1e6, {}, set(), {}
         self.osd_up, self.locked, self.neighbours = True, False, True
 
-    def agent(self, number, daemons=None):
+    def agent(self, number, daemons=None, lan=None):
         """Return a new agent for a host. It reaches this world directly, or through `daemons`."""
-        return Agent(daemons or self, f"node{number}", f"10.50.1.{number}", 10, "6641")
+        return Agent(daemons or self, f"node{number}", f"10.50.1.{number}", 10, "6641", lan=lan)
 
     def passes(self, seconds, *agents):
         failures = set()

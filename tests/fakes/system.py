@@ -33,6 +33,9 @@ class SimulatedSystem(System):
     def _start_thread(self, work):
         work()
 
+    def reaches_any(self, *addresses):
+        return any(map(self.reaches, addresses))
+
     def reservations(self):
         return [reserved.CLUSTER] if self.locked else self.reserving
 

@@ -114,6 +114,7 @@ def two_faults(lab):
 
 @contextmanager
 def isolated_host(lab):
+    lab.ssh("node3", "sysctl net.ipv4.icmp_echo_ignore_all=1")  # Healing waits for a host that answers in the LAN.
     for other in ("node1", "node2"):
         lab.ok("lab", "cut", lab.topology, "node3", other)
     try:
@@ -122,6 +123,7 @@ def isolated_host(lab):
     finally:
         for other in ("node1", "node2"):
             lab.ok("lab", "heal", lab.topology, "node3", other)
+        lab.ssh("node3", "sysctl net.ipv4.icmp_echo_ignore_all=0")
         wait_for_return(lab, "node3")
 
 

@@ -67,7 +67,10 @@ class RouteWatch:
 def main(system: System, settings_file: str) -> None:
     """Run until the service is stopped. An error is logged when it differs from the previous one."""
     settings = json.loads(system.path(settings_file).read_text())
-    peers = [Peer(one["name"], one["address"], tuple(one["links"]), one["incus_port"]) for one in settings["peers"]]
+    peers = [
+        Peer(one["name"], one["address"], tuple(one["links"]), one["incus_port"], one.get("lan_address", ""))
+        for one in settings["peers"]
+    ]
     watch, last = RouteWatch(system, settings["name"], settings["address"], settings["delay"], peers), ""
     lease_fallback.start(system, settings["name"])
     while True:

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Collection
+from concurrent.futures import Future
 from typing import Protocol
 
 from meshctl.agent import database, verdict
@@ -15,6 +16,8 @@ PATIENCE = 30
 """The seconds for which a step is repeated. By then, Ceph and Incus have noticed the loss by themselves."""
 _RETURN = 1
 """The seconds that the first beacon may need after an interruption has ended."""
+_PINGS = 4
+"""The seconds before the end of the delay at which the pings of `Peer.is_only_cut_off` begin. They take that long."""
 _ALONE = 5
 """The seconds after which a host without any route assumes that the others have closed their connections to it."""
 
@@ -41,6 +44,8 @@ class Outage:
         self._began = system.monotonic()
         self._began_at = system.date()
         self._voted = self._incus_disconnected = False
+        self._pings: Future[None] | None = None
+        self._is_only_cut_off = False
         self.disconnected = False
         """Whether this host has given up the peer, and closed all connections to it."""
         self._steps = [self._hurry_monitors, self._await_election, self._mark, *[self._report_to_incus] * bool(delay)]
@@ -113,13 +118,26 @@ class Outage:
         self._peer.disconnect(self._system)
         self.disconnected = True
 
+    def _ping_peer(self) -> None:
+        self._is_only_cut_off = self._peer.is_only_cut_off(self._system)
+
     def _report_to_incus(self) -> bool:
         """Let the peer's heartbeat expire, so that healing begins.
 
-        A host whose OSDs needed no marking has shut down in order, and gets the usual time to return.
+        A host whose OSDs needed no marking has shut down in order, and gets the usual time to return. So does a host
+        that still answers in the LAN.
         """
         silence = min(self._network.beacons.silence(self._peer), self._system.monotonic() - self._began + _RETURN)
-        if silence < self._delay + _RETURN or not (ballot := self._agreement()):
+        if not self._pings and silence >= self._delay - self._system.stretched(_PINGS):
+            self._pings = self._system.spawn(self._ping_peer)  # The beacons must not wait for it.
+        if silence < self._delay + _RETURN:
+            return False
+        if self._is_only_cut_off:
+            _log.warning(
+                "%s is cut off from the mesh, but answers in the LAN, and gets time to return", self._peer.name
+            )
+            return True
+        if not (ballot := self._agreement()):
             return False
         marked = max(ballot.record.markings, default=0) >= self._began_at
         if marked and not ballot.running_osds() and not self._system.host_reserved(self._peer.name):

@@ -13,6 +13,16 @@ class Peer:
     address: str
     links: tuple[str, ...]
     incus_port: int
+    lan_address: str = ""
+
+    def is_only_cut_off(self, system: System) -> bool:
+        """Return whether the host answers in the LAN, but on no link, as it does while its mesh NICs reset.
+
+        The kernel of a frozen host answers on the links too. `-L` keeps this host from answering a multicast itself.
+        """
+        if not (self.lan_address and system.reaches(self.lan_address)):
+            return False
+        return not any(system.reaches("-L", link) for link in self.links)
 
     def disconnect(self, system: System, port: int | None = None) -> None:
         """Close the local TCP connections to the host, so that their programs turn to another host at once.

@@ -15,7 +15,7 @@ from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.agent.system import System
 
 from . import facts
-from .facts import Member, Record, Storage
+from .facts import DAY, Member, Record, Storage
 from .states import Report, State
 from .watch import Watch
 
@@ -31,6 +31,7 @@ class Comeback:
     def __init__(self, system: System, watch: Watch, address: str) -> None:
         self._system, self._watch, self._address = system, watch, address
         self._failures: list[str] = []
+        self._running_since = system.monotonic()
         self.releasing = False
         """Whether the agent has yet to finish closing this host's Ceph disks, which can fail while Ceph is down."""
 
@@ -47,6 +48,7 @@ class Comeback:
     def unfence(self, name: str) -> None:
         """Remove this host from Ceph's blocklist, once it can no longer write to disks that other hosts took over."""
         self._failures.clear()
+        self._running_since = self._system.monotonic()
         self.release()
         if not facts.storage(self._system).record(name).out:
             raise OSError("an operator has removed this host meanwhile")
@@ -71,7 +73,7 @@ class Comeback:
         The result is the agent's new state and the reason for it.
         """
         record = storage.record(member.name)
-        if record.flaps and member.state != NORMAL:
+        if record.flaps and member.state != NORMAL and self._system.monotonic() - self._running_since < DAY:
             return Report(State.FLAPPING, f"the host was lost {len(record.losses)} times within a day")
         if self._start_osd_machines(member, storage):
             return Report(State.RETURNING, "the virtual machines of its OSDs are starting")

@@ -10,7 +10,7 @@ from meshctl.agent.fencing import KEYS
 from meshctl.agent.system import System
 
 FLAPS, DAY = 3, 86400
-"""A host that fails three times (`FLAPS`) within a day (`DAY`, in seconds) is not restored automatically."""
+"""A host that fails three times (`FLAPS`) within a day (`DAY`, in seconds) must run for a day before it is restored."""
 
 
 @dataclass(frozen=True)
@@ -64,7 +64,7 @@ class Record:
 
     @property
     def flaps(self) -> bool:
-        """Whether the host was lost too often to be restored automatically."""
+        """Whether the host was lost too often to be restored at once."""
         return len(self.losses) >= FLAPS
 
     def store_command(self, name: str) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from .facts import Member, Storage
 from .lease import Lease
 from .ovn_filter import OvnFilter
 from .states import LOCKED, Report, State
-from .takeover import Takeover
+from .takeover import BUSY, Takeover
 from .watch import Watch
 
 EVERY = 3
@@ -30,14 +30,17 @@ _log = logging.getLogger(__name__)
 class Agent:
     """The healing agent of one Incus member.
 
-    `name` and `address` are the member's name and loopback address. `delay` is `incus.healing_delay`, and `ovn` lists
-    the ports of the OVN databases.
+    `name` and `address` are the member's name and loopback address. `delay` is `incus.healing_delay`, `ovn` lists the
+    ports of the OVN databases, and `lan` has the other hosts' addresses outside of the mesh.
     """
 
-    def __init__(self, system: System, name: str, address: str, delay: float, *ovn: str) -> None:
+    def __init__(
+        self, system: System, name: str, address: str, delay: float, *ovn: str, lan: Mapping[str, str] | None = None
+    ) -> None:
+        self._lan, self._patience = lan or {}, BUSY * max(verdict.SILENCE, delay)
         self._name, self._address, self._system, self._watch = name, address, system, Watch(system)
         self._lease, self._comeback = Lease(system, self._watch, name), Comeback(system, self._watch, address)
-        self._takeover = Takeover(system, self._watch, self._lease, delay)
+        self._takeover = Takeover(system, self._watch, self._lease, delay, self._lan)
         self._ovn_filter, self._alone = OvnFilter(system, ovn), max(ALONE, delay)
         self._peers: list[str] = []
         self._verdict = ""
@@ -109,11 +112,14 @@ class Agent:
         """Stop this host's instances on Ceph if the host has been isolated for long enough.
 
         In a two-host cluster the instances keep running. The other host has no quorum either, so it cannot start a
-        second copy of them.
+        second copy of them. A host that reaches another in the LAN waits as long as the others wait for it.
         """
         if not self._peers[1:] or self._system.operated() or any(map(self._system.reaches, self._peers)):
             return
-        if self._watch.lasted("alone", self._alone) and self.report.state is not State.ALONE:
+        is_due, is_overdue = self._watch.lasted("alone", self._alone), self._watch.lasted("alone", self._patience)
+        if not is_due or self.report.state is State.ALONE:
+            return
+        if is_overdue or not self._system.reaches_any(*self._lan.values()):
             self.report = Report(
                 State.ALONE, "the host cannot reach any other host, and has stopped its instances on Ceph"
             )
@@ -139,9 +145,14 @@ class Agent:
             self.report = self._comeback.restore(member, storage)
 
 
-def main(system: System, name: str, address: str, delay: str, *ovn: str) -> None:
-    """Run the agent until the service is stopped, and publish each change of its state."""
-    agent, last = Agent(system, name, address, float(delay), *ovn), ""
+def main(system: System, name: str, address: str, delay: str, *arguments: str) -> None:
+    """Run the agent until the service is stopped, and publish each change of its state.
+
+    The further arguments are the ports of the OVN databases, and `HOST=ADDRESS` for each other host in the LAN.
+    """
+    ovn = [one for one in arguments if "=" not in one]
+    lan = dict(one.split("=") for one in arguments if "=" in one)
+    agent, last = Agent(system, name, address, float(delay), *ovn, lan=lan), ""
     while True:
         try:
             busy, failure = agent.check_cluster(), ""

@@ -32,7 +32,7 @@ class State(str, Enum):  # noqa: UP042  (Python 3.10 has no StrEnum)
     RETURNING = "returning"
     """The host waits until its daemons are healthy, and then returns to service."""
     FLAPPING = "flapping"
-    """The host was lost too often, and waits for an operator."""
+    """The host was lost too often, and waits for a day or for an operator."""
     STOPPED = "stopped"
     """No agent runs. Only a reader of the report concludes this."""
     SILENT = "silent"

@@ -22,7 +22,10 @@ from .states import Phase
 from .watch import Watch
 
 BUSY = 3
-"""The factor by which that time grows for a host that answers pings, because its agent may merely be slow to report."""
+"""The factor by which that time grows for a host that answers pings in the mesh or in the LAN.
+
+Its agent may merely be slow to report, or its mesh NICs may be resetting.
+"""
 CONFIRMED = 3
 """Seconds for which consecutive checks must agree that a host is lost, unless the route watch has confirmed it."""
 BOOTING = 180
@@ -37,8 +40,9 @@ _log = logging.getLogger(__name__)
 class Takeover:
     """The steps with which the agent takes over the instances of lost hosts."""
 
-    def __init__(self, system: System, watch: Watch, lease: Lease, delay: float) -> None:
+    def __init__(self, system: System, watch: Watch, lease: Lease, delay: float, lan: Mapping[str, str]) -> None:
         self._system, self._watch, self._lease, self._silence = system, watch, lease, max(SILENCE, delay)
+        self._lan = lan
         self.met: set[str] = set()
         """The members that this agent has seen online at least once."""
         self.restarts = Restarts(system, watch, lease)
@@ -111,7 +115,13 @@ class Takeover:
         if met and self._watch.latched(f"{member.name} declared", now=verdict.names(self._system, member.name)):
             return True
         patient = silence < BUSY * limit and not storage.record(member.name).out
-        return confirmed and not (patient and self._system.reaches(member.address.strip("[]")))
+        return confirmed and not (patient and self._answers_pings(member))
+
+    def _answers_pings(self, member: Member) -> bool:
+        addresses = [member.address.strip("[]")]
+        if member.name in self._lan:
+            addresses.append(self._lan[member.name])
+        return self._system.reaches_any(*addresses)
 
     @staticmethod
     def _is_out(member: Member, storage: Storage) -> bool:

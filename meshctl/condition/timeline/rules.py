@@ -127,6 +127,8 @@ _CEPH = (
          "meshctl marked {osds} on {host} as down, because {evidence}", depends="host:{host}"),
     Rule(_FAILOVER, r"^(?P<host>\S+) is lost, but its OSDs are left to Ceph, because (?P<reason>.*)", "detail",
          "meshctl did not mark the OSDs on {host} as down, because {reason}", depends="host:{host}"),
+    Rule(_FAILOVER, r"^(?P<host>\S+) is cut off from the mesh, but answers in the LAN", "detail",
+         "{host} still answered in the LAN, so meshctl gave it time to return", depends="host:{host}"),
     Rule(_FAILOVER, r"^(?P<host>\S+) is flapping", "detail",
          "meshctl kept the OSDs on {host} down, because the host was lost repeatedly", depends="host:{host}"),
     Rule(CEPH, rf"Marking{_OSD}out", "detail", "Ceph marked {osd} as out", depends="{osd}"),

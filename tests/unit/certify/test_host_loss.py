@@ -40,6 +40,10 @@ def test_the_management_nic_stays_open_to_the_controller():
     assert ('iifname "eth1" drop' in rules, "eth0" in rules) == (True, False)
 
 
+def test_the_host_answers_no_ping_in_the_lan_so_that_healing_does_not_wait_for_it():
+    assert "icmp type echo-request drop" in ruleset(TRIANGLE, TRIANGLE.node("node1"))
+
+
 def verdict(loss):
     return worst(evaluate_measurements(Measured(TRIANGLE, host_losses=(loss,))))
 
