@@ -2,6 +2,7 @@
 
 from typing import ClassVar
 
+from meshctl.agent.observer import record
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -29,9 +30,14 @@ class AgentRole(Role):
         return {resident.unit_file(UNIT): text(unit)}
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Write the archive and start the service."""
+        """Write the archive and start the service.
+
+        An installed observer is updated here. Its own role waits for Ceph to be healthy, which Ceph is not while the
+        observer of release 0.4.0 keeps a recovered disk down.
+        """
         cluster.harmless()
         await agent.run_service(host, UNIT, {**agent.files(), **self.render(node)})
+        await agent.update_service(host, record.UNIT)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that the service runs. It is not installed if version 0.1.0 has built the cluster."""

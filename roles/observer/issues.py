@@ -37,7 +37,10 @@ _ISSUES = {
     ),
     osds.BYPASSED: (
         "A disk hung or was far slower than the others, so its OSD is kept down and some data has fewer copies.",
-        "Check the disk and its cable. To return it to service, run `ceph osd rm-noup {osd}`. " + _REPLACE_DISK,
+        "The disk returns by itself when its delay is over and it answers well. Until then, some data lacks a copy, "
+        "and maintenance is refused. If another host fails after hours of this, instances freeze until Ceph has "
+        "copied all changes to this disk. If the disk is bypassed often, check it and its cable. To return it to "
+        "service now, run `ceph osd rm-noup {osd}`. " + _REPLACE_DISK,
     ),
     uplink.SILENT: (
         "A host's uplink has a carrier but passes no traffic, so the host has given up the gateway.",
@@ -80,7 +83,10 @@ _ISSUES = {
 }
 """The summary and the advice of each issue. An issue can cause only those below it."""
 
-KNOWN = tuple(KnownIssue(name, summary) for name, (summary, _) in _ISSUES.items())
+LAGGING = KnownIssue(
+    "disk-lagging", "A disk is far slower than the others, but stays in service, so writes wait for it.", advisory=True
+)
+KNOWN = (*(KnownIssue(name, summary) for name, (summary, _) in _ISSUES.items()), LAGGING)
 BESIDE_MAINTENANCE = frozenset({guests.READ_ONLY, guests.DISCONNECTED, networks.INCOMPLETE, networks.CONFLICT})
 """The issues that do not fail the observer's gate, because they may concern a single tenant."""
 
@@ -100,6 +106,17 @@ def findings(topology: Topology, seen: Mapping[str, Observation]) -> list[Findin
             found.setdefault(key, _finding(topology, host, fault))
     order = {name: place for place, name in enumerate(_ISSUES)}
     return sorted(found.values(), key=lambda one: order.get(one.issue, len(order)))
+
+
+def notes(seen: Mapping[str, Record]) -> Iterator[Finding]:
+    """Yield a note for each slow disk whose copy is kept."""
+    advice = (
+        "The disk stays in service, because its copy protects your data. Desktop SSDs often slow down under synced "
+        "writes. For more speed, replace it with one that has power-loss protection."
+    )
+    for host, record in seen.items():
+        for evidence in record.figures.get(osds.SLOW_DISKS, ()):
+            yield LAGGING.on(host, evidence, advice, "ceph osd perf")
 
 
 def _causes(record: Record) -> Iterator[Fault]:

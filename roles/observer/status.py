@@ -30,7 +30,7 @@ def derive_condition(topology: Topology, seen: Mapping[str, Observation]) -> Con
         State.BROKEN if effect or old else State.DEGRADED if faulty else State.HEALTHY,
         effect or (TOO_SLOW if old else "; ".join([*_write_time(records), *(one.what for one in problems[:1])])),
         {name: Part(State.DEGRADED if name in faulty else State.HEALTHY) for name in records} | old,
-        findings=tuple(findings),
+        findings=(*findings, *issues.notes(records)),
         problems=problems,
         effect=effect,
         unreliable=dict(_unreliable_hosts(records)),

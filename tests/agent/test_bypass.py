@@ -1,10 +1,11 @@
 """A disk is bypassed only if it alone is faulty and the other copies are complete, and only for as long as they are."""
 
+import json
 import math
 
 import pytest
 
-from meshctl.agent.observer import bypass
+from meshctl.agent.observer import bypass, probation
 from tests.fakes.observed_ceph import ObservedCluster
 
 HANGS = math.inf
@@ -21,13 +22,13 @@ def cluster(tmp_path):
 def bypassed(cluster):
     cluster.hosts[0].commit = HANGS
     cluster.run(8)
-    cluster.hosts[0].commit, cluster.state = 0, "active+undersized+degraded"
+    cluster.state = "active+undersized+degraded"
     cluster.run(60)
     assert cluster.held == [0]
     return cluster
 
 
-@pytest.mark.parametrize(("commit", "tolerated", "more"), [(HANGS, 6, 2), (0.7, 55, 10), (3, 55, 15)])
+@pytest.mark.parametrize(("commit", "tolerated", "more"), [(HANGS, 6, 2), (1.5, 55, 15), (3, 55, 15)])
 def test_a_faulty_disk_is_kept_down_and_named(cluster, commit, tolerated, more):
     cluster.hosts[1].commit = commit
     assert cluster.run(tolerated) == []
@@ -100,8 +101,8 @@ def test_a_disk_that_must_stay_is_only_reported(cluster, commit, change, reason)
 
 def test_only_one_host_bypasses_at_a_time_even_with_an_outdated_view(bypassed):
     with pytest.raises(OSError, match="another host"):
-        bypass.hold_down(bypassed.hosts[1], 1, {"host": "node2"})
-    assert (bypassed.held, list(bypassed.keys)) == ([0], ["meshctl/bypass/0"])
+        bypass.hold_down(bypassed.hosts[1], 1, {"host": "node2"}, probation.History("u1"))
+    assert (bypassed.held, sorted(bypassed.keys)) == ([0], ["meshctl/bypass-history/0", "meshctl/bypass/0"])
 
 
 @pytest.mark.parametrize(
@@ -116,8 +117,9 @@ def test_only_one_host_bypasses_at_a_time_even_with_an_outdated_view(bypassed):
     ids=["another OSD is down", "a host is lost", "data is unavailable", "new disk", "the owner ends it"],
 )
 def test_a_bypass_ends(bypassed, change):
+    bypassed.hosts[0].commit = 0
     change(bypassed)
-    assert (bypassed.run(3), bypassed.held, bypassed.keys) == ([], [], {})
+    assert (bypassed.run(3), bypassed.held, list(bypassed.keys)) == ([], [], ["meshctl/bypass-history/0"])
 
 
 def test_a_bypass_ends_when_a_second_disk_hangs(bypassed):
@@ -139,3 +141,108 @@ def test_the_owners_own_flag_stays(cluster):
     cluster.osds[1]["up"] = 0
     cluster.run(20)
     assert (cluster.held, cluster.keys) == ([0], {})
+
+
+def pause(cluster, seconds=8):
+    """Let the first disk pause, and return the faults at the end of the pause."""
+    cluster.hosts[0].commit = HANGS
+    faults = cluster.run(seconds)
+    cluster.hosts[0].commit = 0.01
+    return faults
+
+
+def minutes_until_return(cluster):
+    minutes = 0
+    while cluster.held:
+        assert minutes < 70, "the disk does not return"
+        cluster.run(10)
+        minutes += 1 / 6
+    cluster.run(10)
+    return round(minutes)
+
+
+def skip(cluster, seconds):
+    for host in cluster.hosts:
+        host.now += seconds
+    cluster.run(10)
+
+
+def test_a_disk_that_pauses_once_returns_after_a_minute(cluster):
+    (fault,) = pause(cluster)
+    assert fault.evidence.endswith("is kept down until it answers well")
+    assert (minutes_until_return(cluster), cluster.run(5), cluster.osds[0]["up"]) == (1, [], 1)
+    writes = cluster.hosts[0].test_writes
+    cluster.run(30)
+    assert cluster.hosts[0].test_writes == writes
+
+
+def test_the_delay_doubles_with_each_bypass_and_is_forgotten_after_three_hours(cluster):
+    delays = []
+    for idle in (0, 0, 0, probation.REMEMBERED):
+        skip(cluster, idle)
+        pause(cluster)
+        delays.append(minutes_until_return(cluster))
+    assert delays == [1, 2, 4, 1]
+
+
+@pytest.mark.parametrize(("uuid", "duration"), [("u0", "a day, because it was bypassed 7 times"), ("old", "until")])
+def test_repeated_faults_keep_a_disk_out_for_a_day_but_not_its_successor(cluster, uuid, duration):
+    cluster.answer(probation.History(uuid, (cluster.hosts[0].now - 100,) * 6).store_command(0))
+    assert duration in pause(cluster)[0].evidence
+    skip(cluster, probation.LONG_DELAY - 300)
+    cluster.run(120)
+    assert cluster.held == ([0] if uuid == "u0" else [])
+    cluster.run(200)
+    assert cluster.held == []
+
+
+@pytest.mark.parametrize(("commit", "reason"), [(HANGS, "it has an unfinished write"), (2, "a test write took 2.0 s")])
+def test_a_disk_stays_out_for_as_long_as_it_answers_badly(bypassed, commit, reason):
+    bypassed.hosts[0].commit = commit
+    (fault,) = bypassed.run(300)
+    assert (bypassed.held, fault.evidence.rpartition("because ")[2]) == ([0], reason)
+    bypassed.hosts[0].commit = 0.01
+    bypassed.run(40)
+    bypassed.hosts[0].commit = commit  # One bad answer begins the trial anew.
+    bypassed.run(5)
+    bypassed.hosts[0].commit = 0.01
+    assert minutes_until_return(bypassed) == 1
+
+
+def test_a_disk_that_release_0_4_0_has_bypassed_returns(cluster):
+    claim = {"host": "node1", "uuid": "u0", "symptom": "completed no request for 7 s", "path": "/dev/sdb"}
+    cluster.keys["meshctl/bypass/0"] = json.dumps(claim | {"part": "osd.0 on /dev/sdb", "time": 1000.0})
+    cluster.osds[0].update({"state": ["noup"], "up": 0, "in": 0})
+    cluster.state = "active+undersized+degraded"
+    skip(cluster, 600)
+    assert minutes_until_return(cluster) == 1
+
+
+@pytest.mark.parametrize(("other_returns", "held"), [(False, [0]), (True, [])])
+def test_a_disk_that_hangs_in_its_own_recovery_is_bypassed_again(cluster, other_returns, held):
+    pause(cluster)
+    minutes_until_return(cluster)
+    cluster.state = "active+undersized+degraded+remapped+backfilling"
+    if other_returns:
+        cluster.boot(1)
+    pause(cluster, 10)
+    assert cluster.held == held
+
+
+def test_a_disk_that_is_steadily_slow_keeps_its_copy_and_is_noted(cluster):
+    for host, commit in zip(cluster.hosts, (0.017, 0.66, 0.021), strict=True):
+        host.commit = commit
+    assert (cluster.run(200), cluster.held) == ([], [])
+    (note,) = cluster.hosts[1].probe.judge().figures["slow_disks"]
+    assert note == "osd.1 on /dev/sdb (MODEL_S123) took 0.66 s for a commit, against 0.017 s on another host"
+    cluster.hosts[1].commit = 0.02
+    cluster.run(35)
+    assert cluster.hosts[1].probe.judge().figures["slow_disks"] == []
+
+
+def test_a_hot_spot_on_one_disk_of_each_host_is_no_fault(cluster):
+    for host in cluster.hosts:
+        host.commit = 2
+        cluster.add_disk(host, 0)
+        cluster.add_disk(host, 0)
+    assert (cluster.run(130), cluster.held) == ([], [])

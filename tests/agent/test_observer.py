@@ -72,6 +72,8 @@ class HungIncus:
 
     def _run(self, *argv, **_options):
         self.kills += "kill" in argv
+        if "MainPID" in argv:
+            return "77"
         state = f"ActiveState=active\nInactiveExitTimestampMonotonic={self._began}"
         return self.releasing if argv[0] == "pgrep" else state
 
@@ -99,18 +101,80 @@ def test_a_daemon_gets_time_to_start(host):
     assert (incus.rounds(30), incus.kills) == ("", 0)
 
 
-@pytest.mark.parametrize("reason", ["a run of meshctl", "healing", "for a disk", "system disk"])
+@pytest.mark.parametrize("reason", ["a run of meshctl", "healing", "for a disk", "system disk", "in the kernel"])
 def test_a_daemon_with_a_reason_to_be_silent_is_left_alone(host, reason):
     incus = HungIncus(host)
     host.locked, incus.releasing = reason == "a run of meshctl", "7" * (reason == "healing")
     host.write("/sys/fs/cgroup/system.slice/incus.service/io.pressure", f"some avg10={99 * (reason == 'for a disk')}")
+    host.write("/proc/77/stat", f"77 (incusd) {'D' if reason == 'in the kernel' else 'S'} 1")
     Record(host.now + 32, [Fault("system-disk-failed", "", "")] * (reason == "system disk")).publish(host)
     assert reason in incus.rounds(5)
     assert not incus.kills
 
 
+class SilentCephDaemon(HungIncus):
+    """A daemon whose admin socket is silent. `maps` has the answer to any query, or None without a quorum."""
+
+    def __init__(self, host, unit, maps, *, frozen=False):
+        self.kills, self.releasing, self._host, self._began = 0, "", host, int((host.now - 1000) * 1e6)
+        host.write(f"/run/systemd/units/invocation:{unit}.service", "")
+        host.write("/run/ceph/ceph-client.rgw.node1.77.asok", "")
+        host.run, host.greet, self.probe, self._frozen = self._run, self._greet, DaemonProbe(host, "node1"), frozen
+        host.ceph = raising(TimeoutError()) if maps is None else lambda _command: [maps]
+
+    def _run(self, *argv, **options):
+        if argv[0] != "ss":
+            return super()._run(*argv, **options)
+        listeners = (("10.0.0.1:22", 7), ("10.0.0.1:6801", 77), ("10.0.0.1:6800", 77))
+        return "\n".join(f'LISTEN 0 512 {at} 0.0.0.0:* users:(("ceph",pid={pid},fd=18))' for at, pid in listeners)
+
+    def _greet(self, target, _request):
+        if self._frozen or target != ("10.0.0.1", 6800):
+            raise TimeoutError
+
+
+def ceph_maps(name, osd):
+    return {
+        "osds": [{"osd": 0, "up": int(osd == 0)}, {"osd": 1, "up": 1}],
+        "quorum_names": [name],
+        "active_name": name,
+        "filesystems": [{"mdsmap": {"info": {"gid_1": {"name": name}}}}],
+    }
+
+
+CEPH_UNITS = ("ceph-osd@0", "ceph-mon@node1", "ceph-mgr@node1", "ceph-mds@node1")
+
+
+@pytest.mark.parametrize("unit", [*CEPH_UNITS, "ceph-radosgw@rgw.node1"])
+def test_a_ceph_daemon_that_runs_a_long_command_is_left_alone(host, unit):
+    daemon = SilentCephDaemon(host, unit, ceph_maps("node1", 0))
+    assert "because it still serves its clients" in daemon.rounds(20)
+    assert not daemon.kills
+
+
+@pytest.mark.parametrize("unit", CEPH_UNITS)
+@pytest.mark.parametrize(
+    ("maps", "frozen", "kills"),
+    [(None, False, 0), (ceph_maps("node2", 1), False, 1), (ceph_maps("node1", 0), True, 1), (None, True, 1)],
+    ids=["no quorum", "given up by Ceph", "frozen but listed", "frozen without a quorum"],
+)
+def test_a_ceph_daemon_is_restarted_only_if_it_is_known_to_serve_nobody(host, unit, maps, frozen, kills):
+    daemon = SilentCephDaemon(host, unit, maps, frozen=frozen)
+    daemon.rounds(5)
+    assert daemon.kills == kills
+
+
+@pytest.mark.parametrize("frozen", [False, True])
+def test_a_bypassed_osd_may_wait_for_its_test_write(host, frozen):
+    daemon = SilentCephDaemon(host, "ceph-osd@0", ceph_maps("node1", 1), frozen=frozen)
+    Record(host.now + 24, [Fault("disk-bypassed", "osd.0", "", {"osd": "0"})]).publish(host)
+    assert (bool(daemon.rounds(4)), daemon.kills) == (frozen, frozen)
+
+
 class Uplinks:
     def __init__(self, hosts):
+        for host in hosts:
+            host.reaches, host.run = lambda _router: False, lambda *_: '[{"state": ["FAILED"], "confirmed": 3}]'
         settings = {"nic": "eth3", "plug": "eth3", "routers": ["192.0.2.1/24"]}
         self.probes, self.sent = {host: UplinkProbe(host, settings, host.peers) for host in hosts}, []
 
@@ -139,6 +203,17 @@ def test_a_router_that_is_off_makes_no_uplink_silent_and_is_not_disturbed_while_
     assert uplinks.run(60, b"", b"", b"") == [{"router-silent"}] * 3
     assert {frame[28:30] for frame in uplinks.sent[-120:]} == {bytes((169, 254))}
     assert "uplink-silent" not in set().union(*uplinks.run(3, b"", REPLY, b""), *uplinks.run(9, REPLY, REPLY, REPLY))
+
+
+@pytest.mark.parametrize(("pings", "confirmed", "source"), [(True, 99, 0), (False, 2, 0), (False, 99, 169)])
+def test_a_router_that_answers_the_host_itself_is_probed_again_at_once(hosts, pings, confirmed, source):
+    uplinks = Uplinks(hosts)
+    uplinks.run(30, b"", b"", b"")
+    for host in hosts:
+        host.reaches = lambda _router: pings
+        host.run = lambda *_: json.dumps([{"lladdr": ROUTER.hex(":"), "confirmed": confirmed}])
+    uplinks.run(1, b"", b"", b"")
+    assert uplinks.sent[-1][28] == source
 
 
 def test_a_solicitation_has_a_source_and_a_valid_checksum(host):

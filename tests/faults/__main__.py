@@ -7,7 +7,7 @@ import sys
 import time
 from dataclasses import dataclass
 
-from tests.faults import steps
+from tests.faults import disks, steps
 from tests.faults.table import CELLS
 from tests.lab.conftest import ROOT
 from tests.life.cluster import Memory
@@ -21,13 +21,14 @@ def read_results():
 
 
 def run_cell(cluster, cell):
-    """Inject the fault on the host of the guest `web`, and return the longest pause of any guest."""
+    """Inject the fault on the host of the guest `web`, and describe the longest pause of any guest."""
+    disks.forget_bypasses(cluster)
     since = time.time()
     cell(cluster, cluster.locations()["web"])
     steps.wait_until_healthy(cluster)
     cluster.checker.check_guests(may_restart=cluster.may_restart)
     cluster.may_restart = set()
-    return max(cluster.workload.history.longest_pause(guest.mac, "root", since) for guest in cluster.guests.values())
+    return steps.describe_pause(cluster, cluster.guests, since)
 
 
 @dataclass(frozen=True)
@@ -54,7 +55,7 @@ class Table(Life):
         for name, cell in self.events:
             self.say(name)
             try:
-                result = f"passed; the longest pause was {run_cell(cluster, cell):.1f} s"
+                result = f"passed; the longest pause was {run_cell(cluster, cell)}"
             except AssertionError as error:
                 result = f"failed: {error}"
             self.say(f"  {name} {result}")
@@ -69,7 +70,7 @@ class Table(Life):
 def show_results(names):
     results = {name: read_results().get(name, "not run") for name in names}
     for name, result in results.items():
-        print(f"{name:32}{result.splitlines()[0]}")
+        print(f"{name:40}{result.splitlines()[0]}")
     return any(result.startswith("failed") for result in results.values())
 
 

@@ -3,11 +3,14 @@
 strace delays the syncs of one thread. A throttled block device would block `sync` on the whole machine.
 """
 
+import json
+import re
 import subprocess
 import time
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from meshctl.agent.observer import probation
 from meshctl.lab.hosts.cgroups import host_cgroup, processes
 from tests.faults import steps
 from tests.lab.guests import wait_for
@@ -41,6 +44,116 @@ def _median_write(cluster, host):
     return steps.observed(cluster, host)["figures"].get("write_seconds")
 
 
+def _first_osd(cluster, host):
+    return min(steps.observed(cluster, host)["figures"]["osd_seconds"])
+
+
+def pause(cluster, host, seconds):
+    with delayed_syncs(cluster, host, steps.LONGEST):
+        time.sleep(seconds)
+
+
+def forget_bypasses(cluster):
+    """Delete the histories, so that the bypasses of earlier cells do not lengthen the next one."""
+    remove = f"for osd in $(ceph osd ls); do ceph config-key rm {probation.KEYS}$osd; done"
+    cluster.lab.ssh(cluster.hosts[0], remove)
+
+
+def _wait_for_return(cluster, host, seconds=180):
+    osd, began = int(_first_osd(cluster, host)), time.monotonic()
+
+    def is_up():
+        return any(one["up"] for one in cluster.checker.daemons.ceph(host, "osd dump")["osds"] if one["osd"] == osd)
+
+    wait_for(f"the return of osd.{osd}", is_up, seconds)
+    cluster.say(f"  osd.{osd} has returned by itself after {time.monotonic() - began:.0f} s")
+
+
+def paused(cluster, host):
+    """Let a healthy disk pause once, for long enough to be bypassed. The owner does nothing."""
+    since = time.time()
+    pause(cluster, host, 12)
+    unsettled = re.compile("peering|stale|laggy|wait")
+    wait_for("the peering", lambda: not unsettled.search(cluster.lab.ssh(host, "ceph pg stat")), 30)
+    steps.check_named(cluster, host, "disk-bypassed: .* until it answers well", "degraded")
+    _wait_for_return(cluster, host)
+    steps.check_explained(cluster, since, "come up again, because its disk answers well")
+
+
+def hung_in_recovery(cluster, host):
+    """Let a disk that has returned hang before it has caught up. The flag `norecover` makes that moment last."""
+    with steps.on_host(cluster, host, "ceph osd set norecover", "ceph osd unset norecover"):
+        pause(cluster, host, 12)
+        _wait_for_return(cluster, host)
+        time.sleep(10)
+        assert "degraded" in cluster.lab.ssh(host, "ceph pg stat")
+        with delayed_syncs(cluster, host, steps.LONGEST):
+            steps.wait_until_observed(cluster, host, "disk-bypassed", 30)
+            steps.wait_for_writes(cluster)
+            assert "at least 2 minutes" in str(steps.observed(cluster, host)["faults"])
+    _wait_for_return(cluster, host)
+
+
+def lagging(cluster, host):
+    """Let a disk take about 0.6 s for each commit, as worn desktop SSDs do. It must keep its copy."""
+
+    def notes():
+        return [one for one in steps.diagnosis(cluster)["notes"] if one["issue"] == "disk-lagging"]
+
+    with steps.without_bypass(cluster), delayed_syncs(cluster, host, 0.25):
+        time.sleep(60)
+        (note,) = wait_for("the note", notes, 120)
+        cluster.say(f"  note on {note['host']}: {note['evidence']}")
+        assert (note["host"], steps.diagnosis(cluster)["state"]) == (host, "healthy")
+
+
+def benchmarked(cluster, host):
+    """Test a slow disk with a command that silences the OSD's admin socket. The throttle makes each write wait."""
+    osd = f"osd.{_first_osd(cluster, host)}"
+    throttle = f"ceph config set {osd} bluestore_throttle_bytes 1", f"ceph config rm {osd} bluestore_throttle_bytes"
+    with steps.without_bypass(cluster), steps.on_host(cluster, host, *throttle), delayed_syncs(cluster, host, 0.1):
+        result = json.loads(cluster.lab.ssh(host, f"timeout 400 ceph tell {osd} bench {120 * 4096} 4096"))
+    cluster.say(f"  the benchmark took {result['elapsed_sec']:.0f} s")
+    assert result["elapsed_sec"] > 45, "the benchmark has ended before the observer could restart the OSD"
+
+
+def _group_logs(cluster, host):
+    """Return the number of the last write and the length of the log of each placement group."""
+    groups = cluster.checker.daemons.ceph(host, "pg ls-by-pool incus")["pg_stats"]
+    return {one["pgid"]: (int(one["version"].partition("'")[2]), one["log_size"]) for one in groups}
+
+
+def _bypass_beyond_the_log(cluster, host):
+    """Let a disk hang until the log of no placement group covers its absence, so that it needs a backfill."""
+    limits = {"osd_min_pg_log_entries": 10, "osd_max_pg_log_entries": 10, "osd_pg_log_trim_min": 1}
+    shorten = "; ".join(f"ceph config set osd {name} {value}" for name, value in limits.items())
+    restore = "; ".join(f"ceph config rm osd {name}" for name in limits)
+
+    def is_outlasted():
+        cluster.lab.ssh(host, "rados -p incus -N outlast bench 10 write -b 4096 --no-cleanup --max-objects 1000")
+        return all(last - length > before[name][0] for name, (last, length) in _group_logs(cluster, host).items())
+
+    with steps.on_host(cluster, host, shorten, restore), delayed_syncs(cluster, host, steps.LONGEST):
+        steps.wait_until_observed(cluster, host, "disk-bypassed")
+        steps.wait_for_writes(cluster)
+        before = _group_logs(cluster, host)
+        wait_for("writes beyond the log", is_outlasted, 300)
+
+
+def needed_after_long_bypass(cluster, host):
+    """Lose another host before the disk has returned. The guests wait for its backfill, and lose nothing."""
+    _bypass_beyond_the_log(cluster, host)
+    steps.lose_power(cluster, cluster.others(host)[-1])
+
+
+def returned_after_long_bypass(cluster, host):
+    """Lose another host after the disk has returned by itself. That costs no more than any loss of a host."""
+    _bypass_beyond_the_log(cluster, host)
+    _wait_for_return(cluster, host)
+    steps.wait_until_healthy(cluster, 400)
+    steps.lose_power(cluster, cluster.others(host)[-1])
+
+
 def hung(cluster, host):
     since = time.time()
     with delayed_syncs(cluster, host, steps.LONGEST):
@@ -54,7 +167,7 @@ def hung(cluster, host):
 
 def slow(cluster, host):
     normal, began = _median_write(cluster, host), time.monotonic()
-    with delayed_syncs(cluster, host, 0.7):
+    with delayed_syncs(cluster, host, 1.2):
         steps.wait_until_observed(cluster, host, "disk-bypassed", 240)
         cluster.say(f"  bypassed after {time.monotonic() - began:.0f} s")
         time.sleep(max(0, began + 120 - time.monotonic()))  # The figure is taken after two minutes.
@@ -77,7 +190,7 @@ def needed_again(cluster, host):
     with delayed_syncs(cluster, host, steps.LONGEST):
         steps.wait_until_observed(cluster, host, "disk-bypassed")
         steps.wait_for_writes(cluster)
-    failures.power_loss(cluster, failures.WITHOUT_CHECK, cluster.others(host)[-1])
+    steps.lose_power(cluster, cluster.others(host)[-1])
 
 
 def hung_without_spare(cluster, host):
@@ -94,17 +207,17 @@ def hung_without_spare(cluster, host):
 def all_slow(cluster, _host):
     with steps.without_bypass(cluster), ExitStack() as stack:
         for host in cluster.servers:
-            stack.enter_context(delayed_syncs(cluster, host, 0.7))
+            stack.enter_context(delayed_syncs(cluster, host, 1.2))
         time.sleep(90)  # A slow disk would be bypassed after a minute.
 
 
 def other_class(cluster, host):
     """Make the only disk of its class slow, like a hard disk beside SSDs."""
-    osd = min(steps.observed(cluster, host)["figures"]["osd_seconds"])
+    osd = _first_osd(cluster, host)
     before = cluster.lab.ssh(host, f"ceph osd crush get-device-class {osd}").strip()
     change = f"ceph osd crush rm-device-class {osd} && ceph osd crush set-device-class {{}} {osd}".format
     with steps.on_host(cluster, host, change("archive"), change(before)), steps.without_bypass(cluster):
-        with delayed_syncs(cluster, host, 0.3):
+        with delayed_syncs(cluster, host, 1.2):
             time.sleep(90)  # A slow disk would be bypassed after a minute.
         steps.wait_for_writes(cluster)
 

@@ -1,6 +1,7 @@
 """The rows of the NICs, and the faults of the routers and addresses."""
 
 import time
+from contextlib import contextmanager
 
 from tests.faults import steps
 from tests.lab.guests import wait_for
@@ -41,12 +42,46 @@ def silent_uplink(cluster, host):
     wait_for("the gateway to return", lambda: _gateway(cluster, host) == gateway, 90)
 
 
+def _ignored_by_router(cluster, table, *matches):
+    """Drop packets before they reach the router. Its switch still connects the hosts with each other."""
+    chain = f"add chain {table} input {{ type filter hook input priority 0; }}"
+    rules = "; ".join(f"add rule {table} input {match} drop" for match in matches)
+    return steps.in_switch(cluster, f"nft 'add table {table}; {chain}; {rules}'", f"nft delete table {table}")
+
+
+def strict_router(cluster):
+    """Let the router ignore ARP requests from link-local addresses, as one with a reverse path filter does."""
+    return _ignored_by_router(cluster, "arp strict", "arp saddr ip 169.254.0.0/16")
+
+
+@contextmanager
+def rebooting_router(cluster):
+    """Let the router answer no ARP request, ping or DHCP request. The guests' reports still reach the history."""
+    with (
+        _ignored_by_router(cluster, "arp reboot", f"arp operation request arp daddr ip {ROUTER}"),
+        _ignored_by_router(cluster, "ip reboot", "icmp type echo-request", "udp dport 67"),
+    ):
+        yield
+
+
 def router_off(cluster, host):
-    with steps.without_bypass(cluster):
-        with silent_ports(cluster, cluster.servers, "u"):
+    with steps.without_bypass(cluster), strict_router(cluster):
+        with rebooting_router(cluster):
             steps.wait_until_observed(cluster, host, "router-silent")
             steps.check_named(cluster, None, f"the router {ROUTER}", "broken")
-        steps.wait_until_healthy(cluster)
+        began = time.monotonic()
+        wait_for("the router", lambda: not any(steps.observed(cluster, one)["faults"] for one in cluster.hosts), 20)
+        cluster.say(f"  all hosts saw the router {time.monotonic() - began:.0f} s after its return")
+
+
+def reset_card(cluster, host):
+    """Let the card be away for longer than a host without a LAN could be. No guest may be restarted."""
+    since = time.time()
+    cluster.hardware("flap", host, "--seconds=50")
+    steps.wait_for_writes(cluster)
+    if others := cluster.guests.keys() - cluster.guests_on(host):
+        cluster.say(f"  the other hosts' guests paused for {steps.describe_pause(cluster, others, since)}")
+    steps.check_explained(cluster, since, f"{host} still answered in the LAN")
 
 
 def silent_management_port(cluster, host):

@@ -1,6 +1,7 @@
 """The steps that the cells share: inject a fault that a timer ends, read the reports, and follow the advice."""
 
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -10,6 +11,7 @@ from contextlib import contextmanager
 from meshctl.agent.observer import record
 from meshctl.lab.names import lab_namespace
 from tests.lab.guests import wait_for
+from tests.life import failures
 from tests.life.checker import wait_until_none
 from tests.life.topologies import ROUTER
 
@@ -109,6 +111,23 @@ def wait_for_writes(cluster, *names):
     times, now = cluster.workload.history.times, time.time()
     for name in names or cluster.guests:
         wait_for(f"a write of {name}", lambda mac=cluster.guests[name].mac: times[mac, "root"][-2] > now, 150)
+
+
+def describe_pause(cluster, names, since):
+    """Describe the longest pause of these guests, with the machine's load, on which it depends."""
+    pause = max(cluster.workload.history.longest_pause(cluster.guests[name].mac, "root", since) for name in names)
+    return f"{pause:.1f} s at a load of {os.getloadavg()[0]:.1f}"
+
+
+def lose_power(cluster, host):
+    """Cut the power of a host until its guests run elsewhere, and report what that has cost the guests."""
+    own, since = cluster.guests_on(host), time.time()
+    failures.lose_host(cluster, host, lambda: cluster.hardware("power-off", host))
+    for whose, names in (("its own", own), ("the other", cluster.guests.keys() - own)):
+        if names:
+            cluster.say(f"  without {host}, {whose} guests paused for {describe_pause(cluster, names, since)}")
+    cluster.hardware("power-on", host)
+    failures.wait_for_return(cluster, failures.WITHOUT_CHECK)
 
 
 def add_services(cluster):

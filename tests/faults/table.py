@@ -3,7 +3,7 @@
 import random
 from functools import partial
 
-from tests.faults import alerts, daemons, disks, guests, network
+from tests.faults import alerts, daemons, disks, guests, network, steps
 from tests.life import failures
 
 
@@ -24,9 +24,13 @@ def _daemon_cells():
 
 CELLS = {
     "osd-disk/hung": disks.hung,
+    "osd-disk/paused": disks.paused,
+    "osd-disk/hung-in-recovery": disks.hung_in_recovery,
     "osd-disk/slow": disks.slow,
     "osd-disk/missing": _event(failures.replace_disk),
     "osd-disk/needed-again": disks.needed_again,
+    "osd-disk/needed-after-long-bypass": disks.needed_after_long_bypass,
+    "osd-disk/returned-after-long-bypass": disks.returned_after_long_bypass,
     "osd-disk/no-spare": disks.hung_without_spare,
     "system-disk/read-only": disks.read_only_system_disk,
     "system-disk/hung": disks.hung_system_disk,
@@ -37,15 +41,20 @@ CELLS = {
     "management-nic/hung": network.silent_management_port,
     "mesh-nic/killed": _event(failures.cut_cable),
     "mesh-nic/hung": _event(failures.silent_cable),
+    "mesh-card/reset": network.reset_card,
+    "mesh-card/dead": _event(failures.isolation),
     "router/missing": network.missing_router,
     "router/address-taken": network.taken_address,
     "guest/read-only-root": partial(guests.read_only, "files", "containers/files"),
     "guest/read-only-volume": partial(guests.read_only, "files", "custom/default_files_data"),
     "guest/no-port": guests.unbound_port,
+    "host/lost": steps.lose_power,
     "host/away": guests.host_away,
     "observer/stopped": guests.unobserved,
     "false-alarm/all-disks-slow": disks.all_slow,
     "false-alarm/other-class": disks.other_class,
+    "false-alarm/lagging-disk": disks.lagging,
+    "false-alarm/benchmark": disks.benchmarked,
     "false-alarm/busy": disks.busy,
     "false-alarm/router-off": network.router_off,
     **dict(_daemon_cells()),

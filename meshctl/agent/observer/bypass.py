@@ -1,4 +1,4 @@
-"""Hold an OSD down while the other copies of its data are complete, and let it back in when they are not.
+"""Hold an OSD down while the other copies of its data are complete, and let it back in when it works or is needed.
 
 An OSD is bypassed while it has both the flag `noup` and a claim in Ceph's config-key store. The claim tells the flag
 from the owner's own, and keeps two hosts from acting at once. The owner ends a bypass by removing the flag.
@@ -7,10 +7,12 @@ from the owner's own, and keeps two hosts from acting at once. The owner ends a 
 import json
 import logging
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from meshctl.agent.system import System
+
+from .probation import READ_HISTORIES, History
 
 KEYS = "meshctl/bypass/"
 READ_CLAIMS: dict[str, Any] = {"prefix": "config-key dump", "key": KEYS, "format": "json"}
@@ -19,6 +21,7 @@ SETTLING = 30
 
 _COMPLETE = frozenset({"active", "clean", "laggy", "wait", "scrubbing", "deep", "snaptrim", "snaptrim_wait"})
 _LACKING = frozenset({"undersized", "degraded"})
+_CATCHING_UP = _LACKING | {"remapped", "recovering", "recovery_wait", "backfilling", "backfill_wait"}
 _BUSY = frozenset({"scrubbing", "snaptrim", "recovering", "backfilling"})
 _BLOCKED = frozenset({"peered", "down", "incomplete", "stale", "recovery_unfound", "backfill_unfound", "inconsistent"})
 _SPARE_COPIES = 2
@@ -42,16 +45,18 @@ class Storage:
     status: dict[str, Any]
     tree: dict[str, Any]
     osdmap: dict[str, Any]
+    histories: dict[str, str]
 
     @classmethod
     def read(cls, system: System) -> "Storage":
-        keys, status, tree, osdmap = system.ceph(
+        keys, status, tree, osdmap, histories = system.ceph(
             READ_CLAIMS,
             {"prefix": "status", "format": "json", "keep": ["pgmap", "mgrmap"]},
             {"prefix": "osd tree", "format": "json"},
-            {"prefix": "osd dump", "format": "json", "keep": ["flags", "pools", "osds", "crush_node_flags"]},
+            {"prefix": "osd dump", "format": "json", "keep": ["epoch", "flags", "pools", "osds", "crush_node_flags"]},
+            READ_HISTORIES,
         )
-        return cls(claims_in(keys), status, tree, osdmap)
+        return cls(claims_in(keys), status, tree, osdmap, histories)
 
     @property
     def osds(self) -> dict[int, dict[str, Any]]:
@@ -80,6 +85,15 @@ class Storage:
     def is_held(self, osd: int) -> bool:
         return osd in self.claims and "noup" in self.osds.get(osd, {}).get("state", ())
 
+    def history(self, osd: int) -> History:
+        return History.of(self.osds[osd], self.histories)
+
+    def is_last_to_return(self, osd: int) -> bool:
+        """Return whether no other OSD has come up since this one passed its trial, so that only it can lack data."""
+        returned = self.history(osd).returned
+        others = (one for number, one in self.osds.items() if number != osd)
+        return bool(returned) and all(one["up_from"] <= returned for one in others)
+
     def elsewhere(self, host: str) -> dict[int, str]:
         """Return the other hosts' OSDs that are in, each with its host."""
         buckets = (one for one in self.tree["nodes"] if one["type"] == "host" and one["name"] != host)
@@ -94,8 +108,8 @@ class Storage:
                 return reason
         return ""
 
-    def obstacle(self, host: str, why_unusable: WhyUnusable) -> str:
-        """Return why no OSD of a host may be bypassed, or ""."""
+    def obstacle(self, osd: int, host: str, why_unusable: WhyUnusable) -> str:
+        """Return why an OSD of a host may not be bypassed, or ""."""
         if "nodown" in self.osdmap["flags"].split(","):
             return "the flag nodown is set"
         if others := {one["host"] for one in self.claims.values()} - {host}:
@@ -104,7 +118,11 @@ class Storage:
             return f"{min(flagged)} is in maintenance"
         if not self.status["mgrmap"]["available"]:
             return "no manager reports the state of the other copies"
-        unusual = self.states - _COMPLETE - (_LACKING if any(map(self.is_held, self.claims)) else set())
+        unusual = self.states - _COMPLETE
+        if any(map(self.is_held, self.claims)):
+            unusual -= _LACKING
+        if self.is_last_to_return(osd):  # A disk that has returned may hang again under the load of its recovery.
+            unusual -= _CATCHING_UP
         return self.missing_elsewhere(host, why_unusable) or (f"placement groups are {min(unusual)}" if unusual else "")
 
 
@@ -116,18 +134,26 @@ def _withdrawal(osd: int) -> dict[str, Any]:
     return {"prefix": "config-key rm", "key": f"{KEYS}{osd}"}
 
 
-def hold_down(system: System, osd: int, claim: dict[str, Any]) -> None:
+def hold_down(system: System, osd: int, claim: dict[str, Any], history: History) -> None:
     """Bypass an OSD. Raises OSError if Ceph could not serve all data without it, or another host has a claim too."""
     _, _, keys = system.ceph(
         {"prefix": "osd ok-to-stop", "ids": [str(osd)], "to": "mgr"},
-        {"prefix": "config-key set", "key": f"{KEYS}{osd}", "val": json.dumps({**claim, "time": system.date()})},
+        {"prefix": "config-key set", "key": f"{KEYS}{osd}", "val": json.dumps(claim)},
         READ_CLAIMS,
     )
     if any(one["host"] != claim["host"] for one in claims_in(keys).values()):
         system.ceph(_withdrawal(osd))
         raise OSError("another host is bypassing a disk")
-    system.ceph(_noup("set", osd), {"prefix": "osd down", "ids": [str(osd)]})
+    system.ceph(_noup("set", osd), {"prefix": "osd down", "ids": [str(osd)]}, history.store_command(osd))
     _log.warning("osd.%d is marked down and kept down", osd)
+
+
+def return_to_service(system: System, storage: Storage, osd: int) -> None:
+    """End the bypass of an OSD whose disk has passed its trial."""
+    history = replace(storage.history(osd), returned=storage.osdmap["epoch"])
+    system.ceph(history.store_command(osd), _noup("unset", osd), _withdrawal(osd))
+    del storage.claims[osd]
+    _log.warning("osd.%d may come up again, because its disk answers well", osd)
 
 
 def review(system: System, storage: Storage, why_unusable: WhyUnusable) -> None:

@@ -9,8 +9,8 @@ from collections import Counter
 
 from meshctl.agent.system import System
 
-from . import record, system_disk
-from .pressure import is_starved
+from . import osds, record, serving, system_disk
+from .pressure import is_starved, waits_in_kernel
 from .questions import UNITS, Daemon, Ports, dead_routing_daemons, running_daemons
 from .record import Fault, Reading
 
@@ -39,7 +39,7 @@ class DaemonProbe:
         silent = [daemon for daemon in running_daemons(self._system, self._ports) if self._is_silent(daemon)]
         self._misses = Counter({daemon.name: self._misses[daemon.name] + 1 for daemon in silent})
         hung = [one for one in silent if self._misses[one.name] >= REPORT and self._has_started(one)]
-        return Reading([self._handle(daemon) for daemon in hung])
+        return Reading([self._handle(daemon) for daemon in hung if not self._waits_for_test_write(daemon)])
 
     def _is_silent(self, daemon: Daemon) -> bool:
         try:
@@ -56,13 +56,28 @@ class DaemonProbe:
         overdue = self._system.monotonic() - began > self._system.stretched(STARTUP)
         return values["ActiveState"] == "active" and (overdue or self._answered.get(daemon.name, 0) > began)
 
+    def _waits_for_test_write(self, daemon: Daemon) -> bool:
+        """Return whether the daemon is a bypassed OSD that still runs. Its disk is the fault, and is reported."""
+        faults = current.faults if (current := record.current(self._system)) else []
+        bypassed = {f"ceph-osd@{one.details['osd']}" for one in faults if one.issue == osds.BYPASSED}
+        return daemon.name in bypassed and serving.answers_on_network(self._system, daemon.name, self._pid(daemon))
+
+    def _pid(self, daemon: Daemon) -> int:
+        """Return the daemon's process id, or 0 if it has exited."""
+        if daemon.pid_file:
+            return int(self._system.read(daemon.pid_file) or 0)
+        return int(self._system.run("systemctl", "show", "--value", "-p", "MainPID", daemon.unit))
+
     def _handle(self, daemon: Daemon) -> Fault:
         evidence = f"{daemon.name} runs, but does not answer"
         # Without its routes, the host would soon count as lost, and its instances would be restarted elsewhere.
-        needed = REPORT if daemon.pid_file else RESTART
-        if obstacle := self._obstacle(daemon):
+        is_due = self._misses[daemon.name] >= (REPORT if daemon.pid_file else RESTART)
+        obstacle = self._obstacle(daemon)
+        if is_due and not obstacle and daemon.name.startswith("ceph-"):
+            obstacle = serving.why_still_needed(self._system, daemon.name, self._pid(daemon))
+        if obstacle:
             evidence += f". It is not restarted, because {obstacle}"
-        elif self._misses[daemon.name] >= needed:
+        elif is_due:
             self._restart(daemon)
         return Fault(HUNG, daemon.name, evidence, {"unit": daemon.unit})
 
@@ -74,8 +89,15 @@ class DaemonProbe:
             return "a run of meshctl is changing this host"
         if record.reports(system, system_disk.FAILED) or record.reports(system, system_disk.FULL):
             return "it could not start without the system disk"
+        return self._reason_for_silence(daemon)
+
+    def _reason_for_silence(self, daemon: Daemon) -> str:
+        """Return what a daemon waits for, if a restart would not end that wait."""
+        system = self._system
         if is_starved(system, daemon.unit, "cpu", "memory", "io"):
             return "it waits for the CPU, for memory or for a disk"
+        if waits_in_kernel(system, self._pid(daemon)):
+            return "it waits in the kernel, for example for a NIC that resets"
         if daemon.name == "incus" and system.run("pgrep", "-f", r"\.pyz release ", check=False):
             return "healing has frozen it to close the disks of lost instances"
         return ""

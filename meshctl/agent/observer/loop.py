@@ -11,7 +11,7 @@ from typing import Any
 
 from meshctl.agent.system import System
 
-from . import daemons, files, guests, networks
+from . import daemons, files, guests, networks, probation
 from .osds import OsdProbe
 from .peers import Peers
 from .record import Fault, Reading, Record
@@ -103,6 +103,7 @@ def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Prob
         "the system disk": Probe(SystemDiskProbe(system).read, 15),
         "the OSDs' disks": Probe(osds.measure, 1),
         "bypassed disks": Probe(osds.judge, 0.5),
+        "the return of bypassed disks": Probe(osds.test_bypassed_disks, probation.TEST_EVERY),
         "the daemons": Probe(daemons.DaemonProbe(system, name, settings["ports"]).read, 4),
         "failed services": Probe(partial(daemons.failed_units, system), 10, lasting=12, gap=7),
         "the configuration files": Probe(partial(files.read, system, uses_frr=settings["frr"]), 5, lasting=3),

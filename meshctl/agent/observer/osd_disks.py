@@ -10,7 +10,7 @@ from meshctl.agent.system import System
 
 from .pressure import is_starved
 
-HUNG, SLOW = "hung", "slow"
+HUNG, UNUSABLE, SLOW = "hung", "unusable", "slow"
 
 HANG = 7
 """The seconds for which a hung disk has completed none of its requests."""
@@ -20,6 +20,8 @@ FACTOR = 10
 """How many times longer than the other hosts' disks of its class a faulty disk takes."""
 SLOW_COMMIT = 0.25
 """The seconds of a commit below which no disk counts as slow."""
+UNUSABLE_COMMIT = 1
+"""The seconds of a commit from which a slow disk is bypassed. Below that, its copy is worth more than the speed."""
 SLOW_FOR, SLOW_SAMPLES = 60, 8
 """A disk is slow after a minute (`SLOW_FOR`) in which only slow commits were seen, and at least eight times."""
 _WINDOW = 20
@@ -34,7 +36,8 @@ class Disk:
     samples: deque[Sample] = field(default_factory=lambda: deque(maxlen=_WINDOW))
     queues: dict[str, tuple[int, float]] = field(default_factory=dict)
     """For each queue with pending requests, the number that it has completed and the seconds since that changed."""
-    slow_times: deque[float] = field(default_factory=lambda: deque(maxlen=2 * SLOW_FOR))
+    slow_commits: deque[tuple[float, float]] = field(default_factory=lambda: deque(maxlen=2 * SLOW_FOR))
+    """The time and the mean commit of each slow sample since the last quick one."""
 
     @property
     def waiting(self) -> float:
@@ -56,19 +59,23 @@ class Disk:
         step = min(sample.time - before.time, _LONGEST_STEP)
         stuck = {name: seconds + step for name, (done, seconds) in self.queues.items() if busy_queues.get(name) == done}
         self.queues = {name: (done, stuck.get(name, 0)) for name, done in busy_queues.items()}
-        if _mean_commit(before, sample) >= slow_commit:
-            self.slow_times.append(sample.time)
+        if (seconds := _mean_commit(before, sample)) >= slow_commit:
+            self.slow_commits.append((sample.time, seconds))
         elif sample.commits != before.commits:
-            self.slow_times.clear()
+            self.slow_commits.clear()
         self.samples.append(sample)
 
     def verdict(self, system: System, others: Collection[float]) -> str:
-        """Return HUNG, SLOW or "", given the delays of the other hosts' disks of the same class."""
+        """Return HUNG, UNUSABLE, SLOW or "", given the delay of each other host's slowest disk of the same class."""
         limit = FACTOR * statistics.median_high(others) if others else system.stretched(LONE_HANG)
         if self.waiting >= max(limit, system.stretched(HANG)):
             return HUNG
-        lasting = len(self.slow_times) >= SLOW_SAMPLES and self.slow_times[-1] - self.slow_times[0] >= SLOW_FOR
-        return SLOW if lasting and others and self.latency > limit else ""
+        slow = self.slow_commits
+        lasting = len(slow) >= SLOW_SAMPLES and slow[-1][0] - slow[0][0] >= SLOW_FOR
+        if not (lasting and others and self.latency > limit):
+            return ""
+        typical = statistics.median(seconds for _, seconds in slow)  # One pause must not decide.
+        return UNUSABLE if typical >= system.stretched(UNUSABLE_COMMIT) else SLOW
 
 
 def _mean_commit(first: Sample, last: Sample) -> float:
@@ -85,9 +92,9 @@ def measure(system: System, disks: dict[int, Disk]) -> dict[int, Disk]:
             disk = measured[osd] = disks.get(osd, Disk())
             queues = _busy_devices(system, osd) | ({"bluestore": sample.commits} if sample.pending else {})
             disk.add(sample, queues, system.stretched(SLOW_COMMIT))
-            if (disk.waiting or disk.slow_times) and is_starved(system, f"ceph-osd@{osd}.service", "cpu", "memory"):
+            if (disk.waiting or disk.slow_commits) and is_starved(system, f"ceph-osd@{osd}.service", "cpu", "memory"):
                 disk.queues.clear()
-                disk.slow_times.clear()
+                disk.slow_commits.clear()
     return measured
 
 

@@ -1,4 +1,4 @@
-"""Tell a daemon that is starved by its host from one that is faulty, by the kernel's pressure stall information."""
+"""Tell a daemon that is starved by its host from one that is faulty, by what the kernel knows about its waits."""
 
 import re
 
@@ -17,3 +17,8 @@ def is_starved(system: System, unit: str, *resources: str) -> bool:
     except OSError:
         return False
     return any(float(share) > _STARVED for share in re.findall(r"some avg10=(\S+)", "".join(texts)))
+
+
+def waits_in_kernel(system: System, pid: int) -> bool:
+    """Return whether a process is in an uninterruptible sleep. Its successor would wait for the same thing."""
+    return system.read(f"/proc/{pid}/stat").rpartition(") ")[2].startswith("D")

@@ -1,5 +1,6 @@
 """The probe that asks whether the router answers on this host's uplink, and compares that with the other hosts."""
 
+import json
 import math
 from collections.abc import Mapping
 from ipaddress import ip_interface
@@ -21,7 +22,7 @@ ROUTER_OFF = 10
 """The seconds without an answer to any host after which the router counts as off."""
 _WAIT = 0.5
 _RARELY = 120
-"""The seconds between two ARP probes for a router that is off. They could disturb it while it boots."""
+"""The seconds between two ARP probes for a router that shows no sign of life. They could disturb it while it boots."""
 
 
 def has_carrier(system: System, nic: str) -> bool:
@@ -59,11 +60,19 @@ class UplinkProbe:
         return Reading(self._faults(is_off=is_off))
 
     def _ask_router(self, *, is_off: bool) -> bool:
-        if probe := not is_off or self._system.monotonic() - self._probed > _RARELY:
+        is_overdue = self._system.monotonic() - self._probed > _RARELY
+        if probe := not is_off or is_overdue or self._router_has_booted():
             self._probed = self._system.monotonic()
         answers = neighbours.ask(self._system, self._nic, self._routers, _WAIT, to=self._mac, probe=probe)
         _, self._mac = next(answers, ("", ""))
         return bool(self._mac)
+
+    def _router_has_booted(self) -> bool:
+        """Return whether the router answers this host's own address. If it ignores the ping, it still answers ARP."""
+        if self._system.reaches(self._routers[0]):
+            return True
+        entries = json.loads(self._system.run("ip", "-json", "-statistics", "neighbour", "show", self._routers[0]))
+        return any("lladdr" in one and one["confirmed"] < ROUTER_OFF for one in entries)
 
     def _faults(self, *, is_off: bool) -> list[Fault]:
         router, faults = f"the router {self._routers[0]}", []

@@ -14,9 +14,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import meshctl.agent
-from meshctl.host.base import File, Files, Host, Result
+from meshctl.host.base import File, Files, Host, Result, text
 from meshctl.services.systemd.removal import erase
-from meshctl.services.systemd.resident import keep_running, retire
+from meshctl.services.systemd.resident import keep_running, retire, unit_file
 from meshctl.topology import Topology
 
 DIRECTORY = "/usr/local/lib/meshctl/agent"
@@ -92,6 +92,13 @@ async def run_service(host: Host, unit: str, unit_files: Files) -> bool:
     if before.obsolete or before.used - {archive()[0]}:
         await delete_obsolete(host)
     return enabled
+
+
+async def update_service(host: Host, unit: str) -> None:
+    """Let a service that runs another version of the agent run this one, with the settings that it has."""
+    installed = await host.read(unit_file(unit)) or ""
+    if (updated := _ARCHIVE.sub(_path(archive()[0]), installed)) != installed:
+        await run_service(host, unit, {unit_file(unit): text(updated)})
 
 
 async def remove_service(host: Host, unit: str, *paths: str, reason: str) -> None:

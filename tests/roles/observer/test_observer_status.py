@@ -41,6 +41,13 @@ async def test_a_disk_that_stalls_the_instances_comes_first_and_its_copy_does_no
     assert str(prognosis(found)) == "only node2 may fail"
 
 
+async def test_a_disk_that_lags_is_only_a_note_and_blocks_no_maintenance():
+    found = await examined(cluster := cluster_with(slow_disks=["osd.1 took 0.66 s for a commit"]))
+    (note,) = (await condition(cluster)).findings
+    assert (note.issue, note.host, note.advisory, found.verdict()) == ("disk-lagging", "node2", True, "healthy")
+    assert await ObserverRole(TRIANGLE).verify(cluster) == []
+
+
 async def test_an_empty_host_that_is_fenced_does_not_break_the_cluster():
     assert (await examined(cluster_with("writes-stalled", instances=[]))).verdict() == "degraded"
 
@@ -66,7 +73,7 @@ async def test_a_host_that_hears_no_measurements_fails_the_gate():
     assert (problem.host, problem.seen) == ("node2", "none from node3")
 
 
-@pytest.mark.parametrize("name", [*(one.name for one in issues.KNOWN), "of-a-later-version"])
+@pytest.mark.parametrize("name", [*(one.name for one in issues.KNOWN if not one.advisory), "of-a-later-version"])
 async def test_every_fault_has_advice(name):
     (finding,) = (await examined(cluster_with(name))).findings
     assert (finding.issue, finding.host, finding.fix[-1]) == (name, "node2", ".")
