@@ -87,6 +87,7 @@ nav:
       - explanation/placement.md
       - explanation/healing.md
       - explanation/half-dead.md
+      - explanation/automation.md
       - explanation/locking.md
       - explanation/reliability.md
   - Development:

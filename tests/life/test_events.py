@@ -5,6 +5,7 @@ import yaml
 
 from meshctl.topology import load
 from tests.life.events import EVENTS, choose_events
+from tests.life.rough_hour import choose_rough_events
 from tests.life.topologies import LAYOUTS, create_topology
 
 
@@ -25,3 +26,10 @@ def test_the_topology_is_valid(layout, tmp_path):
         (tmp_path / image).touch()
     (path := tmp_path / "life.yaml").write_text(yaml.safe_dump(create_topology(layout, tmp_path)))
     assert len(load(path).nodes) == (1 if layout == "single" else 3)
+
+
+def test_a_rough_hour_has_every_kind_of_event_and_begins_like_a_shorter_run():
+    hour, start = (choose_rough_events(1, minutes, ["node1", "node2", "node3"]) for minutes in (60, 10))
+    assert hour[: len(start)] == start
+    assert {one.part for one in start} == {"disk", "cable", "lan_port", "card", "router"}
+    assert 3600 <= sum(one.seconds + one.quiet for one in hour) < 3800
