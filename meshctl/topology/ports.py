@@ -194,6 +194,10 @@ DIRECTIONS = (
         "Between hosts, in the management network",
         (
             Use(
+                protocol="ICMP echo, ICMPv6 echo",
+                purpose="Pings with which healing tells a host whose mesh NICs reset from a lost one",
+            ),
+            Use(
                 protocol=f"IP 112, to {VRRP_GROUPS[4]} or {VRRP_GROUPS[6]}",
                 purpose="VRRP election of the host that holds the floating address, if `floating` is set",
             ),

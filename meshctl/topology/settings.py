@@ -168,7 +168,8 @@ class Incus(Section):
         ge=10,
         le=3600,
         description="The seconds for which a host must be silent before its instances are restarted on other hosts. "
-        "Without `ceph.fast_failover`, and after an orderly shutdown, the wait is at least 30.",
+        "Without `ceph.fast_failover`, and after an orderly shutdown, the wait is at least 30. A host that still "
+        "answers pings in the LAN gets at least 90.",
     )
     restart_crashed: bool = Field(
         True,

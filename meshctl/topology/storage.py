@@ -220,8 +220,8 @@ class Ceph(Section):
     )
     bypass_disks: bool = Field(
         True,
-        description="Whether an OSD is kept down if its disk hangs or is far slower than the others. With `false`, the "
-        "disk is only reported. See docs/explanation/half-dead.md.",
+        description="Whether an OSD is kept down while its disk hangs or is far slower than the others. It returns by "
+        "itself. With `false`, the disk is only reported. See docs/explanation/half-dead.md.",
     )
     local_reads: bool = Field(
         False,

@@ -100,7 +100,7 @@ def lagging(cluster, host):
     def notes():
         return [one for one in steps.diagnosis(cluster)["notes"] if one["issue"] == "disk-lagging"]
 
-    with steps.without_bypass(cluster), delayed_syncs(cluster, host, 0.25):
+    with steps.without_bypass(cluster), delayed_syncs(cluster, host, 0.2):
         time.sleep(60)
         (note,) = wait_for("the note", notes, 120)
         cluster.say(f"  note on {note['host']}: {note['evidence']}")
