@@ -8,7 +8,7 @@ from meshctl.services.ceph.fsid import configured_fsid
 from meshctl.services.disks import Verdict, describe, judge_disk, obstacle, read_disks
 from meshctl.topology import Disk
 
-from .zapping import databases_on
+from .zapping import databases_on, untagged_databases
 
 
 async def mode(host: Host, disk: Disk) -> str:
@@ -48,13 +48,13 @@ def arguments(disk: Disk, mode: str) -> list[str]:
 async def check_db(host: Host, disk: Disk, replaced: Collection[str]) -> None:
     """Raise RefusedError if the disk's database device is not empty, because ceph-volume would overwrite it.
 
-    `replaced` holds the UUIDs of the OSDs that are being replaced. Their databases are ignored: a real run has already
-    erased them at this point, but a dry run has not.
+    `replaced` holds the UUIDs of the OSDs that are being replaced or were never finished. Their databases and
+    untagged volumes are ignored: a real run has already erased them at this point, but a dry run has not.
     """
     if not disk.db:
         return
     found, fsid = (await read_disks(host, [disk.db]))[disk.db], await configured_fsid(host)
-    obsolete = databases_on(found, replaced, fsid)
+    obsolete = databases_on(found, replaced, fsid) or untagged_databases(found, fsid)
     verdict = judge_disk(found, fsid)
     if verdict is Verdict.EMPTY or (obsolete and obsolete.alone):
         return

@@ -87,6 +87,12 @@ def capacities(config_dump: str) -> dict[int, tuple[str, ...]]:
     return found
 
 
+async def remove_directory(host: Host, osd: int, *, reason: str) -> None:
+    """Unmount and remove the directory of an OSD, and remove its environment file."""
+    directory, file = f"/var/lib/ceph/osd/ceph-{osd}", f"{ENV_DIRECTORY}/{osd}.env"
+    await host.run(["sh", "-c", _CLEAR, "sh", directory, file], reason=reason)
+
+
 async def clear_records(host: Host, stale: Sequence[Record], used: Collection[int | None]) -> None:
     """Remove the systemd units, directories and environment files of purged OSDs from their host.
 
@@ -104,7 +110,6 @@ async def clear_records(host: Host, stale: Sequence[Record], used: Collection[in
         if daemon:
             await stop(host, *daemon, reason=reason)
         if not reused:
-            directory, file = f"/var/lib/ceph/osd/ceph-{record.osd}", f"{ENV_DIRECTORY}/{record.osd}.env"
-            await host.run(["sh", "-c", _CLEAR, "sh", directory, file], reason=reason)
+            await remove_directory(host, record.osd, reason=reason)
         if record.kind == "lvm":
             await host.run(["sh", "-c", _UNMAP, "unmap", record.uuid], reason=reason, ok=None)

@@ -12,7 +12,7 @@ from meshctl.services.together import together
 from meshctl.topology import Node
 
 from . import purge
-from .zapping import Databases, databases, zap, zap_databases
+from .zapping import Databases, databases_on, untagged_databases, zap, zap_databases
 
 _MOUNTED = ("sh", "-c", 'for at in /var/lib/ceph/osd/*; do if mountpoint -q "$at"; then echo "$at"; fi; done')
 
@@ -44,19 +44,23 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
 
 
 async def _empty(host: Host, disk: DiskFacts) -> None:
-    await zap(host, disk, reason=f"destroys everything on {disk.title}: {describe(disk)}")
+    reason = f"destroys everything on {disk.title}: {describe(disk)}"
+    await zap(host, disk, await configured_fsid(host), reason=reason)
 
 
 async def _databases(node: Node, host: Host, disks: Iterable[DiskFacts]) -> list[Databases]:
     """Return the database volumes of the host's OSDs.
 
     The OSDs are found both on `disks` and in the host's boot configuration. An OSD whose disk has failed appears only
-    in the boot configuration.
+    in the boot configuration. The result includes the volumes that an interrupted bootstrap has not tagged.
     """
-    if not any(disk.db for disk in node.disks):
+    if not (paths := [disk.db for disk in node.disks if disk.db]):
         return []
     started = {record.uuid for record in await purge.records(host)}
-    return await databases(node, host, started | {osd.uuid for disk in disks for osd in disk.osds})
+    uuids = started | {osd.uuid for disk in disks for osd in disk.osds}
+    devices, fsid = (await read_disks(host, paths)).values(), await configured_fsid(host)
+    found = (databases_on(device, uuids, fsid) or untagged_databases(device, fsid) for device in devices)
+    return [one for one in found if one]
 
 
 async def _disks(node: Node, host: Host) -> list[DiskFacts]:

@@ -45,7 +45,7 @@ async def place(node: Node, disk: Disk, host: Host, cluster: Cluster) -> Place:
             f"{disk.path} {found.verdict.value}",
             advice=f"`meshctl bootstrap {cluster.topology.source}` creates an OSD on an empty disk.",
         )
-    if not (wiped or found.verdict in {Verdict.EMPTY, Verdict.OURS}):
+    if not (wiped or found.verdict in {Verdict.EMPTY, Verdict.UNFINISHED, Verdict.OURS}):
         raise RefusedError(
             node.name,
             f"{names[0]} has lost its disk, {found.former}, and there is no replacement: "

@@ -1,7 +1,7 @@
 """Create one OSD per disk with ceph-volume."""
 
 import asyncio
-import json
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar
@@ -13,18 +13,17 @@ from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import File, Files, Host, text
 from meshctl.host.managed import HEADER
 from meshctl.services.ceph import (
-    ASK,
     CONFIG_DUMP,
     OSD_DUMP,
     OSD_TREE,
     Command,
     Setting,
-    purge_new,
+    ask,
     survey,
     tell,
 )
 from meshctl.services.ceph.osdmap import addresses, buckets, destroyed, homes, osds_by_uuid, strays
-from meshctl.services.disks import DiskFacts, Verdict, empty, read_disks
+from meshctl.services.disks import DiskFacts, Verdict, empty, judge_disk, read_disks, uuid_mark
 from meshctl.services.disks.overwriting import ceph_purposes, overwritten_disks
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.units import units
@@ -32,54 +31,13 @@ from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Disk, Node, Topology
 
-from . import ceph_volume, classes, disks, lost, parse, purge, rebalance, starting, successor
+from . import ceph_volume, classes, disks, lost, parse, purge, rebalance, scripts, starting, successor, unfinished
 from .checks import disk_problems, with_unit_states
 from .purge import ENV_DIRECTORY
-from .zapping import databases, free_databases, zap, zap_databases
+from .zapping import free_databases
 
 VOLUME = "/usr/local/lib/meshctl/ceph-volume"
 UNIT = "/etc/systemd/system/meshctl-osd@.service"
-
-_PREPARE_SECONDS = 300
-"""The timeout for preparing an OSD. On a slow disk, `ceph-osd --mkfs` alone can take a minute."""
-
-# A command keeps running if meshctl is killed. Each disk therefore has a lock file, and the disk is checked again while
-# the lock is held. The device itself cannot be locked, because BlueStore takes that lock.
-_LOCKED = """
-set -eu
-disk=$1
-shift
-exec 9>"/run/lock/meshctl-osd$(printf %s "$disk" | tr / -)"
-flock -w $((240 * ${MESHCTL_SLOW:-1})) 9
-label=$(ceph-bluestore-tool show-label --dev "$disk" 2>/dev/null) || label=
-"""
-
-_PREPARE = f"""{_LOCKED}
-[ -n "$label" ] || exec "$@"
-"""
-
-# Like _PREPARE, but reuses an OSD ID. The ID is destroyed first, because a killed run may have registered it again.
-_SUCCEED = f"""{_LOCKED}
-[ -z "$label" ] || exit 0
-{ASK} 30 "$1" >/dev/null
-shift
-exec "$@"
-"""
-
-# An interrupted `ceph-volume raw prepare` leaves its directory, and a label at offset 0 followed by superblocks. Ceph
-# 19 and later keep copies of the label at 1, 10, 100 and 1000 GiB. The first label is erased last, so that the next run
-# repeats an interrupted cleanup.
-_FORGET = f"""{_LOCKED}
-case $label in *'"ready": "ready"'*) exit 0 ;; esac
-if [ $# -gt 0 ] && mountpoint -q "$1"; then umount "$1"; fi
-[ $# -eq 0 ] || rmdir -- "$1" 2>/dev/null || :
-size=$(blockdev --getsize64 "$disk")
-for gib in 1 10 100 1000; do
-    [ "$size" -gt $((gib << 30)) ] || break
-    dd if=/dev/zero of="$disk" bs=4096 seek=$((gib << 18)) count=1 conv=nocreat status=none
-done
-dd if=/dev/zero of="$disk" bs=1M count=10 conv=fsync,nocreat status=none
-"""
 
 
 class CephOsdRole(Role):
@@ -94,6 +52,8 @@ class CephOsdRole(Role):
         super().__init__(topology)
         self._known = parse.ClusterOsds()
         self._disks: dict[str, dict[str, DiskFacts]] = {}
+        self._found_on: dict[str, dict[str, str]] = {}
+        """For each node, the path on which each OSD was found before any disk was changed, by UUID."""
         self._memory: dict[str, int] = {}
         self._records: dict[str, tuple[purge.Record, ...]] = {}
         self._lost: dict[str, tuple[int, ...]] = {}
@@ -112,7 +72,7 @@ class CephOsdRole(Role):
     def render(self, node: Node) -> Files:
         """Return the systemd unit that activates raw-mode OSDs at boot, and a wrapper script for ceph-volume.
 
-        The wrapper prevents the key of a new OSD from appearing in the process list.
+        `volume_wrapper.py` explains what the wrapper changes.
         """
         return {UNIT: _unit(), VOLUME: _volume()} if node.disks else {}
 
@@ -138,6 +98,9 @@ class CephOsdRole(Role):
             found = self._disks[node.name].values()
             for disk in found:
                 self._check_disk(node, disk)
+            self._found_on[node.name] = {
+                uuid: disk.path for disk in found for uuid in unfinished.named_osds(disk, self._known.fsid)
+            }
             disks.refuse_moved(node.name, found, self._known)
             for line in disks.unlisted_osd_notes(node, found, self._known):
                 cluster.note(line)
@@ -164,7 +127,7 @@ class CephOsdRole(Role):
         await self._clear_records(node, host)
         if any(self._check_disk(node, disk) is not Verdict.OURS for disk in self._disks[node.name].values()):
             await host.put({VOLUME: _volume()})
-        creations = (self._create_osd(node, host, disk, numbers.get(disk.path)) for disk in node.disks)
+        creations = (self._create_osd(node, cluster.leader, host, disk, numbers) for disk in node.disks)
         await together(*creations, *([self._configure_osds(host)] if first else []))
         found = [label for disk in self._disks[node.name].values() for label in disk.osds]
         raw = {f"{ENV_DIRECTORY}/{label.osd}.env": text(f"OSD_UUID={label.uuid}\n") for label in found if not label.lvm}
@@ -228,31 +191,64 @@ class CephOsdRole(Role):
         return [*lost.waiting_numbers(node.name, found, self._known, self._crush), *self._lost[node.name]]
 
     def _reused_ids(self, node: Node) -> dict[str, int]:
-        """Map each empty disk to the ID of the replaced OSD that the disk will reuse.
+        """Map each disk that needs an OSD to the ID of the replaced OSD that the disk will reuse.
 
-        Disks that are configured with several OSDs are omitted, because one ceph-volume command creates all OSDs of
-        such a disk together.
+        A disk whose unfinished OSD already has such an ID keeps it. Disks that are configured with several OSDs are
+        omitted, because one ceph-volume command creates all OSDs of such a disk together.
         """
-        found, single = self._disks[node.name].values(), {disk.path for disk in node.disks if disk.osds == 1}
-        empties = [disk.path for disk in found if disk.path in single and self._check_disk(node, disk) is Verdict.EMPTY]
-        return dict(zip(empties, self._reserved_ids(node), strict=False))
+        kept, waiting = {}, []
+        for path in (disk.path for disk in node.disks if disk.osds == 1):
+            found = self._disks[node.name][path]
+            if self._check_disk(node, found) is Verdict.OURS:
+                continue
+            osd = self._known.osds.get(found.osd.uuid) if found.osd else None
+            if osd and osd.id in self._crush:
+                kept[path] = osd.id
+            else:
+                waiting.append(path)
+        return kept | dict(zip(waiting, self._reserved_ids(node), strict=False))
 
-    async def _create_osd(self, node: Node, host: Host, disk: Disk, number: int | None) -> None:
-        found = self._disks[node.name]
-        verdict = self._check_disk(node, found[disk.path])
-        if verdict is Verdict.UNFINISHED:
-            await self._discard_unfinished_osd(node, host, found[disk.path])
+    async def _create_osd(self, node: Node, leader: Host, host: Host, disk: Disk, numbers: Mapping[str, int]) -> None:
+        """Create the OSDs of a disk that has none, after removing what an earlier attempt has left."""
+        found, fsid = self._disks[node.name], self._known.fsid
+        if self._check_disk(node, found[disk.path]) is Verdict.OURS:
+            return
+        known = await self._inspect_again(node, leader, host, disk)
+        before, mark = found[disk.path], uuid_mark(fsid, node.name, disk.path)
+        if disks.check_disk(node.name, before, known) is Verdict.UNFINISHED:
+            await unfinished.erase_disk(host, before, fsid)
             found |= await read_disks(host, [disk.path])
-            # The interrupted command may have succeeded meanwhile.
-            verdict = Verdict.OURS if found[disk.path].osds else self._check_disk(node, found[disk.path])
-        if verdict is Verdict.EMPTY:
-            if number is not None:
-                await successor.adapt_crush_entry(host, number, disk, found[disk.path], self._places)
-            moves = self._moves.get(f"{node.name}:{disk.path}", 0)
-            after = await rebalance.describe_move(node, host, disk, found[disk.path], moves) if moves else ""
-            await ceph_volume.check_db(host, disk, [record.uuid for record in self._replaced_records(node)])
-            await _prepare(host, disk, found[disk.path], number, after)
-            found |= await read_disks(host, [disk.path])
+        if judge_disk(found[disk.path], fsid) is not Verdict.EMPTY:  # The OSD is complete, or this is a dry run.
+            return
+        abandoned = unfinished.abandoned_osds(known.osds, disk.path, mark, self._found_on[node.name])
+        uuids = [*abandoned, *unfinished.named_osds(before, fsid)]
+        await unfinished.erase_database(host, disk, uuids, fsid)
+        await unfinished.forget_osds(host, disk.path, abandoned, reused=numbers.values())
+        await ceph_volume.check_db(host, disk, [*uuids, *(record.uuid for record in self._replaced_records(node))])
+        await self._prepare_disk(node, host, disk, numbers.get(disk.path), mark)
+
+    async def _inspect_again(self, node: Node, leader: Host, host: Host, disk: Disk) -> parse.ClusterOsds:
+        """Wait for a command of an earlier run that still writes to the disk. Then read the disk and the OSD map."""
+        await host.query(scripts.wait_for_lock(disk.path), timeout=scripts.SECONDS)
+        found, (dump,) = await asyncio.gather(read_disks(host, [disk.path]), ask(leader, OSD_DUMP))
+        self._disks[node.name] |= found
+        return replace(self._known, osds=dump.read(osds_by_uuid))
+
+    async def _prepare_disk(self, node: Node, host: Host, disk: Disk, number: int | None, mark: str) -> None:
+        """Run ceph-volume on an empty disk. `number` is the ID of a replaced OSD, and `mark` ends the new UUIDs."""
+        found = self._disks[node.name][disk.path]
+        reason = f"{found.title} has no OSD"
+        if number is not None:
+            await successor.adapt_crush_entry(host, number, disk, found, self._places)
+            reason += f", and osd.{number} has no disk"
+        if moves := self._moves.get(f"{node.name}:{disk.path}"):
+            reason += await rebalance.describe_move(node, host, disk, found, moves)
+        arguments = ceph_volume.arguments(disk, await ceph_volume.mode(host, disk))
+        if found.empty_table:
+            await empty(host, found, f"{disk.path} has an empty partition table")
+        argv = scripts.prepare_if_empty(disk.path, ["env", f"MESHCTL_UUID_MARK={mark}", VOLUME, *arguments], number)
+        await host.run(argv, reason=reason, timeout=scripts.SECONDS)
+        self._disks[node.name] |= await read_disks(host, [disk.path])
 
     def _check_disk(self, node: Node, disk: DiskFacts) -> Verdict:
         try:
@@ -261,26 +257,6 @@ class CephOsdRole(Role):
             if (node.name, disk.path) not in self._wiped:
                 raise
             raise HostError(node.name, f"--wipe has not erased {disk.path} yet") from error
-
-    async def _discard_unfinished_osd(self, node: Node, host: Host, disk: DiskFacts) -> None:
-        """Erase and purge a partly created OSD and its database.
-
-        The OSD is kept if its creation has finished in the meantime.
-        """
-        reason = f"creating the OSD on {disk.path} was interrupted"
-        osd = self._known.osds.get(disk.osd.uuid) if disk.osd else None
-        if disk.osd and disk.osd.lvm:
-            await zap(host, disk, reason=reason)
-        else:
-            directory = [f"/var/lib/ceph/osd/ceph-{osd.id}"] if osd else []
-            argv = ["sh", "-c", _FORGET, "sh", disk.path, *directory]
-            await host.run(argv, reason=reason, timeout=_PREPARE_SECONDS)
-            if (await read_disks(host, [disk.path]))[disk.path].osds:
-                return
-        for one in await databases(node, host, [label.uuid for label in disk.osds]):
-            await zap_databases(host, one, reason=reason)
-        if osd:
-            await tell(host, [purge_new(osd.id)], reason=reason)
 
     async def _configure_osds(self, host: Host) -> None:
         """Update the CRUSH positions, device classes and memory targets of the OSDs of all hosts."""
@@ -339,16 +315,3 @@ async def _memory(_node: Node, host: Host) -> int:
 def _volume() -> File:
     source = Path(__file__).with_name("volume_wrapper.py").read_text()
     return text(f"#!/usr/bin/python3\n# {HEADER}\n{source}", mode=0o755)
-
-
-async def _prepare(host: Host, disk: Disk, found: DiskFacts, number: int | None, after: str) -> None:
-    argv = [VOLUME, *ceph_volume.arguments(disk, await ceph_volume.mode(host, disk))]
-    reason = f"{found.title} has no OSD"
-    if found.empty_table:
-        await empty(host, found, f"{disk.path} has an empty partition table")
-    script = ["sh", "-c", _PREPARE, "sh", disk.path, *argv]
-    if number is not None:
-        destroyed_first = json.dumps(purge.destroy(number))
-        script = ["sh", "-c", _SUCCEED, "sh", disk.path, destroyed_first, *argv, "--osd-id", str(number)]
-        reason = f"{reason}, and osd.{number} has no disk"
-    await host.run(script, reason=reason + after, timeout=_PREPARE_SECONDS)

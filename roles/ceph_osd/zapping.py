@@ -5,20 +5,19 @@ from dataclasses import dataclass
 
 from meshctl.host.base import Host
 from meshctl.services.ceph.fsid import configured_fsid
-from meshctl.services.disks import DiskFacts, empty, read_disks
+from meshctl.services.disks import DiskFacts, empty, read_disks, untagged_volumes
 from meshctl.services.systemd.removal import stop
 from meshctl.topology import Node
 
+from . import scripts
 from .purge import Record
-
-_SECONDS = 300
 
 
 @dataclass(frozen=True, slots=True)
 class Databases:
     """The BlueStore databases that selected OSDs keep on one device.
 
-    `volumes` lists their logical volumes. If the device does not use LVM, a database occupies the whole device.
+    `volumes` lists their logical volumes. If there are none, the whole device is erased.
     """
 
     device: DiskFacts
@@ -38,6 +37,12 @@ def databases_on(device: DiskFacts, osds: Collection[str], fsid: str | None) -> 
     return Databases(device, found) if found else None
 
 
+def untagged_databases(device: DiskFacts, fsid: str | None) -> Databases | None:
+    """Return what an interrupted ceph-volume of this cluster has left on a database device before tagging it."""
+    volumes = untagged_volumes(device, fsid, "db")
+    return None if volumes is None or device.osds else Databases(device, tuple(volumes))
+
+
 async def databases(node: Node, host: Host, osds: Collection[str]) -> list[Databases]:
     """Return the databases of the given OSDs on all configured database devices of the host."""
     if not (paths := [disk.db for disk in node.disks if disk.db]):
@@ -46,10 +51,11 @@ async def databases(node: Node, host: Host, osds: Collection[str]) -> list[Datab
     return [found for device in devices if (found := databases_on(device, osds, fsid))]
 
 
-async def zap(host: Host, disk: DiskFacts, *, reason: str) -> None:
+async def zap(host: Host, disk: DiskFacts, fsid: str | None, *, reason: str) -> None:
     """Erase the OSDs on a disk, and remove each of their volume groups that is not shared. Partitions are kept."""
-    if disk.lvm:
-        await _zap(host, disk.ceph_volumes if disk.partition else (disk.path,), reason)
+    volumes = [*disk.ceph_volumes, *(untagged_volumes(disk, fsid, "block") or ())]
+    if volumes:
+        await _zap(host, disk, volumes if disk.partition else (disk.path,), reason)
     else:
         await empty(host, disk, reason)
 
@@ -57,18 +63,19 @@ async def zap(host: Host, disk: DiskFacts, *, reason: str) -> None:
 async def zap_databases(host: Host, found: Databases, *, reason: str) -> None:
     """Remove the given databases from a device. Other databases and the partition are kept."""
     if found.volumes:
-        await _zap(host, found.volumes, reason)
+        await _zap(host, found.device, found.volumes, reason)
     else:
         await empty(host, found.device, reason)
 
 
-async def _zap(host: Host, targets: Sequence[str], reason: str) -> None:
-    """Run `ceph-volume lvm zap --destroy` on disks or logical volumes.
+async def _zap(host: Host, device: DiskFacts, targets: Sequence[str], reason: str) -> None:
+    """Run `ceph-volume lvm zap --destroy` on a device or on its logical volumes.
 
     To erase a partition, pass the logical volumes on it. If the partition itself is passed, ceph-volume deletes it from
     the partition table.
     """
-    await host.run(["ceph-volume", "lvm", "zap", "--destroy", *targets], reason=reason, timeout=_SECONDS)
+    argv = scripts.locked(device.path, ["ceph-volume", "lvm", "zap", "--destroy", *targets])
+    await host.run(argv, reason=reason, timeout=scripts.SECONDS)
 
 
 async def free_databases(node: Node, host: Host, replaced: Iterable[Record]) -> None:

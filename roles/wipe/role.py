@@ -106,7 +106,7 @@ def _should_wipe(host: str, disk: DiskFacts, fsid: str | None, known: frozenset[
         if known is None:
             what, advice = "may be an OSD of this cluster, whose monitors don't answer", "Start the monitors first."
             raise RefusedError(host, f"{disk.title} {what}: {contents}", advice=advice)
-        if any(osd.uuid in known for osd in disk.osds):
+        if not disk.osds or any(osd.uuid in known for osd in disk.osds):  # An unfinished OSD may have no label yet.
             cluster.note(f"{host}: {disk.title} holds an OSD of this cluster, so it is not wiped")
             return False
     if hindrance := obstacle(disk):

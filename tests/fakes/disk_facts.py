@@ -4,6 +4,7 @@ import base64
 import json
 import struct
 from collections.abc import Collection
+from uuid import UUID
 
 from meshctl.services.disks.label import crc32c
 
@@ -29,7 +30,12 @@ def _text(word: str) -> bytes:
 def volume(uuid: str, fsid: str, osd: int = 0, *, kind: str = "block") -> str:
     """A line of `pvs` about a logical volume of an OSD."""
     tags = f"ceph.block_device=/dev/x,ceph.cluster_fsid={fsid},ceph.osd_fsid={uuid},ceph.osd_id={osd},ceph.type={kind}"
-    return f"  ceph-1|osd-{kind}-{uuid}|{tags}\n"
+    return f"  ceph-1|osd-{kind}-{uuid}|{tags}|1\n"
+
+
+def marked(number: int, mark: str) -> str:
+    """Return a UUID as ceph-volume generates it under meshctl's wrapper."""
+    return str(UUID(f"{number:017}{mark}"))
 
 
 def told(

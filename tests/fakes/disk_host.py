@@ -26,6 +26,8 @@ class DiskHost(CephHost):
     heads: dict[str, bytes] = field(default_factory=dict)
     behind: set[str] = field(default_factory=set)
     """Disks with something behind their first 4 KiB."""
+    volumes: dict[str, str] = field(default_factory=dict)
+    """The lines of `pvs` about disks that have LVM but no tagged OSD."""
     lvm: bool = False
     broken: bool = False
     gone: set[str] = field(default_factory=set)
@@ -63,11 +65,17 @@ class DiskHost(CephHost):
 
     def _script(self, name: str, words: list[str]) -> Answer:
         """What a script that was given this name does with these arguments."""
-        if name == "unmap":
+        if name in {"unmap", "wait-for-disk"}:
             return Answer()
+        if words[0] in self.volumes:
+            assert VOLUME not in words, "ceph-volume refuses a disk with LVM"
+            del self.volumes[words[0]]
+            return Answer()
+        if name == "locked":
+            return self._volume(words[1:])
         if VOLUME not in words:
             return self._wipe(words[0])
-        if words[1] != VOLUME:
+        if words[1] != "env":
             self.world.on_osd_destroy_actual(json.loads(words[1]))
         return self._volume(words[words.index(VOLUME) :])
 
@@ -82,6 +90,8 @@ class DiskHost(CephHost):
     def _look(self, path: str) -> str:
         if path in self.gone:
             return f"\n@@ disk {path}\n{path}\nmissing\n"
+        if path in self.volumes:
+            return told(path, signatures=["LVM2_member"], volumes=self.volumes[path])
         signatures = [self.signatures[path]] if path in self.signatures else []
         said = dict(self.labels.get(path, {}))
         uuid, behind = said.pop("osd_uuid", ""), "data" if path in self.behind else "nothing"

@@ -3,6 +3,7 @@
 from .emptying import empty
 from .facts import LOOK, DiskFacts, Part, read_disks
 from .label import Label
+from .leftovers import has_mark, untagged_volumes, uuid_mark
 from .measuring import SLOW, Speed, figures, fitness, meaning, measure, unmeasurable
 from .smart import smart_faults
 from .verdict import Verdict, describe, judge_disk, obstacle
@@ -19,6 +20,7 @@ __all__ = [
     "empty",
     "figures",
     "fitness",
+    "has_mark",
     "judge_disk",
     "meaning",
     "measure",
@@ -26,4 +28,6 @@ __all__ = [
     "read_disks",
     "smart_faults",
     "unmeasurable",
+    "untagged_volumes",
+    "uuid_mark",
 ]

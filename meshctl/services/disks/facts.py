@@ -24,6 +24,8 @@ _ASK = '{ for disk; do disk "$disk"; %sdone; } 2>/dev/null </dev/null\nexit 0\n'
 _SECTION = re.compile(r"^@@ (\S+)(?: (\S+))?\n", re.MULTILINE)
 _HEAD = 4096
 _WHOLE_DISK = 0xEE
+_BLANK_BYTES = (b"\x00", b"\xff")
+"""The values that a block which was never written can read as. The NVMe specification allows both."""
 
 Sections = Mapping[tuple[str, str], str]
 
@@ -34,6 +36,7 @@ class _Volume(NamedTuple):
     group: str
     name: str
     label: Label | None
+    physical_volumes: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +52,7 @@ class Part:
 class DiskFacts:
     """The properties and contents of the device at a disk's path.
 
-    `kind` is "block", "other" or "missing". `unknown_data` is true if the first bytes are neither zero nor in a known
+    `kind` is "block", "other" or "missing". `unknown_data` is true if the first bytes are neither blank nor in a known
     format. `users` is filled only on request, and lists the processes that have the disk open ("kernel 0" for the
     kernel).
     """
@@ -74,6 +77,8 @@ class DiskFacts:
 
     The value is None if the disk is not an LVM physical volume or if LVM is not installed.
     """
+    physical_volumes: int = 0
+    """The number of physical volumes in the disk's volume group, or 0 if the disk is not in a group."""
     other_volumes: tuple[str, ...] = ()
     """The logical volumes on the disk that do not hold an OSD."""
     ceph_volumes: tuple[str, ...] = ()
@@ -163,15 +168,20 @@ def _disk(found: Sections, path: str) -> DiskFacts:
         signatures=signatures,
         osds=(raw,) if raw else tuple(lv.label for lv in on_lvm if lv.label),
         volume_groups=_unique(lv.group for lv in volumes) if volumes else None,
+        physical_volumes=max((lv.physical_volumes for lv in volumes), default=0),
         other_volumes=_unique(lv.name for lv in volumes if lv not in on_lvm),
         ceph_volumes=_unique(f"{lv.group}/{lv.name}" for lv in on_lvm),
         databases={f"{lv.group}/{lv.name}": lv.label for lv in volumes if lv.label and lv.label.database},
         partition=_word(top.get("type")) == "part",
         empty_table=not parts and blank_table(head) and found.get(("behind", path)) == "nothing",
-        unknown_data=not signatures and any(head),
+        unknown_data=not signatures and not _is_blank(head),
         users=tuple(found.get(("users", path), "").splitlines()),
         head=found["head", path],
     )
+
+
+def _is_blank(data: bytes) -> bool:
+    return any(data == byte * len(data) for byte in _BLANK_BYTES)
 
 
 def _walk(device: dict[str, Any]) -> list[dict[str, Any]]:
@@ -191,13 +201,16 @@ def _unique(names: Iterable[str]) -> tuple[str, ...]:
 
 
 def _volumes(lines: str) -> list[_Volume]:
-    """Parse LVM report lines of the form `GROUP|VOLUME|TAGS`.
+    """Parse LVM report lines of the form `GROUP|VOLUME|TAGS|PHYSICAL VOLUMES`.
 
     A line for free space has no volume, and a line for a disk outside any group has neither group nor volume. A volume
     has one line for each of its segments.
     """
-    rows = (line.strip().split("|", 2) for line in dict.fromkeys(lines.splitlines()) if "|" in line)
-    return [_Volume(group, volume, volume_label(tags)) for group, volume, tags in rows]
+    return [_volume(*line.strip().split("|", 3)) for line in dict.fromkeys(lines.splitlines()) if "|" in line]
+
+
+def _volume(group: str, name: str, tags: str, physical_volumes: str = "") -> _Volume:
+    return _Volume(group, name, volume_label(tags), int(physical_volumes or 0))
 
 
 def _signatures(text: str) -> tuple[str, ...]:

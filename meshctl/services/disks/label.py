@@ -98,12 +98,14 @@ def _remainder(byte: int) -> int:
 def volume_label(tags: str) -> Label | None:
     """Parse the tags of a logical volume that holds an OSD or its database. Return None for any other volume.
 
+    ceph-volume sets the tags in several steps. A volume whose tags do not name an OSD and a cluster yet has no label.
+
     >>> volume_label("ceph.cluster_fsid=f,ceph.osd_fsid=u,ceph.osd_id=3,ceph.type=block")
     Label(uuid='u', fsid='f', osd=3, finished=True, whole=True, lvm=True, database=False)
     """
     values = dict(tag.split("=", 1) for tag in tags.split(",") if "=" in tag)
-    kind = values.get("ceph.type")
-    if kind not in {"block", "db"}:
+    kind, osd = values.get("ceph.type"), values.get("ceph.osd_id", "")
+    uuid, fsid = values.get("ceph.osd_fsid"), values.get("ceph.cluster_fsid")
+    if kind not in {"block", "db"} or not (osd.isdecimal() and uuid and fsid):
         return None
-    osd = int(values["ceph.osd_id"])
-    return Label(values["ceph.osd_fsid"], values["ceph.cluster_fsid"], osd, lvm=True, database=kind == "db")
+    return Label(uuid, fsid, int(osd), lvm=True, database=kind == "db")

@@ -13,7 +13,7 @@ disk() {
     section head "$1"; head -c 4096 "$1" | base64 -w0
     section tags "$1"
     case $signatures in
-    *LVM2_member* | failed) pvs --readonly --noheadings --separator '|' -o vg_name,lv_name,lv_tags "$1" ;;
+    *LVM2_member* | failed) pvs --readonly --noheadings --separator '|' -o vg_name,lv_name,lv_tags,pv_count "$1" ;;
     esac
     case $signatures in *'"dos"'* | *'"gpt"'* | *'"PMBR"'*) section behind "$1"; behind "$1" ;; esac
 }

@@ -7,6 +7,7 @@ from meshctl.services.ceph.osdmap import Osd
 
 from .facts import DiskFacts, Part
 from .label import Label
+from .leftovers import untagged_volumes
 
 SYSTEM_MOUNTS = frozenset({"/", "/boot", "/boot/efi", "/efi", "/usr", "/var", "/var/lib", "/etc"})
 """The mount points that identify a disk as the system disk."""
@@ -48,9 +49,13 @@ def judge_disk(disk: DiskFacts, fsid: str | None, osds: Mapping[str, Osd] | None
         return Verdict.UNUSABLE
     if not describe(disk):
         return Verdict.EMPTY
-    if not disk.osds or disk.other_volumes:
+    untagged = untagged_volumes(disk, fsid, "block")
+    if untagged is None and (not disk.osds or disk.other_volumes):
         return Verdict.FOREIGN
-    return min((_osd_verdict(osd, fsid, osds) for osd in disk.osds), key=list(Verdict).index)
+    labels = [*disk.osds, *(Label(uuid, fsid, finished=False, lvm=True) for uuid in (untagged or {}).values())]
+    if not labels:  # ceph-volume has created only the volume group.
+        return Verdict.OURS if osds is None else Verdict.UNFINISHED
+    return min((_osd_verdict(label, fsid, osds) for label in labels), key=list(Verdict).index)
 
 
 def _osd_verdict(label: Label, fsid: str | None, osds: Mapping[str, Osd] | None) -> Verdict:
@@ -62,12 +67,21 @@ def _osd_verdict(label: Label, fsid: str | None, osds: Mapping[str, Osd] | None)
         return Verdict.OURS
     known = osds.get(label.uuid)
     if not label.finished:
-        # The checksum is correct and mkfs never finished, so no OSD of any cluster has run on this disk. When
-        # ceph-volume fails, it purges its OSD and leaves such a label.
-        return Verdict.UNFINISHED if known is None or known.new else Verdict.DAMAGED
+        return _incomplete_osd_verdict(label, known)
     if known is None:
         return Verdict.PURGED
     return Verdict.UNFINISHED if label.lvm and known.new else Verdict.OURS
+
+
+def _incomplete_osd_verdict(label: Label, known: Osd | None) -> Verdict:
+    """Classify a valid label whose mkfs never finished, or a logical volume of this cluster without tags.
+
+    No OSD of any cluster has run on such a disk, unless the OSD map says so. The map can lack the OSD, because a
+    ceph-volume that fails without meshctl's wrapper purges it.
+    """
+    if known is None or known.new:
+        return Verdict.UNFINISHED
+    return Verdict.FOREIGN if label.lvm else Verdict.DAMAGED
 
 
 def describe(disk: DiskFacts) -> str:

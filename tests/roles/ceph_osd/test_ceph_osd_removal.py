@@ -7,10 +7,11 @@ import pytest
 from meshctl.host.fake import FakeHost
 from meshctl.roles.ceph_osd.purge import ENV_DIRECTORY
 from meshctl.roles.ceph_osd.removal import holdings, remove
+from meshctl.services.disks import uuid_mark
 from meshctl.topology import Disk
 from tests.clusters import cluster_of
 from tests.fakes.ceph import FSID, UUID
-from tests.fakes.disk_facts import FINISHED, label, told, volume
+from tests.fakes.disk_facts import FINISHED, label, marked, told, volume
 from tests.roles import golden
 
 MESH = golden.topology("triangle")
@@ -19,6 +20,7 @@ NODE = replace(MESH.nodes[0], disks=(Disk(path="/dev/sdb", db=DB),))
 OURS, OTHER = UUID.format(0), UUID.format(7)
 RAW = label(OURS, ceph_fsid=FSID, **FINISHED)
 LVM = ["LVM2_member"]
+MARKED = marked(0, uuid_mark(FSID, "node1", "/dev/sdb"))
 
 
 def host(disk: str, database: str, started: str = "") -> FakeHost:
@@ -58,6 +60,12 @@ async def emptied(there: FakeHost) -> list[str]:
             told(DB, signatures=LVM, volumes=volume(OURS, FSID, kind="db") + volume(OTHER, FSID, kind="db")),
             [f"ceph-1/osd-db-{OURS}", "/dev/sdb"],
         ),
+        (  # An interrupted bootstrap has not tagged the volumes.
+            told("/dev/sdb", signatures=LVM, volumes=f"  ceph-{MARKED}|osd-block-{MARKED}||1\n"),
+            told(DB, signatures=LVM, volumes=f"  ceph-{MARKED}|osd-db-{MARKED}||1\n", type="part"),
+            [f"ceph-{MARKED}/osd-db-{MARKED}", "/dev/sdb"],
+        ),
+        (told("/dev/sdb", signatures=LVM, volumes=f"  ceph-{OTHER}|osd-block-{OTHER}||1\n"), told(DB), []),
         (told("/dev/sdb", signatures=["ext4"]), told(DB, label(OURS, kind="bluefs db"), type="part"), []),
     ],
 )
@@ -79,4 +87,5 @@ async def test_a_partition_is_emptied_and_not_removed() -> None:
     disk = told("/dev/sdb", signatures=LVM, volumes=volume(OURS, FSID), type="part")
     there = host(disk, told(DB))
     await remove(NODE, there, cluster_of(MESH, [there]))
-    assert [line for line in there.ran if "zap" in line] == [f"ceph-volume lvm zap --destroy ceph-1/osd-block-{OURS}"]
+    (zap,) = [line for line in there.ran if "zap" in line]
+    assert zap.endswith(f"ceph-volume lvm zap --destroy ceph-1/osd-block-{OURS}")

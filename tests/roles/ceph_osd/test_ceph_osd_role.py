@@ -12,6 +12,7 @@ from meshctl.host.fake import FakeHost
 from meshctl.roles.ceph_osd.purge import ENV_DIRECTORY
 from meshctl.roles.ceph_osd.role import UNIT, VOLUME, CephOsdRole
 from meshctl.roles.ceph_osd.starting import resume
+from meshctl.services.disks import uuid_mark
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.ceph import FSID, UUID, World, changes
@@ -43,6 +44,10 @@ async def bootstrap(cluster: Cluster) -> CephOsdRole:
     return role
 
 
+def disk_commands(host: DiskHost) -> list[str]:
+    return [line for line in host.ran if "/dev/sd" in line]
+
+
 def test_files_are_as_reviewed() -> None:
     golden.check(__file__, CephOsdRole, ["triangle", "five"])
 
@@ -53,7 +58,12 @@ async def test_every_disk_becomes_an_osd_that_starts_at_boot(cluster: Cluster, h
     assert [osd["up"] for osd in world.osds.values()] == [1, 1, 1]
     assert hosts[1].files[f"{ENV_DIRECTORY}/1.env"].content == f"OSD_UUID={UUID.format(1)}\n".encode()
     assert UNIT in hosts[1].files
-    assert hosts[1].ran[0].endswith(f"sh /dev/sdb {VOLUME} raw prepare --bluestore --data /dev/sdb")
+    mark = uuid_mark(FSID, "node2", "/dev/sdb")
+    assert (
+        hosts[1]
+        .ran[0]
+        .endswith(f"sh /dev/sdb env MESHCTL_UUID_MARK={mark} {VOLUME} raw prepare --bluestore --data /dev/sdb")
+    )
     assert hosts[1].ran[1:] == [
         "systemctl enable -- ceph-osd@1.service meshctl-osd@1.service",
         "systemctl start ceph-osd@1.service",
@@ -82,7 +92,7 @@ async def test_killed_while_making(cluster: Cluster, hosts: list[DiskHost]) -> N
     uuid = hosts[1].world.add_osd(5, up=False, new=True)
     hosts[1].labels["/dev/sdb"] = {"osd_uuid": uuid}
     role = await bootstrap(cluster)
-    assert "/var/lib/ceph/osd/ceph-5" in hosts[1].ran[0]
+    assert "/var/lib/ceph/osd/ceph-5" in hosts[1].ran[1]
     assert {"prefix": "osd purge-new", "id": 5, "yes_i_really_mean_it": True} in hosts[1].world.told
     assert await role.verify(cluster) == []
 
@@ -112,7 +122,7 @@ async def test_logical_volumes_where_the_host_has_the_device_mapper(cluster: Clu
     for host in hosts:
         host.lvm = True
     role = await bootstrap(cluster)
-    assert "ceph-volume lvm prepare --bluestore --data /dev/sdb" in hosts[0].ran[0]
+    assert "ceph-volume lvm prepare --bluestore --data /dev/sdb" in disk_commands(hosts[0])[0]
     assert f"ceph-volume lvm activate 0 {UUID.format(0)}" in hosts[0].ran
     assert UNIT not in hosts[0].files
     assert f"ceph-volume@lvm-0-{UUID.format(0)}.service" in hosts[0].enabled
@@ -152,7 +162,7 @@ async def test_a_logical_volume_that_never_ran_is_made_anew(cluster: Cluster, ho
     hosts[0].lvm = True
     hosts[0].put_osd("/dev/sdb", 5, lvm=True)
     role = await bootstrap(cluster)
-    assert "ceph-volume lvm zap --destroy /dev/sdb" in hosts[0].ran
+    assert disk_commands(hosts[0])[0].endswith("locked /dev/sdb ceph-volume lvm zap --destroy /dev/sdb")
     assert await role.verify(cluster) == []
 
 
@@ -161,7 +171,8 @@ async def test_mode_and_class_of_the_topology_win(mesh: Topology, hosts: list[Di
     other = replace(mesh, nodes=(replace(mesh.nodes[0], disks=(disk,)), *mesh.nodes[1:]))
     hosts[0].lvm = True
     role = await bootstrap(cluster_of(other, hosts))
-    assert hosts[0].ran[0].endswith("ceph-volume raw prepare --bluestore --data /dev/sdb --crush-device-class ssd")
+    (command,) = disk_commands(hosts[0])
+    assert command.endswith("ceph-volume raw prepare --bluestore --data /dev/sdb --crush-device-class ssd")
     (problem,) = await role.verify(cluster_of(other, hosts))
     assert (problem.expected, problem.seen) == ("ssd", "hdd")
     assert (
@@ -337,7 +348,7 @@ async def test_an_empty_partition_table_goes_by_itself(cluster: Cluster, hosts: 
     table = (bytes(510) + b"\x55\xaa").ljust(4096, b"\0")
     hosts[0].signatures["/dev/sdb"], hosts[0].heads["/dev/sdb"] = "dos", table
     await bootstrap(cluster)
-    assert hosts[0].ran[0].endswith(f"wipe /dev/sdb {hashlib.sha256(table).hexdigest()}")
+    assert disk_commands(hosts[0])[0].endswith(f"wipe /dev/sdb {hashlib.sha256(table).hexdigest()}")
     assert "/dev/sdb" in hosts[0].labels
 
 

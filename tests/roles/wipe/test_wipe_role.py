@@ -12,11 +12,12 @@ import pytest
 from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.fake import Answer
 from meshctl.roles.wipe.role import WipeRole
+from meshctl.services.disks import uuid_mark
 from meshctl.services.disks.facts import disks
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
-from tests.fakes.disk_facts import told
+from tests.fakes.disk_facts import marked, told
 from tests.roles import golden
 
 DATA = Path(__file__).parents[1] / "preflight" / "data"
@@ -70,6 +71,15 @@ async def bootstrap(mesh: Topology, hosts: list[WipeHost], *wipe: tuple[str, str
     for node in mesh.nodes:
         await role.apply(node, cluster.host(node), cluster)
     return [*notes, *await role.verify(cluster)]
+
+
+async def test_the_option_can_be_repeated_after_ceph_volume_was_interrupted(mesh: Topology, hosts: list[WipeHost]):
+    for host in hosts:
+        host.fsid = THEIRS
+    group = f"  ceph-{marked(0, uuid_mark(THEIRS, *SDB))}|||1\n"
+    hosts[1].holds = told("/dev/sdb", signatures=["LVM2_member"], volumes=group)
+    (note,) = await bootstrap(mesh, hosts, SDB)
+    assert note.endswith("holds an OSD of this cluster, so it is not wiped")
 
 
 async def test_without_the_option_nothing_is_even_asked(mesh: Topology, hosts: list[WipeHost]) -> None:

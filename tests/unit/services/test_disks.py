@@ -6,15 +6,21 @@ from dataclasses import replace
 import pytest
 
 from meshctl.services.ceph.osdmap import Osd
-from meshctl.services.disks import Verdict, describe, judge_disk
+from meshctl.services.disks import Verdict, describe, judge_disk, untagged_volumes, uuid_mark
 from meshctl.services.disks.facts import DiskFacts, blank_table, disks
 from meshctl.services.disks.label import Label, bluestore_label
-from tests.fakes.disk_facts import FINISHED, label, told, volume
+from tests.fakes.disk_facts import FINISHED, label, marked, told, volume
 
 FSID = "25ba3556-bf5f-43b4-8b83-afb67ec1f63b"
 THEIRS = "3f6f9e0a-1b7c-4a54-9a3a-0d5e2c1b7a11"
 RUNS, NEW, GONE = (f"11111111-2222-4333-8444-{n:012}" for n in range(3))
 KNOWN = {RUNS: Osd(3, up=True, in_=True, new=False), NEW: Osd(4, up=False, in_=True, new=True)}
+
+# The UUIDs that ceph-volume generates under meshctl's wrapper, for this cluster and for another one.
+GROUP, BEGUN, HAS_RUN, FORGOTTEN = (marked(n, uuid_mark(FSID, "node1", "/dev/sdb")) for n in range(4))
+THEIR_GROUP, THEIR_OSD = (marked(n, uuid_mark(THEIRS, "node1", "/dev/sdb")) for n in range(2))
+KNOWN |= {BEGUN: Osd(5, up=False, in_=True, new=True), HAS_RUN: Osd(6, up=False, in_=True, new=False)}
+FIRST_TAGS = "ceph.block_device=/dev/x,ceph.type=block"
 
 MBR = (bytes(510) + b"\x55\xaa").ljust(4096, b"\0")
 PARTITION = (bytes(450) + b"\x83" + bytes(59) + b"\x55\xaa").ljust(4096, b"\0")
@@ -34,12 +40,27 @@ def lvm(*volumes, **device):
     return disk(signatures=["LVM2_member"], volumes="".join(volumes), **device)
 
 
+def group(*names, uuid=GROUP, tags="", physical_volumes=1, **device):
+    """Return a disk whose volume group has these logical volumes, or only free space."""
+    return lvm(*(f"  ceph-{uuid}|{name}|{tags}|{physical_volumes}\n" for name in names or [""]), **device)
+
+
+def mapping(name, fstype):
+    """Return the entry of lsblk for an active logical volume."""
+    return {"name": f"/dev/mapper/ceph--1-{name.replace('-', '--')}", "type": "lvm", "fstype": fstype}
+
+
+BLOCK = f"osd-block-{BEGUN}"
+COMPLETE = volume(NEW, FSID).replace("ceph-1", f"ceph-{GROUP}")
+
 EMPTY, OURS, FOREIGN, OTHER = Verdict.EMPTY, Verdict.OURS, Verdict.FOREIGN, Verdict.OTHER_CLUSTER
 UNFINISHED, PURGED, UNUSABLE = Verdict.UNFINISHED, Verdict.PURGED, Verdict.UNUSABLE
 
 # What is on it · what it is before there is a cluster · going by the disk alone · with what the monitors know
 TABLE = {
     "zeros": (disk(), EMPTY, EMPTY, EMPTY),
+    "never written, and reads as ones": (disk(b"\xff" * 4096), EMPTY, EMPTY, EMPTY),
+    "ones and zeros": (disk(b"\xff" * 512 + bytes(3584)), FOREIGN, FOREIGN, FOREIGN),
     "not there": (DiskFacts("/dev/sdb", "/dev/sdb", "missing"), *[Verdict.MISSING] * 3),
     "a file": (DiskFacts("/etc/fstab", "/etc/fstab", "other"), *[Verdict.MISSING] * 3),
     "first sector unreadable": (disk(None), UNUSABLE, UNUSABLE, UNUSABLE),
@@ -85,6 +106,26 @@ TABLE = {
     "an OSD's database without LVM": (disk(label(RUNS, kind="bluefs db")), FOREIGN, FOREIGN, FOREIGN),
     "another cluster's database": (disk(label(GONE, kind="bluefs db")), FOREIGN, FOREIGN, FOREIGN),
     "killed before its tags": (lvm("  ceph-1|osd-block-1|ceph.type=null,ceph.osd_id=null\n"), *[FOREIGN] * 3),
+    # What ceph-volume leaves at each step, if meshctl has started it for this cluster.
+    "only the volume group": (group(), FOREIGN, OURS, UNFINISHED),
+    "a volume without tags": (group(BLOCK, children=[mapping(BLOCK, None)]), FOREIGN, OURS, UNFINISHED),
+    "a volume with its first tags": (group(BLOCK, tags=FIRST_TAGS), FOREIGN, OURS, UNFINISHED),
+    "a volume whose ID was purged": (group(f"osd-block-{FORGOTTEN}"), FOREIGN, OURS, UNFINISHED),
+    "the second of two OSDs": (lvm(COMPLETE, f"  ceph-{GROUP}|{BLOCK}||1\n"), FOREIGN, OURS, UNFINISHED),
+    # What only resembles that.
+    "another cluster's empty group": (group(uuid=THEIR_GROUP), *[FOREIGN] * 3),
+    "another cluster's untagged volume": (group(f"osd-block-{THEIR_OSD}", uuid=THEIR_GROUP), *[FOREIGN] * 3),
+    "another cluster's volume in our group": (group(f"osd-block-{THEIR_OSD}"), *[FOREIGN] * 3),
+    "another cluster's OSD in our group": (lvm(COMPLETE.replace(FSID, THEIRS)), OTHER, OTHER, OTHER),
+    "an unmarked volume with its first tags": (group(f"osd-block-{NEW}", uuid=GONE, tags=FIRST_TAGS), *[FOREIGN] * 3),
+    "our volume in another group": (group(BLOCK, uuid=GONE), *[FOREIGN] * 3),
+    "the owner's volume in our group": (group(BLOCK, "pictures"), *[FOREIGN] * 3),
+    "a snapshot of our volume": (group(BLOCK, f"{BLOCK}-copy"), *[FOREIGN] * 3),
+    "our group, extended to another disk": (group(physical_volumes=2), *[FOREIGN] * 3),
+    "an untagged volume with contents": (group(BLOCK, children=[mapping(BLOCK, "ceph_bluestore")]), *[FOREIGN] * 3),
+    "an untagged volume that is mounted": (group(BLOCK, mountpoints=["/srv"]), *[FOREIGN] * 3),
+    "an OSD that has run, without its tags": (group(f"osd-block-{HAS_RUN}"), FOREIGN, OURS, FOREIGN),
+    "an untagged database": (group(f"osd-db-{FORGOTTEN}"), *[FOREIGN] * 3),
 }
 
 
@@ -93,6 +134,20 @@ def test_whose_a_disk_is(found, before, alone, asked):
     verdicts = judge_disk(found, None), judge_disk(found, FSID), judge_disk(found, FSID, KNOWN)
     assert verdicts == (before, alone, asked)
     assert (describe(found) == "") is (asked is EMPTY), "what is empty has nothing on it, and the other way round"
+
+
+def test_a_database_device_is_a_leftover_only_until_its_volume_is_tagged():
+    name = f"osd-db-{FORGOTTEN}"
+    tags = f"ceph.cluster_fsid={FSID},ceph.osd_fsid={HAS_RUN},ceph.osd_id=6,ceph.type=db"
+    assert untagged_volumes(group(), FSID, "db") == {}
+    assert untagged_volumes(group(name), FSID, "db") == {f"ceph-{GROUP}/{name}": FORGOTTEN}
+    assert untagged_volumes(group(name, tags=tags), FSID, "db") is None
+    assert untagged_volumes(group(BLOCK), FSID, "db") is None
+
+
+@pytest.mark.parametrize("missing", ["cluster_fsid", "osd_fsid", "osd_id", "type"])
+def test_a_volume_with_incomplete_tags_is_no_osd(missing):
+    assert lvm(volume(RUNS, FSID).replace(f"ceph.{missing}=", "other=")).osds == ()
 
 
 def test_every_verdict_is_in_the_table():
