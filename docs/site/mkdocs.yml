@@ -101,6 +101,7 @@ nav:
       - development/ceph-keys.md
       - development/lab.md
       - development/installer.md
+      - development/stock.md
       - development/vagrant.md
       - development/traps.md
       - repository/CONTRIBUTING.md

@@ -1,0 +1,134 @@
+"""An emulated PC with UEFI, NVMe disks and an e1000e NIC. Each stage starts from the disks of the one before."""
+
+import shutil
+import subprocess
+import sys
+import time
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.installer.machine import CPU, FIRMWARE
+from tests.stock.images import KERNEL_OPTIONS, ROOT_LABEL
+from tests.stock.lan import ADDRESS, IN_LAN, MAC, PORT
+
+ROOT = Path(__file__).resolve().parents[2]
+SYSTEM_DISK, VARIABLES, STATE = "system.qcow2", "variables.fd", "state"
+OSD_DISK, SECOND_DISK, DB_DISK = CEPH_DISKS = ("osd.raw", "second.raw", "db.raw")
+_BOOT_SECONDS = 1200
+_COMMAND_SECONDS = 900
+_BOOTSTRAP_SECONDS = 3 * 3600
+
+_SSH = ("ssh", "-F", "none", "-i", "key", "-o", "BatchMode=yes", "-o", "ConnectTimeout=60", "-o", "LogLevel=ERROR")
+_ANY_HOST_KEY = ("-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null")
+
+# The first OSD's disk has sectors of 4 KiB. This machine's page cache survives the host's power loss, so QEMU does
+# not need to flush it.
+_QEMU = f"""qemu-system-x86_64 -nodefaults -display none -machine q35 -cpu {CPU} -smp 2 -m 6G
+    -accel tcg,tb-size=1024 -serial chardev:console -chardev file,id=console,append=on,path=console.log
+    -drive if=pflash,format=raw,readonly=on,file={FIRMWARE}/OVMF_CODE_4M.fd
+    -drive if=pflash,format=raw,file={VARIABLES}
+    -netdev tap,id=lan,ifname={PORT},script=no,downscript=no -device e1000e,netdev=lan,mac={MAC},romfile=,addr=2
+    -drive if=none,id=system,format=qcow2,cache=unsafe,file={SYSTEM_DISK} -device nvme,drive=system,serial=system,addr=3
+    -drive if=none,id=osd,format=raw,cache=unsafe,discard=unmap,file={OSD_DISK}
+    -device nvme,drive=osd,serial=osd,addr=4,logical_block_size=4096,physical_block_size=4096
+    -drive if=none,id=second,format=raw,cache=unsafe,file={SECOND_DISK} -device nvme,drive=second,serial=second,addr=5
+    -drive if=none,id=db,format=raw,cache=unsafe,file={DB_DISK} -device nvme,drive=db,serial=db,addr=6"""
+
+
+def create_disks(folder: Path, system_disk: Path) -> None:
+    """Give the machine a system disk on top of the raw image, empty disks for Ceph, and new firmware settings."""
+    _create_overlay(folder / SYSTEM_DISK, system_disk, "raw")
+    subprocess.run(["truncate", "--size=40G", *CEPH_DISKS], cwd=folder, check=True)
+    shutil.copyfile(FIRMWARE / "OVMF_VARS_4M.fd", folder / VARIABLES)
+    (folder / STATE).mkdir(mode=0o700)
+
+
+def copy_disks(earlier: Path, folder: Path) -> None:
+    """Continue from the disks and meshctl's state directory in `earlier`, without changing them."""
+    _create_overlay(folder / SYSTEM_DISK, earlier / SYSTEM_DISK, "qcow2")
+    files = [earlier / name for name in (*CEPH_DISKS, VARIABLES, STATE)]
+    subprocess.run(["cp", "--archive", "--sparse=always", *files, folder], check=True)
+
+
+def _create_overlay(overlay, backing, backing_format):
+    subprocess.run(
+        ["qemu-img", "create", "-q", "-f", "qcow2", "-b", backing, "-F", backing_format, overlay], check=True
+    )
+
+
+@dataclass
+class Machine:
+    """The running machine. Its disks, its console's log, the SSH key and the topology are in `folder`."""
+
+    folder: Path
+    qemu: subprocess.Popen
+
+    def ssh(self, command, *, check=True):
+        """Run a shell command as root in the C locale, and return the completed process."""
+        argv = [*IN_LAN, *_SSH, *_ANY_HOST_KEY, f"root@{ADDRESS}", f"export LC_ALL=C; {command}"]
+        result = subprocess.run(
+            argv, cwd=self.folder, input="", capture_output=True, text=True, timeout=_COMMAND_SECONDS, check=False
+        )
+        assert not (check and result.returncode), f"`{command}` failed: {result.stdout}{result.stderr}"
+        return result
+
+    def output(self, command):
+        return self.ssh(command).stdout.strip()
+
+    def wait_for(self, command, seconds):
+        """Repeat a shell command until it succeeds, and return its output."""
+        deadline = time.monotonic() + seconds
+        while (result := self.ssh(command, check=False)).returncode:
+            assert self.qemu.poll() is None, f"QEMU has exited; see {self.folder / 'console.log'}"
+            assert time.monotonic() < deadline, f"`{command}` still fails after {seconds} s: {result.stderr}"
+            time.sleep(5)
+        return result.stdout.strip()
+
+    @contextmanager
+    def started_meshctl(self, command, *arguments):
+        """Start meshctl in the LAN, and kill it if it still runs at the end of the block."""
+        options = [f"--state-dir={STATE}", "--ssh-config=none"]
+        argv = [*IN_LAN, "env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "meshctl", *options, command, *arguments]
+        with subprocess.Popen(argv, cwd=self.folder, stdin=subprocess.DEVNULL) as process:
+            try:
+                yield process
+            finally:
+                process.kill()
+
+    def meshctl(self, command, *arguments, status=0):
+        """Run meshctl in the LAN, and check its exit status."""
+        with self.started_meshctl(command, *arguments) as process:
+            seen = process.wait(_BOOTSTRAP_SECONDS)
+        assert seen == status, f"`meshctl {' '.join((command, *arguments))}` exited with {seen} instead of {status}"
+
+    def cut_power(self):
+        """Stop the machine at once. It loses whatever its kernel has not written to the disks."""
+        self.qemu.kill()
+        self.qemu.wait()
+
+    def shut_down(self):
+        self.ssh("systemctl --no-block poweroff", check=False)  # The connection can close before the command ends.
+        self.qemu.wait(_BOOT_SECONDS)
+
+
+@contextmanager
+def running(folder: Path, *, kernel_from: Path | None = None):
+    """Boot the machine, wait until systemd has started it, and shut it down afterwards unless it has lost its power.
+
+    With `kernel_from`, QEMU loads the kernel and the initramfs from that directory instead of starting a boot loader.
+    """
+    argv = [*IN_LAN, "setpriv", "--pdeathsig=KILL", *_QEMU.split()]
+    if kernel_from:
+        argv += ["-kernel", kernel_from / "vmlinuz", "-initrd", kernel_from / "initrd.img"]
+        argv += ["-append", f"root=LABEL={ROOT_LABEL} ro quiet {KERNEL_OPTIONS}"]
+    # In its own session, QEMU gets its own share of the CPU (sched(7), "The autogroup feature").
+    with subprocess.Popen(argv, cwd=folder, stdin=subprocess.DEVNULL, start_new_session=True) as qemu:
+        machine = Machine(folder, qemu)
+        try:
+            machine.wait_for("systemctl is-system-running --wait | grep -xE 'running|degraded'", _BOOT_SECONDS)
+            yield machine
+            if qemu.poll() is None:
+                machine.shut_down()
+        finally:
+            machine.cut_power()
