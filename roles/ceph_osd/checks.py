@@ -54,7 +54,10 @@ def osd_problems(node: Node, disk: Disk, seen: DiskFacts, osds: Mapping[str, Osd
 
 def _advice(osd: Osd) -> str:
     if osd.held:
-        return f"The OSD is kept down. Replace its disk, or return it to service with `ceph osd rm-noup {osd.id}`"
+        return (
+            "The OSD is kept down. A bypassed disk returns by itself when it answers well. "
+            f"To return it to service now, run `ceph osd rm-noup {osd.id}`"
+        )
     return (
         f"journalctl -u ceph-osd@{osd.id}"
         if not osd.up
