@@ -13,4 +13,5 @@ done
 wipefs --all "$disk" >/dev/null
 zero 0 10485760
 blockdev --rereadpt "$disk" 2>/dev/null || partx --delete --nr 1:128 "$disk" 2>/dev/null || : # loop devices need partx
+exec 9<&- # udev postpones the events of a disk while it is locked.
 if command -v udevadm >/dev/null; then udevadm settle --timeout=$((10 * ${MESHCTL_SLOW:-1})) || :; fi

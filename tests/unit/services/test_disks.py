@@ -1,14 +1,19 @@
 """What a disk is to a cluster: one table with every kind of disk."""
 
+import base64
+import os
 import struct
+import subprocess
 from dataclasses import replace
 
 import pytest
 
 from meshctl.services.ceph.osdmap import Osd
 from meshctl.services.disks import Verdict, describe, judge_disk, untagged_volumes, uuid_mark
+from meshctl.services.disks.emptying import WIPE
 from meshctl.services.disks.facts import DiskFacts, blank_table, disks
 from meshctl.services.disks.label import Label, bluestore_label
+from meshctl.services.disks.unchanged import guarded
 from tests.fakes.disk_facts import FINISHED, label, marked, told, volume
 
 FSID = "25ba3556-bf5f-43b4-8b83-afb67ec1f63b"
@@ -168,6 +173,19 @@ def test_every_verdict_is_in_the_table():
 )
 def test_a_partition_table_without_partitions(head, *, blank):
     assert blank_table(head.ljust(4096, b"\0")) is blank
+
+
+def test_a_wipe_unlocks_the_disk_before_it_waits_for_udev(tmp_path):
+    """The fake udevadm asks for the shared lock that udev needs to handle an event of the disk."""
+    image, size = tmp_path / "disk", 16 << 20
+    image.write_bytes(b"x" * size)
+    programs = {"blockdev": f"echo {size}", "lsblk": "", "udevadm": f"flock --shared --nonblock {image} echo settled"}
+    for name, script in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
+    facts = DiskFacts(str(image), str(image), "block", head=base64.b64encode(b"x" * 4096).decode())
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}:/usr/sbin:/sbin"}
+    assert subprocess.check_output(guarded("wipe", WIPE, facts), env=environment).endswith(b"settled\n")
 
 
 def test_labels():
