@@ -55,16 +55,17 @@ def image_of(item: Item, saved: Saved) -> layers.Image:
 
 
 def _mounts(item: Item) -> dict[str, Any]:
+    """Return the disk devices of an instance by their mount points, without the root disk and block devices."""
     disks = (one for one in (item.body.get("expanded_devices") or {}).values() if one.get("type") == "disk")
-    return {posixpath.normpath(f"/{one.get('path', '').lstrip('/')}"): one for one in disks}
+    mounts = {posixpath.normpath(f"/{one.get('path', '').lstrip('/')}"): one for one in disks}
+    mounts.pop("/", None)
+    return mounts
 
 
 def mounted_below(saved: Saved, name: str, path: str) -> list[str]:
     """Return the mount points of an instance's other disks within a directory."""
     item, prefix = names(saved).get(name.removeprefix("default/")), f"/{path.strip('/')}/".replace("//", "/")
-    return (
-        [one for one in _mounts(item) if one[1:] and one.startswith(prefix)] if path and isinstance(item, Item) else []
-    )
+    return [one for one in _mounts(item) if one.startswith(prefix)] if path and isinstance(item, Item) else []
 
 
 def _follow_mount(item: Item, path: str, saved: Sequence[Item]) -> tuple[Item, str]:

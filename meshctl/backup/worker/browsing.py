@@ -89,11 +89,18 @@ def _deliver(entries: Iterator[Entry], *, listing: bool) -> list[dict[str, Any]]
         raise TaskError(f"it is a link to {first[0].linkname}")
     report(directory=first[0].isdir())
     if first[0].isreg():
-        with first[1]() as file:
-            shutil.copyfileobj(file, Output(), CHUNK)
+        _send_file(*first)
     else:
         _send_tar(entries)
     return []
+
+
+def _send_file(info: tarfile.TarInfo, open_file: Callable[[], IO[Any]]) -> None:
+    output = Output()
+    with open_file() as file:
+        shutil.copyfileobj(file, output, CHUNK)
+    if output.offset != info.size:
+        raise TaskError(f"Input/output error after {output.offset} of {info.size} bytes")
 
 
 def _send_tar(entries: Iterator[Entry]) -> None:
@@ -165,6 +172,8 @@ def browse(restic: Restic, *, kind: str, snapshots: Sequence[str], top: str, pat
     """Return the rows of a listing, [] after sending the content, or None. `top` is the guest's root in the data."""
     with restic.mounted() as root:
         last = root / snapshots[-1]
+        if not last.exists():  # The file would otherwise seem never to have been saved.
+            raise TaskError(f"the snapshot {last.name[:8]} is not found in the repository")
         if kind == "s3":
             return _deliver(_objects(root / snapshots[0], buckets.read_index(last), path), listing=listing)
         if kind == "cephfs":

@@ -36,6 +36,8 @@ class _Overlay(fuse_server.FileSystem):
     def __init__(self, disk: Blocks) -> None:
         self._disk = disk
         self._written: dict[int, bytes] = {}
+        self.failed = multiprocessing.get_context("fork").Event()
+        """Whether a read of the disk has failed, in the process that serves the files."""
 
     def attributes(self, path: str) -> tuple[int, int, int]:
         if path[1:].isdecimal():
@@ -48,12 +50,17 @@ class _Overlay(fuse_server.FileSystem):
 
     def _sectors(self, first: int, count: int) -> bytearray:
         written = [number for number in range(count) if first + number in self._written]
-        data = bytearray(
-            count * _SECTOR if len(written) == count else self._disk.read(first * _SECTOR, count * _SECTOR)
-        )
+        data = bytearray(count * _SECTOR if len(written) == count else self._read_disk(first, count))
         for number in written:
             data[number * _SECTOR : (number + 1) * _SECTOR] = self._written[first + number]
         return data
+
+    def _read_disk(self, first: int, count: int) -> bytes:
+        try:
+            return self._disk.read(first * _SECTOR, count * _SECTOR)
+        except Exception:
+            self.failed.set()
+            raise
 
     def write(self, path: str, data: bytes, offset: int) -> int:
         first, skip = divmod(int(path[1:]) * _SECTOR + offset, _SECTOR)
@@ -70,18 +77,29 @@ def _run(*argv: object) -> "subprocess.CompletedProcess[str]":
 
 @contextmanager
 def partitions(disk: Blocks) -> Iterator[list[Path]]:
-    """Yield a file for each ext file system. Another process serves them, or a killed task would wait for itself."""
+    """Yield a file for each ext file system. Another process serves them, or a killed task would wait for itself.
+
+    Raises TaskError at the end if any read of the disk has failed. fuse2fs turns such an error into a short file or
+    zeros, and partx into a disk without partitions, so no result of the block can be trusted.
+    """
     if lacking := [name for name in ("partx", "e2fsck", "fuse2fs") if not shutil.which(name)]:
         raise TaskError(f"{lacking[0]} is not installed")
+    overlay = _Overlay(disk)
     with mounts.mount_point() as point:
-        serve = fuse_server.server(_Overlay(disk), point, parallel=1)
+        serve = fuse_server.server(overlay, point, parallel=1)
         server = multiprocessing.get_context("fork").Process(target=lambda: (os.dup2(2, 1), serve()))
         server.start()
         if not mounts.wait_for_mount(point, server.is_alive):
             raise TaskError("FUSE cannot mount; check that /dev/fuse exists")
         whole = disk.read(_MAGIC_OFFSET, 2) == _MAGIC
         starts = ["0"] if whole else _run("partx", "-rgo", "START", point / "0").stdout.split()
-        yield [point / start for start in starts if disk.read(int(start) * _SECTOR + _MAGIC_OFFSET, 2) == _MAGIC]
+        try:
+            yield [point / start for start in starts if disk.read(int(start) * _SECTOR + _MAGIC_OFFSET, 2) == _MAGIC]
+        finally:
+            if overlay.failed.is_set():
+                raise TaskError("Input/output error in a part of the disk")
+            if not server.is_alive():
+                raise TaskError("the process that reads the disk was killed, perhaps for a lack of memory")
 
 
 @contextmanager
