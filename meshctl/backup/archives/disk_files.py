@@ -3,6 +3,7 @@
 import gzip
 import io
 import os
+import re
 import struct
 import subprocess
 from typing import IO
@@ -10,6 +11,8 @@ from typing import IO
 from meshctl.errors import UsageError
 
 _SECTOR = 512
+_CORRECTED = 3
+"""The highest exit code with which e2fsck has left no errors."""
 
 
 def apply_diff(disk: IO[bytes], content: bytes) -> None:
@@ -40,13 +43,30 @@ def copy_file(disk: IO[bytes], path: str, out: IO[bytes]) -> bool:
     for start in (b"0", *_run(disk, "partx", "-rgo", "START", name).stdout.split()):
         device = f"{name}?offset={int(start) * _SECTOR}"
         if _run(disk, "debugfs", "-cR", "stats -h", device).stdout:
-            _run(disk, "e2fsck", "-y", "-E", "journal_only", device)
-            if b"Type: regular" in _run(disk, "debugfs", "-R", f"stat {quoted}", device).stdout:
+            replay = _run(disk, "e2fsck", "-y", "-E", "journal_only", device)
+            if replay.returncode > _CORRECTED:
+                reason = " ".join((replay.stderr + replay.stdout).decode(errors="replace").split())[:400]
+                advice = "Omit the path to extract the whole disk, and repair its file system."
+                raise UsageError(f"the journal cannot be replayed: {reason}", advice=advice)
+            inode = _run(disk, "debugfs", "-R", f"stat {quoted}", device).stdout
+            if b"Type: regular" in inode:
                 result = _run(disk, "debugfs", "-R", f"cat {quoted}", device, out=out)
-                if complaints := result.stderr.decode(errors="replace").splitlines()[1:]:  # line 1 is the version
-                    raise UsageError(f"{path} cannot be read: {complaints[0]}", advice="Use a different archive.")
+                _finish_copy(path, inode, result, out)
                 return True
     return False
+
+
+def _finish_copy(path: str, inode: bytes, result: "subprocess.CompletedProcess[bytes]", out: IO[bytes]) -> None:
+    """Raise UsageError unless debugfs has copied the whole file. It exits with 0 after an error."""
+    advice = "Use a different archive."
+    if complaints := result.stderr.decode(errors="replace").splitlines()[1:]:  # line 1 is the version
+        raise UsageError(f"{path} cannot be read: {complaints[0]}", advice=advice)
+    size = int(re.findall(rb"Size: (\d+)", inode)[0])
+    if b"Size of inline data" in inode and not result.returncode:
+        out.truncate(size)  # debugfs copies all the room that the inode has for data.
+    copied = os.fstat(out.fileno()).st_size
+    if copied != size:
+        raise UsageError(f"{path} cannot be read: debugfs has copied {copied} of {size} bytes", advice=advice)
 
 
 def _run(disk: IO[bytes], *argv: str, out: IO[bytes] | None = None) -> "subprocess.CompletedProcess[bytes]":
