@@ -7,7 +7,7 @@ from pathlib import Path
 
 from meshctl.backup import restore_marks
 from meshctl.backup.archives import streams
-from meshctl.backup.repository.inventory import tags
+from meshctl.backup.repository.inventory import Snapshot, tags
 from meshctl.backup.repository.stored import Stored
 from meshctl.backup.repository.upload import Part, Upload
 from meshctl.backup.restore_marks import CEPHFS
@@ -28,6 +28,8 @@ DIFFERENCES = (
 _SCRIPT = Path(__file__).with_name("files.sh").read_text()
 _MOUNT = 330.0
 """The mount timeout in seconds, slightly longer than ceph-fuse's own `client_mount_timeout`."""
+_FOLLOWS_RENAMES = "follows-renames"
+"""The tag that the snapshots of meshctl 0.4.0 lack. Those may have old content below a renamed directory."""
 
 
 def _command(*words: str) -> list[str]:
@@ -69,20 +71,26 @@ async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece |
         raise HostsError(failures)
 
 
+def trusted_parent(last: Snapshot | None) -> str:
+    """Return the id of the last snapshot of a file system if a backup may skip files that it has, or else ""."""
+    return last.id if last and _FOLLOWS_RENAMES in last.tags else ""
+
+
 async def save_to_repository(upload: Upload, cluster: Cluster) -> None:
     """Back up each selected file system, from a snapshot if snapshots are allowed."""
     filesystems = cluster.topology.ceph.filesystems
 
     async def save_one(name: str) -> None:
-        last = upload.parents.get(directory := f"{CEPHFS}/{name}")
+        directory = f"{CEPHFS}/{name}"
         saved = await upload.transfer(
             cluster,
             f"the CephFS {name}",
             "save_filesystem",
-            tags=[*upload.tags, *tags(source=directory)],
+            tags=[*upload.tags, *tags(source=directory), _FOLLOWS_RENAMES],
             name=name,
             snapshot=f"meshctl-backup-{upload.key}" * filesystems[name].snapshots,
-            parent=last and (last.id, float(last.value("began"))),
+            parent=trusted_parent(upload.parents.get(directory)),
+            share=upload.share,
         )
         upload.parts[directory] = Part(directory, [saved["id"]])
 

@@ -135,6 +135,7 @@ async def _save_bucket(upload: Upload, cluster: Cluster, gateway: Gateway, name:
         gateway=(gateway.endpoint, gateway.ca),
         name=name,
         parent=(data.id, index.id) if index and data else None,
+        share=upload.share,
     )
     upload.parts[directory] = Part(directory, [one["id"] for one in saved])
 

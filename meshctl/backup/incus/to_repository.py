@@ -149,9 +149,7 @@ class IncusUpload:
             del self.upload.parts[disk.part]
             disk.facts |= {"stored": {}, "keep": []}
         await together(*(self._save(cluster, disk) for disk in differing))
-        if differing:
-            message = f"earlier backups of {', '.join(map(str, differing))} lack changes; this one has read all again"
-            raise HostError(self.upload.team.host.name, message, advice="Run a deep scrub, and report this fault.")
+        self.upload.stale += map(str, differing)
 
     async def release(self, cluster: Cluster) -> None:
         """Keep only the RBD snapshots on which the next backup builds."""

@@ -84,6 +84,7 @@ class _Run:
         self._incus = IncusUpload(upload, self._lock_when_free)
         shares = round(100 / (backup.check or 100))
         self._share = {"part": publisher.state.checks % shares, "parts": shares}
+        upload.share = self._share if backup.check else None
 
     def _step(self, name: str, work: Callable[[Cluster], Awaitable[None]]) -> list[Step]:
         step = layer_step("backup", name, self._session.cluster.first_node, for_cluster(work))
@@ -112,16 +113,19 @@ class _Run:
             CEPHFS: partial(cephfs.save_to_repository, upload),
             S3: partial(s3.save_to_repository, upload),
         }
-        omitted = {*upload.selection.without, *[exports.IMAGES] * bool(upload.selection.only)}
-        return [
-            self._step("resume", self._resume),
-            [step for kind, save in kinds.items() if kind not in omitted for step in self._step(kind, save)],
-            *[self._step("compare", partial(incus.compare, self._share))] * bool(backup.check),
-            self._step("record", self._record),
-            self._step("release", incus.release),
-            *[self._step("check", self._check)] * bool(backup.check),
-            *([self._step("prune", partial(self._prune, backup.keep))] if backup.keep else []),
-        ]
+        omitted = set(upload.selection.without)
+        if upload.selection.only:
+            omitted.add(exports.IMAGES)
+        saving = [step for kind, save in kinds.items() if kind not in omitted for step in self._step(kind, save)]
+        parts = [self._step("resume", self._resume), saving]
+        if backup.check:
+            parts.append(self._step("compare", self._compare))
+        parts += [self._step("record", self._record), self._step("release", incus.release)]
+        if backup.check:
+            parts.append(self._step("check", self._check))
+        if backup.keep:
+            parts.append(self._step("prune", partial(self._prune, backup.keep)))
+        return parts
 
     async def run(self) -> Report:
         await self._upload.configuration.add(topology_piece(self._session.cluster.topology))
@@ -172,6 +176,13 @@ class _Run:
             self._backup.contents and not upload.selection.only and catalog.EXCLUDED in upload.configuration.files
         )
         await self._publisher.update(guests=times if listed_all else {**before, **times}, unfinished=unfinished)
+
+    async def _compare(self, cluster: Cluster) -> None:
+        """Compare the disks, and report all stale data. File systems and buckets are compared while they are saved."""
+        await self._incus.compare(self._share, cluster)
+        if stale := ", ".join(self._upload.stale):
+            message = f"earlier backups of {stale} lack changes; this one has read all again"
+            raise HostError(self._upload.team.host.name, message, advice="Run a deep scrub, and report this fault.")
 
     async def _record(self, cluster: Cluster) -> None:
         """Write the record twice, so that one damaged file does not cost all guests this backup."""

@@ -40,6 +40,10 @@ class Upload:
     progress: Progress = field(default_factory=lambda: Progress(bool))
     guests: dict[str, set[str]] = field(default_factory=dict)
     parts: dict[str, Part] = field(default_factory=dict)
+    share: Mapping[str, int] | None = None
+    """The `part` of the skipped data that is compared with its source, and the number of `parts`."""
+    stale: list[str] = field(default_factory=list)
+    """The sources whose skipped data has differed in that comparison, and which were therefore read again."""
     read: int = 0
     added: int = 0
 
@@ -86,6 +90,8 @@ class Upload:
             self.progress.finish(what)
         for one in result if isinstance(result, list) else [result]:
             self.read, self.added = self.read + one.get("read", 0), self.added + one["added"]
+            if one.get("stale"):
+                self.stale.append(what)
         return result
 
     def index_saved_guests(self, now: Inventory) -> dict[str, list[str]]:

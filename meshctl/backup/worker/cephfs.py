@@ -1,7 +1,5 @@
 """Save and restore a CephFS as ordinary files. A snapshot has them in its directory `files`."""
 
-import filecmp
-import os
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
@@ -9,14 +7,13 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from . import mounts
+from . import mounts, skipped_files
 from .events import report
 from .plain import report_status
 from .restic import STALL, Restic, ResticError
+from .sampling import Share, Verdict
 
 FILES = "files"
-_CLOCKS = 3600
-"""The seconds by which the clock of a client that writes to the file system may be behind."""
 
 
 @contextmanager
@@ -36,42 +33,29 @@ def _mounted(name: str, snapshot: str = "") -> Iterator[Path]:
         yield parent
 
 
-def _hides_changes(restic: Restic, directory: Path, parent: str, began: float) -> bool:
-    """Return whether a file has changed but has kept its size and time, so that restic would skip it.
-
-    restic's own check of the ctime also compares the inode numbers, which differ in each snapshot of a CephFS.
-    """
-    find = ["find", FILES, "-ignore_readdir_race", "-type", "f", "-newerct", f"@{began - _CLOCKS:.0f}", "-print0"]
-    names = subprocess.run(find, cwd=directory, capture_output=True, timeout=48 * STALL, check=True).stdout
-    if not names:
-        return False
-    with restic.mounted() as root:
-        return any(_is_hidden(directory / name, root / parent / name) for name in os.fsdecode(names).split("\0")[:-1])
-
-
-def _is_hidden(present: Path, saved: Path) -> bool:
+def save_files(
+    restic: Restic, tags: Sequence[str], directory: Path, parent: str, share: Share | None
+) -> dict[str, Any]:
+    """Save the entry `files` of a directory. `stale` in the result says that earlier backups have old content."""
+    verdict = skipped_files.judge(restic, directory, parent, share) if parent else Verdict.READ_ALL
+    base = f"--parent={parent}" if verdict is Verdict.SKIP else "--force"
     try:
-        new, old = present.lstat(), saved.lstat()
-        skipped = (new.st_size, new.st_mtime_ns) == (old.st_size, old.st_mtime_ns)
-        return skipped and new.st_ctime_ns != old.st_ctime_ns and not filecmp.cmp(present, saved, shallow=False)
-    except OSError as error:
-        return not isinstance(error, FileNotFoundError | NotADirectoryError)
+        saved = restic.backup(tags, "--ignore-inode", base, FILES, within=directory, watch=report_status)
+    except ResticError as error:
+        if "no such file" not in error.log:
+            raise
+        report(done=0)  # A file was deleted while it was read.
+        saved = restic.backup(tags, "--ignore-inode", base, FILES, within=directory, watch=report_status)
+    return saved | {"stale": verdict is Verdict.STALE}
 
 
 def save_filesystem(
-    restic: Restic, tags: Sequence[str], name: str, snapshot: str, parent: tuple[str, float] | None
+    restic: Restic, tags: Sequence[str], *, name: str, snapshot: str, parent: str, share: Share | None
 ) -> dict[str, Any]:
     """Save a file system, from a temporary snapshot of this name unless it is empty."""
-    tags = [*tags, f"began={time.time():.0f}"]
+    tags = [*tags, f"began={time.time():.0f}"]  # meshctl 0.4.0 needs this tag to build on the snapshot.
     with _mounted(name, snapshot) as directory:
-        base = f"--parent={parent[0]}" if parent and not _hides_changes(restic, directory, *parent) else "--force"
-        try:
-            return restic.backup(tags, "--ignore-inode", base, FILES, within=directory, watch=report_status)
-        except ResticError as error:
-            if snapshot or "no such file" not in error.log:
-                raise
-            report(done=0)  # A file was deleted while it was read.
-            return restic.backup(tags, "--ignore-inode", base, FILES, within=directory, watch=report_status)
+        return save_files(restic, tags, directory, parent, share)
 
 
 def restore_filesystem(restic: Restic, name: str, snapshot: str) -> None:
