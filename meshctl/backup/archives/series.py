@@ -63,7 +63,11 @@ class Entry:
 
 def now() -> str:
     """Return the timestamp for a new archive."""
-    return f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
+    return stamp_of(datetime.now(UTC))
+
+
+def stamp_of(time: datetime) -> str:
+    return f"{time:%Y%m%dT%H%M%SZ}"
 
 
 def entries(folder: Location, cluster: str) -> dict[str, Entry]:

@@ -183,8 +183,8 @@ def archived_items(saved: Saved) -> list[Item]:
     """Return the objects in an archive. Raises UsageError if it has no list of them."""
     if catalog.FILE not in saved.files:
         advice = (
-            "The archive was written by meshctl 0.1.0 or without an Incus quorum. "
-            "Restore it manually, as described in docs/how-to/backup.md."
+            "It was written by meshctl 0.1.0 or without an Incus quorum, so use another backup. "
+            "`meshctl extract` still reads its CephFS files and S3 objects."
         )
         raise UsageError(f"the archive has no {catalog.FILE}", advice=advice)
     return catalog.decode(saved.files[catalog.FILE])

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import partial
 from typing import Any
 
@@ -66,7 +66,8 @@ class BackupToRepository(Operation):
         async with AsyncExitStack() as stack:
             await (team := Team(cluster.hosts, self.access)).start(stack, resumed=session.resumed)
             inventory = await team.open(cluster.topology.cluster, seal)
-            self.upload = upload = Upload(team, cluster.topology.cluster, series.now(), self.selection, inventory)
+            stamp = series.stamp_of(await team.now())
+            self.upload = upload = Upload(team, cluster.topology.cluster, stamp, self.selection, inventory)
             publisher = Publisher(lambda: team.host, self.access.key)
             await stack.enter_async_context(publisher.running(upload.progress))
             return await _Run(self, session, upload, publisher).run()
@@ -224,5 +225,5 @@ class _Run:
             cluster.note("no old backup was deleted, because this run has failed in part")
         elif await clusterlock.look(team.host):
             cluster.note("no old backup was deleted, because another run holds the lock and may be restoring one")
-        elif surplus := retention.surplus(await Inventory.read(team.first), keep, datetime.now(UTC)):
+        elif surplus := retention.surplus(await Inventory.read(team.first), keep, await team.now()):
             await upkeep.prune(team.first, surplus)

@@ -9,7 +9,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from urllib.parse import quote, unquote
 
@@ -21,6 +21,8 @@ FORMAT = "1"
 IMAGES = ""
 """The name under which a record lists the images of Incus, which belong to no guest."""
 _SHORT = 16
+_CLOCKS = timedelta(hours=1)
+"""The time by which the clock of the machine that reads a backup may be behind that of the cluster."""
 
 
 @dataclass(frozen=True)
@@ -63,6 +65,9 @@ class Point:
     @property
     def time(self) -> datetime:
         return datetime.fromisoformat(self.stamp)
+
+    def is_in_future(self, now: datetime) -> bool:
+        return self.time > now + _CLOCKS
 
     def __str__(self) -> str:
         return f"{self.time:%Y-%m-%dT%H:%M:%SZ}"
@@ -143,17 +148,37 @@ class Inventory:
         names = {one.name for one in snapshots}
         return Inventory({name: one for name, one in self.snapshots.items() if name not in names})
 
-    def choose(self, names: Collection[str], until: datetime | None) -> Point:
-        """Return the newest backup that has these guests, or of the whole cluster. Raises UsageError if none does."""
-        wanted = {name.removeprefix("default/").partition("@")[0] for name in names}.intersection(self.guests)
+    def known_guests(self, names: Iterable[str]) -> set[str]:
+        """Return the guests that have a backup, of those that the owner has named."""
+        return {name.removeprefix("default/").partition("@")[0] for name in names}.intersection(self.guests)
+
+    def last_record_of(self, guest: str, until: datetime) -> Point | None:
+        """Return the newest backup that has saved a guest up to a time, whether or not it still has the data."""
+        saved = (point for point in self.points if guest in point.guests or guest in point.pruned)
+        return next((point for point in saved if point.time <= until), None)
+
+    def candidates(self, names: Collection[str], until: datetime | None, now: datetime) -> list[Point]:
+        """Return the backups that have these guests, or of the whole cluster. Raises UsageError if there is none.
+
+        The newest comes first. Without `until`, those that a wrong clock has dated in the future come last.
+        """
+        wanted = self.known_guests(names)
         fitting = [one for one in self.points if (wanted <= one.guests.keys() if wanted else one.whole)]
-        if point := next((one for one in fitting if not until or one.time <= until), None):
-            return point
+        if until:
+            found = [one for one in fitting if one.time <= until]
+        else:
+            found = sorted(fitting, key=lambda one: one.is_in_future(now))
+        if found:
+            return found
         what = " and ".join(sorted(wanted)) or "the whole cluster"
         message = (
             f"the oldest backup of {what} is that of {fitting[-1]}" if fitting else f"there is no backup of {what}"
         )
         raise UsageError(message, advice="`meshctl repository list` shows the backups of each guest.")
+
+    def choose(self, names: Collection[str], until: datetime | None) -> Point:
+        """Return the first of the `candidates`."""
+        return self.candidates(names, until, datetime.now(UTC))[0]
 
 
 def parse_moment(text: str) -> datetime:

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any
 
 from meshctl.errors import HostError, LockedError, SecretsError, WaitError
@@ -118,6 +119,10 @@ class Team:
             except HostError:
                 if not worker.failure:
                     raise
+
+    async def now(self) -> datetime:
+        """Return the time of the hosts, whose clocks are synchronised. That of the owner's machine may be wrong."""
+        return datetime.fromtimestamp(await self.call("read_clock"), UTC)
 
     async def transfer(self, task: str, listen: Listener, host: str, arguments: Mapping[str, Any]) -> Any:
         """Run a long task on the next free worker, or on that of `host`.

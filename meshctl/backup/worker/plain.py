@@ -44,6 +44,10 @@ def claim(_restic: Restic, key: str) -> bool:
     return False
 
 
+def read_clock(_restic: Restic) -> float:
+    return time.time()
+
+
 def is_outside(_restic: Restic, directory: str) -> bool:
     return is_external_storage(directory)
 
@@ -110,4 +114,14 @@ def measure_snapshots(restic: Restic, snapshots: Sequence[str]) -> int:
     )
 
 
-TASKS = (command, store_file, claim, is_outside, save_stream, load_stream, copy_snapshots, measure_snapshots)
+TASKS = (
+    command,
+    store_file,
+    claim,
+    read_clock,
+    is_outside,
+    save_stream,
+    load_stream,
+    copy_snapshots,
+    measure_snapshots,
+)

@@ -83,11 +83,12 @@ async def _from_repository(
     options: Options, out: Path, wanted: dict[str, Any], worker: "Worker", inventory: "Inventory"
 ) -> None:
     from meshctl.backup.locating import mounted_below
+    from meshctl.backup.repository.choosing import Choice
     from meshctl.backup.repository.extract import fetch, list_directory
-    from meshctl.backup.repository.stored import open_point
 
     name, path = wanted["name"], wanted["path"]
-    saved = await open_point(worker, inventory, options.age_identity, inventory.choose([name], wanted["at"]))
+    choice = Choice(inventory, [name], wanted["at"], partial(echo, err=True))
+    saved = await choice.open_for_reading(worker, options.age_identity)
     if wanted["listing"]:
         _show_listing(options, await list_directory(worker, saved, name, path), saved.contents.at)
         return

@@ -3,6 +3,7 @@
 
 import shlex
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -123,16 +124,11 @@ def _open_archive(
 def _open_repository(
     options: Options, topology: "Topology | None", place: str, only: tuple[str, ...], at: datetime | None
 ) -> "Stored":
-    from meshctl.backup.repository.stored import open_point
+    from meshctl.backup.repository.choosing import Choice
 
     async def read(worker: "Worker", inventory: "Inventory") -> "Stored":
-        echo(f"using the backup of {(point := inventory.choose(only, at))}", err=True)
-        later = {name for one in inventory.points if one.stamp > point.stamp for name in one.guests if name and not at}
-        if newer := sorted(later.intersection(name.removeprefix("default/") for name in only or later)):
-            echo(
-                f"note: these have a newer backup, which --only selects for one at a time: {', '.join(newer)}", err=True
-            )
-        return await open_point(worker, inventory, options.age_identity, point)
+        choice = Choice(inventory, only, at, partial(echo, err=True))
+        return await choice.open_for_restoring(worker, options.age_identity)
 
     saved = in_repository(options, topology, place, read)
     for line in () if only else saved.contents.missing:
