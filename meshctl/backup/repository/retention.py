@@ -1,6 +1,9 @@
-"""Decide which backups are kept. Each guest counts by itself, so one that is no longer saved keeps its backups."""
+"""Decide which backups are kept. Each guest counts by itself, so one that is no longer saved keeps its backups.
 
-from collections.abc import Collection, Sequence
+Each rule returns the names of the snapshots that it needs. A snapshot is deleted only if no rule needs it.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 
 from meshctl.topology.timers import Retention
@@ -8,37 +11,91 @@ from meshctl.topology.timers import Retention
 from .inventory import Inventory, Point, Snapshot
 
 _PERIODS = {"last": "%Y%m%d%H%M%S", "days": "%Y%m%d", "weeks": "%G%V", "months": "%Y%m", "years": "%Y"}
-
-
-def _retained(points: Sequence[Point], keep: Retention, now: datetime) -> list[Point]:
-    """Return the newest backup in each of the last periods that have one. A wrong clock displaces no backup."""
-    kept = [one for one in points if one.time > now]
-    for name, period in _PERIODS.items():
-        newest = {format(one.time, period): one for one in reversed(points) if one.time <= now}
-        kept += list(newest.values())[::-1][: getattr(keep, name)]
-    return kept
+"""For each key of `keep`, a format that is equal for all times in one period."""
 
 
 def surplus(inventory: Inventory, keep: Retention, now: datetime) -> list[Snapshot]:
-    """Return the snapshots that no retained backup needs. Those of a backup that may still be resumed stay."""
-    whole = [one for one in inventory.points if one.whole and one.complete]
-    kept = [(point, list(point.guests)) for point in _retained(whole, keep, now)]
-    kept += [(point, list(point.guests)) for point in inventory.points if point.whole][:1]
+    """Return the snapshots that no rule needs. Those that belong to no run, such as marks of damage, always stay."""
+    needed = _retained_backups_of_the_cluster(inventory, keep, now)
+    needed |= _newest_backup_of_the_cluster(inventory)
+    needed |= _retained_backups_of_each_guest(inventory, keep, now)
+    needed |= _uploads_that_may_be_resumed(inventory, now)
+    return [snapshot for snapshot in inventory.tagged("run") if snapshot.name not in needed]
+
+
+def _retained_backups_of_the_cluster(inventory: Inventory, keep: Retention, now: datetime) -> set[str]:
+    """Keep complete backups of the whole cluster with all their guests. An incomplete one displaces none of them."""
+    needed = set()
+    for point in _retained(_complete_backups(inventory), keep, now):
+        needed |= _snapshots_of(point, point.guests)
+    return needed
+
+
+def _newest_backup_of_the_cluster(inventory: Inventory) -> set[str]:
+    """Keep the newest backup of the whole cluster, even if it is incomplete."""
+    for point in inventory.points:
+        if point.whole:
+            return _snapshots_of(point, point.guests)
+    return set()
+
+
+def _retained_backups_of_each_guest(inventory: Inventory, keep: Retention, now: datetime) -> set[str]:
+    """Keep the backups of each guest, whatever has become of the other guests in them."""
+    needed = set()
     for guest in inventory.guests:
-        kept += [
-            (one, [guest]) for one in _retained([one for one in inventory.points if guest in one.guests], keep, now)
-        ]
-    needed = {name for point, guests in kept for guest in guests for name in point.guests[guest]}
-    needed |= {record.name for point, _ in kept for record in point.records}
-    newest = next((one.stamp for one in whole if one.time <= now), "")
-    unneeded = (one for one in inventory.tagged("run") if one.name not in needed)
-    return [
-        one for one in unneeded if one.value("record") or one.name in inventory.finished or one.value("run") < newest
-    ]
+        series = [point for point in inventory.points if guest in point.guests]
+        for point in _retained(series, keep, now):
+            needed |= _snapshots_of(point, [guest])
+    return needed
+
+
+def _uploads_that_may_be_resumed(inventory: Inventory, now: datetime) -> set[str]:
+    """Keep the snapshots that no record names, until a later backup of the cluster is complete."""
+    last_complete = max((point.stamp for point in _complete_backups(inventory) if point.time <= now), default="")
+    needed = set()
+    for snapshot in inventory.tagged("run"):
+        is_recorded = snapshot.value("record") or snapshot.name in inventory.finished
+        if not is_recorded and snapshot.value("run") >= last_complete:
+            needed.add(snapshot.name)
+    return needed
+
+
+def _complete_backups(inventory: Inventory) -> list[Point]:
+    return [point for point in inventory.points if point.whole and point.complete]
+
+
+def _snapshots_of(point: Point, guests: Iterable[str]) -> set[str]:
+    """Return the names of the records of a backup, and of the snapshots that it has of these guests."""
+    names = {record.name for record in point.records}
+    for guest in guests:
+        names.update(point.guests[guest])
+    return names
+
+
+def _retained(series: Sequence[Point], keep: Retention, now: datetime) -> list[Point]:
+    """Apply `keep` to a series, newest first. A backup that is dated in the future stays, and displaces none."""
+    retained = [point for point in series if point.time > now]
+    past = [point for point in series if point.time <= now]
+    for key, period in _PERIODS.items():
+        retained += _last_of_each_period(past, period)[: getattr(keep, key)]
+    return retained
+
+
+def _last_of_each_period(series: Sequence[Point], period: str) -> list[Point]:
+    last: dict[str, Point] = {}
+    for point in series:
+        last.setdefault(format(point.time, period), point)
+    return list(last.values())
 
 
 def of_guests(inventory: Inventory, guests: Collection[str]) -> list[Snapshot]:
     """Return the snapshots that only these guests use."""
-    uses = [(guest in guests, name) for one in inventory.points for guest in one.guests for name in one.guests[guest]]
-    names = {name for own, name in uses if own} - {name for own, name in uses if not own}
-    return [inventory.snapshots[name] for name in sorted(names)]
+    own: set[str] = set()
+    others: set[str] = set()
+    for point in inventory.points:
+        for guest, names in point.guests.items():
+            if guest in guests:
+                own.update(names)
+            else:
+                others.update(names)
+    return [inventory.snapshots[name] for name in sorted(own - others)]

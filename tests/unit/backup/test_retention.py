@@ -63,6 +63,22 @@ def test_a_backup_from_the_future_displaces_none():
     assert not surplus(inventory(backup(1, "web"), backup(-900, "web")), Retention(last=1), NOW)
 
 
+def test_incomplete_backups_displace_no_complete_one():
+    incomplete = (backup(age, "web", "db", complete=False) for age in (3, 2, 1))
+    left = pruned(inventory(backup(4, "web", "db"), *incomplete), last=1)
+    assert (days(left, "web"), days(left, "db")) == (["27-06-29", "27-06-26"], ["27-06-29", "27-06-26"])
+
+
+def test_an_incomplete_backup_does_not_end_the_resumption_of_an_interrupted_one():
+    found = inventory(backup(3, "web"), backup(2, "db", recorded=False), backup(1, "web", complete=False))
+    assert not surplus(found, Retention(last=1), NOW)
+
+
+def test_the_newest_backup_of_the_cluster_stays_whole_although_it_is_incomplete():
+    found = inventory(backup(9, "web", "db", complete=False), backup(8, "web", whole=False))
+    assert not surplus(found, Retention(last=1), NOW)
+
+
 def test_forgetting_a_guest_keeps_the_others():
     found = inventory(backup(2, "web", "db"), backup(1, "web", "db"))
     assert found.without(of_guests(found, ["db"])).counts == {"web": 2}
