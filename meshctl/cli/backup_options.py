@@ -29,7 +29,7 @@ class Place(click.Path):
         return value if str(value).startswith("restic:") else super().convert(value, param, ctx)
 
 
-def _moment(text: str) -> datetime:
+def moment(text: str) -> datetime:
     from meshctl.backup.repository.inventory import parse_moment
 
     return parse_moment(text)
@@ -59,7 +59,7 @@ def bandwidth(text: str) -> int:
 
 at_option = click.option(
     "--at",
-    type=_moment,
+    type=moment,
     metavar="DATE",
     help="From a repository, use the last backup up to this day or time in UTC, such as 2027-01-31T14:30.",
 )

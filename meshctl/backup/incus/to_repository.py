@@ -176,7 +176,7 @@ class IncusUpload:
             await self._save_stream(cluster, item, host.name, ["cat", file])
 
     async def _save_stream(self, cluster: Cluster, item: Item, host: str, argv: Sequence[str]) -> None:
-        marks = [*self.upload.tags, *tags(source=item.export)]
+        marks = [*self.upload.tags, *tags(source=item.export, created=item.body.get("created_at", ""))]
         saved = await self.upload.transfer(cluster, f"the {item}", "save_stream", host, tags=marks, argv=argv)
         self.upload.parts[item.export] = Part(item.export, [saved["id"]])
 

@@ -51,6 +51,8 @@ class BackupToRepository(Operation):
     check: int = 0
     """The percentage of the repository that is read back."""
     standstill: bool = False
+    manual: bool = False
+    """Whether the owner has asked for this one backup, which a later one of its day must not displace."""
     contents: Contents | None = None
     upload: Upload | None = None
     saved: Collection[str] = ()
@@ -195,7 +197,8 @@ class _Run:
         if selection.only and not guests:
             known = ", ".join(sorted(selection.seen))
             raise UsageError(f"nothing was saved for {', '.join(selection.only)}", advice=f"The cluster has: {known}.")
-        tags = [*upload.tags, *record_tags(guests, whole=not selection.only, complete=not contents.missing)]
+        marks = record_tags(guests, whole=not selection.only, complete=not contents.missing, manual=backup.manual)
+        tags = [*upload.tags, *marks]
         copies = [await asyncio.to_thread(upload.configuration.seal, contents, backup.envelope) for _ in range(2)]
         for sealed in copies:
             upload.added += (await upload.team.first.store(tags, configuration.FILE, sealed))["added"]

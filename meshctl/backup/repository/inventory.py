@@ -44,9 +44,10 @@ def tags(**values: object) -> list[str]:
     return [f"{key}={quote(str(value), '/:@')}" for key, value in values.items()]
 
 
-def record_tags(guests: Mapping[str, Iterable[str]], *, whole: bool, complete: bool) -> list[str]:
+def record_tags(guests: Mapping[str, Iterable[str]], *, whole: bool, complete: bool, manual: bool = False) -> list[str]:
+    flags = {"whole": whole, "complete": complete, "manual": manual}
     parts = (tag for guest, names in guests.items() for name in names for tag in tags(part=f"{name}:{guest}"))
-    return [*tags(record=FORMAT), *["whole"] * whole, *["complete"] * complete, *parts]
+    return [*tags(record=FORMAT), *(flag for flag, is_set in flags.items() if is_set), *parts]
 
 
 @dataclass(frozen=True)
@@ -65,6 +66,11 @@ class Point:
     @property
     def time(self) -> datetime:
         return datetime.fromisoformat(self.stamp)
+
+    @property
+    def manual(self) -> bool:
+        """Whether the owner ran it without `--keep`, as before a risky change. A timer never saves only some guests."""
+        return not self.whole or "manual" in self.records[0].tags
 
     def is_in_future(self, now: datetime) -> bool:
         return self.time > now + _CLOCKS
@@ -143,6 +149,11 @@ class Inventory:
     @property
     def guests(self) -> list[str]:
         return sorted(self.counts)
+
+    def bytes_on_disks(self, point: Point, guest: str) -> int:
+        """Return the size of the data on a guest's RBD images in a backup, without their snapshots."""
+        disks = (self.snapshots[name] for name in point.guests[guest])
+        return sum(int(one.value("bytes") or 0) for one in disks if "@" not in one.value("disk"))
 
     def without(self, snapshots: Iterable[Snapshot]) -> "Inventory":
         names = {one.name for one in snapshots}

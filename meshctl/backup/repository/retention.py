@@ -4,21 +4,26 @@ Each rule returns the names of the snapshots that it needs. A snapshot is delete
 """
 
 from collections.abc import Collection, Iterable, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from meshctl.topology.timers import Retention
 
+from .identities import series_by_identity
 from .inventory import Inventory, Point, Snapshot
 
 _PERIODS = {"last": "%Y%m%d%H%M%S", "days": "%Y%m%d", "weeks": "%G%V", "months": "%Y%m", "years": "%Y"}
 """For each key of `keep`, a format that is equal for all times in one period."""
+_MANUAL_DAYS = 2
+"""The fewest days for which a manual backup stays, so that any of yesterday is still there."""
 
 
-def surplus(inventory: Inventory, keep: Retention, now: datetime) -> list[Snapshot]:
+def surplus(inventory: Inventory, keep: Retention, now: datetime, within: timedelta = timedelta()) -> list[Snapshot]:
     """Return the snapshots that no rule needs. Those that belong to no run, such as marks of damage, always stay."""
     needed = _retained_backups_of_the_cluster(inventory, keep, now)
-    needed |= _newest_backup_of_the_cluster(inventory)
+    needed |= _newest_backup_of_the_cluster(inventory, now)
     needed |= _retained_backups_of_each_guest(inventory, keep, now)
+    needed |= _recent_manual_backups(inventory, keep, now)
+    needed |= _everything_since(inventory, now - within)
     needed |= _uploads_that_may_be_resumed(inventory, now)
     return [snapshot for snapshot in inventory.tagged("run") if snapshot.name not in needed]
 
@@ -31,21 +36,47 @@ def _retained_backups_of_the_cluster(inventory: Inventory, keep: Retention, now:
     return needed
 
 
-def _newest_backup_of_the_cluster(inventory: Inventory) -> set[str]:
+def _newest_backup_of_the_cluster(inventory: Inventory, now: datetime) -> set[str]:
     """Keep the newest backup of the whole cluster, even if it is incomplete."""
     for point in inventory.points:
-        if point.whole:
+        if point.whole and point.time <= now:
             return _snapshots_of(point, point.guests)
     return set()
 
 
 def _retained_backups_of_each_guest(inventory: Inventory, keep: Retention, now: datetime) -> set[str]:
-    """Keep the backups of each guest, whatever has become of the other guests in them."""
+    """Keep the backups of each guest, whatever has become of the other guests in them.
+
+    A guest that was created again under its name is another guest, and displaces no backup of the deleted one.
+    """
     needed = set()
     for guest in inventory.guests:
-        series = [point for point in inventory.points if guest in point.guests]
-        for point in _retained(series, keep, now):
-            needed |= _snapshots_of(point, [guest])
+        for series in series_by_identity(inventory, guest):
+            for point in _retained(series, keep, now):
+                needed |= _snapshots_of(point, [guest])
+    return needed
+
+
+def _recent_manual_backups(inventory: Inventory, keep: Retention, now: datetime) -> set[str]:
+    """Keep each manual backup for as long as daily ones are kept, although its day may have a later backup."""
+    oldest = now - timedelta(days=max(keep.days, _MANUAL_DAYS))
+    needed = set()
+    for point in inventory.points:
+        if point.manual and point.time > oldest:
+            needed |= _snapshots_of(point, point.guests)
+    return needed
+
+
+def _everything_since(inventory: Inventory, oldest: datetime) -> set[str]:
+    """Keep all that is newer than a time, with the data that it names. That includes all that is dated in the future.
+
+    Each snapshot counts by itself, so that nothing that a compromised host adds can displace it.
+    """
+    needed = set()
+    for snapshot in inventory.tagged("run"):
+        if datetime.fromisoformat(snapshot.value("run")) > oldest:
+            needed.add(snapshot.name)
+            needed.update(part.partition(":")[0] for part in snapshot.values("part"))
     return needed
 
 
@@ -73,8 +104,8 @@ def _snapshots_of(point: Point, guests: Iterable[str]) -> set[str]:
 
 
 def _retained(series: Sequence[Point], keep: Retention, now: datetime) -> list[Point]:
-    """Apply `keep` to a series, newest first. A backup that is dated in the future stays, and displaces none."""
-    retained = [point for point in series if point.time > now]
+    """Apply `keep` to a series, newest first. A backup that is dated in the future displaces none."""
+    retained = []
     past = [point for point in series if point.time <= now]
     for key, period in _PERIODS.items():
         retained += _last_of_each_period(past, period)[: getattr(keep, key)]
@@ -88,14 +119,24 @@ def _last_of_each_period(series: Sequence[Point], period: str) -> list[Point]:
     return list(last.values())
 
 
-def of_guests(inventory: Inventory, guests: Collection[str]) -> list[Snapshot]:
-    """Return the snapshots that only these guests use."""
+def of_guests(inventory: Inventory, guests: Collection[str], until: datetime | None = None) -> list[Snapshot]:
+    """Return the snapshots that only the backups of these guests use, or only their backups up to a time."""
     own: set[str] = set()
     others: set[str] = set()
     for point in inventory.points:
         for guest, names in point.guests.items():
-            if guest in guests:
+            if guest in guests and (until is None or point.time <= until):
                 own.update(names)
             else:
                 others.update(names)
     return [inventory.snapshots[name] for name in sorted(own - others)]
+
+
+def holders_of(inventory: Inventory, volume: str) -> list[str]:
+    """Return the instances whose backups include a volume, which therefore cannot be deleted by itself."""
+    holders = set()
+    for point in inventory.points:
+        for guest, names in point.guests.items():
+            if volume in point.guests and set(point.guests[volume]) < set(names):
+                holders.add(guest)
+    return sorted(holders)

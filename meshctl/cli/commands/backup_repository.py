@@ -43,6 +43,7 @@ def _operation(options: Options, topology: Topology, place: str, given: Mapping[
         Selection(given["only"], [*exclude, *given["exclude"]], [*without, *given["without"]]),
         given["keep"] and Retention.of(given["keep"]),
         standstill=given["mon_store"],
+        manual=not given["keep"],
     )
 
 

@@ -3,13 +3,13 @@
 
 import sys
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.backup_options import in_repository, retention
+from meshctl.cli.backup_options import in_repository, moment, retention
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Group, Options
 from meshctl.cli.prompt.consent import DECLINED
@@ -73,10 +73,24 @@ def list_backups(options: Options, topology: Path, place: str, name: str) -> int
         listed = [{"at": str(one), "whole": one.whole, "complete": one.complete, "guests": own} for one, own in facts]
         emit_json("repository-list", {"ok": True, "backups": listed})
     elif name:
-        click.echo(columns([[str(one), "with the cluster" if one.whole else "alone"] for one in points], ""))
+        click.echo(_backups_of(inventory, names[0]))
     else:
         click.echo(_table(inventory) if points else "The repository has no backup yet.")
     return 0
+
+
+def _backups_of(inventory: "Inventory", guest: str) -> str:
+    from meshctl.backup.repository.identities import series_by_identity
+    from meshctl.services.ceph.usage import size
+
+    rows = []
+    for number, series in enumerate(series_by_identity(inventory, guest)):
+        for point in series:
+            on_disks = inventory.bytes_on_disks(point, guest)
+            scope = "with the cluster" if point.whole else "alone"
+            remark = "an earlier guest of this name" if number else ""
+            rows.append([str(point), scope, size(on_disks) if on_disks else "", remark])
+    return columns(rows, "")
 
 
 def _table(inventory: "Inventory") -> str:
@@ -93,16 +107,33 @@ def _table(inventory: "Inventory") -> str:
 @_repository_argument
 @click.option("--keep", type=retention, metavar="N|PERIOD=N,…", help="The backups to keep (default: the topology's).")
 @click.option(
+    "--keep-within",
+    type=click.IntRange(1, 100000),
+    metavar="DAYS",
+    help="Also keep every backup of the last DAYS days. Use this for an append-only repository.",
+)
+@click.option(
     "--forget", multiple=True, metavar="NAME", help="Instead, delete all backups of this guest; may be repeated."
+)
+@click.option(
+    "--at", type=moment, metavar="DATE", help="With --forget, delete only the backups up to this day or time."
 )
 @_yes_option
 @click.pass_obj
 def prune(
-    options: Options, topology: Path, place: str, *, keep: "int | Retention | None", forget: tuple[str, ...], yes: bool
+    options: Options,
+    topology: Path,
+    place: str,
+    *,
+    keep: "int | Retention | None",
+    keep_within: int | None,
+    forget: tuple[str, ...],
+    at: datetime | None,
+    yes: bool,
 ) -> int:
     """Delete the backups that are no longer retained, and free their space. Each guest's backups count separately."""
     from meshctl.backup.repository.access import configured
-    from meshctl.backup.repository.retention import of_guests, surplus
+    from meshctl.backup.repository.retention import surplus
     from meshctl.errors import UsageError
     from meshctl.topology.timers import Retention
 
@@ -110,13 +141,15 @@ def prune(
     policy = keep or (timer.keep if timer and not forget else None)
     if bool(policy) == bool(forget):
         raise UsageError("either --keep or --forget is needed", advice="For example, add --keep days=7,months=12.")
+    if (at and not forget) or (keep_within and forget):
+        raise UsageError("--at belongs to --forget, and --keep-within to --keep", advice="Omit the other option.")
 
     async def delete(worker: "Worker", inventory: "Inventory") -> dict[str, int]:
         if policy:
-            return await _delete(
-                worker, inventory, surplus(inventory, Retention.of(policy), datetime.now(UTC)), yes=yes
-            )
-        return await _delete(worker, inventory, of_guests(inventory, _known_guests(inventory, forget)), yes=yes)
+            snapshots = surplus(inventory, Retention.of(policy), datetime.now(UTC), timedelta(days=keep_within or 0))
+        else:
+            snapshots = _forgotten(inventory, _known_guests(inventory, forget), at)
+        return await _delete(worker, inventory, snapshots, yes=yes)
 
     deleted = in_repository(options, loaded, place, delete)
     if options.json:
@@ -124,6 +157,21 @@ def prune(
     else:
         echo(f"{place}: deleted {counted(sum(deleted.values()), 'backup')} of {counted(len(deleted), 'guest')}")
     return 0
+
+
+def _forgotten(inventory: "Inventory", guests: Sequence[str], until: datetime | None) -> "list[Snapshot]":
+    """Return the snapshots that `--forget` deletes. Raises UsageError if instances hold all backups of a volume."""
+    from meshctl.backup.repository.retention import holders_of, of_guests
+    from meshctl.errors import UsageError
+
+    rest = inventory.without(snapshots := of_guests(inventory, guests, until))
+    for guest in guests:
+        if holders := holders_of(rest, guest):
+            message = f"backups of {guest} are part of those of {', '.join(holders)}"
+            if rest.counts[guest] == inventory.counts[guest]:
+                raise UsageError(message, advice=f"To delete both, add --forget {' --forget '.join(holders)}.")
+            echo(f"note: the remaining {message}", err=True)
+    return snapshots
 
 
 async def _delete(

@@ -59,7 +59,7 @@ def test_every_retained_backup_restores_to_its_checksum(nas):
             kill_a_backup(nas, chance.randint(1, 4))
         checksums.append(change(lab, f"{SEED}-{number}", 10 if number else 30))
         nas.run("backup", f"--out={url}", f"--keep={KEPT}")
-    backups = nas.run("repository list", url)["backups"]
+    backups = nas.run("repository list", url)["backups"][:KEPT]  # A recreated volume keeps older ones too.
     for backup, expected in zip(reversed(backups), checksums[-KEPT:], strict=True):
         for_all(lab, f"rbd snap purge --no-progress {image}; incus storage volume delete remote @")
         nas.run("restore-backup", url, f"--at={backup['at']}")

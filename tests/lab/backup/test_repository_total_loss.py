@@ -33,7 +33,7 @@ def saved(nas):
     state = machine.state()
     nas.lab.ssh("node1", "incus stop --force vm")
     with nas.serving():
-        full = nas.run("backup", f"--out={nas.url('home')}")
+        full = nas.run("backup", f"--out={nas.url('home')}", "--keep=1")
         filled.run(nas.lab, filled.LATER, filled.LATER_FILES + SAME_TIME.format(2), filled.LATER_OBJECTS)
         more = nas.run("backup", f"--out={nas.url('home')}", "--keep=1")
     assert more["size"] < full["size"] / 10

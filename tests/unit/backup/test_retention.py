@@ -12,20 +12,34 @@ from meshctl.topology.timers import Retention
 NOW = datetime(2027, 6, 30, 12, tzinfo=UTC)
 
 
-def backup(days_ago, *guests, whole=True, complete=True, recorded=True):
-    """Return the snapshots of one run. The guest `idle` always has the same one."""
+def backup(days_ago, *guests, whole=True, complete=True, recorded=True, manual=False, own_tags=None):
+    """Return the snapshots of one run. The guest `idle` always has the same one. `own_tags` has tags by guest."""
     stamp = f"{NOW - timedelta(days_ago):%Y%m%dT%H%M%SZ}"
     common, parts = tags(cluster="home", run=stamp), {one: [one + stamp * (one != "idle")] for one in guests}
-    record = Snapshot(stamp, stamp, [*common, *record_tags(parts, whole=whole, complete=complete)])
-    return [*(Snapshot(name, name, common) for (name,) in parts.values()), *[record] * recorded]
+    snapshots = [Snapshot(name, name, [*common, *(own_tags or {}).get(one, ())]) for one, (name,) in parts.items()]
+    if "volume" in parts:  # It is attached to the first guest.
+        parts[guests[0]] = [*parts[guests[0]], *parts["volume"]]
+    if recorded:
+        marks = record_tags(parts, whole=whole, complete=complete, manual=manual)
+        snapshots.append(Snapshot(stamp, stamp, [*common, *marks]))
+    return snapshots
+
+
+def disk(name, image_id, layer=1):
+    return tags(disk=name, source=f"fsid.2.{image_id}.{layer}")
+
+
+def export(created=None):
+    source = tags(source="exports/default/instance/web")
+    return [*source, *tags(created=created)] if created else source
 
 
 def inventory(*runs):
     return Inventory({one.name: one for run in reversed(runs) for one in run})
 
 
-def pruned(found, **keep):
-    return found.without(surplus(found, Retention(**keep), NOW))
+def pruned(found, within=0, **keep):
+    return found.without(surplus(found, Retention(**keep), NOW, timedelta(within)))
 
 
 def days(found, guest):
@@ -77,6 +91,63 @@ def test_an_incomplete_backup_does_not_end_the_resumption_of_an_interrupted_one(
 def test_the_newest_backup_of_the_cluster_stays_whole_although_it_is_incomplete():
     found = inventory(backup(9, "web", "db", complete=False), backup(8, "web", whole=False))
     assert not surplus(found, Retention(last=1), NOW)
+
+
+@pytest.mark.parametrize(
+    ("deleted", "recreated"),
+    [(disk("container_web", "a"), disk("container_web", "b")), (export("May"), export("June"))],
+)
+def test_a_recreated_guest_displaces_no_backup_of_the_deleted_one(deleted, recreated):
+    earlier = (backup(age, "web", own_tags={"web": deleted}) for age in (9, 8, 7))
+    later = (backup(age, "web", own_tags={"web": recreated}) for age in (3, 2, 1))
+    left = pruned(inventory(*earlier, *later), last=2)
+    assert days(left, "web") == ["27-06-29", "27-06-28", "27-06-23", "27-06-22"]
+    assert days(left.without(of_guests(left, ["web"], NOW - timedelta(7))), "web") == ["27-06-29", "27-06-28"]
+
+
+def test_an_instance_is_known_by_its_own_disk_and_not_by_its_volume():
+    def run(age, instance_id, volume_id):
+        own = {"web": disk("container_web", instance_id, age), "volume": disk("custom_default_volume", volume_id, age)}
+        return backup(age, "web", "volume", own_tags=own)
+
+    left = pruned(inventory(run(4, "a", "x"), run(3, "a", "y"), run(2, "b", "y"), run(1, "b", "y")), last=1)
+    assert (days(left, "web"), days(left, "volume")[-1]) == (["27-06-29", "27-06-27"], "27-06-26")
+
+
+def test_an_export_of_0_4_0_is_taken_for_the_present_guest():
+    found = inventory(backup(2, "web", own_tags={"web": export()}), backup(1, "web", own_tags={"web": export("May")}))
+    assert days(pruned(found, last=1), "web") == ["27-06-29"]
+
+
+@pytest.mark.parametrize("how", [{"whole": False}, {"manual": True}])
+@pytest.mark.parametrize(
+    ("age", "keep", "stays"),
+    [(1.9, {}, True), (2.1, {}, False), (13.9, {"days": 14}, True), (14.1, {"days": 14}, False)],
+)
+def test_a_backup_before_a_risky_change_outlives_a_later_one_of_its_day(how, age, keep, stays):
+    before_change = backup(age, "web", **how)
+    found = inventory(before_change, backup(age - 0.01, "web"), backup(0.5, "web"))
+    assert (before_change[0].name in pruned(found, last=1, **keep).snapshots) == stays
+
+
+def test_no_flood_of_backups_displaces_those_within_a_duration():
+    real = [backup(age, "web", "idle") for age in (40, 29, 20)]
+    flood = [backup(age - 0.01, "web") for age in (29, 20, 1)]
+    left = pruned(inventory(*real, *flood), within=30, last=1, days=7)
+    assert all(snapshot.name in left.snapshots for run in real[1:] for snapshot in run)
+    assert days(pruned(inventory(*real), within=30, last=1), "web") == ["27-06-10", "27-06-01"]
+
+
+def test_a_second_record_with_the_same_time_hides_no_data_within_the_duration():
+    old, recent = backup(40, "idle"), backup(20, "idle")
+    other = Snapshot("other", "other", [tag for tag in recent[-1].tags if not tag.startswith("part=")])
+    found = Inventory({one.name: one for one in (other, *old, recent[-1], *backup(1, "web"))})
+    assert {"idle", recent[-1].name} <= pruned(found, within=30, last=1).snapshots.keys()
+
+
+def test_a_backup_from_the_future_does_not_take_the_place_of_the_newest_of_the_cluster():
+    runs = backup(9, "web", "db", complete=False), backup(8, "web", whole=False), backup(-9, "web", complete=False)
+    assert not surplus(inventory(*runs), Retention(last=1), NOW)
 
 
 def test_forgetting_a_guest_keeps_the_others():
