@@ -29,6 +29,7 @@ from meshctl.secrets import Seal, encrypt_secret
 
 CLUSTER, PASSWORD = "triangle", "the password of the test"
 _PUBLIC = "meshctl"
+_TRIANGLE = Path(__file__).parents[2] / "topologies/triangle.yaml"
 
 
 def run_restic(directory, *words, password=PASSWORD, **options):
@@ -208,7 +209,7 @@ class Backup:
 
     def record(self, *, whole=True, missing=(), has_catalog=True):
         files = self._files | {"snapshots.json": json.dumps(self._directories).encode()}
-        files["topology/my.yaml"] = (Path(__file__).parents[2] / "topologies/triangle.yaml").read_bytes()
+        files["topology/my.yaml"] = _TRIANGLE.read_bytes()
         if has_catalog:
             files[catalog.FILE] = catalog.encode(self._items)
         tags = [*self._tags, "record=1"]

@@ -53,6 +53,8 @@ class BackupToRepository(Operation):
     standstill: bool = False
     manual: bool = False
     """Whether the owner has asked for this one backup, which a later one of its day must not displace."""
+    may_start_anew: bool = False
+    """Whether a repository is created although the one that the cluster wrote there is gone."""
     contents: Contents | None = None
     upload: Upload | None = None
     saved: Collection[str] = ()
@@ -67,7 +69,7 @@ class BackupToRepository(Operation):
         await install_restic(cluster, self.access, session.lock)
         async with AsyncExitStack() as stack:
             await (team := Team(cluster.hosts, self.access)).start(stack, resumed=session.resumed)
-            inventory = await team.open(cluster.topology.cluster, seal)
+            inventory = await team.open(cluster.topology.cluster, seal, may_start_anew=self.may_start_anew)
             stamp = series.stamp_of(await team.now())
             self.upload = upload = Upload(team, cluster.topology.cluster, stamp, self.selection, inventory)
             publisher = Publisher(lambda: team.host, self.access.key)

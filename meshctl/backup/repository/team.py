@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import shlex
 from collections import Counter
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -9,6 +10,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
+from meshctl.backup.envelope import DamagedError
 from meshctl.errors import HostError, LockedError, SecretsError, WaitError
 from meshctl.host.base import Host
 from meshctl.host.wait import until
@@ -18,6 +20,7 @@ from . import keys
 from .access import Access
 from .inventory import Inventory
 from .keys import Found, Password
+from .state import read_states
 from .workers import FULL, LOCKED, Listener, TaskError, Worker
 
 _ORPHANED = 150
@@ -65,19 +68,38 @@ class Team:
                 advice = "Wait for its end, or back up to another destination."
                 raise LockedError(worker.name, f"another backup to {worker.access} is running", advice=advice)
 
-    async def open(self, cluster: str, seal: Seal) -> Inventory:
-        """Open the repository, or create it. The password is stored before anything is encrypted with it."""
+    async def open(self, cluster: str, seal: Seal, *, may_start_anew: bool = False) -> Inventory:
+        """Open the repository, or create it. The password is stored before anything is encrypted with it.
+
+        Raises DamagedError if the cluster has written a repository there that is gone, unless `may_start_anew` is set.
+        """
         known = await keys.read_password(self.host, self.first.access)
         password = known or Password()
         found = await self._probe(password)
         if found is Found.OTHER_PASSWORD:
             password = await self._adopt(seal, known)
         inventory = Inventory({}) if found is Found.NOTHING else await Inventory.read(self.first, cluster)
+        if known and not may_start_anew:
+            await self._refuse_if_gone(found, inventory)
         self._use(password)
         if (password := await keys.publish_password(self.first, password, seal.recipients)) != known:
             await keys.keep_password(self.host, self.first.access, password)
         await self.first.restic("init" if found is Found.NOTHING else "unlock")
         return inventory
+
+    async def _refuse_if_gone(self, found: Found, inventory: Inventory) -> None:
+        """Refuse every run, so that the alert stays until the owner has decided, and the old files can be put back."""
+        access = self.first.access
+        state = (await read_states(self.host)).get(access.key)
+        if state is None:  # The first backup was interrupted before it had created the repository.
+            return
+        has_recorded_guests = state.guests and not state.unfinished
+        if found is Found.NOTHING or (has_recorded_guests and not inventory.points):
+            command = f"meshctl backup --out {shlex.quote(str(access))} --new-repository"
+            raise DamagedError(
+                f"the repository that this cluster wrote is gone from {access}",
+                advice=f"Check what is mounted or served there, and bring it back. To start anew, run `{command}`.",
+            )
 
     def _use(self, password: Password) -> None:
         for worker in self.workers:

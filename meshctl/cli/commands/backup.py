@@ -58,6 +58,7 @@ recipient_option = click.option(
 @click.option("--only", multiple=True, metavar="NAME", help="Save only this guest to the repository; may be repeated.")
 @click.option("--exclude", multiple=True, metavar="NAME", help="Leave this guest or volume out; may be repeated.")
 @click.option("--limit", type=bandwidth, metavar="RATE", help="Upload to the repository at this rate, such as 40Mbit.")
+@click.option("--new-repository", is_flag=True, help="Create the repository again if the earlier one is gone.")
 @recipient_option
 @passphrase_option
 @click.option(
@@ -122,7 +123,8 @@ def _write_archive(
     from meshctl.backup.operations.to_archive import BackupCluster
 
     periods = {"keep with periods": not isinstance(settings["keep"], int | None)}
-    refuse_for_archive(**{key: settings[key] for key in ("only", "exclude", "limit")}, **periods)
+    keys = ("only", "exclude", "limit", "new_repository")
+    refuse_for_archive(**{key.replace("_", "-"): settings[key] for key in keys}, **periods)
     envelope = envelope_of(options, loaded, settings["recipients"], settings["passphrase_file"], again=True)
     file, entry = new_archive(destination(out, loaded), loaded, envelope, volumes=volumes)
     operation = BackupCluster(file, envelope, settings["mon_store"], entry, settings["without"])

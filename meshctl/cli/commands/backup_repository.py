@@ -44,6 +44,7 @@ def _operation(options: Options, topology: Topology, place: str, given: Mapping[
         given["keep"] and Retention.of(given["keep"]),
         standstill=given["mon_store"],
         manual=not given["keep"],
+        may_start_anew=given["new_repository"],
     )
 
 
@@ -52,6 +53,8 @@ def write(options: Options, topology: Topology, place: str, given: Mapping[str, 
     words = [f"--out={place}", *(f"--{key}={one}" for key in ("only", "exclude", "without") for one in given[key])]
     words += [f"--to={one}" for one in given["recipients"]] + [f"--keep={given['keep']}"] * bool(given["keep"])
     words += [f"--limit={given['limit'] // 125}kbit"] if given["limit"] else []
+    if given["new_repository"]:
+        words.append("--new-repository")
     code = converge.run(
         converge.Job("backup", topology, options, operation, f" {shlex.join(words)}", VERDICTS, some=True)
     )

@@ -6,7 +6,10 @@ from dataclasses import dataclass
 
 import pytest
 
+from meshctl.cli.commands import backup_repository
 from meshctl.cli.main import run
+from meshctl.cli.options import Options
+from meshctl.errors import MeshctlError
 from tests.fakes.repository import Repository
 
 
@@ -19,8 +22,9 @@ class Outcome:
 
 
 @pytest.fixture(autouse=True)
-def _private_cache(tmp_path, monkeypatch):
+def _private_directories(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
 
 
 @pytest.fixture
@@ -36,12 +40,27 @@ def repository(tmp_path):
 
 @pytest.fixture
 def meshctl(tmp_path, capsys):
-    """Return a function that runs a command with the owner's key. The topology file does not exist at first."""
+    """Return a function that runs a command with the owner's key. There is no topology, so no host is tried."""
 
     def invoke(command, *arguments):
         words = [*command.split(), str(tmp_path / "my.yaml"), *map(str, arguments)]
         code = run([f"--age-identity={tmp_path}/key", f"--state-dir={tmp_path}/state", *words])
         out, err = capsys.readouterr()
         return Outcome(code, out, " ".join(f"{out} {err}".split()))
+
+    return invoke
+
+
+@pytest.fixture
+def verify(capsys):
+    """Return a function that does what `meshctl backup --verify` does, but cannot fall back on a host."""
+
+    def invoke(repository):
+        try:
+            code = backup_repository.verify(Options(age_identity=repository.seal.identity), None, str(repository))
+        except MeshctlError as error:
+            return Outcome(error.exit_code, "", f"{error.message} {error.advice}")
+        out = capsys.readouterr().out
+        return Outcome(code, out, " ".join(out.split()))
 
     return invoke
