@@ -1,6 +1,7 @@
 """The `backup` command for a repository. It holds the cluster lock only while it takes snapshots."""
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
@@ -11,10 +12,10 @@ from typing import Any
 from meshctl.backup import cephfs, s3
 from meshctl.backup.archives import series
 from meshctl.backup.archives.archive import Contents
-from meshctl.backup.envelope import Envelope
+from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.backup.incus import catalog, exports
 from meshctl.backup.incus.to_repository import IncusUpload
-from meshctl.backup.repository import configuration, retention, upkeep
+from meshctl.backup.repository import checking, configuration, retention, upkeep
 from meshctl.backup.repository.access import Access
 from meshctl.backup.repository.inventory import IMAGES, Inventory, record_tags
 from meshctl.backup.repository.state import Publisher
@@ -126,7 +127,7 @@ class _Run:
         if backup.check:
             parts.append(self._step("compare", self._compare))
         parts += [self._step("record", self._record), self._step("release", incus.release)]
-        if backup.check:
+        if backup.check or upload.inventory.marks_of_damage or upload.inventory.unreadable:
             parts.append(self._step("check", self._check))
         if backup.keep:
             parts.append(self._step("prune", partial(self._prune, backup.keep)))
@@ -169,7 +170,7 @@ class _Run:
             try:
                 await upkeep.repair_index(self._upload.team.first)
             except HostError as error:
-                if "403" not in error.message:  # An append-only server has taken the new index, and keeps the old.
+                if not re.search(r"\b403\b", error.message):  # An append-only server has taken the new index.
                     cluster.note(f"up to ten minutes of the interrupted backup are uploaded again: {error.message}")
         await self._publish_guests((), unfinished=True)
 
@@ -218,11 +219,21 @@ class _Run:
         return replace(contents, stamp=upload.stamp, at=at, missing=missing)
 
     async def _check(self, _cluster: Cluster) -> None:
+        """Read this run's share back. A run without one still fails while known damage is not repaired."""
         inventory = await Inventory.read(worker := self._upload.team.first)
-        damage = await upkeep.find_damage(worker, inventory, **self._share)
-        await self._publisher.update(checks=self._publisher.state.checks + 1)
-        if damage:
-            raise damage.error(worker, inventory)
+        try:
+            await checking.check(worker, inventory, **(self._upload.share or checking.SMALLEST_SHARE))
+        except DamagedError:
+            await self._count_check()
+            raise
+        await self._count_check()
+        if not inventory.damaged_packs:
+            with suppress(HostError):  # On an append-only destination, the mark stays until the owner's next repair.
+                await upkeep.forget(worker, inventory.marks_of_damage)
+
+    async def _count_check(self) -> None:
+        if self._backup.check:
+            await self._publisher.update(checks=self._publisher.state.checks + 1)
 
     async def _prune(self, keep: Retention, cluster: Cluster) -> None:
         team = self._upload.team

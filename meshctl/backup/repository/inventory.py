@@ -4,15 +4,16 @@ A backup counts only once its record exists. That is a snapshot with the configu
 each guest that was saved whole. A guest is an instance with its volumes, a volume, a CephFS or a bucket.
 """
 
-import json
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from urllib.parse import quote, unquote
 
+from meshctl.backup.envelope import DamagedError
 from meshctl.errors import UsageError
 
 from .workers import Worker
@@ -60,8 +61,13 @@ class Point:
     whole: bool
     """Whether it is a backup of the cluster, and not only of some guests."""
     complete: bool
-    pruned: Sequence[str]
-    """The guests that it had, but whose data is gone."""
+    parts: Mapping[str, Sequence[str]]
+    """The snapshots of each guest that it has saved, whether or not they still exist."""
+
+    @property
+    def pruned(self) -> list[str]:
+        """The guests that it had, but whose data is gone."""
+        return sorted(self.parts.keys() - self.guests.keys())
 
     @property
     def time(self) -> datetime:
@@ -84,13 +90,15 @@ class Inventory:
     """The snapshots that meshctl has written, by name, oldest first."""
 
     snapshots: Mapping[str, Snapshot]
+    unreadable: Sequence[str] = ()
+    """The ids of the snapshots whose files restic cannot read."""
 
     @classmethod
-    async def read(cls, worker: Worker, cluster: str = "") -> "Inventory":
+    async def read(cls, worker: Worker, cluster: str = "", *, cached: bool = True) -> "Inventory":
         """Raise UsageError if the repository belongs to another cluster or to a later meshctl."""
-        listed = json.loads(await worker.restic("snapshots", "--no-lock", "--json")) or []
+        listed, unreadable = await worker.call("list_snapshots", cached=cached)
         found = (Snapshot(one["id"], one.get("original", one["id"])[:_SHORT], one.get("tags", ())) for one in listed)
-        inventory = cls({one.name: one for one in found if one.value("cluster")})
+        inventory = cls({one.name: one for one in found if one.value("cluster")}, unreadable)
         if cluster and inventory.cluster not in {"", cluster}:
             message = f"{worker.access} has the backups of {inventory.cluster}, not of {cluster}"
             raise UsageError(message, advice="Give each cluster a repository of its own.")
@@ -106,6 +114,25 @@ class Inventory:
     def repairs(self) -> int:
         """The number of repairs. A snapshot from before the last one may lack data, so no backup builds on it."""
         return len(self.tagged("repair"))
+
+    @property
+    def damaged_packs(self) -> set[str]:
+        """The packs that a check has found to be damaged since the last repair."""
+        return {pack for mark in self.tagged("damaged") for pack in mark.values("damaged")}
+
+    @property
+    def marks_of_damage(self) -> list[Snapshot]:
+        return [*self.tagged("damaged"), *self.tagged("suspect")]
+
+    @property
+    def unreadable_names(self) -> frozenset[str]:
+        return frozenset(one[:_SHORT] for one in self.unreadable)
+
+    def require_readable(self) -> None:
+        """Raise DamagedError if a snapshot cannot be read. It may be a record, whose data would seem to be unused."""
+        if self.unreadable:
+            message = f"nothing is deleted, because the snapshot {self.unreadable[0][:8]} cannot be read"
+            raise DamagedError(message, advice="Run `meshctl repository repair`.")
 
     def tagged(self, key: str) -> list[Snapshot]:
         return [one for one in self.snapshots.values() if one.value(key)]
@@ -133,7 +160,7 @@ class Inventory:
             present,
             "whole" in records[0].tags,
             "complete" in records[0].tags,
-            sorted(guests.keys() - present.keys()),
+            dict(guests),
         )
 
     @cached_property
@@ -157,7 +184,7 @@ class Inventory:
 
     def without(self, snapshots: Iterable[Snapshot]) -> "Inventory":
         names = {one.name for one in snapshots}
-        return Inventory({name: one for name, one in self.snapshots.items() if name not in names})
+        return Inventory({name: one for name, one in self.snapshots.items() if name not in names}, self.unreadable)
 
     def known_guests(self, names: Iterable[str]) -> set[str]:
         """Return the guests that have a backup, of those that the owner has named."""
@@ -165,8 +192,36 @@ class Inventory:
 
     def last_record_of(self, guest: str, until: datetime) -> Point | None:
         """Return the newest backup that has saved a guest up to a time, whether or not it still has the data."""
-        saved = (point for point in self.points if guest in point.guests or guest in point.pruned)
+        saved = (point for point in self.points if guest in point.parts)
         return next((point for point in saved if point.time <= until), None)
+
+    def recently_lost(self, now: datetime) -> frozenset[str]:
+        """Return the missing snapshots of the newest backup of the cluster, and of later backups of single guests.
+
+        Retention deletes none of these. In an older backup, a lost snapshot cannot be told from a pruned one.
+        """
+        lost: set[str] = set()
+        for point in self.points:
+            if point.time > now:
+                continue
+            for guest in point.pruned:
+                if point.whole or (guest in self.guests and self.last_record_of(guest, now) is point):
+                    lost.update(name for name in point.parts[guest] if name not in self.snapshots)
+            if point.whole:
+                break
+        return frozenset(lost)
+
+    def describe_backups(self, snapshots: AbstractSet[str]) -> list[str]:
+        """Name each guest whose backups need one of these snapshots, with the first and the last time."""
+        needing: dict[str, list[Point]] = defaultdict(list)
+        for point in self.points:
+            for guest, names in point.parts.items():
+                if not snapshots.isdisjoint(names):
+                    needing[guest or "the images"].append(point)
+            if all(record.name in snapshots for record in point.records):
+                needing["all guests"].append(point)
+        spans = {guest: dict.fromkeys(map(str, (points[-1], points[0]))) for guest, points in sorted(needing.items())}
+        return [f"{guest} ({' to '.join(span)})" for guest, span in spans.items()]
 
     def candidates(self, names: Collection[str], until: datetime | None, now: datetime) -> list[Point]:
         """Return the backups that have these guests, or of the whole cluster. Raises UsageError if there is none.

@@ -19,6 +19,7 @@ _MANUAL_DAYS = 2
 
 def surplus(inventory: Inventory, keep: Retention, now: datetime, within: timedelta = timedelta()) -> list[Snapshot]:
     """Return the snapshots that no rule needs. Those that belong to no run, such as marks of damage, always stay."""
+    inventory.require_readable()
     needed = _retained_backups_of_the_cluster(inventory, keep, now)
     needed |= _newest_backup_of_the_cluster(inventory, now)
     needed |= _retained_backups_of_each_guest(inventory, keep, now)
@@ -121,6 +122,7 @@ def _last_of_each_period(series: Sequence[Point], period: str) -> list[Point]:
 
 def of_guests(inventory: Inventory, guests: Collection[str], until: datetime | None = None) -> list[Snapshot]:
     """Return the snapshots that only the backups of these guests use, or only their backups up to a time."""
+    inventory.require_readable()
     own: set[str] = set()
     others: set[str] = set()
     for point in inventory.points:

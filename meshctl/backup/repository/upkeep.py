@@ -1,13 +1,14 @@
-"""Check, repair and prune a repository. All of this works on a host and on the owner's machine."""
+"""Repair and prune a repository. All of this works on a host and on the owner's machine."""
 
-import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 
 from meshctl.backup.envelope import DamagedError
 from meshctl.errors import HostError
 
-from .inventory import IMAGES, Inventory, Snapshot, tags
+from .checking import Damage, find_damage, write_mark
+from .inventory import Inventory, Snapshot, tags
 from .keys import restic_version
 from .workers import TaskError, Worker
 
@@ -15,51 +16,11 @@ _REPAIRS_PACKS = (0, 17)
 
 
 @dataclass(frozen=True)
-class Damage:
-    """restic's message, the damaged packs, and the snapshots that need them or other missing data."""
+class Repaired:
+    """The backups that are lost for good, and the damage that remains until a backup uploads the data again."""
 
-    message: str
-    packs: Sequence[str]
-    snapshots: Sequence[Snapshot]
-
-    def affected(self, inventory: Inventory) -> list[str]:
-        """Describe the backups of each guest that cannot be restored."""
-        names = {one.name for one in self.snapshots}
-        found = {
-            guest or "the images": [one for one in inventory.points if names.intersection(one.guests.get(guest, ()))]
-            for guest in (*inventory.guests, IMAGES)
-        }
-        found["all guests"] = [one for one in inventory.points if names >= {record.name for record in one.records}]
-        spans = {guest: dict.fromkeys(map(str, (points[-1], points[0]))) for guest, points in found.items() if points}
-        return [f"{guest} ({' to '.join(span)})" for guest, span in spans.items()]
-
-    def error(self, worker: Worker, inventory: Inventory) -> DamagedError:
-        affected, repair = (
-            ", ".join(self.affected(inventory)),
-            f"meshctl repository repair {shlex.quote(str(worker.access))}",
-        )
-        advice = f"Check the destination's disks, run `{repair}`, and back up again."
-        if self.snapshots and not self.packs and inventory.repairs:
-            advice = f"Back up again. If the damage remains, `{repair} --forget` deletes those backups."
-        effect = f"it affects the backups of {affected}" if affected else self.message
-        return DamagedError(f"{worker.access} is damaged; {effect}", advice=advice)
-
-
-async def find_damage(worker: Worker, inventory: Inventory, part: int = 0, parts: int = 1) -> Damage | None:
-    """Read one of `parts` shares of the data. Damage that an earlier share has shown counts until it is repaired."""
-    found = await worker.call("check_data", part=part, parts=parts)
-    marked = {pack for one in inventory.tagged("damaged") for pack in one.values("damaged") if parts > 1}
-    if not (found["error"] or marked):
-        return None
-    packs = sorted(marked.union(found["packs"]))
-    if parts > 1 and (new := set(packs) - marked):
-        await _mark(worker, inventory, [tag for pack in sorted(new) for tag in tags(damaged=pack)])
-    snapshots = map(inventory.find, await worker.call("find_damaged", packs=packs, blobs=found["blobs"]))
-    return Damage(found["error"] or "an earlier check has failed", packs, [one for one in snapshots if one])
-
-
-async def _mark(worker: Worker, inventory: Inventory, marks: list[str]) -> None:
-    await worker.store([*tags(cluster=inventory.cluster), *marks], "mark", " ".join(marks).encode())
+    lost: Sequence[str]
+    remaining: Damage | None
 
 
 async def repair_index(worker: Worker) -> None:
@@ -67,18 +28,43 @@ async def repair_index(worker: Worker) -> None:
     await worker.restic(*(("repair", "index") if await restic_version(worker) >= (0, 16) else ("rebuild-index",)))
 
 
-async def repair(worker: Worker, inventory: Inventory) -> Damage | None:
-    """Remove damaged data, so that the next backup uploads it again. Return the damage that remains until then."""
-    await restic_version(worker, _REPAIRS_PACKS)
+async def repair(worker: Worker) -> Repaired:
+    """Remove damaged data, so that the next backup uploads it again."""
     await worker.restic("unlock")
-    if (found := await worker.call("check_data", part=0, parts=1))["error"]:
-        if not found["packs"]:  # The index itself may be damaged.
-            await repair_index(worker)
-        await _mark(worker, inventory, tags(repair=inventory.repairs + 1))
-        await worker.call("salvage_packs", packs=found["packs"])
+    inventory = await Inventory.read(worker, cached=False)
+    await _remove_unreadable_snapshots(worker, inventory.unreadable)
+    lost = inventory.describe_backups(inventory.unreadable_names | inventory.recently_lost(datetime.now(UTC)))
+    found = await worker.call("check_data", part=0, parts=1, cached=False)
+    if found["error"]:
+        await _remove_damaged_data(worker, inventory, found["packs"])
+    await forget(worker, inventory.marks_of_damage)
+    return Repaired(lost, await find_damage(worker, await Inventory.read(worker)) if found["error"] else None)
+
+
+async def _remove_unreadable_snapshots(worker: Worker, snapshots: Sequence[str]) -> None:
+    """Delete the files themselves, because restic deletes only a snapshot that it can read."""
+    if not snapshots:
+        return
+    if not worker.access.is_directory:
+        files = ", ".join(f"snapshots/{one}" for one in snapshots)
+        raise DamagedError(
+            f"{worker.access} has files that restic can neither read nor delete: {files}",
+            advice="On the destination, check that its server may read them. If it may, move them out of the "
+            "repository, or repair it there as restic:/DIRECTORY. Then run this command again.",
+        )
+    await worker.call("remove_damaged_snapshots", snapshots=snapshots)
+
+
+async def _remove_damaged_data(worker: Worker, inventory: Inventory, packs: Sequence[str]) -> None:
+    present = await worker.call("find_packs", packs=packs)
+    if present:
+        await restic_version(worker, _REPAIRS_PACKS)
+    if not packs:  # The index itself may be damaged.
         await repair_index(worker)
-    await forget(worker, inventory.tagged("damaged"))
-    return await find_damage(worker, await Inventory.read(worker)) if found["error"] else None
+    await write_mark(worker, inventory, tags(repair=inventory.repairs + 1))
+    if present:
+        await worker.call("salvage_packs", packs=present)
+    await repair_index(worker)
 
 
 async def forget(worker: Worker, snapshots: Sequence[Snapshot]) -> None:

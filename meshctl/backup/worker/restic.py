@@ -38,8 +38,13 @@ class Restic:
     stall: float = STALL
 
     @contextmanager
-    def running(self, *words: str, stdin: IO[bytes] | None = None, within: object = "/") -> Iterator[IO[bytes]]:
-        """Yield the output of a command. Raises TaskError unless it succeeds, also for an incomplete snapshot."""
+    def running(
+        self, *words: str, stdin: IO[bytes] | None = None, within: object = "/", warn: Callable[[str], object] = bool
+    ) -> Iterator[IO[bytes]]:
+        """Yield the output of a command. Raises TaskError unless it succeeds, also for an incomplete snapshot.
+
+        After a success, `warn` receives what the command has written to its standard error.
+        """
         # Python's own `cwd` could wait for a FUSE server in this process while it holds the interpreter's lock.
         argv, stalled = ["env", "-C", str(within), "restic", *self.options, *words], threading.Event()
         with (
@@ -53,10 +58,13 @@ class Restic:
                 process.send_signal(signal.SIGINT)
                 process.communicate(timeout=60)  # restic removes its lock meanwhile.
                 raise
-            if process.communicate(timeout=STALL) and process.returncode:
-                errors.seek(0)
+            process.communicate(timeout=STALL)
+            errors.seek(0)
+            log = errors.read().decode(errors="replace")
+            if process.returncode:
                 why = f"made no progress for {self.stall:g} s" if stalled.is_set() else "failed"
-                raise ResticError(f"restic {words[0]} {why}", errors.read().decode(errors="replace"))
+                raise ResticError(f"restic {words[0]} {why}", log)
+            warn(log)
 
     def run(self, *words: str) -> bytes:
         with self.running(*words) as output:
@@ -100,7 +108,9 @@ class ResticError(TaskError):
     def __init__(self, what: str, log: str) -> None:
         self.log = re.sub(r"(://[^/:@\s]*):[^@\s]*@", r"\1:***@", log)
         lines = (_message(line) for line in self.log.splitlines() if not re.match(r"\s|$|[\w./*()-]+$", line))
-        super().__init__(f"{what}: {' / '.join(list(dict.fromkeys(lines))[:3])[:600]}".removesuffix(": "))
+        distinct = list(dict.fromkeys(lines))
+        first, last = " / ".join(distinct[:3])[:600], distinct[3:][-1:]  # The last line says why restic has given up.
+        super().__init__(f"{what}: {' / '.join([first, *last])[:900]}".removesuffix(": "))
 
 
 def _message(line: str) -> str:

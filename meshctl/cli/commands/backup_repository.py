@@ -3,11 +3,13 @@
 import shlex
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any
 
 from meshctl.backup.archives.archive import Contents
+from meshctl.backup.envelope import DamagedError
 from meshctl.backup.operations.to_repository import BackupToRepository
-from meshctl.backup.repository import upkeep
+from meshctl.backup.repository import checking
 from meshctl.backup.repository.access import access_for, configured
 from meshctl.backup.repository.inventory import Inventory
 from meshctl.backup.repository.stored import open_point
@@ -70,10 +72,15 @@ def verify(options: Options, topology: Topology, place: str) -> int:
     """Read all data back, and decrypt the newest backup."""
 
     async def read(worker: Worker, inventory: Inventory) -> Contents:
-        if damage := await upkeep.find_damage(worker, inventory):
-            raise damage.error(worker, inventory)
-        newest = next(iter(sorted(inventory.points, key=lambda one: not one.whole)), None) or inventory.choose((), None)
-        return (await open_point(worker, inventory, options.age_identity, newest)).contents
+        await checking.check(worker, inventory)
+        now = datetime.now(UTC)
+        points = sorted(inventory.points, key=lambda one: (one.is_in_future(now), not one.whole))
+        newest = points[0] if points else inventory.choose((), None)
+        contents = (await open_point(worker, inventory, options.age_identity, newest)).contents
+        lost = inventory.describe_backups(inventory.recently_lost(now))
+        if lost and not newest.pruned:
+            raise DamagedError(f"{place} has lost the backups of {', '.join(lost)}", advice="Back up again.")
+        return contents
 
     contents = in_repository(options, topology, place, read)
     if options.json:

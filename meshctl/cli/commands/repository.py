@@ -66,6 +66,8 @@ def list_backups(options: Options, topology: Path, place: str, name: str) -> int
         return inventory
 
     inventory = in_repository(options, _load(topology), place, read)
+    if inventory.unreadable or inventory.marks_of_damage:
+        echo("warning: the repository is damaged; `meshctl repository repair` names what is lost", err=True)
     names = _known_guests(inventory, [name] * bool(name))
     points = [one for one in inventory.points if one.guests.keys() >= {*names}]
     if options.json:
@@ -208,22 +210,33 @@ def repair(options: Options, topology: Path, place: str, *, forget: bool, yes: b
     """Read the whole repository, and remove the data that is damaged.
 
     The next backup reads all disks again, and uploads what is missing. That also heals the earlier backups, as far as
-    the guests still have the same data. This command needs restic 0.17.
+    the guests still have the same data. A damaged file of data needs restic 0.17.
     """
+    from meshctl.backup.envelope import DamagedError
     from meshctl.backup.repository import upkeep
+    from meshctl.backup.repository.inventory import Inventory
 
-    async def run(worker: "Worker", inventory: "Inventory") -> list[str]:
-        if (damage := await upkeep.repair(worker, inventory)) and not damage.snapshots:
-            raise damage.error(worker, inventory)
-        if damage and forget:
+    async def run(worker: "Worker", _inventory: "Inventory") -> tuple[Sequence[str], Sequence[str]]:
+        repaired = await upkeep.repair(worker)
+        if not (damage := repaired.remaining):
+            return repaired.lost, []
+        inventory = await Inventory.read(worker)
+        if not damage.snapshots:
+            advice = "Follow the guide at https://restic.readthedocs.io/en/stable/077_troubleshooting.html."
+            raise DamagedError(f"{place} is still damaged: {damage.message}", advice=advice)
+        if forget:
             await _delete(worker, inventory, damage.snapshots, yes=yes)
-        return damage.affected(inventory) if damage and not forget else []
+            return repaired.lost, []
+        return repaired.lost, damage.affected(inventory)
 
-    lacking = in_repository(options, _load(topology), place, run)
+    lost, lacking = in_repository(options, _load(topology), place, run)
     if options.json:
-        emit_json("repository-repair", {"ok": True, "lacking": lacking})
-    elif lacking:
+        emit_json("repository-repair", {"ok": True, "lacking": [*lost, *lacking]})
+        return 0
+    if lost:
+        echo(f"These backups are lost, so back up again: {', '.join(lost)}")
+    if lacking:
         echo(f"The damaged data is removed. Back up again, because these backups lack it: {', '.join(lacking)}")
     else:
-        echo(f"All backups in {place} are intact.")
+        echo(f"All {'other ' if lost else ''}backups in {place} are intact.")
     return 0

@@ -4,19 +4,18 @@ import asyncio
 import base64
 import json
 import os
-import shutil
 import subprocess
 from dataclasses import replace
 
-import pyrage
 import pytest
 
-from meshctl.backup.repository import keys, upkeep
+from meshctl.backup.envelope import DamagedError
+from meshctl.backup.repository import checking, keys, upkeep
 from meshctl.backup.repository.access import Access
 from meshctl.backup.repository.inventory import Inventory, record_tags, tags
 from meshctl.backup.repository.workers import TaskError, Worker
 from meshctl.errors import HostError, SecretsError, UsageError
-from meshctl.secrets import Seal
+from tests.fakes.repository import create_empty, new_key
 
 pytestmark = pytest.mark.needs("restic")
 
@@ -24,29 +23,15 @@ PASSWORD = keys.Password()
 TAGS = tags(cluster="home", run="20270101T000000Z")
 
 
-@pytest.fixture(scope="module")
-def empty(tmp_path_factory):
-    directory = tmp_path_factory.mktemp("empty")
-    subprocess.check_output(["restic", "-r", directory, "init"], env={**os.environ, "RESTIC_PASSWORD": PASSWORD.text})
-    return directory
-
-
 @pytest.fixture
-def access(empty, tmp_path, monkeypatch):
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    return Access(str(shutil.copytree(empty, tmp_path / "repository")), password=PASSWORD.text)
+def access(tmp_path):
+    return Access(str(create_empty(tmp_path / "repository", PASSWORD.text)), password=PASSWORD.text)
 
 
 @pytest.fixture
 async def worker(access):
     async with Worker(None, access).running() as worker:
         yield worker
-
-
-def new_key(file):
-    file.touch(0o600)
-    file.write_text(str(identity := pyrage.x25519.Identity.generate()))
-    return Seal((str(identity.to_public()),), file)
 
 
 def fake_restic(tmp_path, monkeypatch, script):
@@ -125,8 +110,8 @@ async def test_damage_names_its_guest_until_it_is_repaired(worker, tmp_path):
     (pack := max(tmp_path.glob("repository/data/*/*"), key=lambda file: file.stat().st_size)).chmod(0o600)
     pack.write_bytes(b"rotten" + pack.read_bytes()[6:])
     for share in (int(pack.name[:2], 16), int(pack.name[:2], 16) + 1):
-        found = await Inventory.read(worker)
-        assert (await upkeep.find_damage(worker, found, share % 2, 2)).affected(found) == ["web (2027-01-01T00:00:00Z)"]
+        with pytest.raises(DamagedError, match=r"the backups of web \(2027-01-01T00:00:00Z\)$"):
+            await checking.check(worker, await Inventory.read(worker), share % 2, 2)
 
 
 def store_disk(access, tmp_path):
@@ -144,7 +129,7 @@ def store_disk(access, tmp_path):
     return next(tmp_path.glob("repository/snapshots/*")).name
 
 
-@pytest.mark.skipif(not (shutil.which("fuse2fs") and os.access("/dev/fuse", os.W_OK)), reason="fuse2fs cannot run")
+@pytest.mark.usefixtures("fuse")
 async def test_a_link_in_a_guest_leads_to_its_own_file(worker, tmp_path):
     place, events = {"kind": "volumes", "snapshots": [store_disk(worker.access, tmp_path)], "top": ""}, []
     await worker.call("browse", events.append, path="/etc/link", listing=False, **place)
