@@ -15,7 +15,7 @@ from meshctl.backup.archives.archive import Contents
 from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.backup.incus import catalog, exports
 from meshctl.backup.incus.to_repository import IncusUpload
-from meshctl.backup.repository import checking, configuration, retention, upkeep
+from meshctl.backup.repository import checking, configuration, keys, retention, upkeep
 from meshctl.backup.repository.access import Access
 from meshctl.backup.repository.inventory import IMAGES, Inventory, record_tags
 from meshctl.backup.repository.state import Publisher
@@ -168,7 +168,7 @@ class _Run:
                 with suppress(HostError):  # Only its own host can tell that a recent lock is stale, if it still runs.
                     await worker.restic("unlock")
             try:
-                await upkeep.repair_index(self._upload.team.first)
+                await keys.repair_index(self._upload.team.first)
             except HostError as error:
                 if not re.search(r"\b403\b", error.message):  # An append-only server has taken the new index.
                     cluster.note(f"up to ten minutes of the interrupted backup are uploaded again: {error.message}")

@@ -27,6 +27,8 @@ _DIRECTORY, _PUBLIC, _FILE = "meshctl-key", "meshctl", "password.age"
 KEYS = "meshctl/repositories/"
 _REACHING = 45
 _ABSENT = re.compile(r"(repository does not exist|unable to open config file).*(does not exist|no such file|not found)")
+_DAMAGED = re.compile(r"is damaged|invalid data returned|invalid character|unexpected end of JSON|Unmarshal|too short")
+_FROM_COPY = f"If `config`, `keys` or {_DIRECTORY} is damaged or missing there, put it back from your copy."
 
 
 class Found(Enum):
@@ -64,6 +66,8 @@ async def probe(worker: Worker, access: Access) -> Found:
             return Found.OTHER_PASSWORD
         if _ABSENT.search(error.message):
             return Found.NOTHING
+        if _DAMAGED.search(error.message):
+            raise HostError(worker.name, f"{access} cannot be opened: {error.message}", advice=_FROM_COPY) from None
         advice = error.advice or "Check the address and the credentials, and that the server runs."
         raise HostError(worker.name, f"{access} cannot be reached: {error.message}", advice=advice) from None
     return Found.OPENED
@@ -74,13 +78,41 @@ def _key_store(access: Access) -> Access:
     return replace(access, location=f"{access.location}{separator}{_DIRECTORY}", password=_PUBLIC)
 
 
+async def repair_index(worker: Worker, access: Access | None = None) -> None:
+    """List the packs again, including those that an interrupted backup has uploaded."""
+    words = ("repair", "index") if await restic_version(worker) >= (0, 16) else ("rebuild-index",)
+    await worker.restic(*words, access=access)
+
+
 async def _sealed_passwords(worker: Worker) -> AsyncIterator[bytes]:
-    """Yield the copies that can be read, newest first. An earlier one may be for an earlier key of the owner."""
+    """Yield the copies that can be read, newest first. An earlier one may be for an earlier key of the owner.
+
+    One damaged index file hides all copies, and `repository repair` needs one, so the index is repaired here.
+    """
     store = _key_store(worker.access)
-    if await probe(worker, store) is Found.OPENED:
-        for one in reversed(json.loads(await worker.restic("snapshots", "--no-lock", "--json", access=store)) or []):
-            with suppress(TaskError):
-                yield await worker.restic("dump", "--no-lock", one["id"], _FILE, access=store)
+    if await probe(worker, store) is not Found.OPENED:
+        return
+    listed = json.loads(await worker.restic("snapshots", "--no-lock", "--json", access=store)) or []
+    unreadable = []
+    for snapshot in reversed(listed):
+        if sealed := await _read_copy(worker, snapshot["id"]):
+            yield sealed
+        else:
+            unreadable.append(snapshot)
+    if unreadable:
+        with suppress(TaskError):  # An append-only server takes the new index, but refuses to delete the old one.
+            await repair_index(worker, store)
+    for snapshot in unreadable:
+        if sealed := await _read_copy(worker, snapshot["id"]):
+            yield sealed
+
+
+async def _read_copy(worker: Worker, snapshot: str) -> bytes | None:
+    """Return a sealed password, or None if it is damaged. The cache would hide damage until the hosts are lost."""
+    try:
+        return await worker.restic("dump", "--no-lock", "--no-cache", snapshot, _FILE, access=_key_store(worker.access))
+    except TaskError:
+        return None
 
 
 async def unlock(worker: Worker, seal: Seal) -> None:
@@ -98,10 +130,11 @@ async def unlock(worker: Worker, seal: Seal) -> None:
         advice = "Pass --age-identity with the key of one of the repository's secrets.age_recipients."
         raise SecretsError(failures[0].message, advice=advice)
     if await probe(worker, replace(access, password=_PUBLIC)) is Found.NOTHING:
-        raise HostError(worker.name, f"there is no repository at {access}", advice="Check the path and the mounts.")
+        advice = f"Check the path and the mounts. {_FROM_COPY}"
+        raise HostError(worker.name, f"there is no repository at {access}", advice=advice)
     raise UsageError(
-        f"{access} was not created by meshctl, or its directory {_DIRECTORY} is damaged",
-        advice="Give meshctl a directory of its own. The next backup of the cluster repairs one that it has created.",
+        f"{access} was not created by meshctl, or its keys are damaged",
+        advice=f"Give meshctl a directory of its own. The cluster's next backup repairs {_DIRECTORY}. {_FROM_COPY}",
     )
 
 
@@ -116,11 +149,9 @@ async def keep_password(host: Host, access: Access, password: Password) -> None:
 
 async def publish_password(worker: Worker, password: Password, recipients: tuple[str, ...]) -> Password:
     """Make sure that the repository has a readable copy of its password for these recipients."""
-    store = _key_store(worker.access)
-    if password.sealed and set(recipients) <= set(password.recipients):
-        with suppress(TaskError):  # The copy is written again.
-            if await worker.restic("dump", "--no-lock", "latest", _FILE, access=store) == password.sealed.encode():
-                return password
+    is_for_recipients = password.sealed and set(recipients) <= set(password.recipients)
+    if is_for_recipients and await _read_copy(worker, "latest") == password.sealed.encode():
+        return password
     for _ in range(2):  # Each copy gets a pack of its own, so that one damaged file does not lose the password.
         await store_sealed(worker, worker.access, sealed := encrypt_secret(password.text.encode(), recipients))
     return Password(password.text, list(recipients), sealed.decode())

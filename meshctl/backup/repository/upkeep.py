@@ -9,7 +9,7 @@ from meshctl.errors import HostError
 
 from .checking import Damage, find_damage, write_mark
 from .inventory import Inventory, Snapshot, tags
-from .keys import restic_version
+from .keys import repair_index, restic_version
 from .workers import TaskError, Worker
 
 _REPAIRS_PACKS = (0, 17)
@@ -21,11 +21,6 @@ class Repaired:
 
     lost: Sequence[str]
     remaining: Damage | None
-
-
-async def repair_index(worker: Worker) -> None:
-    """List the packs again, including those that an interrupted backup has uploaded."""
-    await worker.restic(*(("repair", "index") if await restic_version(worker) >= (0, 16) else ("rebuild-index",)))
 
 
 async def repair(worker: Worker) -> Repaired:
