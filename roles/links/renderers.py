@@ -30,6 +30,7 @@ _PATHS = (
     netplan.PATH,
     ifupdown.PATH,
     ifupdown.HOOK,
+    ifupdown.RULES,
     slackware.ARRAYS,
     slackware.SCRIPT,
 )
@@ -76,7 +77,7 @@ def choice(host: Uses, held: Sequence[Holding]) -> Renderer:
     boot.
 
     Hosts with Thunderbolt NICs get systemd-networkd, because such a NIC disappears while its peer is down.
-    systemd-networkd configures the NIC again when it reappears, whereas ifupdown2 configures NICs only at boot.
+    systemd-networkd follows such a NIC by itself, whereas ifupdown and ifupdown2 must be run by udev each time.
 
     >>> choice(frozenset({"networkd", "netplan"}), ()).name, choice(frozenset({"ifupdown2"}), ()).name
     ('netplan', 'ifupdown2')
@@ -100,5 +101,5 @@ def previous_renderer(held: Sequence[Holding]) -> Renderer | None:
 def _writer(path: str) -> str:
     if path.startswith(networkd.DIRECTORY):
         return "networkd"
-    known = {netplan.PATH: "netplan", ifupdown.PATH: "ifupdown", ifupdown.HOOK: "ifupdown"}
+    known = {netplan.PATH: "netplan"} | dict.fromkeys((ifupdown.PATH, ifupdown.HOOK, ifupdown.RULES), "ifupdown")
     return known.get(path, "slackware")

@@ -13,7 +13,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.errors import ConnectionLost, HostError, LostLockError, RefusedError
 from meshctl.host.base import File, Files, Host, text
-from meshctl.services.network import deadman
+from meshctl.services.network import deadman, hotplug
 from meshctl.services.parsing import parse_output
 from meshctl.services.templates import environment
 from meshctl.topology import Node
@@ -51,7 +51,10 @@ async def converge(node: Node, host: Host, cluster: Cluster) -> None:
         await deadman.take_back(host)
         cluster.note(f"{node.name}: rolled back a network change that an interrupted run left unconfirmed")
     now = await read_devices(host)
-    if nic not in now or now[nic].master == bridge:
+    if nic not in now:
+        return
+    if now[nic].master == bridge:
+        await _update_stanzas(host, now[nic], bridge)
         return
     kept = await _keeper(host, nic)
     _refuse(host, now, nic, bridge, kept)
@@ -61,6 +64,14 @@ async def converge(node: Node, host: Host, cluster: Cluster) -> None:
         await host.put(files)
         reason = f"instances also use {nic}, so the NIC and its addresses move to the bridge {bridge}"
         await guard.detach(SCRIPT, ["create", kept.program, bridge, nic, awaited_addresses(now[nic])], reason=reason)
+
+
+async def _update_stanzas(host: Host, port: Device, bridge: str) -> None:
+    """Update the interfaces file of a bridge that an earlier version has created. This changes no link."""
+    if await host.read(INTERFACES) is None:
+        return
+    if await host.put({INTERFACES: _files(port.name, bridge, port, Keeper("ifupdown"))[INTERFACES]}):
+        await hotplug.track_removal(host, [port.name])
 
 
 def awaited_addresses(device: Device | None) -> str:

@@ -41,3 +41,11 @@ def reboot(lab: Lab, *nodes: str) -> None:
     for node in nodes:
         lab.ok("lab", "power-off", lab.topology, node)
         lab.ok("lab", "power-on", lab.topology, node)
+
+
+def replug(nic: str) -> str:
+    """Return a script that takes a NIC from the host for two seconds. It returns down and without addresses."""
+    return (
+        f"set -e; ip netns add away; ip link set {nic} netns away; sleep 2; "
+        f"ip -n away link set {nic} netns 1; ip netns del away"
+    )

@@ -1,12 +1,14 @@
 """Hosts that keep their own NICs with netplan, ifupdown and ifupdown2 become a cluster that survives a reboot."""
 
 import os
+import re
 from collections.abc import Iterator
 
 import pytest
 
 from tests.lab.conftest import Lab, running_lab
-from tests.lab.network.own_networks import INSTALL, OWN, reboot
+from tests.lab.guests import wait_for
+from tests.lab.network.own_networks import INSTALL, OWN, reboot, replug
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 OURS = {
@@ -56,6 +58,23 @@ def test_drift_is_repaired(lab: Lab, node: str) -> None:
     assert report["changed"] > 0
     assert lab.ssh(node, ADDRESSES) == before
     assert "mtu 1500" in lab.ssh(node, "ip -o link show eth2")
+
+
+def test_netplan_configures_a_nic_that_reappears(lab: Lab) -> None:
+    before = lab.ssh("node2", ADDRESSES)
+    lab.ssh("node2", replug("eth1"))
+    wait_for("the address", lambda: lab.ssh("node2", ADDRESSES) == before, 30)
+
+
+def test_the_udev_rule_for_ifupdown2_configures_a_nic_that_reappears(lab: Lab) -> None:
+    """A container has no udev daemon, so the test runs the command that udev finds for the event."""
+    before = lab.ssh("node3", ADDRESSES)
+    lab.ssh("node3", replug("eth1"))
+    assert lab.ssh("node3", ADDRESSES) != before
+    event = lab.ssh("node3", "udevadm test --action=add /sys/class/net/eth1 2>/dev/null")
+    (command,) = set(re.findall(r"/usr/bin/systemd-run .*ifup eth1", event))
+    lab.ssh("node3", command)
+    wait_for("the address", lambda: lab.ssh("node3", ADDRESSES) == before, 30)
 
 
 def test_host_with_netplan_that_is_cut_off_comes_back_as_it_was(lab: Lab, breaking: str) -> None:

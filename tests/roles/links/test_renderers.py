@@ -10,11 +10,12 @@ import pytest
 import yaml
 
 from meshctl.errors import RefusedError
+from meshctl.host.base import text
 from meshctl.roles.links import ifupdown, netplan, networkd, renderers, slackware
 from meshctl.roles.links.parse import Holding, devices_configured_before, holdings, uses
 from meshctl.roles.links.role import Links
 from meshctl.roles.links.wanted import devices
-from meshctl.services.network import deadman
+from meshctl.services.network import deadman, hotplug
 from meshctl.topology import Topology, loads
 from tests.roles import golden
 from tests.roles.links.kernels import HABITS, OURS, Kernel, apply, fresh, looked_at
@@ -128,7 +129,7 @@ async def test_kernel_is_told_what_the_next_boot_would_do(boot_only: Topology) -
     kernels["node1"].host.on("ip address replace 10.50.1.1/32 dev lo", then=kernels["node1"].configure)
     kernels["node1"].host.on("ip *eth3 up", then=kernels["node1"].configure)
     host = await apply(boot_only, kernels)
-    assert host.written == [ifupdown.PATH]
+    assert host.written == [ifupdown.PATH, *([ifupdown.RULES] if boot_only.nodes[0].renderer == "ifupdown2" else [])]
     assert host.ran == [
         "ip address replace 10.50.1.1/32 dev lo",
         "ip link set dev eth1 up",
@@ -140,6 +141,17 @@ async def test_kernel_is_told_what_the_next_boot_would_do(boot_only: Topology) -
     assert [line.split(f" {deadman.FOLDER} ")[1].split()[0] for line in host.safeguards] == ["arm", "confirm"]
     kernels["node1"].host.on(OURS, said(boot_only))
     assert (await apply(boot_only, kernels)).ran == []
+
+
+async def test_ifupdown_tracks_the_removal_of_the_nics_that_it_has_configured() -> None:
+    """ifup would fail on eth2, which has its address but is not in the state file."""
+    mesh = kept_by("ifupdown")
+    kernels = hosts(mesh)
+    kernels["node1"].configure()
+    kernels["node1"].host.on("sh -c for nic; *").files[hotplug.STATE] = text("lo=lo\neth0=eth0\neth1=eth1\n")
+    (ran,) = (await apply(mesh, kernels)).ran
+    assert "systemctl start" in ran
+    assert ran.endswith(" sh eth1")
 
 
 def said(mesh: Topology) -> str:

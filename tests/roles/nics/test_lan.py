@@ -6,11 +6,13 @@ from dataclasses import replace
 import pytest
 
 from meshctl.errors import HostError, RefusedError
+from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
 from meshctl.roles.nics import lan
 from meshctl.roles.nics.parse import Device, devices, keeper
 from meshctl.roles.nics.removal import REMOVAL
 from meshctl.roles.nics.role import Nics
+from meshctl.services.network import hotplug
 from tests.clusters import cluster_of
 from tests.roles import golden
 
@@ -84,6 +86,16 @@ async def test_what_cannot_be_undone_is_refused(kept, links, why):
     with pytest.raises(RefusedError, match=why):
         await run(host)
     assert host.ran == host.written == []
+
+
+async def test_the_port_of_an_earlier_versions_bridge_gets_allow_hotplug_without_a_reset():
+    host = fake("ifupdown\n", AFTER).on("ip -j addr show", "[]").on("sh -c ls *").on("sh -c for nic; * sh eth0")
+    host.files[lan.INTERFACES] = text("auto lan\n")
+    host.files[hotplug.STATE] = text("eth0=meshctl-port\nlan=eth0\n")
+    for _ in range(2):
+        assert await run(host) == []
+        assert (host.written, len(host.ran), host.safeguards) == ([lan.INTERFACES], 1, [])
+    assert b"\nallow-hotplug eth0\n" in host.files[lan.INTERFACES].content
 
 
 def test_conditions_that_a_bridge_cannot_fulfil_are_taken_back():
