@@ -103,6 +103,8 @@ class Role(ABC):
 
     def __init__(self, topology: Topology) -> None:
         self.topology = topology
+        self.selected_nodes = frozenset(node.name for node in topology.nodes)
+        """The names of the nodes for which `apply` is called in this run. `--node` selects fewer than all."""
 
     def render(self, node: Node) -> Files:
         """Return this layer's files for a node. The same topology must always produce the same bytes."""

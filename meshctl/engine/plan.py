@@ -110,6 +110,7 @@ def _gates(needs: Iterable[str]) -> tuple[str, ...]:
 
 def _role_steps(role: Role, topology: Topology, limits: Limits, before: tuple[str, ...]) -> list[Step]:
     nodes = _nodes(role, topology, limits)
+    role.selected_nodes = frozenset(node.name for node in nodes)
     steps = []
     if type(role).prepare is not Role.prepare and (nodes or type(role).apply is Role.apply):
         steps.append(prepare(role, before))

@@ -21,7 +21,14 @@ class BootOnly(Renderer):
 
     async def activate(self, host: Host, change: Change) -> None:
         """Run one `ip` command for each difference between the kernel and the configuration."""
-        for device, argv in commands(change.devices, change.links):
+        needed = list(commands(change.devices, change.links))
+        if any(device.name == change.node.management_trunk for device, _ in needed):
+            # This device may reset and take the connection with it, so the host gets all commands at once.
+            lines = [" ".join(argv[1:]) for _, argv in needed]
+            reason = f"{'; '.join(change.drift.values())} ({'; '.join(lines)})"
+            await host.run(["ip", "-batch", "-"], stdin="".join(f"{line}\n" for line in lines).encode(), reason=reason)
+            return
+        for device, argv in needed:
             await host.run(
                 argv,
                 reason=change.drift.get(device.name, f"{device.name} differs from its {self.program} configuration"),

@@ -34,6 +34,7 @@ class Netplan(Renderer):
 
     name: ClassVar[str] = "netplan"
     program: ClassVar[str] = "netplan"
+    touches_all_nics: ClassVar[bool] = True  # `netplan generate` writes the files of all NICs anew.
 
     def files(self, node: Node, devices: Sequence[Device]) -> Files:
         """Return the netplan file. Its mode is 0600, because netplan warns about files that other users can read."""

@@ -50,6 +50,8 @@ class Renderer(ABC):
     """The program's name as shown in messages."""
     forgets: ClassVar[bool] = True
     """Whether the program itself removes addresses that are no longer in its files."""
+    touches_all_nics: ClassVar[bool] = False
+    """Whether applying the files also makes the program configure the owner's NICs again."""
 
     @abstractmethod
     def files(self, node: Node, devices: Sequence[Device]) -> Files:

@@ -12,7 +12,9 @@ from meshctl.services.network import nicnames as naming
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Node, Topology
 
-from . import bonds, cables, networkmanager, origins, renderers
+from . import bonds, cables, networkmanager, origins, renderers, resets
+from .kernel import SHOW_ADDRESSES, read_links
+from .mtu import CableQueue
 from .parse import Holding, Link, links
 from .release import release
 from .renderer import Change, ProgramState, Renderer
@@ -23,8 +25,6 @@ SETTLING = 10.0
 
 The wait is short enough that meshctl can still confirm the change before the host automatically rolls it back.
 """
-
-SHOW_ADDRESSES = ("ip", "-j", "addr", "show")
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +61,7 @@ class Links(Role):
     def __init__(self, topology: Topology) -> None:
         super().__init__(topology)
         self._without_ping: frozenset[str] = frozenset()
+        self._new_mtus: CableQueue | None = None
 
     def render(self, node: Node) -> Files:
         """Return the files of the node's renderer, or those of systemd-networkd if the renderer is `auto`."""
@@ -68,9 +69,15 @@ class Links(Role):
         return renderer.files(node, origins.devices_with_origins(node, renderer.name, origins.guess_definitions(node)))
 
     async def prepare(self, cluster: Cluster) -> None:
-        """Find the hosts that lack `ping`. The health check cannot run until `ping` is installed on them."""
-        found = await cluster.each(lambda _, host: host.query(["sh", "-c", "command -v ping"], ok=None))
-        self._without_ping = frozenset(name for name, result in found.items() if not result.ok)
+        """Find the hosts that lack `ping`, which the health check needs, and the cables that need a new MTU."""
+        found = await cluster.each(
+            lambda _, host: asyncio.gather(host.query(["sh", "-c", "command -v ping"], ok=None), read_links(host))
+        )
+        self._without_ping = frozenset(name for name, (ping, _) in found.items() if not ping.ok)
+        survey = {name: resets.HostLinks(now) for name, (_, now) in found.items()}
+        self._new_mtus = CableQueue(self.selected_nodes) if resets.pending_resets(self.topology, survey) else None
+        for note in resets.rebuilding_notes(cluster.earlier, self.topology):
+            cluster.note(note)
 
     def awaits(self) -> frozenset[str]:
         """Return the system role as an additional dependency if any host lacks `ping`, which that role installs."""
@@ -81,6 +88,8 @@ class Links(Role):
 
         The host rolls back changes to links or addresses unless meshctl confirms them over a new SSH connection.
         """
+        if self._new_mtus:
+            await self._new_mtus.change_mtus(host, cluster)
         seen = await self._read_state(node, host, cluster)
         if seen.called:
             await host.put(seen.called)
@@ -94,22 +103,24 @@ class Links(Role):
             cluster.note(f"{node.name}: its links are configured by {seen.renderer.program}")
         paths = {*seen.files, *(holding.path for holding in seen.held)}
         names = {*(device.name for device in devices(node)), *(holding.device for holding in seen.stale)}
-        async with deadman.guarded(host, paths, names, deadline=deadman.deadline(self.topology)):
-            await self._converge(node, host, seen)
+        seconds = deadman.OUTAGE_DEADLINE if _may_interrupt_management(node, seen) else deadman.DEADLINE
+        async with deadman.guarded(host, paths, names, deadline=deadman.deadline(self.topology, seconds)) as guard:
+            await self._converge(node, guard, seen)
 
-    async def _converge(self, node: Node, host: Host, seen: NetworkState) -> None:
+    async def _converge(self, node: Node, guard: deadman.Guard, seen: NetworkState) -> None:
+        host = guard.host
         written = await host.put(seen.files)
         await _remove_obsolete(node, host, seen)
         change = Change(node, devices(node), seen.links, written, seen.stale, seen.drift, seen.sight)
-        await seen.renderer.activate(host, change)
 
         async def settled() -> str:
-            now = _links(host, (await host.query(SHOW_ADDRESSES)).stdout)
+            now = await read_links(host)
             late = [f"{seen.renderer.program} has not read the file of {device} yet"
                     for device in await seen.renderer.late(node, host, now)]  # fmt: skip
             return "; ".join([*late, *cables.drift(node, now).values()])
 
-        await host.until("addresses and MTU of the cables", settled, timeout=SETTLING, every=0.1)
+        what = "addresses and MTU of the cables"
+        await guard.activate(seen.renderer.activate(host, change), what, settled, seconds=SETTLING)
 
     async def _read_state(self, node: Node, host: Host, cluster: Cluster) -> NetworkState:
         unconfirmed, held, kernel, habits, defined = await asyncio.gather(
@@ -149,6 +160,13 @@ class Links(Role):
         problems = [problem for node in nodes for problem in cables.check(node, now[node.name], known[node.name])]
         problems += [one for node in nodes for one in bonds.check(self.topology, node, found[node.name], now)]
         return problems or await cables.ping_all(cluster)
+
+
+def _may_interrupt_management(node: Node, seen: NetworkState) -> bool:
+    """Return whether the change may reset the management NIC, or make its DHCP client start again."""
+    used = {name for device in devices(node) for name in (device.name, device.vlan and device.vlan.under)}
+    used |= {holding.device for holding in seen.held}
+    return seen.renderer.touches_all_nics or not used.isdisjoint({node.management_nic, node.management_trunk})
 
 
 def _stale(held: Sequence[Holding], files: Collection[str], wanted: Sequence[Device]) -> list[Holding]:

@@ -27,8 +27,9 @@ from meshctl.topology.connectivity import parts
 from . import bonds, direction, loss
 from .bonds import Bond
 from .cables import SMALL, Direction, check
+from .kernel import SHOW_ADDRESSES
 from .parse import Link, links
-from .role import SHOW_ADDRESSES, names
+from .role import names
 
 UNCONFIRMED = KnownIssue(
     "unconfirmed-network-change", "A host has an unconfirmed network change and will roll it back."

@@ -154,6 +154,18 @@ async def test_ifupdown_tracks_the_removal_of_the_nics_that_it_has_configured() 
     assert ran.endswith(" sh eth1")
 
 
+async def test_commands_that_may_reset_the_management_network_are_sent_at_once_with_more_time() -> None:
+    mesh = kept_by("ifupdown")
+    kernels = hosts(mesh)
+    kernel = kernels["node1"]
+    kernel.node = replace(kernel.node, management_nic="eth1.20")
+    kernel.host.on("ip -batch -", then=kernel.configure)
+    host = await apply(mesh, kernels)
+    assert host.ran == ["ip -batch -"]
+    assert b"link set dev eth1 up\naddress replace 192.168.11.1/30 dev eth1\n" in host.stdins[0]
+    assert f" {deadman.OUTAGE_DEADLINE:g} " in host.safeguards[0]
+
+
 def said(mesh: Topology) -> str:
     """What `grep` finds in the file of node1."""
     content = Links(mesh).render(mesh.nodes[0])[ifupdown.PATH].content.decode()
