@@ -272,6 +272,8 @@ restore_nic() {
 	mtu=${link##* mtu }
 	ip link set dev "$1" mtu "${mtu%% *}"
 	ip addr restore <"$K/nics/$1"
+	# dhcpcd has a link-local address while it waits for a lease. A new dhcpcd would never remove a restored one.
+	! grep -qs "^$1=" "$K/ifstate" || ip -4 address flush dev "$1" to 169.254.0.0/16 noprefixroute
 	case $link in
 	*[\<,]UP[,\>]*)
 		ip link set dev "$1" up

@@ -204,6 +204,7 @@ def test_clients_of_ifupdown_are_told(root: Root) -> None:
     root.ok("rollback", "t1")
     assert root.asked("dhcpcd") == ["dhcpcd -k eth2", "dhcpcd -k eth7"]
     assert root.asked("ifup") == ["ifup eth2"]
+    assert "ip -4 address flush dev eth2 to 169.254.0.0/16 noprefixroute" in root.asked("ip")
 
 
 @pytest.mark.parametrize(
