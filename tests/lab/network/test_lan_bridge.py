@@ -1,14 +1,18 @@
 """The management NIC of a PC enters and leaves its bridge with the default timers, however slow its LAN is."""
 
 import os
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 
 import pytest
 
 from meshctl.lab import dhcp
+from meshctl.lab.names import paths
+from meshctl.roles.nics import lan
 from meshctl.services.network import deadman
-from tests.lab.conftest import ONE_PC, Lab, running_pcs
+from tests.lab.conftest import ONE_PC, ROOT, Lab, running_pcs
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -83,6 +87,20 @@ def carrier_changes(lab: Lab) -> str:
     return lab.ssh("node1", f"cat /sys/class/net/{NIC}/carrier_changes")
 
 
+def kill_during_the_outage(lab: Lab, *arguments: str) -> None:
+    """Kill a run while the host waits for its lease, and return when the host is back with the change unconfirmed."""
+    pending = paths(lab.name).host("node1").upper / deadman.PENDING.lstrip("/")
+    pause_dhcp_server(lab, 20)
+    command = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", *arguments]
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
+        while not pending.exists():
+            assert run.poll() is None
+            time.sleep(0.1)
+        time.sleep(3)
+        run.kill()
+    wait_for(lab, "test -e /run/meshctl-rollback/succeeded", 90)
+
+
 def test_the_link_stays_up_and_the_bridge_survives_renewals_and_a_reboot(lab: Lab) -> None:
     before = carrier_changes(lab)
     lab.ok(*CREATE)
@@ -93,6 +111,15 @@ def test_the_link_stays_up_and_the_bridge_survives_renewals_and_a_reboot(lab: La
     reboot(lab)
     check_network(lab, BRIDGE)
     assert lab.report(*CREATE)["changed"] == 0
+
+
+def test_the_next_run_takes_a_killed_destroy_back(lab: Lab) -> None:
+    before = carrier_changes(lab)
+    kill_during_the_outage(lab, *DESTROY)
+    lab.ok(*CREATE)
+    assert carrier_changes(lab) == before
+    check_network(lab, BRIDGE)
+    assert f"restored {lan.HOOK}" in lab.ssh("node1", f"cat {deadman.FOLDER}/report")
 
 
 def test_destroy_returns_the_network_although_the_dhcp_server_is_slow(lab: Lab) -> None:
@@ -130,6 +157,8 @@ def test_a_failing_ifup_is_rolled_back_at_once(lab: Lab) -> None:
 
 
 def test_a_port_that_must_go_down_waits_for_spanning_tree(lab: Lab) -> None:
+    """The bridge also has a lease from an earlier attempt, for which dhcpcd first asks in vain."""
+    lab.ssh("node1", f"cp /var/lib/dhcpcd/{NIC}.lease /var/lib/dhcpcd/{BRIDGE}.lease")
     lab.ssh("node1", "sed -i 's/post-up test.*/post-down touch \\/run\\/went-down/' /etc/network/interfaces")
     before = carrier_changes(lab)
     lab.ok(*CREATE)
@@ -140,10 +169,11 @@ def test_a_port_that_must_go_down_waits_for_spanning_tree(lab: Lab) -> None:
     check_network(lab, NIC)
 
 
-def test_networkd_waits_for_a_slow_dhcp_server(lab: Lab) -> None:
+def test_networkd_rolls_back_and_waits_for_a_slow_dhcp_server(lab: Lab) -> None:
     lab.ssh("node1", TO_NETWORKD)
     reboot(lab)
     before = carrier_changes(lab)
+    kill_during_the_outage(lab, *CREATE)
     for command, device in ((CREATE, BRIDGE), (DESTROY, NIC)):
         pause_dhcp_server(lab, 30)
         lab.ok(*command)
