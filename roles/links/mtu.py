@@ -24,11 +24,11 @@ from .wanted import Device
 RETURN_TIMEOUT = 60.0
 """The seconds within which a cable must work again. A port needs up to 9 s, and spanning tree blocks it for 30 s."""
 
-STEADY = 2.0
+STEADY = 2
 """The seconds for which a cable must have worked. The kernel may report a lost carrier a second late, and OpenFabric
 installs its routes up to two seconds after it has a neighbour."""
 
-TOO_LARGE = 8.0
+TOO_LARGE = 8
 """The seconds for which only small packets may pass before the MTU counts as too large. The far end may be late."""
 
 # One command sets all MTUs, because the first may reset a NIC that also carries the management network.
@@ -198,8 +198,9 @@ class Recovery:
             raise HostError(self.host.name, f"{fault}; a switch or converter on it may have a smaller MTU")
         return fault
 
-    def _has_lasted(self, condition: str, seconds: float) -> bool:
-        return time.monotonic() - self._since.setdefault(condition, time.monotonic()) >= seconds * self.host.slow
+    def _has_lasted(self, condition: str, seconds: int) -> bool:
+        began = self._since.setdefault(condition, time.monotonic())
+        return time.monotonic() - began >= float(self.host.patience(seconds))
 
 
 def _has_carrier(port: Port, seen: HostLinks) -> bool:

@@ -28,6 +28,7 @@ from meshctl.errors import (
     WaitError,
 )
 from meshctl.host.base import Host, Result
+from meshctl.host.wait import until
 from meshctl.reminders import waiting_for
 from meshctl.topology import Topology
 
@@ -47,7 +48,7 @@ A port needs up to 9 s for its carrier, and spanning tree blocks it for 30 s. A 
 next request comes about 65 s after its start. dhcpcd then probes the address for up to 9 s.
 """
 
-ANSWER_TIMEOUT = 120.0
+ANSWER_TIMEOUT = 120
 """The seconds after the rollback deadline within which the host must respond again.
 
 The rollback may cause the same outage as the change.
@@ -174,8 +175,7 @@ async def guarded(
     try:
         async with asyncio.timeout_at(expires):
             yield guard
-            with waiting_for(f"a new connection to {host.name} after its network change", timeout=deadline):
-                await _confirm(guard)
+            await _confirm(guard)
     except (TimeoutError, HostError, WaitError) as error:
         await _recover(guard, error, deadline)
 
@@ -193,7 +193,7 @@ async def take_back(host: Host) -> None:
     try:
         await host.safeguard(["sh", "-c", _ROLL_BACK, FOLDER, "rollback", "now"], timeout=ANSWER_TIMEOUT)
     except _INTERRUPTED:
-        await _over_new_connection(host, ["true"], _now() + ANSWER_TIMEOUT * host.slow)
+        await _over_new_connection(host, ["true"], _answer_limit(host, _now()))
         await _wait_for_earlier_change(host, ANSWER_TIMEOUT)
 
 
@@ -222,15 +222,27 @@ async def _wait_for_earlier_change(host: Host, seconds: float) -> None:
     await host.until("an earlier network change to finish", pending, timeout=seconds)
 
 
+def _answer_limit(host: Host, start: float) -> float:
+    """Return the time by which a host must answer again, if its rollback begins at `start`."""
+    return start + float(host.patience(ANSWER_TIMEOUT))
+
+
 async def _over_new_connection(host: Host, argv: Sequence[str], limit: float) -> Result | None:
     """Run a repeatable command over a new connection, and try again until `limit` if that connection is lost too."""
-    while True:
+    results: list[Result | None] = []
+
+    async def interruption() -> str:
         try:
-            return await host.safeguard(argv, fresh=max(1.0, limit - _now()))
-        except _INTERRUPTED:
-            if _now() >= limit:
-                raise
-        await asyncio.sleep(0.5 * host.slow)
+            results.append(await host.safeguard(argv, fresh=max(1.0, limit - _now())))
+        except _INTERRUPTED as error:
+            return error.message
+        return ""
+
+    try:
+        await until(f"a new connection to {host.name}", interruption, timeout=max(1.0, limit - _now()), rest=0)
+    except WaitError as error:
+        raise ConnectionLost(host.name, error.seen) from error
+    return results[0]
 
 
 async def _confirm(guard: Guard) -> None:
@@ -238,19 +250,21 @@ async def _confirm(guard: Guard) -> None:
     argv = ["sh", "-c", _COMMAND, FOLDER, "confirm", guard.token]
     if guard.detached:
         argv.append("detached")
-    while True:  # `guarded` ends the loop at the deadline.
+
+    async def obstacle() -> str:
         try:
             await _over_new_connection(guard.host, argv, guard.expires)
         except CommandError as error:
+            if error.status == _STILL_RUNNING:
+                return "the change is still running"
             if error.status == _NOT_STARTED:
                 raise ConnectionLost(guard.host.name, "the connection was lost before the network change") from error
             if error.status == _NOT_PENDING:  # The host has rolled back, or only a confirmation's response was lost.
                 raise TimeoutError from error
-            if error.status != _STILL_RUNNING:
-                raise
-            await asyncio.sleep(0.5 * guard.host.slow)
-        else:
-            return
+            raise
+        return ""
+
+    await until(f"the network change on {guard.host.name}", obstacle, timeout=guard.seconds_left, rest=0)
 
 
 async def _recover(guard: Guard, error: Exception, deadline: float) -> None:
@@ -258,7 +272,7 @@ async def _recover(guard: Guard, error: Exception, deadline: float) -> None:
     host = guard.host
     try:
         with waiting_for(f"{host.name} to roll its network change back", timeout=ANSWER_TIMEOUT):
-            await _over_new_connection(host, ["true"], guard.expires + ANSWER_TIMEOUT * host.slow)
+            await _over_new_connection(host, ["true"], _answer_limit(host, guard.expires))
             in_time = guard.seconds_left > 0
             report = await _roll_back(guard)
     except (HostKeyError, AuthError):
@@ -283,7 +297,7 @@ async def _roll_back(guard: Guard) -> Sequence[str] | None:
     host = guard.host
     argv = ["sh", "-c", _ROLL_BACK, FOLDER, "rollback", guard.token]
     try:
-        result = await _over_new_connection(host, argv, _now() + ANSWER_TIMEOUT * host.slow)
+        result = await _over_new_connection(host, argv, _answer_limit(host, _now()))
     except CommandError as error:
         if error.status == _NOT_PENDING:
             return None  # the confirmation arrived, and only its response was lost

@@ -195,7 +195,6 @@ def _lose_connection() -> None:
 
 async def test_a_confirmation_is_repeated_if_its_connection_is_lost() -> None:
     host = FakeHost()
-    host.slow = 0.01
 
     def lose_once() -> None:
         host.on(CONFIRM, status=3).on(ROLLBACK, status=3)
@@ -218,7 +217,6 @@ async def test_an_interrupted_change_is_taken_back_and_left_to_the_run_to_repeat
 
 
 async def detach(host: FakeHost, deadline: float = 15) -> None:
-    host.slow = 0.0001
     async with deadman.guarded(host, [ETH1], ["eth1"], deadline=deadline) as guard:
         await guard.detach(b"true", ["argument"], reason="a test")
 
