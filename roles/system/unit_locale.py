@@ -33,4 +33,3 @@ async def remove_drop_in(host: Host, *, reason: str) -> None:
     """Delete the drop-in, and its directory unless the operator has added files to it."""
     if await present(host, DIRECTORY):
         await give_back(host, [DROP_IN], reason=reason)
-        await host.run(["rmdir", "--ignore-fail-on-non-empty", DIRECTORY], reason=reason)
