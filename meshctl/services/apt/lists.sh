@@ -26,7 +26,16 @@ leave_out() {
 }
 leave_out
 
-update() { apt-get -q -o DPkg::Lock::Timeout=120 update; }
+# apt does not wait for the lock of its lists, which apt-daily.service holds while it reads them.
+update() {
+    for _ in $(seq 120); do
+        output=$(apt-get -q update 2>&1)
+        updated=$?
+        case $output in *'Could not get lock '*) sleep 1 ;; *) break ;; esac
+    done
+    echo "$output"
+    return $updated
+}
 
 # The fingerprints of all keys in a file; those of subkeys come with their key.
 fingerprints() {

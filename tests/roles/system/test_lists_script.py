@@ -1,6 +1,8 @@
 """How sources of packages are read, with this machine's apt and repositories in folders."""
 
+import fcntl
 import subprocess
+import threading
 from pathlib import Path
 
 import pytest
@@ -61,3 +63,14 @@ def test_a_repository_that_is_gone_is_named(root: Path) -> None:
     gone, install = read(root)
     assert gone == f"E: The repository 'file:{root}/gone stable Release' does not have a Release file."
     assert install.startswith("Inst tool")
+
+
+def test_the_lists_are_read_when_another_apt_has_released_them(root: Path) -> None:
+    (root / "bin/apt-get").write_text(APT_GET.replace(" -o Debug::NoLocking=1", ""))
+    with (root / "var/lib/apt/lists/lock").open("w") as lock:
+        fcntl.lockf(lock, fcntl.LOCK_EX)
+        release = threading.Timer(2, fcntl.lockf, (lock, fcntl.LOCK_UN))
+        release.start()
+        told = read(root)
+        release.join()
+    assert told == ["Inst tool (1 localhost [all])"]
