@@ -99,7 +99,7 @@ export LOOK_AROUND
 images: lab-packages $(READY) ## Build the missing images of the lab's hosts (root)
 	@$(BIN)/python -c 'import asyncio; from meshctl.lab.image import build, guest; asyncio.run(guest.ensure(print)); \
 	    [asyncio.run(build.ensure(name, print, release)) for name, release in \
-	        (("full", "trixie"), ("bare", "trixie"), ("full", "bookworm"))]'
+	        (("full", "trixie"), ("bare", "trixie"), ("pc", "trixie"), ("full", "bookworm"))]'
 
 test: lab-packages test-packages $(READY) ## Run the linters and the unit tests, and as root the short lab tests and a short life
 	@if reason=$$($(HAS_LAB) 2>&1); then \
@@ -188,7 +188,7 @@ docs: $(READY) ## Regenerate the reference pages, the schema, the pictures, the 
 	@$(BIN)/meshctl schema > topologies/topology.schema.json
 	@$(BIN)/meshctl graph topologies/triangle.yaml --view cabling --out docs/images/triangle.svg
 	@$(BIN)/meshctl graph topologies/triangle.yaml --view layers --out docs/images/layers.svg
-	@$(BIN)/meshctl graph topologies/three-ports.yaml --view cabling --out docs/images/tutorial.svg
+	@$(BIN)/meshctl graph topologies/three-pcs.yaml --view cabling --out docs/images/tutorial.svg
 	@$(BIN)/meshctl man > meshctl/share/man/man1/meshctl.1
 	@$(BIN)/meshctl completion bash > meshctl/share/bash-completion/completions/meshctl
 	@$(BIN)/meshctl completion zsh > meshctl/share/zsh/site-functions/_meshctl

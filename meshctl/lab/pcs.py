@@ -12,7 +12,7 @@ from meshctl.lab.releases import NEWEST, RELEASES
 if TYPE_CHECKING:
     from meshctl.topology import Topology
 
-# The installer's netcfg writes these two files.
+# The installer's netcfg writes these two files. It adds the line for IPv6 if the router advertises a prefix.
 _INTERFACES = """\
 source /etc/network/interfaces.d/*
 
@@ -23,6 +23,8 @@ iface lo inet loopback
 # The primary network interface
 allow-hotplug {nic}
 iface {nic} inet dhcp
+# This is an autoconfigured IPv6 interface
+iface {nic} inet6 auto
 """
 _HOSTS = """\
 127.0.0.1\tlocalhost
@@ -37,6 +39,10 @@ ff02::2 ip6-allrouters
 _SUDO = (
     "etc/systemd/system/ssh.service.d/50-lab.conf",
     "[Service]\nExecStartPre=sh -c 'command -v sudo || dpkg --install /srv/repo/sudo_*.deb'\n",
+)
+_ADVERTISEMENTS = (
+    "etc/systemd/network/10-management.network.d/ipv6.conf",
+    "[Network]\nIPv6SendRA=yes\n[IPv6Prefix]\nPrefix=2001:db8:ffff::/64\nAssign=yes\n",
 )
 _NETWORKD = ("etc/systemd/system/multi-user.target.d/50-lab.conf", "[Unit]\nWants=systemd-networkd.service\n")
 
@@ -65,7 +71,7 @@ def with_pcs(lab: LabPlan, topology: "Topology", pc: PcPlan) -> LabPlan:
     gateway = IPv4Interface(lab.controller)
     server = plan.dhcp_server(topology, lab.name, gateway, hosts)
     leases = {host.nic(host.management_nic).mac: host.management.split("/")[0] for host in hosts}
-    files = (*server.files, dhcp.reservations(leases, pc.lease_seconds), _NETWORKD)
+    files = (*server.files, dhcp.reservations(leases, pc.lease_seconds), _ADVERTISEMENTS, _NETWORKD)
     router = replace(server, management=lab.controller, files=files)
     return replace(lab, controller=server.management, hosts=(*hosts, router))
 

@@ -77,6 +77,7 @@ def test_disks_are_where_the_topology_says() -> None:
     assert on("beta", "readlink -f /dev/disk/by-id/osd-1").strip() not in {first, second}
 
 
+@pytest.mark.long
 @pytest.mark.usefixtures("lab")
 def test_packages_come_from_the_labs_repository_and_nics_survive_open_vswitch() -> None:
     both(f"sudo ip link set {NIC} up; sudo ip address add 192.168.11.@/30 dev {NIC}")

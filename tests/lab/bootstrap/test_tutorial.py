@@ -1,9 +1,11 @@
 """The commands of the two tutorials are run as printed, from a pipx installation. `pytest -s` shows their output.
 
-A comment before a code block says where it runs. `<!-- replaced by: NAME -->` stands for the blocks that have the
-comment NAME on the lab's page.
+The hosts are newly installed PCs (`lab up --pc`), and the topology keeps the default timers. The tests continue one
+another. A comment before a code block says where it runs. `<!-- replaced by: NAME -->` stands for the blocks that have
+the comment NAME on the lab's page.
 """
 
+import os
 import re
 import shlex
 
@@ -12,23 +14,39 @@ import pytest
 from tests.installation import ROOT, install_with_pipx
 from tests.lab.conftest import Lab
 from tests.lab.guests import wait_for
+from tests.lab.in_lan import PC, lease
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 BLOCK = re.compile(r"^(?:<!-- ([^\n]*) -->\n)?```(sh|yaml)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 REPLACED = re.compile(r"^<!-- replaced by: (\w+) -->\n(?:```.*?^```\n)?", re.MULTILINE | re.DOTALL)
-LAB = Lab("tutorial")
+LAB_SETUP, _, LAB_DIFFERENCES = (ROOT / "docs/tutorial/lab.md").read_text().partition("## 3. ")
+NODES = ("node1", "node2", "node3")
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
+COMMAND_SECONDS = 1800
+
+# The devices whose names start with lab- belong to the lab's Open vSwitch in user space.
+NETWORK = """
+ip -4 -oneline address | awk '$2 !~ /^lab-/ { print $2, $4 }'
+ip -4 route | grep -v lab-
+ip -brief link show type bridge
+grep ^nameserver /etc/resolv.conf
+cat /etc/network/interfaces
+find /etc/network -name '*meshctl*'
+pgrep --list-full dhcpcd | grep -o 'dhcpcd: [a-z0-9]* .ip4.' | sort
+"""
 
 
-def blocks():
-    setup, _, differences = (ROOT / "docs/tutorial/lab.md").read_text().partition("## 3. ")
+def lab_blocks(name):
+    """Return the Markdown of the blocks on the lab's page that have this comment."""
+    blocks = BLOCK.findall(LAB_DIFFERENCES)
+    return "".join(f"```{language}\n{text}```\n" for comment, language, text in blocks if comment == name)
 
-    def in_the_lab(name):
-        return "".join(f"```{language}\n{text}```\n" for at, language, text in BLOCK.findall(differences) if at == name)
 
-    tutorial = REPLACED.sub(lambda found: in_the_lab(found[1]), (ROOT / "docs/tutorial/first-vm.md").read_text())
-    return [block for block in BLOCK.findall(setup + tutorial + in_the_lab("end")) if block[0] != "not run by the test"]
+def steps(first, last):
+    """Return the Markdown of some numbered steps of the tutorial, with the lab's replacements."""
+    page = REPLACED.sub(lambda found: lab_blocks(found[1]), (ROOT / "docs/tutorial/first-vm.md").read_text())
+    return page[page.index(f"\n## {first}. ") : page.index(f"\n## {last + 1}. ")]
 
 
 def on_terminal(script):
@@ -37,40 +55,104 @@ def on_terminal(script):
     return f"SHELL=/bin/bash TERM=dumb script -qec {command} /dev/null <<<y"
 
 
-def in_guest(command):
-    """Type a command on the console until it succeeds, and return the guest's boot id."""
-    line = shlex.quote(f"{command.strip()} && echo boot=$({BOOT_ID})")
-    keys = f"sleep 2; echo; echo {line}; sleep 6; printf '\\001q'; sleep 1"
-    console = f"({keys}) | timeout 60 script -qc 'incus console vm1' /dev/null"
-    return wait_for(command, lambda: re.search(r"boot=([0-9a-f-]{36})", LAB.there("node1", console).stdout), 240)[1]
+class Reader:
+    """A user who types the tutorial's blocks, and keeps what they show."""
 
+    def __init__(self, user, lab):
+        self.user = user
+        self.lab = lab
+        self.function = ""
+        self.shown = ""
+        self.guest_boots = []
+        self.host_boots = []
 
-@pytest.fixture
-def user(tmp_path):
-    LAB.ok("lab", "down", LAB.topology)
-    yield install_with_pipx(tmp_path)
-    LAB.ok("lab", "down", LAB.topology)
+    def follow(self, markdown):
+        for place, language, text in BLOCK.findall(markdown):
+            if place != "not run by the test":
+                print(f"$ {text}", flush=True)
+                self._follow_block(place, language, text)
 
-
-def test_the_virtual_machine_reaches_the_router_and_survives_the_reboot_of_its_host(user):
-    (_, _, function), *steps = blocks()
-    guest_boots, host_boots, shown = [], [], ""
-    for place, language, text in steps:
-        print(f"$ {text}")
+    def _follow_block(self, place, language, text):
         assert language == "yaml" or ".yaml" not in text
-        if language == "yaml":
-            (user.home / "meshctl.yaml").write_text((user.home / "meshctl.yaml").read_text() + text)
+        if text.startswith("meshctl() "):
+            self.function = text.replace("--lab=tutorial", f"--lab={self.lab.name}")
+        elif language == "yaml":
+            topology = self.user.home / "meshctl.yaml"
+            topology.write_text(topology.read_text() + text)
         elif place == "in vm1":
-            guest_boots.append(in_guest(text))
-            host_boots.append(LAB.ssh("node1", BOOT_ID))
+            self.guest_boots.append(self._type_in_guest(text))
+            self.host_boots.append(self.lab.ssh("node1", BOOT_ID))
         elif place == "on node1":
-            print(user.ok(f"{function}meshctl lab ssh node1 {shlex.quote('set -e; ' + text)}")[-500:])
+            print(self.user.ok(f"{self.function}meshctl lab ssh node1 {shlex.quote('set -e; ' + text)}")[-500:])
         else:
-            done = user.call(on_terminal(f"set -e; {function}{text}"))
-            print(done.stdout)
-            shown += " ".join(done.stdout.split())
-            assert bool(done.returncode) == (place == "reports a fault"), done.stdout
-    assert guest_boots[0] == guest_boots[1]
-    assert host_boots[0] != host_boots[1]
-    assert len(re.findall(r"node\d: /dev/\S+ \([^)]* GB\) will be overwritten for Ceph", shown)) == 3
-    assert shown.count("The virtual machine vm1 will be created from guest") == 1
+            self.type(text, fails=place == "reports a fault")
+
+    def type(self, commands, *, fails=False):
+        done = self.user.call(on_terminal(f"set -e; {self.function}{commands}"), COMMAND_SECONDS)
+        print(done.stdout, flush=True)
+        self.shown += " ".join(done.stdout.split())
+        assert bool(done.returncode) == fails, done.stdout
+
+    def _type_in_guest(self, command):
+        """Type a command on the console until it succeeds, and return the guest's boot ID."""
+        line = shlex.quote(f"{command.strip()} && echo boot=$({BOOT_ID})")
+        keys = f"sleep 2; echo; echo {line}; sleep 6; printf '\\001q'; sleep 1"
+        console = f"({keys}) | timeout 60 script -qc 'incus console vm1' /dev/null"
+
+        def answer():
+            return re.search(r"boot=([0-9a-f-]{36})", self.lab.there("node1", console).stdout)
+
+        return wait_for(command, answer, 480)[1]
+
+
+@pytest.fixture(
+    scope="module",
+    params=[pytest.param("", id="plain"), pytest.param("--spanning-tree", id="spanning-tree", marks=pytest.mark.long)],
+)
+def reader(request, tmp_path_factory):
+    """Yield a reader who has booted three PCs."""
+    lab = Lab(f"tutorial{os.getpid()}")
+    reader = Reader(install_with_pipx(tmp_path_factory.mktemp("home")), lab)
+    assert LAB_SETUP.count("lab up --pc\n") == 1
+    try:
+        reader.follow(LAB_SETUP.replace("lab up --pc", f"lab up --pc {request.param}"))
+        yield reader
+    finally:
+        lab.ok("lab", "down", lab.topology)
+
+
+def networks(lab):
+    return {node: lab.ssh(node, NETWORK) for node in NODES}
+
+
+@pytest.fixture(scope="module")
+def installed_networks(reader):
+    """Return each host's network as the installer has left it."""
+    found = networks(reader.lab)
+    assert all("default via 172.31.14.1 " in network and "dhcpcd: en" in network for network in found.values()), found
+    return found
+
+
+@pytest.mark.usefixtures("installed_networks")
+def test_the_first_bootstrap_gives_a_healthy_cluster_with_a_virtual_machine_in_the_lan(reader):
+    reader.follow(steps(4, 7))
+    assert "timeouts" not in (reader.user.home / "meshctl.yaml").read_text()
+    assert len(re.findall(r"node\d: /dev/\S+ \([^)]* GB\) will be overwritten for Ceph", reader.shown)) == 3
+    assert reader.shown.count("The virtual machine vm1 will be created from guest") == 1
+    reader.lab.ssh(PC, f"ping -c 1 -w 30 {lease(reader.lab, 'vm1')}")
+
+
+@pytest.mark.long
+def test_the_virtual_machine_survives_a_pulled_cable_and_the_reboot_of_its_host(reader):
+    reader.follow(steps(8, 9))
+    assert reader.guest_boots[0] == reader.guest_boots[1]
+    assert reader.host_boots[0] != reader.host_boots[1]
+
+
+@pytest.mark.long
+def test_destroy_gives_the_hosts_their_network_back(reader, installed_networks):
+    reader.type("meshctl destroy --yes mesh")
+    assert networks(reader.lab) == installed_networks
+    reader.type("meshctl lab power-off node1; meshctl lab power-on node1")
+    assert networks(reader.lab) == installed_networks
+    reader.follow(lab_blocks("end"))
