@@ -23,7 +23,7 @@ TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybo
 	rclone restic fuse3 fuse2fs python3-pyfuse3
 
 .PHONY: help setup packages images demo test test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
-	site lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel
+	site lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 25
@@ -156,6 +156,10 @@ test-ordinary: images ## Run `make demo` on Debian's kernels, emulated, for up t
 test-kernel: setup ## Run or resume the tests with one host on Debian's kernel, for two hours; KERNEL="--list" (root)
 	@$(MAKE) packages PACKAGES="e2fsprogs"
 	$(BIN)/python -m tests.kernel $(KERNEL)
+
+test-stock: setup ## Run or resume a cluster of one on an emulated PC with Debian's stock packages; STOCK="--list" (root)
+	@$(MAKE) packages PACKAGES="e2fsprogs fdisk ovmf qemu-system-x86 qemu-utils"
+	$(BIN)/python -m tests.stock $(STOCK)
 
 UDEB_PACKAGES := build-essential debhelper dh-di kmod libdebconfclient0-dev libdebian-installer4-dev libparted-dev pkg-config
 test-installer: setup ## Install and bootstrap an emulated machine, or resume that; INSTALLER="--from install" (root)
