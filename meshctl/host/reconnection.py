@@ -99,13 +99,13 @@ class Reconnection:
             self.notes += filter(None, failures)
             self._given_up = True
             return False
-        self._say("connected again; the run continues from the current state of the hosts")
         self.notes.append(f"the run lost its connection to {names}, connected again and resumed")
         self.restored = True
         return True
 
     def begin_attempt(self) -> None:
         """Forget the lost locks, once no step of the interrupted attempt can start a command any more."""
+        self._say("connected again; the run continues from the current state of the hosts")
         self.restored = False
         self._attempt += 1
         for host in self._hosts.values():
