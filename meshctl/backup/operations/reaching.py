@@ -43,7 +43,7 @@ def _works_here(operator: Operator, access: Access) -> bool:
 
 
 async def _open(stack: AsyncExitStack, host: Host | None, access: Access, seal: Seal) -> Worker:
-    worker = await stack.enter_async_context(Worker(host, access).running())
+    worker = await stack.enter_async_context(Worker(host, access, keeps_owner=True).running())
     await keys.restic_version(worker)
     await keys.unlock(worker, seal)
     return worker

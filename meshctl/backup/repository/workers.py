@@ -64,9 +64,13 @@ def _command(*, on_host: bool) -> list[str]:
 
 
 class Worker:
-    """A running worker. Once `failure` is set, every call raises it."""
+    """A running worker. Once `failure` is set, every call raises it.
 
-    def __init__(self, host: Host | None, access: Access) -> None:
+    With `keeps_owner`, what root writes in a directory is given to the repository's owner, which takes a listing.
+    """
+
+    def __init__(self, host: Host | None, access: Access, *, keeps_owner: bool = False) -> None:
+        self._keeps_owner = keeps_owner
         self.name, self.access = host.name if host else local.NAME, access
         self.failure: MeshctlError | None = None
         self._host, self._numbers = host, itertools.count()
@@ -97,6 +101,7 @@ class Worker:
             raise self.failure
         number = next(self._numbers)
         request = {"number": number, "task": task, "access": asdict(access or self.access), "arguments": arguments}
+        request["keeps_owner"] = self._keeps_owner
         return await self._send(number, json.dumps(request).encode(), listen)
 
     async def restic(self, *words: str, access: Access | None = None, **options: int) -> bytes:

@@ -69,6 +69,7 @@ def _perform(request: dict[str, Any], output: int) -> NoReturn:
         os.close(output)
         threading.Thread(target=_follow_parent, args=(os.getppid(),), daemon=True).start()
         with connect(request["access"]) as restic:
+            restic.keeps_owner = request["keeps_owner"]
             result = _TASKS[request["task"]](restic, **request["arguments"])
         report(result=result)
     except (TaskError, SystemExit, OSError) as error:

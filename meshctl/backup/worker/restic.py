@@ -19,11 +19,13 @@ from urllib.parse import quote
 
 from . import mounts
 from .events import TaskError
+from .ownership import return_to_owner
 
 STALL = 1800
 """The seconds after which a lack of progress ends a task. restic itself repeats a failed request for 15 minutes."""
 _PROGRESS = 1 << 18
 """The number of bytes that a process must read to count as making progress."""
+_WRITING = {"backup", "prune", "repair", "rebuild-index"}
 _SSH = ("/usr/bin/ssh", "-oBatchMode=yes", "-oConnectTimeout=20", "-oServerAliveInterval=30")
 _SSH_FILES = {"ssh_key": "-oIdentityFile=", "known_hosts": "-oUserKnownHostsFile="}
 
@@ -36,6 +38,8 @@ class Restic:
     environment: dict[str, str]
     cache: Path
     stall: float = STALL
+    keeps_owner: bool = False
+    """Whether the files that root writes in a directory are given to the owner of the repository."""
 
     @contextmanager
     def running(
@@ -48,6 +52,7 @@ class Restic:
         # Python's own `cwd` could wait for a FUSE server in this process while it holds the interpreter's lock.
         argv, stalled = ["env", "-C", str(within), "restic", *self.options, *words], threading.Event()
         with (
+            self._keeping_owner(words[0]),
             tempfile.TemporaryFile() as errors,
             subprocess.Popen(argv, stdin=stdin, stdout=subprocess.PIPE, stderr=errors, env=self.environment) as process,
         ):
@@ -65,6 +70,14 @@ class Restic:
                 why = f"made no progress for {self.stall:g} s" if stalled.is_set() else "failed"
                 raise ResticError(f"restic {words[0]} {why}", log)
             warn(log)
+
+    @contextmanager
+    def _keeping_owner(self, command: str) -> Iterator[None]:
+        try:
+            yield
+        finally:
+            if self.keeps_owner and command in _WRITING:
+                return_to_owner(self.environment["RESTIC_REPOSITORY"])
 
     def run(self, *words: str) -> bytes:
         with self.running(*words) as output:

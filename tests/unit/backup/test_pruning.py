@@ -1,5 +1,6 @@
 """`repository list` and `repository prune` on a real repository."""
 
+import os
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -7,6 +8,8 @@ import pytest
 from meshctl.backup.archives.series import stamp_of
 
 pytestmark = pytest.mark.needs("restic")
+
+NOBODY = 65534
 
 
 def days_ago(days):
@@ -41,3 +44,24 @@ def test_forgetting_an_attached_volume_names_its_instance(repository, meshctl):
     assert (refused.code, "add --forget db." in refused.text) == (1, True)
     both = meshctl("repository prune", repository, "--forget=db_data", "--forget=db", "--yes")
     assert "deleted 2 backups of 2 guests" in both.text
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize("command", ["prune", "repair", "verify"])
+def test_root_leaves_all_files_to_the_user_of_the_server(repository, meshctl, verify, tmp_path, command):
+    for age in (9, 8):
+        repository.backup(days_ago(age)).container("web", b"%d" % age).record()
+    if command != "prune":
+        max(repository.directory.glob("index/*"), key=os.path.getmtime).unlink()
+    for path in (repository.directory, *repository.directory.rglob("*")):
+        os.chown(path, NOBODY, NOBODY)
+    (repository.directory / "link").symlink_to(tmp_path / "key")
+    before = set(repository.directory.rglob("*"))
+    if command == "verify":
+        assert verify(repository).code == 4
+    else:
+        options = ["--keep=1"] if command == "prune" else []
+        assert meshctl(f"repository {command}", repository, *options, "--yes").code == 0
+    written = set(repository.directory.rglob("*")) - before
+    assert {(path.stat().st_uid, path.stat().st_gid) for path in written} == {(NOBODY, NOBODY)}
+    assert (tmp_path / "key").stat().st_uid == 0
