@@ -19,6 +19,7 @@ from meshctl.backup.archives.streams import LISTINGS
 from meshctl.errors import HostError, MeshctlError
 from meshctl.host import local
 from meshctl.host.base import Host
+from meshctl.reminders import waiting_for
 from meshctl.services.apt.distributions import RESTIC
 
 from .access import Access
@@ -31,6 +32,7 @@ _ADVICE = {
     "is not installed|executable file not found": f"Run: apt-get install {' '.join(RESTIC)} rclone",
     FULL: "Free some space on the destination, or keep fewer backups with `meshctl repository prune`.",
     LOCKED: "Try again when that run of restic has ended. If it was killed, meshctl removes its lock after 30 minutes.",
+    "invalid lock file": "If no other restic uses the repository, delete the files in its directory `locks`.",
     "Host key verification": "Name a file with the server's key from `ssh-keyscan` in the topology, as `known_hosts`.",
     r"Input/output error|does not match|verification failed|not found in": "If the destination can be reached, "
     "this data is damaged. Choose an earlier backup with --at. `meshctl backup --verify` names all that is affected.",
@@ -102,7 +104,17 @@ class Worker:
         number = next(self._numbers)
         request = {"number": number, "task": task, "access": asdict(access or self.access), "arguments": arguments}
         request["keeps_owner"] = self._keeps_owner
-        return await self._send(number, json.dumps(request).encode(), listen)
+        last_error = ""
+
+        def receive(event: Mapping[str, Any]) -> None:
+            nonlocal last_error
+            if "last_error" in event:
+                last_error = f"last error: {event['last_error']}"
+            else:
+                listen(event)
+
+        with waiting_for(f"restic on {self.name}", lambda: last_error):
+            return await self._send(number, json.dumps(request).encode(), receive)
 
     async def restic(self, *words: str, access: Access | None = None, **options: int) -> bytes:
         """Return the output of a restic command."""

@@ -4,10 +4,12 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from typing import IO
 
 from .events import TaskError
 
@@ -45,10 +47,18 @@ def wait_for_mount(point: Path, is_alive: Callable[[], bool]) -> bool:
 
 @contextmanager
 def served(
-    argv: Sequence[str], point: Path, environment: Mapping[str, str] | None = None
+    argv: Sequence[str],
+    point: Path,
+    environment: Mapping[str, str] | None = None,
+    watch: Callable[["subprocess.Popen[bytes]", IO[bytes]], None] | None = None,
 ) -> Iterator["subprocess.Popen[bytes]"]:
-    """Run a FUSE server in the foreground while the block runs."""
-    with tempfile.TemporaryFile() as log, subprocess.Popen(argv, stdout=log, stderr=log, env=environment) as process:
+    """Run a FUSE server in the foreground while the block runs. `watch` gets it and its errors in a thread."""
+    with (
+        tempfile.TemporaryFile() as log,
+        subprocess.Popen(argv, stdout=subprocess.DEVNULL if watch else log, stderr=log, env=environment) as process,
+    ):
+        if watch:
+            threading.Thread(target=watch, args=(process, log), daemon=True).start()
         try:
             if not wait_for_mount(point, lambda: process.poll() is None):
                 log.seek(0)

@@ -18,13 +18,14 @@ from typing import IO, Any, cast
 from urllib.parse import quote
 
 from . import mounts
-from .events import TaskError
+from .events import TaskError, report
 from .ownership import return_to_owner
 
 STALL = 1800
 """The seconds after which a lack of progress ends a task. restic itself repeats a failed request for 15 minutes."""
 _PROGRESS = 1 << 18
 """The number of bytes that a process must read to count as making progress."""
+_LOG_CHUNK = 1 << 20
 _WRITING = {"backup", "prune", "repair", "rebuild-index"}
 _SSH = ("/usr/bin/ssh", "-oBatchMode=yes", "-oConnectTimeout=20", "-oServerAliveInterval=30")
 _SSH_FILES = {"ssh_key": "-oIdentityFile=", "known_hosts": "-oUserKnownHostsFile="}
@@ -57,6 +58,7 @@ class Restic:
             subprocess.Popen(argv, stdin=stdin, stdout=subprocess.PIPE, stderr=errors, env=self.environment) as process,
         ):
             threading.Thread(target=_end_if_stalled, args=(process, self.stall, stalled), daemon=True).start()
+            threading.Thread(target=_report_errors, args=(process, errors), daemon=True).start()
             try:
                 yield cast("IO[bytes]", process.stdout)
             except BaseException:  # An interruption must end restic too.
@@ -110,7 +112,7 @@ class Restic:
         """Yield a directory that has each snapshot under its full id. Only the parts that are read are downloaded."""
         with mounts.mount_point() as point:
             argv = ["restic", *self.options, "mount", "--no-lock", "--no-default-permissions", "--path-template=%I"]
-            with mounts.served([*argv, str(point)], point, self.environment) as process:
+            with mounts.served([*argv, str(point)], point, self.environment, _report_errors) as process:
                 threading.Thread(target=_end_if_stalled, args=(process, STALL, threading.Event()), daemon=True).start()
                 yield point
 
@@ -119,11 +121,31 @@ class ResticError(TaskError):
     """restic has failed. `log` has all its messages."""
 
     def __init__(self, what: str, log: str) -> None:
-        self.log = re.sub(r"(://[^/:@\s]*):[^@\s]*@", r"\1:***@", log)
-        lines = (_message(line) for line in self.log.splitlines() if not re.match(r"\s|$|[\w./*()-]+$", line))
-        distinct = list(dict.fromkeys(lines))
+        self.log = _without_logins(log)
+        distinct = list(dict.fromkeys(_messages(self.log)))
         first, last = " / ".join(distinct[:3])[:600], distinct[3:][-1:]  # The last line says why restic has given up.
         super().__init__(f"{what}: {' / '.join([first, *last])[:900]}".removesuffix(": "))
+
+
+def _without_logins(log: str) -> str:
+    return re.sub(r"(://[^/:@\s]*):[^@\s]*@", r"\1:***@", log)
+
+
+def _messages(log: str) -> list[str]:
+    """Return the lines of a log, without those of a stack trace."""
+    return [_message(line) for line in log.splitlines() if not re.match(r"\s|$|[\w./*()-]+$", line)]
+
+
+def _report_errors(process: "subprocess.Popen[bytes]", log: IO[bytes]) -> None:
+    """Tell the controller the last error of a process that still runs, as restic does while it repeats a request."""
+    offset = 0
+    with suppress(OSError, ValueError):  # The log is closed when the process has ended.
+        while process.returncode is None:
+            time.sleep(1)  # A file can only be polled.
+            lines, newline, _ = os.pread(log.fileno(), _LOG_CHUNK, offset).rpartition(b"\n")
+            offset += len(lines + newline)
+            if messages := _messages(_without_logins(lines.decode(errors="replace"))):
+                report(last_error=messages[-1])
 
 
 def _message(line: str) -> str:

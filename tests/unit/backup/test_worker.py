@@ -15,6 +15,7 @@ from meshctl.backup.repository.access import Access
 from meshctl.backup.repository.inventory import Inventory, record_tags, tags
 from meshctl.backup.repository.workers import TaskError, Worker
 from meshctl.errors import HostError, SecretsError, UsageError
+from meshctl.reminders import Reminders, reminding
 from tests.fakes.repository import create_empty, new_key
 
 pytestmark = pytest.mark.needs("restic")
@@ -70,6 +71,19 @@ async def test_a_lack_of_progress_ends_restic_and_no_password_is_shown(access, t
     async with Worker(None, Access("rest:http://nas/", login)).running() as worker:
         with pytest.raises(TaskError, match=r"made no progress for 1 s: cannot reach rest:http://me:\*\*\*@nas/$"):
             await worker.restic("check", stall=1)
+
+
+async def test_a_wait_shows_the_last_error_without_the_password(access, tmp_path, monkeypatch):
+    error = "Load($RESTIC_REPOSITORY) returned error, retrying after 2s: 500 Internal Server Error"
+    fake_restic(tmp_path, monkeypatch, f'echo "an earlier error" >&2; echo "{error}" >&2; exec sleep 600')
+    login, lines = {"RESTIC_REST_USERNAME": "me", "RESTIC_REST_PASSWORD": "p@ss"}, asyncio.Queue()
+    async with Worker(None, Access("rest:http://nas/", login)).running() as worker, asyncio.timeout(120):
+        with reminding(Reminders(lines.put_nowait, 0.1)):
+            call = asyncio.create_task(worker.restic("check"))
+        while "error" not in (line := await lines.get()):
+            pass
+        call.cancel()
+    assert line.endswith("last error: Load(rest:http://me:***@nas/) returned error: 500 Internal Server Error")
 
 
 async def test_a_snapshot_that_lacks_files_does_not_count(access, tmp_path, monkeypatch):
