@@ -56,6 +56,8 @@ class BackupToRepository(Operation):
     """Whether the owner has asked for this one backup, which a later one of its day must not displace."""
     may_start_anew: bool = False
     """Whether a repository is created although the one that the cluster wrote there is gone."""
+    changes_password: bool = False
+    """Whether the password is still to be replaced."""
     contents: Contents | None = None
     upload: Upload | None = None
     saved: Collection[str] = ()
@@ -71,6 +73,9 @@ class BackupToRepository(Operation):
         async with AsyncExitStack() as stack:
             await (team := Team(cluster.hosts, self.access)).start(stack, resumed=session.resumed)
             inventory = await team.open(cluster.topology.cluster, seal, may_start_anew=self.may_start_anew)
+            if self.changes_password:
+                await team.change_password(seal)
+                self.changes_password = False
             stamp = series.stamp_of(await team.now())
             self.upload = upload = Upload(team, cluster.topology.cluster, stamp, self.selection, inventory)
             publisher = Publisher(lambda: team.host, self.access.key)

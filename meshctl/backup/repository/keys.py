@@ -170,6 +170,22 @@ async def store_sealed(worker: Worker, access: Access, sealed: bytes) -> None:
         raise HostError(worker.name, f"{store}: {error.message}", advice=error.advice or advice) from None
 
 
+async def remove_other_keys(worker: Worker) -> None:
+    """Leave only the worker's password. Raises HostError, which names the files, if the destination keeps others."""
+    (current,) = (one["id"] for one in json.loads(await worker.restic("key", "list", "--json")) if one["current"])
+    others = [one for one in (await worker.restic("list", "keys")).decode().split() if not one.startswith(current)]
+    for number, key in enumerate(others):
+        try:
+            await worker.restic("key", "remove", key)
+        except TaskError as error:
+            files = " and ".join(f"keys/{one}" for one in others[number:])
+            raise HostError(
+                worker.name,
+                f"the new password is in use, but an old one still opens {worker.access}: {error.message}",
+                advice=f"If the destination is append-only, delete {files} there, and back up without --new-password.",
+            ) from None
+
+
 async def copy_passwords(worker: Worker, target: Access) -> None:
     async for sealed in _sealed_passwords(worker):
         await store_sealed(worker, target, sealed)

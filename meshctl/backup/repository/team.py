@@ -87,6 +87,17 @@ class Team:
         await self.first.restic("init" if found is Found.NOTHING else "unlock")
         return inventory
 
+    async def change_password(self, seal: Seal) -> None:
+        """Replace the password of the open repository.
+
+        In this order, the owner and the cluster each have a valid password wherever the run is interrupted.
+        """
+        password = await keys.publish_password(self.first, Password(), seal.recipients)
+        await self.first.call("add_key", password=password.text)
+        await keys.keep_password(self.host, self.first.access, password)
+        self._use(password)
+        await keys.remove_other_keys(self.first)
+
     async def _refuse_if_gone(self, found: Found, inventory: Inventory) -> None:
         """Refuse every run, so that the alert stays until the owner has decided, and the old files can be put back."""
         access = self.first.access

@@ -32,6 +32,14 @@ def store_file(restic: Restic, tags: Sequence[str], name: str, content: str) -> 
     return restic.store(tags, name, base64.b64decode(content))
 
 
+def add_key(restic: Restic, password: str) -> None:
+    """Let a further password open the repository."""
+    with tempfile.NamedTemporaryFile("w") as file:  # Only its owner can read it, and on a host it is in /run.
+        file.write(password)
+        file.flush()
+        restic.run("key", "add", f"--new-password-file={file.name}")
+
+
 def claim(_restic: Restic, key: str) -> bool:
     """Keep other backups to a repository off this host until the worker ends, or return False if one is running."""
     with Path(tempfile.gettempdir(), f"meshctl-backup-{key}.lock").open("w") as file:
@@ -117,6 +125,7 @@ def measure_snapshots(restic: Restic, snapshots: Sequence[str]) -> int:
 TASKS = (
     command,
     store_file,
+    add_key,
     claim,
     read_clock,
     is_outside,

@@ -59,6 +59,7 @@ recipient_option = click.option(
 @click.option("--exclude", multiple=True, metavar="NAME", help="Leave this guest or volume out; may be repeated.")
 @click.option("--limit", type=bandwidth, metavar="RATE", help="Upload to the repository at this rate, such as 40Mbit.")
 @click.option("--new-repository", is_flag=True, help="Create the repository again if the earlier one is gone.")
+@click.option("--new-password", is_flag=True, help="First replace the repository's password, as after a theft.")
 @recipient_option
 @passphrase_option
 @click.option(
@@ -123,7 +124,7 @@ def _write_archive(
     from meshctl.backup.operations.to_archive import BackupCluster
 
     periods = {"keep with periods": not isinstance(settings["keep"], int | None)}
-    keys = ("only", "exclude", "limit", "new_repository")
+    keys = ("only", "exclude", "limit", "new_repository", "new_password")
     refuse_for_archive(**{key.replace("_", "-"): settings[key] for key in keys}, **periods)
     envelope = envelope_of(options, loaded, settings["recipients"], settings["passphrase_file"], again=True)
     file, entry = new_archive(destination(out, loaded), loaded, envelope, volumes=volumes)

@@ -47,6 +47,7 @@ def _operation(options: Options, topology: Topology, place: str, given: Mapping[
         standstill=given["mon_store"],
         manual=not given["keep"],
         may_start_anew=given["new_repository"],
+        changes_password=given["new_password"],
     )
 
 
@@ -57,9 +58,13 @@ def write(options: Options, topology: Topology, place: str, given: Mapping[str, 
     words += [f"--limit={given['limit'] // 125}kbit"] if given["limit"] else []
     if given["new_repository"]:
         words.append("--new-repository")
+    if given["new_password"]:
+        words.append("--new-password")
     code = converge.run(
         converge.Job("backup", topology, options, operation, f" {shlex.join(words)}", VERDICTS, some=True)
     )
+    if given["new_password"] and not operation.changes_password:
+        echo(f"{place} has a new password. Renew your copy of its `keys` and `meshctl-key`.", err=True)
     if (contents := operation.contents) and operation.upload and not options.json:
         echo(
             f"{place}: saved {counted(len(operation.saved), 'guest')}, with {size(operation.upload.added)} of new data"

@@ -1,14 +1,20 @@
 """The whole operation of `meshctl backup`, with a real restic and a real REST server."""
 
+import asyncio
 import json
 import os
+import re
 import shutil
+import subprocess
 
 import pytest
 
 from meshctl.backup.envelope import DamagedError
+from meshctl.backup.repository import keys
+from meshctl.backup.repository.workers import Worker
+from meshctl.errors import HostError
 from meshctl.topology.timers import Retention
-from tests.fakes.repository import overwrite
+from tests.fakes.repository import PASSWORD, new_key, overwrite, run_restic
 from tests.fakes.repository_cluster import BackupCluster, rest_server
 
 pytestmark = pytest.mark.needs("restic", "rclone")
@@ -86,3 +92,49 @@ def test_a_backup_is_resumed_on_an_append_only_server_without_a_note(repository)
         edit_state(cluster, unfinished=True)
         report = cluster.back_up()
     assert (report.ok, report.notes) == (True, ())
+
+
+def cluster_password(cluster):
+    (stored,) = (text for key, text in cluster.host.store.items() if key.startswith(keys.KEYS))
+    return json.loads(stored)["text"]
+
+
+def opens(repository, password):
+    try:
+        return bool(run_restic(repository.directory, "cat", "config", password=password))
+    except subprocess.CalledProcessError:
+        return False
+
+
+def test_a_new_password_locks_the_old_one_out_and_keeps_all_backups(cluster, repository, meshctl):
+    repository.backup("20260101T020000Z").container("web", b"web").record()
+    assert cluster.back_up(changes_password=True).ok
+    assert (opens(repository, PASSWORD), opens(repository, cluster_password(cluster))) == (False, True)
+    assert "web 1 2026-01-01" in meshctl("repository list", repository).text
+
+
+def test_an_append_only_server_keeps_the_old_password_until_the_named_file_is_deleted(repository):
+    with rest_server(repository.home, "--append-only") as location:
+        cluster = BackupCluster(location, repository.seal)
+        with pytest.raises(HostError, match="an old one still opens") as refused:
+            cluster.back_up(changes_password=True)
+    (file,) = re.findall(r"keys/\w+", refused.value.advice)
+    (repository.directory / file).unlink()
+    assert (opens(repository, PASSWORD), opens(repository, cluster_password(cluster))) == (False, True)
+
+
+def test_a_password_that_was_published_but_never_added_does_not_lock_the_owner_out(repository, meshctl):
+    async def publish():
+        async with Worker(None, repository.access).running() as worker:
+            await keys.publish_password(worker, keys.Password(), repository.recipients)
+
+    asyncio.run(publish())
+    assert meshctl("repository list", repository).code == 0
+
+
+def test_the_cluster_gives_a_new_age_key_access_after_the_old_one_is_lost(cluster, repository, meshctl):
+    assert cluster.back_up().ok
+    cluster.seal = new_key(repository.seal.identity)
+    assert "cannot decrypt the password" in meshctl("repository list", repository).text
+    assert cluster.back_up().ok
+    assert meshctl("restore-backup", repository).code == 0
