@@ -242,10 +242,6 @@ class Inventory:
         )
         raise UsageError(message, advice="`meshctl repository list` shows the backups of each guest.")
 
-    def choose(self, names: Collection[str], until: datetime | None) -> Point:
-        """Return the first of the `candidates`."""
-        return self.candidates(names, until, datetime.now(UTC))[0]
-
 
 def parse_moment(text: str) -> datetime:
     """Return the end of a day or minute, in UTC unless it has an offset. Raises ValueError for other text."""

@@ -79,8 +79,9 @@ def verify(options: Options, topology: Topology, place: str) -> int:
     async def read(worker: Worker, inventory: Inventory) -> Contents:
         await checking.check(worker, inventory)
         now = datetime.now(UTC)
-        points = sorted(inventory.points, key=lambda one: (one.is_in_future(now), not one.whole))
-        newest = points[0] if points else inventory.choose((), None)
+        if not inventory.points:
+            raise UsageError(f"{place} has no backup yet", advice="Repeat the backup if it was interrupted.")
+        newest = min(inventory.points, key=lambda one: (one.is_in_future(now), not one.whole))
         contents = (await open_point(worker, inventory, options.age_identity, newest)).contents
         lost = inventory.describe_backups(inventory.recently_lost(now))
         if lost and not newest.pruned:

@@ -19,7 +19,7 @@ from meshctl.backup.incus.catalog import Item
 from meshctl.backup.incus.restore_plan import excluded_items
 from meshctl.backup.operations.reaching import open_repository
 from meshctl.backup.operations.restore import bases, open_archive
-from meshctl.backup.repository.stored import open_point
+from meshctl.backup.repository.choosing import Choice
 from meshctl.contract.backup import Saved
 from meshctl.errors import MeshctlError, UsageError
 from meshctl.lab.names import LABS
@@ -91,10 +91,12 @@ def check_fit(topology: Topology, instances: Resources, free: Resources) -> None
             raise DoesNotFitError(message, advice=advice)
 
 
-async def select_contents(source: BackupSource, cluster: str, free: Resources) -> Selection:
-    """Verify the backup. Raises DamagedError if it cannot restore the selected instances."""
+async def select_contents(
+    source: BackupSource, cluster: str, free: Resources, say: Callable[[str], object] = bool
+) -> Selection:
+    """Verify the backup that a restore would use. Raises DamagedError if it cannot restore the selected instances."""
     if isinstance(source.archive, RepositoryCopy):
-        return await _select_from_repository(source, source.archive, cluster, free)
+        return await _select_from_repository(source, source.archive, cluster, free, say)
     contents, saved = open_archive(source.archive, source.envelope)
     _check_cluster(source, contents, cluster)
     chain = [*bases(source.archive, contents, source.envelope), saved]
@@ -107,7 +109,7 @@ def _check_cluster(source: BackupSource, contents: Contents, cluster: str) -> No
 
 
 async def _select_from_repository(
-    source: BackupSource, copy: RepositoryCopy, cluster: str, free: Resources
+    source: BackupSource, copy: RepositoryCopy, cluster: str, free: Resources, say: Callable[[str], object]
 ) -> Selection:
     async def download(directories: Collection[str]) -> int:
         snapshots = [one for directory in directories or saved.snapshots for one in saved.snapshots[directory]]
@@ -118,7 +120,7 @@ async def _select_from_repository(
 
     identity = source.envelope.seal.identity
     async with open_repository(Operator(age_identity=identity), None, copy.access) as (worker, inventory):
-        saved = await open_point(worker, inventory, identity, inventory.choose(source.only, copy.at))
+        saved = await Choice(inventory, source.only, copy.at, say).open_for_restoring(worker, identity)
         _check_cluster(source, saved.contents, cluster)
         return await _select(source, saved.contents, saved, free, download)
 

@@ -77,7 +77,7 @@ async def _blueprint(stage: Stage, original: Original, request: Request) -> Blue
     selection, edited, free, left_out = None, None, free_resources(), stage.result.left_out
     if request.backup:
         with stage.phase("check the backup", failure=DamagedError) as phase:
-            selection = await select_contents(request.backup, original.topology.cluster, free)
+            selection = await select_contents(request.backup, original.topology.cluster, free, stage.progress)
             phase.summary = f"intact, with {shown(selection.needs.disk)} to restore"
             left_out += selection.differences
     lacking, source = await capabilities.missing_modules(), original.topology.source

@@ -1,6 +1,13 @@
 """The default backup is the newest one that can do what was asked, and no other is passed over in silence."""
 
+import asyncio
+
 import pytest
+
+from meshctl.backup.envelope import Envelope
+from meshctl.backup.repository.access import access_for
+from meshctl.operations.rehearsal.backup_contents import BackupSource, Resources, select_contents
+from meshctl.operations.rehearsal.repository_copy import RepositoryCopy
 
 pytestmark = pytest.mark.needs("restic")
 
@@ -28,6 +35,16 @@ def test_a_restore_passes_over_the_record_of_a_dying_cluster(repository, meshctl
     outcome = meshctl("restore-backup", repository)
     assert (outcome.code, outcome.text.split()[-1]) == (0, "--at=2026-01-05T02:00:00Z")
     assert "the backup of 2026-01-06T02:00:00Z is not used" in outcome.text
+
+
+def test_a_rehearsal_copies_the_backup_that_a_restore_would_use(repository, meshctl, tmp_path):
+    repository.backup(MONDAY).local_container("web", {"a": b"a"}).local_container("db", {"b": b"b"}).record()
+    repository.backup(TUESDAY).record(missing=["no instance is saved"], has_catalog=False)
+    copy, lines = RepositoryCopy(access_for(str(repository), None), None, tmp_path / "copy"), []
+    source = BackupSource(copy, Envelope(repository.seal))
+    selection = asyncio.run(select_contents(source, "triangle", Resources(1 << 30, 1 << 30), lines.append))
+    assert (selection.instances, lines[-1]) == (["web", "db"], "using the backup of 2026-01-05T02:00:00Z")
+    assert meshctl("restore-backup", f"restic:{copy.directory}", "--only=web").code == 0
 
 
 def test_files_are_extracted_from_a_backup_that_cannot_be_restored(repository, meshctl, fuse):

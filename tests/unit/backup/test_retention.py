@@ -60,7 +60,10 @@ def test_a_guest_that_is_no_longer_saved_keeps_its_backups_without_those_of_the_
 def test_backups_of_one_guest_do_not_hollow_out_that_of_the_cluster():
     alone = (backup(age, "web", whole=False) for age in (3, 2, 1))
     left = pruned(inventory(backup(4, "web", "db"), *alone), last=1)
-    assert (sorted(left.choose((), None).guests), days(left, "web")) == (["db", "web"], ["27-06-29", "27-06-26"])
+    assert (sorted(left.candidates((), None, NOW)[0].guests), days(left, "web")) == (
+        ["db", "web"],
+        ["27-06-29", "27-06-26"],
+    )
 
 
 def test_an_unchanged_disk_outlives_the_backup_that_wrote_it():
@@ -157,10 +160,11 @@ def test_forgetting_a_guest_keeps_the_others():
 
 def test_the_newest_backup_that_has_the_guest_is_chosen():
     found = inventory(backup(3, "web", "db"), backup(2, "web", "db"), backup(1, "web", complete=False))
-    assert [found.choose([name], None).time.day for name in ("default/db", "web")] == [28, 29]
-    assert [found.choose(["db"], parse_moment(at)).time.day for at in ("2027-06-28", "2027-06-28T13:00+02:00")] == [
-        28,
-        27,
-    ]
+
+    def chosen_day(name, at=None):
+        return found.candidates([name], at and parse_moment(at), NOW)[0].time.day
+
+    assert (chosen_day("default/db"), chosen_day("web")) == (28, 29)
+    assert (chosen_day("db", "2027-06-28"), chosen_day("db", "2027-06-28T13:00+02:00")) == (28, 27)
     with pytest.raises(UsageError, match="oldest backup of db is that of 2027-06-27T12:00:00Z"):
-        found.choose(["db"], parse_moment("2027-06-26"))
+        chosen_day("db", "2027-06-26")
