@@ -37,6 +37,12 @@ def run_restic(directory, *words, password=PASSWORD, **options):
     return subprocess.check_output(["restic", "--no-cache", *map(str, words)], env=environment, **options)
 
 
+def is_old_restic():
+    """Return whether restic is older than 0.17. It then cannot repair a pack, and repeats every refused request."""
+    version = run_restic("", "version").decode().split()[1]
+    return [int(number) for number in version.split(".")[:2]] < [0, 17]
+
+
 @cache
 def _config_and_master_key():
     with tempfile.TemporaryDirectory() as directory:

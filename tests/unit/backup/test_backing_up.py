@@ -14,7 +14,7 @@ from meshctl.backup.repository import keys
 from meshctl.backup.repository.workers import Worker
 from meshctl.errors import HostError
 from meshctl.topology.timers import Retention
-from tests.fakes.repository import PASSWORD, new_key, overwrite, run_restic
+from tests.fakes.repository import PASSWORD, is_old_restic, new_key, overwrite, run_restic
 from tests.fakes.repository_cluster import BackupCluster, rest_server
 
 pytestmark = pytest.mark.needs("restic", "rclone")
@@ -23,6 +23,14 @@ pytestmark = pytest.mark.needs("restic", "rclone")
 @pytest.fixture
 def cluster(repository):
     with rest_server(repository.home) as location:
+        yield BackupCluster(location, repository.seal)
+
+
+@pytest.fixture
+def append_only_cluster(repository):
+    if is_old_restic():
+        pytest.skip("restic before 0.17 repeats a refused deletion for a minute")
+    with rest_server(repository.home, "--append-only") as location:
         yield BackupCluster(location, repository.seal)
 
 
@@ -63,10 +71,16 @@ def test_no_backup_succeeds_until_known_damage_is_repaired(cluster, repository, 
     (index,) = set(repository.directory.glob("index/*")) - indexes
     backup.filesystem("db", {"table": b"rows"}).record()
     assert cluster.back_up().ok
-    (repository.largest_pack() if kind == "pack" else index).unlink()
+    if kind == "pack":
+        overwrite(repository.largest_pack(), 100)
+    else:
+        index.unlink()
     assert verify(repository).code == 4
     (problem,) = problems(cluster.back_up(keep=Retention(last=1)))
     assert ("is damaged" in problem, "web (2026-01-01" in problem, "db (" in problem) == (True, True, False), problem
+    if kind == "pack" and is_old_restic():
+        overwrite(repository.largest_pack(), 100)  # The owner puts the file back, which no backup can know.
+        assert not cluster.back_up().ok
     assert meshctl("repository repair", repository).code == 0
     assert cluster.back_up().ok
 
@@ -80,17 +94,15 @@ def test_a_scheduled_check_notices_a_snapshot_file_that_only_the_cache_has_intac
     assert problems(cluster.back_up()) == [problem]
 
 
-def test_a_backup_is_resumed_on_an_append_only_server_without_a_note(repository):
-    with rest_server(repository.home, "--append-only") as location:
-        cluster = BackupCluster(location, repository.seal)
-        assert cluster.back_up().ok
-        before = {*repository.directory.glob("index/*"), *repository.directory.glob("snapshots/*")}
-        for content in (b"one", b"two"):
-            repository.write_snapshot([], {"interrupted": content})
-        for file in {*repository.directory.glob("index/*"), *repository.directory.glob("snapshots/*")} - before:
-            file.unlink()
-        edit_state(cluster, unfinished=True)
-        report = cluster.back_up()
+def test_a_backup_is_resumed_on_an_append_only_server_without_a_note(append_only_cluster, repository):
+    assert append_only_cluster.back_up().ok
+    before = {*repository.directory.glob("index/*"), *repository.directory.glob("snapshots/*")}
+    for content in (b"one", b"two"):
+        repository.write_snapshot([], {"interrupted": content})
+    for file in {*repository.directory.glob("index/*"), *repository.directory.glob("snapshots/*")} - before:
+        file.unlink()
+    edit_state(append_only_cluster, unfinished=True)
+    report = append_only_cluster.back_up()
     assert (report.ok, report.notes) == (True, ())
 
 
@@ -113,14 +125,12 @@ def test_a_new_password_locks_the_old_one_out_and_keeps_all_backups(cluster, rep
     assert "web 1 2026-01-01" in meshctl("repository list", repository).text
 
 
-def test_an_append_only_server_keeps_the_old_password_until_the_named_file_is_deleted(repository):
-    with rest_server(repository.home, "--append-only") as location:
-        cluster = BackupCluster(location, repository.seal)
-        with pytest.raises(HostError, match="an old one still opens") as refused:
-            cluster.back_up(changes_password=True)
+def test_an_append_only_server_keeps_the_old_password_until_its_file_is_deleted(append_only_cluster, repository):
+    with pytest.raises(HostError, match="an old one still opens") as refused:
+        append_only_cluster.back_up(changes_password=True)
     (file,) = re.findall(r"keys/\w+", refused.value.advice)
     (repository.directory / file).unlink()
-    assert (opens(repository, PASSWORD), opens(repository, cluster_password(cluster))) == (False, True)
+    assert (opens(repository, PASSWORD), opens(repository, cluster_password(append_only_cluster))) == (False, True)
 
 
 def test_a_password_that_was_published_but_never_added_does_not_lock_the_owner_out(repository, meshctl):

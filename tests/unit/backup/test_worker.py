@@ -86,6 +86,13 @@ async def test_a_wait_shows_the_last_error_without_the_password(access, tmp_path
     assert line.endswith("last error: Load(rest:http://me:***@nas/) returned error: 500 Internal Server Error")
 
 
+async def test_the_error_of_a_long_log_ends_with_its_last_line(access, tmp_path, monkeypatch):
+    fake_restic(tmp_path, monkeypatch, "seq -f 'adding pack %g' 9 >&2; echo 'Fatal: 403 Forbidden' >&2; exit 1")
+    async with Worker(None, access).running() as worker:
+        with pytest.raises(TaskError, match=r"adding pack 3 / Fatal: 403 Forbidden$"):
+            await worker.restic("repair", "index")
+
+
 async def test_a_snapshot_that_lacks_files_does_not_count(access, tmp_path, monkeypatch):
     summary = {"message_type": "summary", "snapshot_id": "a", "data_added": 1, "total_bytes_processed": 1}
     fake_restic(tmp_path, monkeypatch, f"echo '{json.dumps(summary)}'; exit 3")
