@@ -62,7 +62,10 @@ def echo(text: str, *, err: bool = False) -> None:
 
 def echo_lines(lines: Iterable[str], *, err: bool = False) -> None:
     """Print lines for the operator, wrapped to the width of the terminal."""
-    click.echo(wrap_lines(lines, terminal_width(sys.stderr if err else sys.stdout)), err=err)
+    text = wrap_lines(lines, terminal_width(sys.stderr if err else sys.stdout))
+    # The live progress display replaces sys.stderr to print above its table. click's own stream would bypass it.
+    is_redirected = err and hasattr(sys.stderr, "rich_proxied_file")
+    click.echo(text, file=sys.stderr if is_redirected else None, err=err)
 
 
 def wrap_prompt(question: str) -> str:

@@ -16,6 +16,7 @@ from meshctl.cli.view.live import LiveView
 from meshctl.cli.view.output import emit_json
 from meshctl.cli.view.plain import PlainLines
 from meshctl.cli.view.summary import EFFECTS, summarize
+from meshctl.cli.view.wrapping import echo
 from meshctl.contract.role import Problem, problem_of
 from meshctl.engine.events import Kind, RunFinished, State, Step, StepFinished, StepResult
 from meshctl.errors import LostLockError, UsageError, WaitError
@@ -120,6 +121,13 @@ async def test_live_view_on_a_terminal(no_color: bool) -> None:  # noqa: FBT001
     assert "/etc/frr.conf  (content differs)" in shown
     assert ("\x1b[1;31m" in shown) is not no_color
     assert shown.rstrip().endswith("\x1b[?25h")  # the cursor is back
+
+
+async def test_a_message_during_the_live_view_is_printed_by_its_console():
+    screen = io.StringIO()
+    async with LiveView(Console(file=screen, force_terminal=True, width=80), verbose=False):
+        echo("lost the connection", err=True)
+    assert "lost the connection" in screen.getvalue()
 
 
 def test_plain_lines() -> None:
