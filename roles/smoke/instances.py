@@ -1,7 +1,7 @@
 """Create a test instance on every host in a separate project, let the instances ping each other, and remove them."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from meshctl.contract.cluster import Cluster
@@ -13,7 +13,7 @@ from meshctl.services.slow_hosts import timers
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
-from . import dns, machine, parse
+from . import dns, gateway, machine, parse
 from .plan import ALIAS, FEATURES, HEADERS, MARK, PROJECT, UNHEALED, UPLINK_MTU, gateways, image, instance
 
 _HERE = Path(__file__).parent
@@ -31,6 +31,9 @@ The BusyBox image needs about one second. The image of a full distribution takes
 
 TRIES = 8
 """The number of pings, of one second each, after which a target is considered unreachable."""
+
+SMALL_PAYLOAD = 56
+"""The default payload of `ping` in bytes, which fits every MTU."""
 
 UNCONNECTED = "Only running operations can be connected"
 """The error from `incus exec` if connecting takes more than 5 s (github.com/canonical/lxd/issues/17797)."""
@@ -130,7 +133,10 @@ class Instances:
         targets = [f"{address}/{self._payload(address)}" for address in (*addresses, *gateways(self._topology))]
         targets += [f"{server}/names" for server in servers]
         results = await self._cluster.each(lambda node, host: self._ping(node, host, targets), self._nodes)
-        self._check_pings(results, addresses)
+        ignoring = [address for address in gateways(self._topology) if await self._ignores_pings(address, results)]
+        self._check_pings(results, addresses, ignoring)
+        for address in ignoring:
+            self._cluster.note(gateway.ignored_pings_note(address))
         if note := dns.failure_note(servers, results):
             self._cluster.note(note)
 
@@ -233,14 +239,28 @@ class Instances:
         except ValueError as error:
             raise ParseError(host.name, self._exec(node, "sh"), "the MTU and the pings' results", output) from error
 
+    async def _ignores_pings(self, address: str, found: Mapping[str, parse.Pings]) -> bool:
+        """Return whether the instances reach a gateway that answers no ping of any size.
+
+        A gateway that answers some instances, or only small pings, shows a fault of the network instead.
+        """
+        if not all(address in pings.silent for pings in found.values()):
+            return False
+        small = await self._ping(self._nodes[0], self._lead, [f"{address}/{SMALL_PAYLOAD}"])
+        return bool(small.silent) and await gateway.is_resolved(self._topology, self._nodes[0], self._lead, address)
+
     def _payload(self, target: str) -> int:
         """Return the ping payload size that exactly fills the MTU of the path to an instance or to the gateway."""
         whole = mtu(self._topology)
         outside = target in gateways(self._topology)
         return (min(whole, UPLINK_MTU) if outside else whole) - HEADERS[6 if ":" in target else 4]
 
-    def _check_pings(self, found: Mapping[str, parse.Pings], addresses: Mapping[str, str]) -> None:
+    def _check_pings(
+        self, found: Mapping[str, parse.Pings], addresses: Mapping[str, str], ignoring: Collection[str]
+    ) -> None:
         """Raise an error unless every instance has the expected MTU and all its pings were answered.
+
+        `ignoring` lists the gateways that need not answer.
 
         The two checks verify the path MTU. Each ping fills the instance's MTU exactly, so it is sent unfragmented, and
         OVN does not allow tunnel packets to be fragmented (the OVS tunnel option df_default).
@@ -253,7 +273,7 @@ class Instances:
                     f"the test instance has MTU {pings.mtu}, not {wanted}",
                     advice=f"Check the network's MTU with: incus network get {self._topology.incus.network} bridge.mtu",
                 )
-        silent = [(name, target) for name, pings in found.items() for target in pings.silent]
+        silent = [(name, target) for name, pings in found.items() for target in pings.silent if target not in ignoring]
         if silent:
             seen = ", ".join(
                 f"{instance(name)} gets no reply from {addresses.get(to, 'the gateway')} ({to})" for name, to in silent

@@ -29,7 +29,7 @@ def hosts(triangle: Topology, incus: World) -> dict[str, IncusHost]:
             "incus exec *", OK
         ).on("sh -c *rbd*export*", SUM)
     lead = hosts["node1"]
-    lead.on("sh -c # Builds*").on("sh -c *rbd*import*", SUM).on("rbd *rm incus/meshctl-smoke")
+    lead.on("ovn-sbctl *").on("sh -c # Builds*").on("sh -c *rbd*import*", SUM).on("rbd *rm incus/meshctl-smoke")
     lead.on("incus project create *", then=lambda: incus.projects.update({"meshctl-smoke": dict(plan.FEATURES)}))
     lead.on("incus project delete *", then=partial(incus.projects.__delitem__, "meshctl-smoke"))
     incus.instances = [running(name, f"10.158.0.{n}") for n, name in enumerate(NODES, 2)]

@@ -381,6 +381,36 @@ async def test_a_silent_gateway_is_named(triangle: Topology, hosts: dict[str, In
         await apply(triangle, hosts)
 
 
+def ignore_pings(hosts: dict[str, IncusHost]) -> None:
+    """Let the gateway answer ARP, and no ping."""
+    for host in hosts.values():
+        host.on("incus exec *", OK.replace("ok 203", "no 203"))
+    hosts["node1"].on('ovn-sbctl * find MAC_Binding ip="203.0.113.1"', "02:00:00:00:00:01\n")
+
+
+async def test_a_gateway_that_answers_only_arp_gets_a_note(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
+    ignore_pings(hosts)
+    notes: list[str] = []
+    await apply(triangle, hosts, notes=notes)
+    assert notes[-1].startswith("the gateway 203.0.113.1 answers ARP but ignores pings")
+    assert await verify(triangle, hosts) == []
+
+
+@pytest.mark.parametrize(
+    ("node", "command", "output"),
+    [
+        pytest.param("node1", "ovn-sbctl *", "", id="no ARP answer"),
+        pytest.param("node1", "incus exec */56", OK, id="only small pings pass"),
+        pytest.param("node2", "incus exec *", OK, id="one instance gets an answer"),
+    ],
+)
+async def test_a_fault_is_not_taken_for_a_gateway_that_ignores_pings(triangle, hosts, node, command, output) -> None:
+    ignore_pings(hosts)
+    hosts[node].on(command, output)
+    with pytest.raises(WaitError, match="no reply from the gateway"):
+        await apply(triangle, hosts)
+
+
 async def test_a_smaller_mtu_would_prove_nothing(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
     hosts["node1"].on("incus exec *", OK.replace("1442", "1400"))
     with pytest.raises(HostError, match="has MTU 1400, not 1442"):
