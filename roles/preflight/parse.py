@@ -81,6 +81,8 @@ class HostFacts:
     """The MAC addresses of the mesh NICs, keyed by the names that the NICs had at the last bootstrap."""
     reached: str = ""
     """The IP address on which the host accepted meshctl's SSH connection, or "" if it is unknown."""
+    desktop: str = ""
+    """The unit of the running display manager, or "" if there is none or suspend is disabled."""
 
 
 @parser
@@ -122,6 +124,7 @@ def _host_facts(found: Sections) -> HostFacts:
         disks=of_sections(found),
         known=naming.recorded_macs(found.get(("known", ""), "")),
         reached=found.get(("reached", ""), ""),
+        desktop=found.get(("desktop", ""), ""),
     )
 
 
