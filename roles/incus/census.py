@@ -14,7 +14,7 @@ from meshctl.services.incus import Member
 from meshctl.services.systemd.units import Unit, units
 from meshctl.topology import Node, Topology
 
-from . import adoption, parse
+from . import adoption, parse, proxy
 from .parse import Server
 from .sockets import CLIENT_ADDRESS_KEY, Api, canonical, sockets
 
@@ -76,6 +76,7 @@ class HostFacts:
     members: Mapping[str, Member] | None
     units: Mapping[str, Unit]
     sockets: frozenset[str] = frozenset()
+    proxied: bool = False
 
     @property
     def asleep(self) -> bool:
@@ -102,11 +103,13 @@ class Census:
     """The hosts whose Incus responds but cannot run virtual machines."""
     without_leader: frozenset[str] = frozenset()
     """The hosts that cannot list the members."""
+    proxied: frozenset[str] = frozenset()
+    """The hosts whose running Incus sends requests for other members to a proxy."""
 
 
 async def take_census(cluster: Cluster) -> Census:
     """Determine the membership state of all hosts. Raise RefusedError if joining would lose user data."""
-    facts_by_host = await cluster.each(_read_facts)
+    facts_by_host = await cluster.each(lambda _node, host: _read_facts(cluster.topology, host))
     seed = _seed(cluster, facts_by_host)
     _refuse_versions(facts_by_host, seed)
 
@@ -132,7 +135,8 @@ async def take_census(cluster: Cluster) -> Census:
     apis = {name: Api(address, facts_by_host[name].sockets) for name, address in addresses.items()}
     without_vms = frozenset(name for name, facts in facts_by_host.items() if facts.server and not facts.server.runs_vms)
     without_leader = frozenset(name for name, facts in facts_by_host.items() if facts.members is None)
-    return Census(seed, states, disabled, unread, apis, without_vms, without_leader)
+    proxied = frozenset(name for name, facts in facts_by_host.items() if facts.proxied)
+    return Census(seed, states, disabled, unread, apis, without_vms, without_leader, proxied)
 
 
 def _refuse_versions(looks: Mapping[str, HostFacts], seed: str | None) -> None:
@@ -161,7 +165,7 @@ def _disabled_units(seen: Mapping[str, Unit]) -> tuple[str, ...]:
     return tuple(name for name in UNITS if not (seen[name].runs and seen[name].enabled))
 
 
-async def _read_facts(_node: Node, host: Host) -> HostFacts:
+async def _read_facts(topology: Topology, host: Host) -> HostFacts:
     server, members, seen, open_ = await asyncio.gather(
         _read_or_none(host, SERVER, parse.server),
         _read_or_none(host, incusapi.MEMBERS, incusapi.members),
@@ -171,7 +175,8 @@ async def _read_facts(_node: Node, host: Host) -> HostFacts:
     if server is None and seen[SOCKET].active and not (await host.query(CLUSTERED, ok=(0, 1))).ok:
         # The host was never clustered, so Incus is not waiting for a quorum. This is a slow first start.
         server = await _read_or_none(host, SERVER, parse.server, FIRST_START)
-    return HostFacts(server, members, seen, open_)
+    # The queries above may have started the daemon through its socket, so its environment is read after them.
+    return HostFacts(server, members, seen, open_, await proxy.is_used_for_members(host, topology))
 
 
 async def _read_or_none(host: Host, path: str, parser: Any, seconds: float = incusapi.READ) -> Any:

@@ -15,12 +15,12 @@ from meshctl.services.incus import Member, creation, daemon
 from meshctl.services.systemd.units import start_units
 from meshctl.topology import Node, Topology, endpoint
 
-from . import member_config, ovn_wait, parse, sql
+from . import member_config, ovn_wait, parse, proxy, sql
 from .adoption import LIST_DATA
 from .census import SERVICE
 from .sockets import CLIENT_ADDRESS_KEY
 
-INIT = ("incus", "admin", "init", "--preseed")
+INIT = (*proxy.WITHOUT_PROXY, "incus", "admin", "init", "--preseed")
 JOIN = 120.0
 """Timeout for a join, in seconds. A join takes 1 to 5 seconds, and Incus itself gives up after a minute."""
 

@@ -8,7 +8,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host, text
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import Member, Resource, creation, member_duties
+from meshctl.services.incus import Member, Resource, creation, daemon, member_duties
 from meshctl.services.incus.creation import Wanted
 from meshctl.services.systemd.units import reload_if_stale, units
 from meshctl.services.templates import environment
@@ -25,8 +25,10 @@ from . import (
     damaged,
     firmware,
     floating,
+    forwarding,
     joining,
     member_config,
+    proxy,
 )
 from .census import SERVICE, STARTUP, Census, State
 from .sockets import Api, closed_address, sockets
@@ -54,8 +56,13 @@ class IncusRole(Role):
     def render(self, node: Node) -> Files:
         """Return the drop-ins for the Incus units and the files of the helper services."""
         env = environment(__package__)
-        drop_ins = {path: text(env.get_template(template).render()) for path, template in DROP_INS.items()}
-        return {**drop_ins, **ceph_wait.files(self.topology), **api_service.files()}
+        values = {
+            "script": proxy.SCRIPT,
+            "environment_file": proxy.ENVIRONMENT_FILE,
+            "direct_addresses": proxy.direct_addresses(self.topology),
+        }
+        drop_ins = {path: text(env.get_template(template).render(values)) for path, template in DROP_INS.items()}
+        return {**proxy.files(), **drop_ins, **ceph_wait.files(self.topology), **api_service.files()}
 
     async def foresee(self, cluster: Cluster) -> None:
         """Refuse a host that cannot join because of pools or networks that meshctl did not create."""
@@ -69,7 +76,20 @@ class IncusRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create or join the cluster, after resetting an interrupted join, and create the local pool."""
         found = await self._start_daemons(cluster)
-        await together(self._adapt_unit(node, host, found), self._converge_member(node, host, cluster, found))
+        if node.name in found.proxied:
+            await self._adapt_unit(node, host, found)
+            await self._restart_without_proxy(node, host, cluster, found)
+            await self._converge_member(node, host, cluster, found)
+        else:
+            await together(self._adapt_unit(node, host, found), self._converge_member(node, host, cluster, found))
+
+    async def _restart_without_proxy(self, node: Node, host: Host, cluster: Cluster, found: Census) -> None:
+        """Restart a daemon that was started before its unit exempted the other members from the host's proxy."""
+        reason = "Incus sends requests for other members to the proxy in its environment"
+        if found.seed and found.states[node.name] is State.MEMBER:
+            await api.restart(node, host, cluster.hosts[found.seed], reason)
+        else:
+            await daemon.restart(host, reason=f"{reason}; instances keep running")
 
     async def _adapt_unit(self, node: Node, host: Host, found: Census) -> None:
         changed = await host.put(self.render(node))
@@ -171,7 +191,7 @@ class IncusRole(Role):
         return Wanted("storage-pools", self.topology.incus.local_pool, "dir", {}, {name: {} for name in names})
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check that all members see each other online, have enough voters and the local pool, and accept clients."""
+        """Check that all members reach each other, have enough voters and the local pool, and accept clients."""
         answers = await cluster.each(self._read_view)
         views = {member: members for member, (members, _) in answers.items()}
         local = answers[cluster.leader.name][1].get(self.topology.incus.local_pool)
@@ -179,12 +199,13 @@ class IncusRole(Role):
         if problems:
             return problems
         name = self.topology.incus.local_pool
-        statuses, closed = await asyncio.gather(
+        statuses, closed, unreachable = await asyncio.gather(
             # Later roles send requests through the first host, which may not have reconnected to a restarted member.
             cluster.each(lambda node, _host: incusapi.status_on(cluster.leader, "storage-pools", name, node.name)),
             cluster.each(lambda _node, host: closed_address(host)),
+            forwarding.problems([cluster.host(node) for node in self.topology.nodes]),
         )
-        return checks.incomplete_pools(name, statuses) + checks.closed_addresses(closed)
+        return checks.incomplete_pools(name, statuses) + checks.closed_addresses(closed) + unreachable
 
     async def _read_view(self, node: Node, host: Host) -> tuple[Mapping[str, Member], Mapping[str, Resource]]:
         """Return this host's member list, and on the first host also the pools, which are the same everywhere."""

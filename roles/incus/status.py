@@ -1,7 +1,7 @@
 """Report Incus members, voters and instances, without blocking on a database that has no leader."""
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from meshctl.agent import database
@@ -32,7 +32,7 @@ from meshctl.services.parsing import parse_output
 from meshctl.topology import Topology
 
 from . import checks as gate
-from . import damaged, entrance, evacuation, outdated, parse, sql
+from . import damaged, entrance, evacuation, forwarding, outdated, parse, proxy, sql
 from .joining import address
 from .upgrade import untested
 
@@ -53,6 +53,8 @@ _STATES = {0: "Pending", 1: incusapi.CREATED, 2: "Errored"}
 """The state codes of networks and pools in the Incus database (internal/server/db/networks.go)."""
 _VOTER = "0"
 _LEADERLESS = 2.0
+_FORWARDED = 2.0
+"""Seconds to wait for a request that one member forwards to another."""
 _ABSENT = "host unreachable"
 
 
@@ -67,6 +69,8 @@ class Daemon:
     raft: Mapping[str, str]
     web: bool = False
     """Whether the daemon serves a web interface."""
+    proxied: bool = False
+    """Whether the daemon sends requests for other members to a proxy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +85,8 @@ class Shared:
     """The reason why the instances could not be counted, or ""."""
     silent: Mapping[str, Part] = field(default_factory=dict)
     """The hosts whose daemon answers but could not read the member list."""
+    unforwarded: Mapping[str, Problem] = field(default_factory=dict)
+    """The requests between members that failed, keyed by the member that was to answer."""
 
 
 async def condition(cluster: Cluster) -> Condition:
@@ -88,7 +94,8 @@ async def condition(cluster: Cluster) -> Condition:
     journals = asyncio.create_task(cluster.each(lambda _node, host: answer_or_error(damaged.reason(host))))
     versions = asyncio.create_task(cluster.each(lambda _node, host: answer_or_error(outdated.is_behind(host))))
     queries = {
-        node.name: asyncio.create_task(answer_or_error(_daemon(cluster.host(node)))) for node in cluster.topology.nodes
+        node.name: asyncio.create_task(answer_or_error(_daemon(cluster.topology, cluster.host(node))))
+        for node in cluster.topology.nodes
     }
     reasons = {name: line for name, line in split(await journals)[0].items() if line}
     behind = [name for name, is_behind in split(await versions)[0].items() if is_behind and name not in reasons]
@@ -126,14 +133,17 @@ def _damaged(topology: Topology, reasons: Mapping[str, str], found: Condition) -
     return (damaged.DAMAGED.on(name, line, fix, damaged.JOURNAL) for name, line in reasons.items())
 
 
-async def _daemon(host: Host) -> Daemon:
-    server, result, web = await asyncio.gather(
-        incusapi.read(host, "/1.0", parse.server), host.query(RAFT), entrance.has_web(host)
+async def _daemon(topology: Topology, host: Host) -> Daemon:
+    server, result, web, proxied = await asyncio.gather(
+        incusapi.read(host, "/1.0", parse.server),
+        host.query(RAFT),
+        entrance.has_web(host),
+        proxy.is_used_for_members(host, topology),
     )
     raft = parse_output(host.name, RAFT, parse.raft, result.stdout)
     if server.clustered and not raft:
         raise ParseError(host.name, RAFT, "the nodes of a clustered database", result.stdout)
-    return Daemon(server, raft, web)
+    return Daemon(server, raft, web, proxied)
 
 
 async def _read_global_database(cluster: Cluster, daemons: Mapping[str, Daemon]) -> Shared:
@@ -142,18 +152,26 @@ async def _read_global_database(cluster: Cluster, daemons: Mapping[str, Daemon])
     here = {address(cluster.topology, node) for node in cluster.topology.nodes if node.name in daemons}
     limit = incusapi.READ if len(here.intersection(voters)) > len(voters) // 2 else _LEADERLESS
     asked = [cluster.hosts[name] for name, daemon in daemons.items() if daemon.server.clustered]
-    members, counted, resources = await asyncio.gather(
+    members, counted, resources, unforwarded = await asyncio.gather(
         asyncio.gather(
             *(answer_or_error(incusapi.read(h, incusapi.MEMBERS, incusapi.members, timeout=limit)) for h in asked)
         ),
         asyncio.gather(*(answer_or_error(_instances(h, limit)) for h in asked)),
         asyncio.gather(*(answer_or_error(_resources(h, limit)) for h in asked)),
+        _failed_requests(asked),
     )
     views, silent = split({host.name: view for host, view in zip(asked, members, strict=True)})
     counts = next((one for one in counted if not isinstance(one, HostError)), None)
     uncounted = next((why(one) for one in counted if isinstance(one, HostError)), "") if counts is None else ""
     known = next((one for one in resources if not isinstance(one, HostError)), ())
-    return Shared(views, counts or {}, known, uncounted, silent)
+    return Shared(views, counts or {}, known, uncounted, silent, unforwarded)
+
+
+async def _failed_requests(members: Sequence[Host]) -> dict[str, Problem]:
+    """Return the requests between members that fail, keyed by their target. A request that is only slow is ignored."""
+    pairs = forwarding.pairs(members)
+    found = await asyncio.gather(*(answer_or_error(forwarding.problem(*pair, _FORWARDED)) for pair in pairs))
+    return {target: one for (_, target), one in zip(pairs, found, strict=True) if isinstance(one, Problem)}
 
 
 async def _instances(host: Host, seconds: float) -> dict[str, int]:
@@ -176,7 +194,12 @@ def assess_condition(
     unanswered = {**silent, **shared.silent}
     if not shared.views and is_majority(late_hosts(unanswered), quorum.voters):
         return no_answer(unanswered)
-    problems = (*gate.members(topology, shared.views), *_missing_resources(topology, shared))
+    problems = (
+        *gate.members(topology, shared.views),
+        *_missing_resources(topology, shared),
+        *(proxy.problem(topology, name) for name, daemon in daemons.items() if daemon.proxied),
+        *_unreached(shared),
+    )
     view = next(iter(shared.views.values()), {})
     online = sum(member.status == "Online" for member in view.values())
     count = sum(shared.instances.values())
@@ -202,6 +225,14 @@ def assess_condition(
             [name for name, daemon in daemons.items() if daemon.web],
         ),
     )
+
+
+def _unreached(shared: Shared) -> Iterator[Problem]:
+    """Yield the failed requests between members that work otherwise. Any other fault has its own problem."""
+    for target, problem in shared.unforwarded.items():
+        member = shared.views.get(problem.host, {}).get(target)
+        if member and member.status == "Online" and target in shared.views:
+            yield problem
 
 
 def _missing_resources(topology: Topology, shared: Shared) -> Iterator[Problem]:

@@ -30,6 +30,7 @@ UNITS = "\n".join(
 )
 DECLARED = ("/1.0/network-acls", "/1.0/network-zones")
 INSIDE = ("/forwards", "/load-balancers", "/peers")
+NO_PROXY = "sh -c *HTTPS_PROXY*"
 QEMU_CHECK = "sh -c *QEMU failed to run feature checks*"
 
 
@@ -68,7 +69,8 @@ class Daemon:
 
     def start(self) -> None:
         """Open all configured addresses."""
-        self.sockets = {_socket(self.config[key]) for key in ("core.https_address", "cluster.https_address")}
+        keys = self.config.keys() & {"core.https_address", "cluster.https_address"}
+        self.sockets = {_socket(self.config[key]) for key in keys}
 
 
 def _socket(address: str) -> str:
@@ -151,7 +153,7 @@ class World:
                 return self._query(host, rest)
             case ["incus", "cluster", *words]:
                 return self._membership(words)
-            case ["incus", "admin", "init", "--preseed"]:
+            case ["incus", "admin", "init", "--preseed"] | ["env", "NO_PROXY=*", "incus", "admin", "init", "--preseed"]:
                 return self._preseed(host, json.loads(stdin))
             case ["incus", "admin", "sql", "global", "--format", "json", query] if "storage_pools_config" in query:
                 return json.dumps({"rows": self.own or None})
@@ -515,7 +517,7 @@ def hosts(topology: Topology, incus: World) -> dict[str, IncusHost]:
     """Return a host for every node, with running units and no leftovers on disk."""
     answers = {"test *": Answer(status=1), "systemctl show *": Answer(UNITS), "sh -c *incus-restart": Answer()}
     answers |= {"sh -c *cpuinfo*": Answer("vendor=GenuineIntel\n"), "sh -c *ovmf.list*": Answer()}
-    answers[QEMU_CHECK] = Answer()
+    answers |= {QEMU_CHECK: Answer(), NO_PROXY: Answer()}
     answers |= {"ovs-vsctl * find Interface mtu>*": Answer('{"data": []}'), "sh -c *raft_start*": Answer()}
     answers |= {"sh -c *version is behind*": Answer(status=1)}
     answers |= {

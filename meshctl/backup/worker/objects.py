@@ -59,6 +59,7 @@ def admin(*words: str, given: Any = None) -> Any:
 def client(user: Any) -> Any:
     """Return an S3 client with a user's first key."""
     import boto3  # type: ignore[import-not-found]  # noqa: PLC0415  (only hosts have it)
+    from botocore.config import Config  # type: ignore[import-not-found]  # noqa: PLC0415  (the same)
 
     keys = [one for one in user["keys"] if one["user"] == user["user_id"]]
     if not keys:
@@ -67,7 +68,8 @@ def client(user: Any) -> Any:
             f"create one with: radosgw-admin key create --uid={user['user_id']}"
         )
     session = boto3.Session(keys[0]["access_key"], keys[0]["secret_key"], region_name="us-east-1")
-    return session.client("s3", endpoint_url=GATEWAY[0], verify=GATEWAY[1] or None)
+    # The gateway is in the cluster, so a proxy from /etc/environment must not be used.
+    return session.client("s3", endpoint_url=GATEWAY[0], verify=GATEWAY[1] or None, config=Config(proxies={}))
 
 
 @contextmanager

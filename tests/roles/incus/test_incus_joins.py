@@ -17,7 +17,12 @@ from tests.roles import golden
 
 @pytest.mark.parametrize(
     "command",
-    ["incus admin init", "incus query --wait -X POST", "incus cluster add -q node2", "incus cluster add -q node3"],
+    [
+        "env NO_PROXY=* incus admin init",
+        "incus query --wait -X POST",
+        "incus cluster add -q node2",
+        "incus cluster add -q node3",
+    ],
 )
 async def test_killed_before_a_command(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World, command: str

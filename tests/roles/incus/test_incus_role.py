@@ -36,7 +36,7 @@ async def test_second_run_changes_nothing(triangle: Topology, hosts: dict[str, I
         host.queried.clear()
     await bootstrap(triangle, hosts)
     assert incusworld.changes(hosts) == before
-    assert [len(host.queried) for host in hosts.values()] == [10, 7, 7]
+    assert [len(host.queried) for host in hosts.values()] == [11, 8, 8]
 
 
 @pytest.mark.parametrize("used", [False, True])
