@@ -87,6 +87,8 @@ def _missing_uplink_problem(node: Node, name: str, nics: Mapping[str, Nic]) -> P
         f"Set `uplink_nic` for {node.name} to the name that the NIC has on this host. "
         "If the uplink is the hosts' own LAN port, delete `uplink.nic` instead."
     )
+    if name == node.management_nic:
+        advice = f"Set `management_nic` for {node.name} to the name of its LAN port."
     return replace(_missing_nic_problem(node, name, nics, "the uplink"), advice=advice)
 
 
@@ -132,14 +134,20 @@ def _missing_nic_problem(node: Node, name: str, nics: Mapping[str, Nic], purpose
 
 def _management(node: Node, nics: Mapping[str, Nic]) -> Iterator[Problem]:
     owner = _nic_with_address(nics, node.management)
-    used = {nic: "a cable" for port in node.own_ports for nic in (port.nic, *(plug.nic for plug in port.plugs))}
-    used |= dict.fromkeys(_uplink_nics(node), "the uplink")
-    if owner and owner in used:
+    cabled = {nic for port in node.own_ports for nic in (port.nic, *(plug.nic for plug in port.plugs))}
+    if owner in cabled:
         yield Problem(
             node.name, "the management address is on a NIC of the mesh", f"a separate NIC for {node.management}",
-            f"{owner}, which is used for {used[owner]}", "ip -br addr",
+            f"{owner}, which is used for a cable", "ip -br addr",
             "Move the management address or the cable to a different NIC. Configuring this NIC would disconnect SSH.",
             final=True,
+        )  # fmt: skip
+    elif owner in _uplink_nics(node):
+        yield Problem(
+            node.name, "the management address is on the uplink's NIC", f"{node.management} on {node.management_nic}",
+            f"{node.management} on {owner}", "ip -br addr",
+            f"Set `management_nic: {owner}` for {node.name}. The uplink can then share that NIC through "
+            "`uplink.bridge`, or use a different one.", final=True,
         )  # fmt: skip
     elif owner and owner not in {node.management_nic, node.management_device}:
         yield Problem(

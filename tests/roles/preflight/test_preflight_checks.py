@@ -154,6 +154,19 @@ def test_management_nic_of_another_name(mesh: Topology, facts: HostFacts) -> Non
     assert problem.advice == "Set `management_nic: eno1` for node1."
 
 
+def test_management_address_on_the_uplink(mesh: Topology, facts: HostFacts) -> None:
+    [problem] = faults(mesh, with_nic(with_nic(facts, "eth0", addresses=()), "eth3", addresses=("172.31.0.11",)))
+    assert problem.what == "the management address is on the uplink's NIC"
+    assert problem.advice.startswith("Set `management_nic: eth3` for node1.")
+
+
+@pytest.mark.parametrize(("management_nic", "key"), [("eth0", "`uplink_nic`"), ("eno1", "`management_nic`")])
+def test_a_missing_uplink_nic_is_corrected_where_its_name_comes_from(mesh, facts, management_nic, key) -> None:
+    node = replace(mesh.nodes[0], management_nic=management_nic, uplink_nic="eno1")
+    (problem,) = [one for one in nics.check(mesh, node, facts) if one.what == "there is no NIC eno1 for the uplink"]
+    assert problem.advice.startswith(f"Set {key} for node1")
+
+
 def test_instances_leave_by_the_bridge_that_has_the_hosts_address(mesh: Topology, facts: HostFacts) -> None:
     node = replace(mesh.nodes[0], management_nic="br0", uplink_nic="br0")
     shared = replace(mesh, nodes=(node, *mesh.nodes[1:]))
