@@ -159,7 +159,8 @@ def test_a_failing_ifup_is_rolled_back_at_once(lab: Lab) -> None:
 def test_a_port_that_must_go_down_waits_for_spanning_tree(lab: Lab) -> None:
     """The bridge also has a lease from an earlier attempt, for which dhcpcd first asks in vain."""
     lab.ssh("node1", f"cp /var/lib/dhcpcd/{NIC}.lease /var/lib/dhcpcd/{BRIDGE}.lease")
-    lab.ssh("node1", "sed -i 's/post-up test.*/post-down touch \\/run\\/went-down/' /etc/network/interfaces")
+    lab.ssh("node1", "sed -i /post-up/d /etc/network/interfaces")
+    lab.ssh("node1", "echo '    post-down touch /run/went-down' >>/etc/network/interfaces")
     before = carrier_changes(lab)
     lab.ok(*CREATE)
     assert carrier_changes(lab) != before
