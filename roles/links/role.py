@@ -131,6 +131,7 @@ class Links(Role):
             origins.read_definitions(node, host),
         )
         if unconfirmed:
+            cluster.pending()  # The host may look finished, but its timer would take the change back.
             await deadman.take_back(host)
             cluster.note(f"{node.name}: rolled back a network change that an interrupted run left unconfirmed")
             held, kernel = await asyncio.gather(renderers.read_holdings(host), host.query(SHOW_ADDRESSES))

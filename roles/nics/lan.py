@@ -48,6 +48,7 @@ async def converge(node: Node, host: Host, cluster: Cluster) -> None:
     if bridge is None:
         return
     if await deadman.unconfirmed(host):
+        cluster.pending()  # The host may look finished, but its timer would take the change back.
         await deadman.take_back(host)
         cluster.note(f"{node.name}: rolled back a network change that an interrupted run left unconfirmed")
     now = await read_devices(host)

@@ -330,6 +330,16 @@ async def test_unconfirmed_change_of_a_killed_run_is_taken_back_first(
     assert host.files == after
 
 
+async def test_finished_but_unconfirmed_links_do_not_count_as_settled(
+    mesh: Topology, kernels: dict[str, Kernel]
+) -> None:
+    host = (await apply(mesh, kernels)).on("cat *pending", "token boot\n")
+    declared: list[bool] = []
+    cluster = replace(looked_at(mesh, kernels), pending=lambda: declared.append(True))
+    await Links(mesh).apply(kernels["node1"].node, host, cluster)
+    assert declared
+
+
 async def test_dry_run_shows_the_files_and_arms_nothing(mesh: Topology, kernels: dict[str, Kernel]) -> None:
     host = kernels["node1"].host
     seen: list[HostChange] = []

@@ -98,6 +98,13 @@ async def test_the_port_of_an_earlier_versions_bridge_gets_allow_hotplug_without
     assert b"\nallow-hotplug eth0\n" in host.files[lan.INTERFACES].content
 
 
+async def test_a_finished_but_unconfirmed_bridge_does_not_count_as_settled():
+    host, declared = fake(links=AFTER).on("cat -- *pending", "token boot\n"), []
+    cluster = cluster_of(golden.topology("three-ports"), {"node1": host})
+    await lan.converge(cluster.topology.nodes[0], host, replace(cluster, pending=lambda: declared.append(True)))
+    assert declared
+
+
 def test_conditions_that_a_bridge_cannot_fulfil_are_taken_back():
     kept = keeper("networkd /etc/x.network\nmatch Type\nmatch MACAddress\n")
     files = lan._files("eth0", "lan", Device("eth0", "02:00:00:00:00:01", 1500, "", "", "", frozenset()), kept)
