@@ -34,6 +34,8 @@ class Removal(Ability):
 
     holdings: Callable[[Node, Host, Cluster], Awaitable[list[str]]] = _no_data
     """Describe the data that removal would destroy, without changing anything."""
+    stop_users: OnHost | None = None
+    """Stop what depends on the service, while that still runs on every host. `destroy` calls this before `remove`."""
     remove: OnHost
     """Stop the role's service and remove it from the host, even if the service is broken or only partly set up."""
     defaults: Callable[[], Files] = _no_files

@@ -23,11 +23,13 @@ def destroy_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
 
     Each layer is removed from all hosts before the removal of the next layer starts.
     """
-    left = [
-        [host_step(node, f"{role.name}.remove", remove_layer_action(role, removal), shown=role.name) for node in nodes]
-        for role, removal in reversed(ordered(roles, Removal))
-        if removal or any(role.render(node) for node in nodes)
-    ]
+    left = []
+    for role, removal in reversed(ordered(roles, Removal)):
+        if removal and removal.stop_users:
+            left.append([host_step(node, f"{role.name}.stop", removal.stop_users, shown=role.name) for node in nodes])
+        if removal or any(role.render(node) for node in nodes):
+            remove = remove_layer_action(role, removal)
+            left.append([host_step(node, f"{role.name}.remove", remove, shown=role.name) for node in nodes])
     last = Patience(roles[0].topology.timeouts.of_gate)
     return in_turn(
         *left, [host_step(node, "traces", clear) for node in nodes], gate("traces", nothing_left(roles), last)

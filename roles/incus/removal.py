@@ -1,18 +1,22 @@
 """Remove Incus' instances, volumes and database from a host that is a member of this cluster."""
 
+import asyncio
 from ipaddress import ip_address
+from typing import Any
 
 from meshctl.agent import database
 from meshctl.backup.archives.streams import LISTINGS
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
-from meshctl.errors import HostError, RefusedError
+from meshctl.errors import CommandError, CommandTimeout, HostError, RefusedError
 from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
 from meshctl.services.parsing import parse_output, parser
 from meshctl.services.systemd.removal import STOPPING, erase, present, stop
 from meshctl.topology import Node, Topology, endpoint
 
 from . import adoption, api_service, ceph_wait
+from .activity import STATES
 from .census import HOME
 
 UNITS = ("incus.socket", "incus-user.socket", "incus-user.service", "incus-startup.service", "incus.service")
@@ -32,6 +36,17 @@ _UNMOUNT = (
     "awk '$2 ~ \"^/(var/lib|run)/incus/\" { print $2 }' /proc/mounts | "
     'sort -r | while read -r at; do umount -l "$at"; done'
 )
+
+# Incus deletes these devices when it shuts down, but only with a quorum, which the last members to stop do not have.
+# Only a network of type bridge has a directory. The veth pairs connect OVN's uplink to a Linux bridge.
+_DELETE_DEVICES = """set -e
+for network in "$1"/networks/*; do
+    name=${network##*/}
+    if [ -d "/sys/class/net/$name/bridge" ] && [ "$name" != "$2" ]; then ip link delete dev "$name"; fi
+done
+for veth in /sys/class/net/incusovn*a; do
+    if [ -e "$veth" ]; then ip link delete dev "${veth##*/}"; fi
+done"""
 
 # A daemon whose cluster has no quorum waits for one until systemd's own deadline of ten minutes.
 _STOP = """stop() { timeout $((20 * ${MESHCTL_SLOW:-1})) systemctl stop -- "$@"; }
@@ -54,9 +69,33 @@ async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
     return [*(f"instance {name}" for name in found), f"{node.name}'s membership in Incus, images and local volumes"]
 
 
+async def stop_instances(node: Node, host: Host, cluster: Cluster) -> None:
+    """Stop the host's instances while Incus has a quorum, without which it cannot release their disks and NICs."""
+    if not await _is_member(host, cluster) or not (await host.query(_RUNNING, ok=(0, 1))).stdout:
+        return
+    try:
+        running = await incusapi.read(host, STATES, lambda instances: _running_on(node, instances))
+    except (CommandError, CommandTimeout):
+        cluster.note(f"{node.name}: Incus does not answer, so its instances may leave devices until the host reboots")
+        return
+    await asyncio.gather(*(_stop_instance(host, project, name) for project, name in running))
+
+
+def _running_on(node: Node, instances: Any) -> list[tuple[str, str]]:
+    """Return the project and name of each instance on the host that is not stopped."""
+    here = [one for one in instances if one["location"] == node.name]
+    return [(one["project"], one["name"]) for one in here if one["status"] != "Stopped"]
+
+
+async def _stop_instance(host: Host, project: str, name: str) -> None:
+    """Shut an instance down, or else kill it. `remove` reports an instance that survives both."""
+    argv, reason = ["incus", "stop", f"--project={project}", name], "the cluster is being destroyed"
+    if not (await host.run([*argv, f"--timeout={SHUTDOWN:g}"], reason=reason, timeout=SHUTDOWN + 30, ok=None)).ok:
+        await host.run([*argv, "--force"], reason=reason, ok=None)
+
+
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Shut instances down, stop Incus, and remove its data. Raises HostError when instances keep running."""
-    del node
     reason = "the cluster is being destroyed"
     await stop(host, ceph_wait.UNIT, api_service.UNIT, reason=reason)  # even if Incus was already removed
     if not await _is_member(host, cluster):
@@ -74,6 +113,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
             advice="Reboot the host, then run the same command again. The instances do not start without Incus.",
         )
     await host.run(["sh", "-c", _UNMOUNT], reason=reason)
+    await host.run(["sh", "-c", _DELETE_DEVICES, "sh", HOME, node.management_device], reason=reason)
     # The certificate that identifies the cluster is removed last, so that a killed run can be repeated.
     inside = [path for path in await present(host, f"{HOME}/*", f"{HOME}/.[!.]*") if not path.endswith("/cluster.crt")]
     last = [path for path in inside if path == f"{HOME}/database"]
@@ -122,5 +162,6 @@ def members(output: str) -> frozenset[str]:
 REMOVAL = Removal(
     uses=frozenset({"ovn", "ceph_osd"}),  # without its networks and volumes, Incus hangs while it stops instances
     holdings=holdings,
+    stop_users=stop_instances,
     remove=remove,
 )

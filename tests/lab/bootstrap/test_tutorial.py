@@ -25,11 +25,11 @@ NODES = ("node1", "node2", "node3")
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 COMMAND_SECONDS = 1800
 
-# The devices whose names start with lab- belong to the lab's Open vSwitch in user space.
+# The devices whose names start with lab- or ovs- belong to Open vSwitch itself, or to the lab's stand-in for it.
 NETWORK = """
 ip -4 -oneline address | awk '$2 !~ /^lab-/ { print $2, $4 }'
 ip -4 route | grep -v lab-
-ip -brief link show type bridge
+ls /sys/class/net | grep -vE '^(lab-|ovs-)'
 grep ^nameserver /etc/resolv.conf
 cat /etc/network/interfaces
 find /etc/network -name '*meshctl*'
@@ -152,6 +152,7 @@ def test_the_virtual_machine_survives_a_pulled_cable_and_the_reboot_of_its_host(
 @pytest.mark.long
 def test_destroy_gives_the_hosts_their_network_back(reader, installed_networks):
     reader.type("meshctl destroy --yes mesh")
+    assert reader.lab.ssh("node1", "find /run/rbd -name device") == ""
     assert networks(reader.lab) == installed_networks
     reader.type("meshctl lab power-off node1; meshctl lab power-on node1")
     assert networks(reader.lab) == installed_networks

@@ -1,5 +1,6 @@
 """Destroying a cluster: the order, what each layer takes away, and what none of them touches."""
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -180,10 +181,44 @@ async def test_an_incus_with_an_unlisted_member_is_refused(
 async def test_a_lost_member_does_not_prevent_the_removal(topology: Topology, roles: list[Role], ping: int) -> None:
     host = FakeHost().on(EMPTY, "/var/lib/incus/x\n").on("python3 *", "10.50.1.1:8443\n10.50.1.4:8443\n")
     host.on("systemctl is-active *", "inactive\n" * 5, status=3).on("systemctl show *").on("pgrep *", status=1)
-    host.on("ping * 10.50.1.4", status=ping).on("sh -c awk*").on("rm *")
+    host.on("ping * 10.50.1.4", status=ping).on("sh -c awk*").on("sh -c set -e*").on("rm *")
     host.on(THERE, "/var/lib/incus/cluster.crt\n")
     await removal(roles, "incus").remove(topology.nodes[0], host, cluster_of(topology, [host]))
     assert host.ran[-1].endswith("/var/lib/incus/cluster.crt")
+
+
+def test_incus_runs_everywhere_until_all_instances_are_stopped(topology: Topology, roles: list[Role]) -> None:
+    plan = Plan(destroy_steps(roles, topology.nodes))
+    for node in topology.nodes:
+        assert {f"incus.stop@{other.name}" for other in topology.nodes} <= plan.ancestors(f"incus.remove@{node.name}")
+        assert "healing.remove@node1" in plan.ancestors(f"incus.stop@{node.name}")
+
+
+def host_with_instances() -> FakeHost:
+    host = FakeHost().on(EMPTY, "/var/lib/incus/x\n").on("python3 *", "10.50.1.1:8443\n")
+    return host.on("pgrep *", "77 [lxc monitor] /var/lib/incus/containers c1\n")
+
+
+async def test_a_host_stops_its_own_instances_and_kills_those_that_do_not_shut_down(
+    topology: Topology, roles: list[Role]
+) -> None:
+    places = {"c1": ("node1", "Running"), "deaf": ("node1", "Running"), "off": ("node1", "Stopped")}
+    places["far"] = ("node2", "Running")
+    listed = [{"name": name, "project": "p", "location": at, "status": state} for name, (at, state) in places.items()]
+    host = host_with_instances().on("incus query *", json.dumps(listed)).on("incus stop *")
+    host.on("incus stop --project=p deaf --timeout=90", status=1)
+    await removal(roles, "incus").stop_users(topology.nodes[0], host, cluster_of(topology, [host]))
+    assert sorted(host.ran) == [
+        "incus stop --project=p c1 --timeout=90",
+        "incus stop --project=p deaf --force",
+        "incus stop --project=p deaf --timeout=90",
+    ]
+
+
+async def test_an_incus_without_a_quorum_does_not_prevent_the_removal(topology: Topology, roles: list[Role]) -> None:
+    host = host_with_instances().on("incus query *", status=1)
+    await removal(roles, "incus").stop_users(topology.nodes[0], host, cluster_of(topology, [host]))
+    assert host.ran == []
 
 
 async def test_nothing_of_incus_is_removed_while_instances_run(topology: Topology, roles: list[Role]) -> None:
