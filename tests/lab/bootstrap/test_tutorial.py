@@ -155,5 +155,6 @@ def test_destroy_gives_the_hosts_their_network_back(reader, installed_networks):
     assert reader.lab.ssh("node1", "find /run/rbd -name device") == ""
     assert networks(reader.lab) == installed_networks
     reader.type("meshctl lab power-off node1; meshctl lab power-on node1")
-    assert networks(reader.lab) == installed_networks
+    # The package ovn-host stays installed, and its ovn-controller creates an empty br-int at every boot.
+    assert reader.lab.ssh("node1", NETWORK).replace("br-int\n", "") == installed_networks["node1"]
     reader.follow(lab_blocks("end"))
