@@ -166,17 +166,19 @@ def _disabled_units(seen: Mapping[str, Unit]) -> tuple[str, ...]:
 
 
 async def _read_facts(topology: Topology, host: Host) -> HostFacts:
-    server, members, seen, open_ = await asyncio.gather(
+    server, members, seen, open_, proxied = await asyncio.gather(
         _read_or_none(host, SERVER, parse.server),
         _read_or_none(host, incusapi.MEMBERS, incusapi.members),
         units(host, SERVICE, *UNITS),
         sockets(host),
+        proxy.is_used_for_members(host, topology),
     )
     if server is None and seen[SOCKET].active and not (await host.query(CLUSTERED, ok=(0, 1))).ok:
         # The host was never clustered, so Incus is not waiting for a quorum. This is a slow first start.
         server = await _read_or_none(host, SERVER, parse.server, FIRST_START)
-    # The queries above may have started the daemon through its socket, so its environment is read after them.
-    return HostFacts(server, members, seen, open_, await proxy.is_used_for_members(host, topology))
+    if proxied is None and server:  # The queries above have started the daemon through its socket.
+        proxied = await proxy.is_used_for_members(host, topology)
+    return HostFacts(server, members, seen, open_, bool(proxied))
 
 
 async def _read_or_none(host: Host, path: str, parser: Any, seconds: float = incusapi.READ) -> Any:

@@ -21,15 +21,17 @@ ENVIRONMENT_FILE = "/run/meshctl-incus-no-proxy"
 WITHOUT_PROXY = ("env", "NO_PROXY=*")
 """The prefix for an `incus` command that contacts other members itself. SSH sessions also get /etc/environment."""
 
+_STOPPED = 3
+
 # The proxy's URL is not printed, because it can contain a password.
-_EXEMPTIONS = f"""variables=$(tr '\\0' '\\n' <"/proc/$(systemctl show -P MainPID {UNIT})/environ") || exit 0
+_EXEMPTIONS = f"""variables=$(tr '\\0' '\\n' <"/proc/$(systemctl show -P MainPID {UNIT})/environ") || exit {_STOPPED}
 value() {{ printf '%s\\n' "$variables" | sed -n "s/^$1=//p"; }}
 [ -n "$(value HTTPS_PROXY)$(value https_proxy)" ] || exit 0
 hosts=$(value NO_PROXY)
 echo "no_proxy=${{hosts:-$(value no_proxy)}}"
 """
 READ_EXEMPTIONS = ("sh", "-c", _EXEMPTIONS)
-"""The command that prints the running daemon's `no_proxy`, or nothing if the daemon is stopped or has no proxy."""
+"""The command that prints the running daemon's `no_proxy`, or nothing if it has no proxy or is stopped."""
 
 
 def files() -> Files:
@@ -44,9 +46,12 @@ def direct_addresses(topology: Topology) -> str:
     return ",".join([str(topology.loopbacks), *floating, *names])
 
 
-async def is_used_for_members(host: Host, topology: Topology) -> bool:
-    """Return whether the running daemon would send a request for another member to a proxy."""
-    output = (await host.query(READ_EXEMPTIONS)).stdout.strip()
+async def is_used_for_members(host: Host, topology: Topology) -> bool | None:
+    """Return whether the daemon would send a request for another member to a proxy, or None if it is stopped."""
+    result = await host.query(READ_EXEMPTIONS, ok=(0, _STOPPED))
+    if result.status == _STOPPED:
+        return None
+    output = result.stdout.strip()
     if not output:
         return False
     no_proxy = output.removeprefix("no_proxy=")

@@ -143,7 +143,7 @@ async def _daemon(topology: Topology, host: Host) -> Daemon:
     raft = parse_output(host.name, RAFT, parse.raft, result.stdout)
     if server.clustered and not raft:
         raise ParseError(host.name, RAFT, "the nodes of a clustered database", result.stdout)
-    return Daemon(server, raft, web, proxied)
+    return Daemon(server, raft, web, bool(proxied))
 
 
 async def _read_global_database(cluster: Cluster, daemons: Mapping[str, Daemon]) -> Shared:

@@ -93,9 +93,8 @@ class System(Role):
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Write the files, then set the hostname, apply sysctls and install packages in parallel. Start chrony last."""
-        seen, time, redirected, volatile, reboots, ceph = await asyncio.gather(
-            self._read_state(node, host),
-            clock.read_clock(host),
+        (seen, time, has_locale), redirected, volatile, reboots, ceph = await asyncio.gather(
+            asyncio.gather(self._read_state(node, host), clock.read_clock(host), unit_locale.is_loaded(host)),
             mirrors.is_configured(host),
             journal.needs_directory(host),
             auto_reboot.read_settings(host),
@@ -108,7 +107,8 @@ class System(Role):
         await ceph_source.configure(host, self.topology, seen.release, exists=bool(ceph))
         await self._configure_apt(host, seen, redirected=redirected)
         written = await host.put(self._files(node, seen))
-        await unit_locale.load_drop_in(host)
+        if not has_locale:
+            await unit_locale.load_drop_in(host)
         if volatile:
             await journal.create_directory(host)
         await auto_reboot.configure(host, reboots)

@@ -19,14 +19,18 @@ _SETTING = "LC_ALL=C"
 FILES = {DROP_IN: text(f"# {HEADER}\n[Service]\nEnvironment={_SETTING}\n")}
 
 
-async def load_drop_in(host: Host) -> None:
-    """Reload systemd unless the clock's service, which every host has, already has the locale.
+async def is_loaded(host: Host) -> bool:
+    """Return whether the clock's service, which every host has, already has the locale.
 
     NeedDaemonReload cannot tell this, because systemd 252 does not notice a new drop-in directory.
     """
     environment = await host.query(["systemctl", "show", "-P", "Environment", SERVICE])
-    if _SETTING not in environment.stdout.split():
-        await host.run(["systemctl", "daemon-reload"], reason="meshctl's services would start in the host's language")
+    return _SETTING in environment.stdout.split()
+
+
+async def load_drop_in(host: Host) -> None:
+    """Make systemd read the drop-in."""
+    await host.run(["systemctl", "daemon-reload"], reason="meshctl's services would start in the host's language")
 
 
 async def remove_drop_in(host: Host, *, reason: str) -> None:
