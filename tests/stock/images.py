@@ -43,7 +43,8 @@ iface enp0s2 inet dhcp
 # interrupt fails if this machine is busy.
 KERNEL_OPTIONS = "console=ttyS0 mitigations=off norandmaps no_timer_check"
 
-_CONTAINER_PACKAGES = ("dbus", "iproute2", "iputils-ping", "systemd-sysv")
+# Incus mounts /sys writable, so systemd-networkd waits for udev before it configures a link.
+_CONTAINER_PACKAGES = ("dbus", "iproute2", "iputils-ping", "systemd-sysv", "udev")
 _CONTAINER_METADATA = "architecture: x86_64\ncreation_date: 1\nproperties: {os: Debian}\n"
 _CONTAINER_NETWORK = "[Match]\nName=eth0\n\n[Network]\nDHCP=ipv4\n"
 
