@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from meshctl.lab.login import ssh_argv
 
 ROOT = Path(__file__).resolve().parents[2]
 TRIANGLE = "topologies/triangle.yaml"
+SHARED_LAB = f"t{os.getpid()}"
 THREE_PCS = "topologies/three-pcs.yaml"
 ONE_PC = "tests/lab/one-pc.yaml"
 
@@ -81,7 +82,7 @@ def running_pcs(name: str, *options: str, topology: str = THREE_PCS) -> Iterator
 @pytest.fixture(scope="session")
 def empty_lab() -> Iterator[Lab]:
     """Three booted hosts with every package and no configuration."""
-    yield from running_lab(f"t{os.getpid()}")
+    yield from running_lab(SHARED_LAB)
 
 
 @pytest.fixture(scope="session")
@@ -142,3 +143,15 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("lab"):
             item.add_marker(pytest.mark.xdist_group("shared" if item.path in sharing else item.path.stem))
+
+
+def _uses_shared_cluster(item: pytest.Item) -> bool:
+    return any(mark.args == ("shared",) for mark in item.iter_markers("xdist_group"))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None]:
+    """Take the shared cluster down after its last test. Its daemons would slow the labs of all later tests."""
+    yield
+    if nextitem and _uses_shared_cluster(item) and not _uses_shared_cluster(nextitem):
+        Lab(SHARED_LAB).ok("lab", "down", TRIANGLE)
