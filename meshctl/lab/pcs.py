@@ -46,6 +46,16 @@ _ADVERTISEMENTS = (
 )
 _NETWORKD = ("etc/systemd/system/multi-user.target.d/50-lab.conf", "[Unit]\nWants=systemd-networkd.service\n")
 
+# The router names itself as the name server, so it must answer. Without a server, its kernel would refuse each query
+# with an ICMP message. Those are rate-limited, and a lookup that follows another one would wait for its timeout.
+_NAME_SERVER = (
+    (
+        "etc/systemd/system/lab-name-server.service",
+        "[Service]\nExecStart=/usr/sbin/dnsmasq --keep-in-foreground --no-resolv --no-hosts --address=/#/\n",
+    ),
+    ("etc/systemd/system/multi-user.target.d/51-lab.conf", "[Unit]\nWants=lab-name-server.service\n"),
+)
+
 
 def check(topology: "Topology", releases: dict[str, str]) -> None:
     """Raise LabError unless the topology's hosts can be PCs. `releases` has the release of every host."""
@@ -71,7 +81,7 @@ def with_pcs(lab: LabPlan, topology: "Topology", pc: PcPlan) -> LabPlan:
     gateway = IPv4Interface(lab.controller)
     server = plan.dhcp_server(topology, lab.name, gateway, hosts)
     leases = {host.nic(host.management_nic).mac: host.management.split("/")[0] for host in hosts}
-    files = (*server.files, dhcp.reservations(leases, pc.lease_seconds), _ADVERTISEMENTS, _NETWORKD)
+    files = (*server.files, dhcp.reservations(leases, pc.lease_seconds), _ADVERTISEMENTS, _NETWORKD, *_NAME_SERVER)
     router = replace(server, management=lab.controller, files=files)
     return replace(lab, controller=server.management, hosts=(*hosts, router))
 

@@ -194,7 +194,7 @@ def _stalls(reports: Mapping[str, HostReport]) -> Iterator[Finding]:
             yield Finding(
                 DNS_STALLS.name,
                 host,
-                f"looking up a nonexistent name takes more than 1 s; name servers: {servers}",
+                f"two lookups of a nonexistent name each took more than 1 s; name servers: {servers}",
                 "Configure working name servers, or remove all name servers. "
                 "Setting `options timeout:1 attempts:1` in /etc/resolv.conf shortens the delay.",
                 "time getent ahosts meshctl.invalid; cat /etc/resolv.conf",

@@ -25,7 +25,11 @@ section() { printf '\n@@ %s\n' "$1"; }
     dmesg | sed -n 's/.* \([^ ]*\): Detected Hardware Unit Hang.*/\1/p' | sort -u
     section dns
     # RFC 6761: every resolver answers "no such name" to .invalid at once. 124: it took longer.
-    timeout "${MESHCTL_SLOW:-1}" getent ahosts meshctl.invalid >/dev/null; echo $?
+    # One slow lookup can be a lost datagram or a busy moment, so only the second one counts.
+    look_up() { timeout "${MESHCTL_SLOW:-1}" getent ahosts meshctl.invalid >/dev/null; }
+    look_up; result=$?
+    [ "$result" != 124 ] || { look_up; result=$?; }
+    echo "$result"
     grep '^nameserver' /etc/resolv.conf
 } 2>/dev/null </dev/null
 exit 0

@@ -58,6 +58,17 @@ def test_dns_that_stalls() -> None:
     assert "192.0.2.1" in finding.evidence
 
 
+@pytest.mark.parametrize(("slow_lookups", "stalls"), [(0, False), (1, False), (2, True)])
+def test_one_lost_datagram_is_no_slow_name_server(tmp_path, slow_lookups, stalls):
+    calls = tmp_path / "calls"
+    getent = f'#!/bin/sh\necho >>{calls}\n[ "$(wc -l <{calls})" -le {slow_lookups} ] && exit 124\nexit 2\n'
+    (tmp_path / "getent").write_text(getent)
+    (tmp_path / "getent").chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "MESHCTL_SLOW": "30"}
+    done = subprocess.run(["sh", "-s"], input=SCRIPT, env=environment, capture_output=True, check=True)
+    assert answers(done.stdout.decode()).stalls is stalls
+
+
 def test_a_nic_that_has_hung_is_a_note(tmp_path):
     line = "[ 8123.4] e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang:"
     (tmp_path / "dmesg").write_text(f"#!/bin/sh\necho '{line}'; echo '{line}'\n")
