@@ -8,7 +8,17 @@ from functools import partial
 
 from meshctl.condition.hosts import ImpatientHost
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import TOO_SLOW, UNREACHABLE, Condition, Part, State, answer_or_error, host_parts, why
+from meshctl.contract.condition import (
+    TOO_SLOW,
+    UNREACHABLE,
+    Condition,
+    Part,
+    State,
+    answer_or_error,
+    host_parts,
+    late_hosts,
+    why,
+)
 from meshctl.contract.role import Role, Scope, problem_of
 from meshctl.engine.discovery import all_needs, discover, roots
 from meshctl.errors import HostError, MeshctlError, single
@@ -36,7 +46,11 @@ class _Check:
 
     @property
     def condition(self) -> Condition | None:
-        return _unknown(self.late, self.report) if self.late and not self.unhealthy else self.report
+        if not self.late:
+            return self.report
+        if self.report is None or not self.unhealthy:
+            return _unknown(self.late, self.report)
+        return _with_late_hosts(self.report)
 
 
 async def check_layers(
@@ -87,6 +101,14 @@ def _unknown(late: Sequence[str], report: Condition | None = None) -> Condition:
     known = report or Condition(State.BROKEN, "", unknown=TOO_SLOW)
     nodes = {**known.nodes, **dict.fromkeys(late, Part(State.BROKEN, TOO_SLOW))}
     return replace(known, state=State.BROKEN, detail=TOO_SLOW, nodes=nodes)
+
+
+def _with_late_hosts(report: Condition) -> Condition:
+    """Name the late hosts in the summary, so that a count such as "2 of 6 adjacencies" is not read as a loss."""
+    late = sorted(late_hosts(report.nodes))
+    if not late or TOO_SLOW in report.detail:
+        return report
+    return replace(report, detail=f"{report.detail}; {TOO_SLOW} from {', '.join(late)}")
 
 
 async def _read_status(ability: Ability, cluster: Cluster) -> Condition | None:

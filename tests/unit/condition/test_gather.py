@@ -242,6 +242,12 @@ async def test_a_timeout_above_a_known_outage_does_not_hide_that_outage():
     assert await check_layers(cluster({"node2": Mute("node2")}), statuses, [], 0.2) == {"incus": outage}
 
 
+async def test_a_count_that_lacks_a_late_host_says_so():
+    report = Condition(State.DEGRADED, "4 of 6 adjacencies Full", {"node2": Part(State.BROKEN, "no answer in time")})
+    found = await check_layers(cluster({"node2": Mute("node2")}), {"frr": ignoring_errors(report)}, [], 0.2)
+    assert found["frr"].detail == "4 of 6 adjacencies Full; no answer in time from node2"
+
+
 async def test_a_slow_layer_does_not_use_up_the_time_of_a_gate():
     class Asking(Storage):
         async def verify(self, cluster):
