@@ -49,7 +49,7 @@ class Options(Operator):
     def progress(self) -> "AbstractAsyncContextManager[Callable[[Event], None]]":
         from meshctl.cli.view.progress import progress
 
-        return progress(self)
+        return progress(verbose=self.verbose > 0)
 
     async def trust(self, cluster: str, errors: "Sequence[HostError]", known: "KnownHosts") -> "KnownHosts | None":
         from meshctl.cli.prompt.hostkeys import confirm_host_keys

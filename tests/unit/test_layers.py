@@ -3,8 +3,10 @@
 import ast
 import re
 from collections.abc import Iterator
+from importlib.util import resolve_name
 from pathlib import Path
 
+import networkx as nx
 import pytest
 
 from tests.unit.contract_modules import CONTRACT
@@ -67,7 +69,7 @@ def allowed_in_role(imported: str, role: str) -> bool:
     return layer in CONTRACT or layer.split(".")[0] in {"agent", "topology", "pki", "contract", "services", "backup"}
 
 
-def test_the_layers_are_all_there() -> None:
+def test_every_module_has_a_rank() -> None:
     found = {f"{module_of(path)}." for path in FILES}
     unranked = {module for module in found if rank(module.rstrip(".")) < 0} - {"meshctl.", "meshctl.former."}
     assert not unranked
@@ -77,6 +79,26 @@ def test_the_layers_are_all_there() -> None:
 def test_healing_and_the_route_watch_do_not_import_each_other(one, other):
     imported = {name for path in (ROOT / "meshctl/agent" / one).glob("*.py") for name in imports(path)}
     assert not {name for name in imported if name.startswith(f"meshctl.agent.{other}")}
+
+
+def imported_modules(path: Path, modules: set[str]) -> Iterator[str]:
+    """Yield the modules that a file imports. `from package import module` counts as the module, not as the package."""
+    package = module_of(path if path.name == "__init__.py" else path.with_name("__init__.py"))
+    for node in ast.walk(ast.parse(path.read_text())):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            source = resolve_name("." * node.level + (node.module or ""), package)
+            for alias in node.names:
+                submodule = f"{source}.{alias.name}"
+                yield submodule if submodule in modules else source
+
+
+def test_no_modules_import_each_other() -> None:
+    """Imports inside functions and for the type checker count too."""
+    modules = set(map(module_of, FILES))
+    graph = nx.DiGraph((module_of(path), imported) for path in FILES for imported in imported_modules(path, modules))
+    assert [cycle for cycle in nx.strongly_connected_components(graph) if len(cycle) > 1] == []
 
 
 def test_no_test_imports_from_a_test_file() -> None:

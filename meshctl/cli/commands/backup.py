@@ -2,40 +2,28 @@
 """The `backup` command, which writes or verifies an encrypted backup of the cluster."""
 
 import shlex
-import sys
-from collections.abc import Iterator
-from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from meshctl.cli.backup_keys import envelope_of, key_for, passphrase_option, recipient_option
 from meshctl.cli.backup_options import Place, bandwidth, refuse_for_archive, retention
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import topology_argument
-from meshctl.cli.view.output import columns, emit_json, one_line
+from meshctl.cli.view.backup_contents import as_json, lines, show_omissions
+from meshctl.cli.view.output import emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
 
 if TYPE_CHECKING:
-    from meshctl.backup.archives.archive import Contents
     from meshctl.backup.archives.offsite import Location
-    from meshctl.backup.envelope import DamagedError, Envelope
+    from meshctl.backup.envelope import Envelope
     from meshctl.backup.operations.to_archive import BackupCluster
     from meshctl.topology import Topology
 
 VERDICTS = ("the backup is written", "the backup is NOT complete; the archive lists what is missing")
-LEFT_OUT = "not in the backup: "
-
-passphrase_option = click.option(
-    "--passphrase-file",
-    type=click.Path(path_type=Path, dir_okay=False),
-    help="Use the first line of this file as a passphrase instead of public keys. The file must have mode 0600.",
-)
-recipient_option = click.option(
-    "--to", "recipients", multiple=True, metavar="RECIPIENT", help="Also encrypt to this age or SSH public key."
-)
 
 
 @click.command(
@@ -150,13 +138,6 @@ def _write(options: Options, topology: "Topology", operation: "BackupCluster", k
     return code or (UNHEALTHY if contents and contents.missing else 0)
 
 
-def show_omissions(contents: "Contents") -> None:
-    for line in contents.missing:
-        echo(f"missing: {line}")
-    for line in contents.left_out:
-        echo(f"{LEFT_OUT}{one_line(line)}")
-
-
 def _verify(options: Options, topology: "Topology", path: "Location", envelope: "Envelope") -> int:
     from meshctl.backup.archives.archive import inspect
     from meshctl.backup.operations.restore import bases, incomplete_error
@@ -174,112 +155,3 @@ def _verify(options: Options, topology: "Topology", path: "Location", envelope: 
         return 0
     echo(incomplete_error(path, contents).advice, err=True)
     return UNHEALTHY
-
-
-def warn_if_incomplete(path: "Location", contents: "Contents") -> "DamagedError | None":
-    """Print what an incomplete archive lacks, and return its error. Return None for a complete archive."""
-    from meshctl.backup.operations.restore import incomplete_error
-
-    if not contents.missing:
-        return None
-    for line in contents.missing:
-        echo(f"missing in the archive: {one_line(line)}", err=True)
-    error = incomplete_error(path, contents)
-    echo(f"warning: {error.message}. {error.advice}", err=True)
-    return error
-
-
-def envelope_of(
-    options: Options, topology: "Topology | None", recipients: tuple[str, ...], file: Path | None, *, again: bool
-) -> "Envelope":
-    """Return the keys or the passphrase with which to encrypt or decrypt an archive.
-
-    `again` is true for a new archive, whose passphrase must be typed twice. If neither keys nor a passphrase file are
-    available, the operator is prompted. Raises UsageError if there is no terminal for the prompt.
-    """
-    from meshctl.backup.envelope import Envelope
-    from meshctl.errors import UsageError
-    from meshctl.secrets import Seal
-
-    known = Envelope(Seal(tuple(topology.secrets.age_recipients if topology else ()), options.age_identity))
-    if file:
-        return Envelope(known.seal, passphrase_in(file, new=again))
-    try:
-        envelope = known.to(recipients)
-    except ValueError as error:
-        raise UsageError(str(error), advice="--to takes a public key that starts with age1 or ssh-ed25519.") from error
-    if (envelope.closes and again) or (envelope.opens and not again):
-        return envelope
-    if not sys.stdin.isatty():
-        raise UsageError(
-            "the archive has no recipient (public key) and no passphrase, so it cannot be encrypted"
-            if again
-            else "there is no key or passphrase to decrypt the archive with",
-            advice="Set secrets.age_recipients in the topology, or pass --to or --passphrase-file."
-            if again
-            else "Pass --age-identity or --passphrase-file.",
-        )
-    question = f"Passphrase for the backup of {topology.cluster}" if topology else "Passphrase"
-    return Envelope(known.seal, str(click.prompt(question, hide_input=True, confirmation_prompt=again, err=True)))
-
-
-def key_for(options: Options, topology: "Topology | None", archive: "Location", file: Path | None) -> "Envelope":
-    """Return what decrypts an archive. Raises UsageError for a missing local archive, before any question."""
-    from meshctl.errors import UsageError
-
-    if isinstance(archive, Path) and not archive.exists():
-        raise UsageError(f"{archive} can't be read: No such file or directory")
-    return envelope_of(options, topology, (), file, again=False)
-
-
-def passphrase_in(file: Path, *, new: bool) -> str:
-    """Return the passphrase in the first line of a file.
-
-    Raises SecretsError if other users can read the file or the line is empty. `new` is true if the passphrase will
-    encrypt a new archive. In that case the passphrase must also be plain UTF-8, so that it can be typed later.
-    """
-    from meshctl.errors import SecretsError
-    from meshctl.secrets import read_private_file
-
-    content = read_private_file(file, "passphrase file")
-    first = content.decode("utf-8", "replace").partition("\n")[0].strip()
-    if new and not set("\ufeff\ufffd\0").isdisjoint(first):
-        raise SecretsError(
-            f"the passphrase file {file} is not plain UTF-8, so the passphrase could not be typed later",
-            advice="Save the file as UTF-8 without a byte-order mark.",
-        )
-    if not first:
-        raise SecretsError(f"{file} has no passphrase in its first line")
-    return first
-
-
-def lines(path: "Location", contents: "Contents") -> Iterator[str]:
-    """Yield the text listing of a verified archive."""
-    verdict = "INCOMPLETE" if contents.missing else "intact"
-    yield f"{path} is {verdict}: {contents.cluster}, {contents.at}, by {contents.by}"
-    rows = [
-        [member.name, str(member.size), member.sha256[:12]]
-        for member in contents.members
-        if not member.name.endswith((".diff.gz", ".part.gz"))
-    ]
-    yield columns(sorted(rows))
-    if contents.stamp:
-        base = f", containing the changes since the archive of {contents.base}" if contents.base else ""
-        yield f"and {len(contents.members) - len(rows)} chunks of volume data{base}"
-    yield from (f"missing: {line}" for line in contents.missing)
-    yield from (f"{LEFT_OUT}{one_line(line)}" for line in contents.left_out)
-
-
-def as_json(path: "Location | str", contents: "Contents") -> dict[str, Any]:
-    """Return the JSON output of `backup --verify`, without the `schema` key."""
-    return {
-        "ok": not contents.missing,
-        "file": str(path),
-        "cluster": contents.cluster,
-        "at": contents.at,
-        "by": contents.by,
-        "complete": not contents.missing,
-        "members": [asdict(one) for one in contents.members],
-        "missing": list(contents.missing),
-        "left_out": list(contents.left_out),
-    }

@@ -16,10 +16,11 @@ from meshctl.backup.repository.stored import open_point
 from meshctl.backup.repository.workers import Worker
 from meshctl.backup.selection import Selection
 from meshctl.cli import converge
+from meshctl.cli.backup_keys import envelope_of
 from meshctl.cli.backup_options import in_repository
-from meshctl.cli.commands.backup import as_json, envelope_of, show_omissions
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.options import Options
+from meshctl.cli.view.backup_contents import as_json, show_omissions
 from meshctl.cli.view.output import counted, emit_json
 from meshctl.cli.view.wrapping import echo
 from meshctl.errors import UsageError

@@ -10,11 +10,12 @@ from typing import IO, TYPE_CHECKING, Any
 
 import click
 
+from meshctl.cli.backup_keys import key_for
 from meshctl.cli.backup_options import Place, at_option, in_repository, refuse_for_archive
-from meshctl.cli.commands.backup import key_for, warn_if_incomplete
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import future_topology_argument
+from meshctl.cli.view.backup_contents import warn_if_incomplete
 from meshctl.cli.view.output import emit_json, one_line
 from meshctl.cli.view.wrapping import echo
 from meshctl.textfile import check_new

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.commands.backup import envelope_of, passphrase_option, recipient_option
+from meshctl.cli.backup_keys import envelope_of, passphrase_option, recipient_option
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import confirm_by_name

@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING
 
 import click
 
+from meshctl.cli.backup_keys import key_for
 from meshctl.cli.backup_options import Place, at_option, in_repository, refuse_for_archive
-from meshctl.cli.commands.backup import LEFT_OUT, key_for, warn_if_incomplete
 from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import ask, must_ask, yes_option
 from meshctl.cli.topology_path import future_topology_argument
+from meshctl.cli.view.backup_contents import LEFT_OUT, warn_if_incomplete
 from meshctl.cli.view.output import emit_json, one_line
 from meshctl.cli.view.wrapping import echo
 

@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, TextIO
 
-from meshctl.cli.options import Options
 from meshctl.cli.view.wrapping import echo
 from meshctl.reminders import reminding
 
@@ -18,20 +17,20 @@ if TYPE_CHECKING:
 
 
 @asynccontextmanager
-async def progress(options: Options) -> "AsyncIterator[Reader]":
+async def progress(*, verbose: bool) -> "AsyncIterator[Reader]":
     """Yield an event handler that shows the progress of a run on standard error."""
     if _wants_live(sys.stderr):
         from rich.console import Console
 
         from meshctl.cli.view.live import LiveView
 
-        async with LiveView(Console(stderr=True), verbose=options.verbose > 0) as view:
+        async with LiveView(Console(stderr=True), verbose=verbose) as view:
             with reminding(view.reminders):
                 yield view.take
     else:
         from meshctl.cli.view.plain import PlainLines
 
-        yield PlainLines(lambda line: echo(line, err=True), verbose=options.verbose > 0).take
+        yield PlainLines(lambda line: echo(line, err=True), verbose=verbose).take
 
 
 def _wants_live(stream: TextIO) -> bool:

@@ -14,8 +14,10 @@ from meshctl.backup.archives.archive import MANIFEST, Archive, Contents, inspect
 from meshctl.backup.archives.target import new_archive_path
 from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.backup.operations.to_archive import BackupCluster
-from meshctl.cli.commands.backup import VERDICTS, as_json, envelope_of, lines, passphrase_in
+from meshctl.cli.backup_keys import envelope_of, passphrase_in
+from meshctl.cli.commands.backup import VERDICTS
 from meshctl.cli.options import Options
+from meshctl.cli.view.backup_contents import as_json, lines
 from meshctl.contract import backup as contract
 from meshctl.contract.backup import CHUNK, Piece, files, large, output, piece
 from meshctl.contract.role import Role
