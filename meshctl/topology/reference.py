@@ -7,6 +7,7 @@ from meshctl.topology.document import Document
 from meshctl.topology.edits import EDITS, Edit
 from meshctl.topology.lint import RULES
 from meshctl.topology.ports import DIRECTIONS, Direction
+from meshctl.topology.reference_types import LEGEND, default_text, referenced_model, section_title, type_text
 
 
 def json_schema() -> dict[str, Any]:
@@ -18,7 +19,7 @@ def markdown() -> str:
     """Return the text of docs/reference/topology.md, which lists every key with its meaning and default."""
     schema = _schema()
     sections = [_section("Document", schema, schema)]
-    sections += [_section(name, part, schema) for name, part in sorted(schema["$defs"].items())]
+    sections += [_section(name, schema["$defs"][name], schema) for name in sorted(schema["$defs"], key=section_title)]
     return _HEAD + _link_pages("\n".join(sections))
 
 
@@ -74,7 +75,7 @@ _PORTS_HEAD = """\
 
 <!-- Generated from meshctl/topology/ports.py by `make docs`. Do not edit. -->
 
-This page lists the traffic that firewalls must allow. Before the first change, the `preflight` layer tests the hosts'
+This page lists the traffic that firewalls must allow. Before the first change, the role `preflight` tests the hosts'
 packet filters with real packets, and reports any rule that drops them. If a port has an entry in the **key** column,
 you can change it in the [topology](topology.md).
 
@@ -95,7 +96,7 @@ brackets after each finding. meshctl refuses a topology that has an error (exit 
 
 """
 
-_HEAD = """# The topology file
+_HEAD = f"""# The topology file
 
 <!-- Generated from the models in meshctl/topology/ by `make docs`. Do not edit. -->
 
@@ -111,6 +112,9 @@ The file must be encoded in UTF-8 or UTF-16, with any line endings. Text in a le
 invalid character. Characters that only look like ASCII, such as no-break spaces, typographic quotes and full-width
 letters, are reported by name.
 
+The **type** column uses these words. A link in it leads to a section with keys of its own.
+
+{LEGEND}
 The **edit** column shows what `bootstrap` does when you [change or delete the key](../how-to/editing.md) on a running
 cluster. For a section, a list or a mapping, it refers to adding and deleting entries.
 
@@ -128,12 +132,12 @@ def _section(model: str, part: dict[str, Any], schema: dict[str, Any]) -> str:
     rows = ["| key | type | default | meaning | edit |", "|---|---|---|---|---|"]
     required = set(part.get("required", ()))
     for key, value in part.get("properties", {}).items():
-        default = "required" if key in required else _default(value)
+        default = "required" if key in required else default_text(value)
         meaning = value.get("description") or _meaning(value, schema)
         edit = _edit(EDITS[model][key])
-        rows.append(f"| `{key}` | {_type(value)} | {default} | {meaning} | {edit} |".replace("| |", "|  |"))
+        rows.append(f"| `{key}` | {type_text(value)} | {default} | {meaning} | {edit} |".replace("| |", "|  |"))
     text = part.get("description", "")
-    return f"## {_title(model)}\n\n{text}\n\n" + "\n".join(rows) + "\n"
+    return f"## {section_title(model)}\n\n{text}\n\n" + "\n".join(rows) + "\n"
 
 
 def _edit(edit: Edit) -> str:
@@ -141,39 +145,6 @@ def _edit(edit: Edit) -> str:
     return f"{classes}. {edit.remark}" if edit.remark else classes
 
 
-def _title(model: str) -> str:
-    return "The file" if model == "Document" else model.removesuffix("Section")
-
-
 def _meaning(value: dict[str, Any], schema: dict[str, Any]) -> str:
-    name = _reference(value)
+    name = referenced_model(value)
     return str(schema["$defs"][name].get("description", "")).splitlines()[0] if name else ""
-
-
-def _reference(value: dict[str, Any]) -> str:
-    options = [value, *value.get("anyOf", ()), *value.get("allOf", ())]
-    names = [option["$ref"].rsplit("/", 1)[1] for option in options if "$ref" in option]
-    return names[0] if names else ""
-
-
-def _default(value: dict[str, Any]) -> str:
-    default = value.get("default")
-    if default is None or default == "" or isinstance(default, dict):
-        return "—"
-    return f"`{str(default).lower() if isinstance(default, bool) else default}`"
-
-
-def _type(value: dict[str, Any]) -> str:
-    if choices := value.get("anyOf") or value.get("oneOf"):
-        return " or ".join(_type(option) for option in choices if option.get("type") != "null")
-    if "$ref" in value:
-        name = _title(_reference(value))
-        return f"[{name}](#{name.lower()})"
-    if "enum" in value:
-        return ", ".join(f"`{choice}`" for choice in value["enum"])
-    if value.get("type") == "array":
-        return f"list of {_type(value['items'] if 'items' in value else value['prefixItems'][0])}"
-    if value.get("type") == "object":
-        values = [value.get("additionalProperties"), *value.get("patternProperties", {}).values()]
-        return f"name → {_type(next(v for v in values if v))}"
-    return str(value.get("format") or value.get("const") or value.get("type", "any"))

@@ -171,10 +171,11 @@ def _as_text(value: Any) -> Any:
 
 
 # Incus also accepts and shows sizes as plain bytes. A number below one million probably lacks its unit.
+_SIZE = r"^[1-9]([0-9]{0,14}[kMGTPE]i?B|[0-9]{6,18})$"
 Size = Annotated[
     str,
-    StringConstraints(pattern=r"^[1-9]([0-9]{0,14}[kMGTPE]i?B|[0-9]{6,18})$"),
-    BeforeValidator(_as_text, json_schema_input_type=str | int),
+    StringConstraints(pattern=_SIZE),
+    BeforeValidator(_as_text, json_schema_input_type=Annotated[str, Field(pattern=_SIZE)] | int),
     _like("a size like 500GiB"),
 ]
 SettingValue = Annotated[

@@ -1,3 +1,4 @@
+import re
 from pathlib import Path
 
 import jsonschema
@@ -30,3 +31,32 @@ def test_schema_refuses_unknown_keys() -> None:
 @pytest.mark.parametrize(("page", "text"), [("topology", markdown()), ("lint", lint_page()), ("ports", ports_page())])
 def test_the_pages_are_up_to_date(page: str, text: str) -> None:
     assert (ROOT / f"docs/reference/{page}.md").read_text() == text, "run `make docs`"
+
+
+def cells(section: str, key: str) -> tuple[str, str]:
+    """Return the type and the default that the reference shows for a key."""
+    table = markdown().partition(f"\n## {section}\n")[2].partition("\n## ")[0]
+    (row,) = re.findall(rf"^\| `{key}` \| (.*?) \| (.*?) \| ", table, re.MULTILINE)
+    return row
+
+
+@pytest.mark.parametrize(
+    ("section", "key", "shown"),
+    [
+        ("Install", "system_size", ("size", "`64GiB`")),
+        ("InstanceDefaults", "memory", ("size", "`1GiB`")),
+        ("Project", "instance", ("[InstanceDefaults](#instancedefaults)", "—")),
+        ("The file", "ntp", ("list of (IP address or text)", "—")),
+        ("Image", "projects", ("list of text", "`[default]`")),
+        ("Instance", "config", ("name → text", "—")),
+        ("Instance", "running", ("`true` or `false`", "`true`")),
+        ("Uplink", "gateway", ("IPv4 address/length", "—")),
+    ],
+)
+def test_the_reference_shows_values_as_an_owner_writes_them(section: str, key: str, shown: tuple[str, str]) -> None:
+    assert cells(section, key) == shown
+
+
+def test_no_two_sections_of_the_reference_share_an_anchor() -> None:
+    headings = re.findall(r"^## (.*)$", markdown().lower(), re.MULTILINE)
+    assert len(headings) == len(set(headings))
