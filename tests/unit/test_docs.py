@@ -23,7 +23,7 @@ from meshctl.topology import load
 from meshctl.topology.ports import DIRECTIONS
 from meshctl.topology.storage import GatewaySection
 from meshctl.topology.ups import NUT
-from tests.bench.bench import PAGE, PARTS, rewritten, row
+from tests.bench.bench import PAGE, rewritten, row
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -129,14 +129,14 @@ def test_every_port_is_documented():
     assert "{}, TCP port {}".format(*routers.INCUS.split(":")) in page
 
 
-@pytest.mark.parametrize("part", PARTS)
-def test_the_bench_writes_ratios_into_its_own_table(part):
+def test_the_bench_writes_ratios_into_its_own_table():
     page = PAGE.read_text()
-    text = row("a / b", [1, 9, 30], [2, 10, 20], 0.8)
-    assert text == "| a / b | **0.90** | 0.50 to 1.50 | 9.0 / 10.0 | 0.8: missed |"
-    written = rewritten(page, part, text)
+    text = row("a / b", [1, 9, 30], [2, 10, 20])
+    assert text == "| a / b | **0.90** | 0.50 to 1.50 | 9.0 / 10.0 |"
+    written = rewritten(page, "bare", text)
     assert written.count(text) == 1
-    assert rewritten(written, part, "") == rewritten(page, part, "")
+    assert rewritten(written, "bare", "") == rewritten(page, "bare", "")
+    assert rewritten(page, "idle", text) == page
 
 
 @pytest.mark.parametrize(
@@ -156,6 +156,12 @@ def test_the_shipped_man_page_and_completions_are_current(command, file):
 @pytest.mark.parametrize("page", PAGES, ids=name)
 def test_no_page_installs_the_other_project_of_this_name(page):
     assert not re.search(r"(pipx?|tool) install (-\S+ )*meshctl(?![\w./-])", page.read_text())
+
+
+def test_the_table_of_contents_lists_every_page():
+    contents = ROOT / "docs/README.md"
+    listed = {(contents.parent / link).resolve() for link in re.findall(r"\]\(([^)#]+)", contents.read_text())}
+    assert {page.resolve() for page in contents.parent.rglob("*.md") if page != contents} <= listed
 
 
 FORM = ["Writes", "Proves", "Traps", "Undo"]
