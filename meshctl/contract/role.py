@@ -1,4 +1,4 @@
-"""The base class of roles. A role configures and checks one layer of the cluster, such as OVN or Incus."""
+"""The base class of roles. A role configures and checks one part of the cluster, such as Ceph's monitors."""
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
@@ -73,7 +73,7 @@ def problem_of(error: MeshctlError, host: str) -> Problem:
 
 
 class Role(ABC):
-    """The implementation of one cluster layer, such as OVN. Each instance serves one run and one topology.
+    """The code that configures and checks one part of the cluster. Each instance serves one run and one topology.
 
     A role may keep no state except the results of `prepare`, such as a cluster ID or the host on which the service is
     initialised.
@@ -107,11 +107,11 @@ class Role(ABC):
         """The names of the nodes for which `apply` is called in this run. `--node` selects fewer than all."""
 
     def render(self, node: Node) -> Files:
-        """Return this layer's files for a node. The same topology must always produce the same bytes."""
+        """Return this role's files for a node. The same topology must always produce the same bytes."""
         return {}
 
     def is_in_topology(self) -> bool:
-        """Return whether the topology uses this layer. If it does not, `verify` must find no problem."""
+        """Return whether the topology uses this role. If it does not, `verify` must find no problem."""
         return True
 
     async def has_other_work(self, cluster: Cluster) -> bool:
