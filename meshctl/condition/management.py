@@ -1,7 +1,11 @@
 """Report the hosts that meshctl reaches only through a neighbour."""
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import Condition, Finding, Part, State
+from meshctl.contract.condition import Condition, Finding, KnownIssue, Part, State
+
+LAN_PORT_DEAD = KnownIssue(
+    "lan-port-dead", "A host runs, but does not answer at its management address, so meshctl goes through a neighbour."
+)
 
 
 def management_condition(cluster: Cluster) -> dict[str, Condition]:
@@ -17,8 +21,7 @@ def management_condition(cluster: Cluster) -> dict[str, Condition]:
 def _finding(cluster: Cluster, name: str, via: str) -> Finding:
     topology = cluster.topology
     node, target = topology.node(name), f"{topology.source} {name}"
-    return Finding(
-        "lan-port-dead",
+    return LAN_PORT_DEAD.on(
         name,
         f"{name} runs, but does not answer on {node.management_nic} ({node.management})",
         f"Check the cable, the switch port and any firewall. If the NIC hangs, run `meshctl evacuate {target}`, reboot "

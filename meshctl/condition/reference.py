@@ -1,6 +1,7 @@
 """Write the manual's list of known issues."""
 
 from meshctl.condition.gather import known_issues
+from meshctl.condition.management import LAN_PORT_DEAD
 
 _PAGE = """# Known issues
 
@@ -21,7 +22,7 @@ These findings are only notes (`notes` in JSON). Except for `instance-crashed`, 
 
 
 def _rows(*, advisory: bool) -> str:
-    issues = sorted(known_issues().items())
+    issues = sorted({**known_issues(), LAN_PORT_DEAD.name: LAN_PORT_DEAD}.items())
     return "".join(f"| `{name}` | {issue.summary} |\n" for name, issue in issues if issue.advisory == advisory)
 
 

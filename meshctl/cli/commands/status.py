@@ -54,8 +54,9 @@ def status(options: Options, topology: Path, *, watch: bool, every: float, html:
     reboots and the cluster lock.
 
     Exits with 0 if the cluster is healthy, and with 4 if it is degraded (working, but with faults) or broken. This
-    command changes nothing, takes no lock, and never waits longer than --timeout. With --html, it then
-    reads the logs for the timeline, with a new timeout.
+    command changes nothing and takes no lock. Each check may take --timeout seconds. Some checks wait for others, so
+    all together can take twice that time. With --html, the command then reads the logs for the timeline, with a new
+    timeout.
     """
     from meshctl.topology import load
 
