@@ -1,8 +1,12 @@
 site_name: meshctl
 docs_dir: ..
 site_dir: ../../build/site
+use_directory_urls: false  # so that the links also work when the site is opened from disk
 hooks: [hooks.py]
-exclude_docs: /site/
+exclude_docs: |
+  /site/*
+  !/site/tables.css
+extra_css: [site/tables.css]
 not_in_nav: /repository/
 
 validation:
