@@ -142,6 +142,8 @@ def test_a_bridge_that_gets_no_lease_is_rolled_back(lab: Lab) -> None:
     assert f"instead of {ADDRESS}" in said
     assert carrier_changes(lab) == before
     check_renewal(lab, NIC)
+    # dhcpcd keeps the link-local address that it took while the server was silent; see the README of the role nics.
+    lab.ssh("node1", f"ip -4 address flush dev {NIC} to 169.254.0.0/16")
     check_network(lab, NIC)
 
 
