@@ -16,6 +16,7 @@ from meshctl.roles.incus_instances import changes
 from meshctl.roles.incus_instances.refusals import refuse
 from meshctl.roles.incus_instances.survey import read_instances, read_survey
 from meshctl.services.incus import MARK, ports
+from meshctl.services.incus.unanswered import is_unanswered, unanswered_error
 from meshctl.topology import Topology
 from meshctl.topology.instances import Entry, entries
 
@@ -29,10 +30,15 @@ def configured_entry(topology: Topology, name: str) -> Entry | None:
 
 
 async def find_instance(cluster: Cluster, entry: Entry) -> Json:
-    """Return one of the owner's instances. Raises UsageError if it is missing, and RefusedError if it is meshctl's."""
+    """Return one of the owner's instances.
+
+    Raises UsageError if it is missing, RefusedError if it is meshctl's, and HostError if its member does not answer.
+    """
     found = await read_instances(cluster.leader)
     if str(entry) not in found:
         raise UsageError(f"there is no instance {entry}", advice=f"Instances: {', '.join(found) or 'none'}.")
+    if is_unanswered(found[str(entry)]):
+        raise unanswered_error(str(entry), found[str(entry)]["location"])
     if MARK in (found[str(entry)]["config"] or {}):
         raise RefusedError(cluster.leader.name, f"{entry} is part of the cluster itself", advice="Check the name.")
     return found[str(entry)]

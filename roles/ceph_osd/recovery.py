@@ -8,6 +8,7 @@ store under MIN_SIZE_KEY (see `meshctl/services/ceph/__init__.py`). The `ceph_he
 placement groups are clean.
 """
 
+import errno
 import json
 from collections.abc import Mapping, Sequence
 
@@ -72,7 +73,7 @@ async def _save_min_sizes(host: Host, strict: Mapping[str, int]) -> list[Command
 
     If an interrupted run has already saved a pool's value, that value is kept, because it is the original.
     """
-    (answer,) = await ask(host, MIN_SIZE_NOTE, ok=None)
+    (answer,) = await ask(host, MIN_SIZE_NOTE, ok=(0, -errno.ENOENT))
     noted = answer.read(min_sizes_noted) if answer.status == 0 else {}
     return [{"prefix": "config-key set", "key": MIN_SIZE_KEY, "val": json.dumps({**strict, **noted})}]
 

@@ -1,6 +1,6 @@
 """Create, start, stop and rebuild the virtual machines of OSDs through the Incus API."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
@@ -13,6 +13,7 @@ from meshctl.services.apt import software
 from meshctl.services.ceph import CONF
 from meshctl.services.ceph.fsid import fsid
 from meshctl.services.incus.osd_machines import STOP_TIMEOUT, machine_name
+from meshctl.services.incus.unanswered import is_unanswered, unanswered_error
 from meshctl.services.parsing import parser
 from meshctl.topology import Disk, Node
 
@@ -40,17 +41,25 @@ class Machine:
     """The version of Ceph that the host had when the virtual machine was built."""
 
 
-async def read_instances(host: Host) -> dict[str, Machine]:
-    """Return the instances in the default project, by name."""
-    return await incusapi.read(host, f"{INSTANCES}?recursion=1", instances)
+async def read_machines(host: Host, disks: Iterable[Disk]) -> dict[str, Machine]:
+    """Return the existing virtual machines of these disks by name. Raises HostError if one's member does not answer."""
+    names = set(map(machine_name, disks))
+
+    def parse(data: Any) -> dict[str, Machine]:
+        wanted = [one for one in data if one["name"] in names]
+        for one in filter(is_unanswered, wanted):
+            raise unanswered_error(one["name"], one["location"])
+        return instances(wanted)
+
+    return await incusapi.read(host, f"{INSTANCES}?recursion=1", parse)
 
 
-async def ensure_running(host: Host, cluster: Cluster, disks: Iterable[tuple[Node, Disk]]) -> None:
+async def ensure_running(host: Host, cluster: Cluster, disks: Sequence[tuple[Node, Disk]]) -> None:
     """Create the missing virtual machines, and start any that are stopped.
 
     Raises RefusedError if the name of a virtual machine is taken by an instance that meshctl did not create.
     """
-    current = await read_instances(host)
+    current = await read_machines(host, (disk for _, disk in disks))
     for node, disk in disks:
         name = machine_name(disk)
         machine = current.get(name)

@@ -19,7 +19,7 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
     if not node.vm_disks:
         return
     other = any_other_host(node, cluster)
-    instances = await machines.read_instances(other)
+    instances = await machines.read_machines(other, node.vm_disks)
     running = [name for name in map(machine_name, node.vm_disks) if name in instances and instances[name].running]
     if running:
         await osd_outage.refuse_unless_spare(node, cluster)

@@ -19,7 +19,7 @@ async def rebuild(node: Node, host: Host, cluster: Cluster) -> None:
 
     If a rebuild fails, for example because the image cannot be downloaded, the old machines are started again.
     """
-    instances, version = await machines.read_instances(host), await machines.ceph_version(host)
+    instances, version = await machines.read_machines(host, node.vm_disks), await machines.ceph_version(host)
     built_for = {name: machine.version for name, machine in instances.items() if machine.managed}
     outdated = [disk for disk in node.vm_disks if built_for.get(machine_name(disk), version) != version]
     if not outdated:

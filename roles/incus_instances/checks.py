@@ -7,7 +7,7 @@ from dataclasses import replace
 from meshctl.agent.instances import marks
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
-from meshctl.services.incus import ports
+from meshctl.services.incus import ports, unanswered
 from meshctl.topology.instances import Entry, entries
 
 from .differences import Difference, describe, differences
@@ -58,9 +58,13 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
 
     if instance is None:
         return problem("does not exist", expected, "missing", _missing_advice(cluster, entry, survey))
-    if (status := instance["status"]) != expected:
-        what = "is unavailable" if status == "Error" else f"is {status.lower()}"
-        return problem(what, expected, status, "Run bootstrap, or change `running` in its entry.")
+    if survey.is_unanswered(str(entry)):
+        return problem(f"waits for its host {host}", expected, "no answer from Incus there", unanswered.ADVICE)
+    if (status := instance["status"]) == "Error":
+        advice = f"If it stays so, cut its power with `{' '.join(entry.command('stop', '--force'))}`, and run bootstrap."
+        return problem("is unavailable", expected, status, advice)
+    if status != expected:
+        return problem(f"is {status.lower()}", expected, status, "Run bootstrap, or change `running` in its entry.")
     if found := [one for one in differences(cluster, entry, survey) if not one.needs_restart]:
         return problem("differs from its entry", "no difference", describe(found), "Run bootstrap, or edit the entry.")
     if section.port and section.running and (why := await ports.why_closed(cluster, entry)):

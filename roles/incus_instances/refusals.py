@@ -31,6 +31,8 @@ def refuse(cluster: Cluster, configured: list[Entry], survey: Survey) -> None:
 
 
 def _reasons(cluster: Cluster, entry: Entry, survey: Survey) -> Reasons:
+    if survey.is_unanswered(str(entry)):  # Nothing is known about the instance, and nothing is applied to it.
+        return
     instance = survey.instances.get(str(entry))
     yield from _user_data(cluster, entry, exists=instance is not None)
     if instance is None and (former := former_entry(cluster.topology, entry, survey)):

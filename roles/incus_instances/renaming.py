@@ -1,6 +1,7 @@
 """Recognise an entry that was renamed, and give the commands that rename its instance and volumes."""
 
 import shlex
+from collections.abc import Iterable
 from typing import Any
 
 from meshctl.topology import Topology
@@ -20,6 +21,18 @@ def former_entry(topology: Topology, entry: Entry, survey: Survey) -> Entry | No
         if removed and other["project"] == entry.project and _has_address_of(other, entry):
             return Entry(f"{entry.project}/{other['name']}", entry.section)
     return None
+
+
+def unanswered_former_entry(topology: Topology, entry: Entry, survey: Survey, marked: Iterable[str]) -> str:
+    """Return a removed entry whose addresses cannot be compared with the fixed addresses of a new entry, or "".
+
+    `marked` has the names of the instances that were created or changed from an entry.
+    """
+    if not any(nic.addresses for nic in entry.section.networks.values()):
+        return ""
+    removed = set(marked) - set(map(str, entries(topology.incus.instances)))
+    unanswered = (name for name in sorted(removed) if survey.is_unanswered(name))
+    return next((name for name in unanswered if survey.instances[name]["project"] == entry.project), "")
 
 
 def _has_address_of(instance: Json, entry: Entry) -> bool:

@@ -7,12 +7,13 @@ from meshctl.contract.condition import answer_or_error
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import CommandError, HostError, HostsError
 from meshctl.host.base import Host
-from meshctl.services.incus import virtualization
+from meshctl.services.incus import unanswered, virtualization
 from meshctl.topology import Node, Topology
 from meshctl.topology.instances import Entry, entries
 
 from . import changes, checks, hardware
 from .refusals import refuse
+from .renaming import unanswered_former_entry
 from .survey import IMAGE, Survey, marked_instances, read_instances, read_survey
 
 _NOT_FOUND = 127
@@ -97,8 +98,11 @@ async def _firmware_note(cluster: Cluster, entry: Entry) -> str:
 async def _converge(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:
     section, instance = entry.section, survey.instances.get(str(entry))
     if instance is None:
+        await _require_no_rename(host, cluster, entry, survey)
         await changes.create(host, cluster, entry, survey)
-    elif instance["status"] == "Error":  # Its host does not answer, which the gate reports.
+    elif survey.is_unanswered(str(entry)):
+        cluster.note(f"the entry {entry} is not applied, because Incus on {instance['location']} does not answer")
+    elif instance["status"] == "Error":  # Its process does not respond, which the gate reports.
         return
     else:
         if not section.running and instance["status"] != "Stopped":
@@ -110,6 +114,14 @@ async def _converge(host: Host, cluster: Cluster, entry: Entry, survey: Survey) 
             cluster.note(f"{entry} was created from {image}, and is not rebuilt from {section.image}")
     if section.running and (instance is None or instance["status"] in {"Stopped", "Frozen"}):
         await changes.start(host, entry)
+
+
+async def _require_no_rename(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:
+    """Raise HostError if a new entry may be the new name of an instance whose member does not answer."""
+    if former := unanswered_former_entry(cluster.topology, entry, survey, await marked_instances(host)):
+        member = survey.instances[former]["location"]
+        message = f"{entry} is not created, because the removed entry {former} may have its address"
+        raise HostError(member, f"{message}, and Incus on {member} does not answer", advice=unanswered.ADVICE)
 
 
 async def _report_removed(host: Host, cluster: Cluster) -> None:

@@ -11,6 +11,7 @@ from meshctl.agent.instances import marks
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import select
+from meshctl.services.incus.unanswered import is_unanswered
 from meshctl.topology.instances import Entry
 
 from .definition import PROFILES, Settings, Volume, flatten
@@ -35,6 +36,10 @@ class Survey:
     """The instances by NAME, or by PROJECT/NAME outside the default project."""
     profiles: Mapping[tuple[str, str], Json]
     volumes: Mapping[tuple[str, str, str], Settings]
+
+    def is_unanswered(self, name: str) -> bool:
+        """Return whether an instance exists, but its settings are unknown because its member does not answer."""
+        return name in self.instances and is_unanswered(self.instances[name])
 
     def config_of(self, volume: Volume) -> Settings | None:
         """Return the size and the snapshot options that a volume has, or None if it does not exist."""

@@ -113,6 +113,17 @@ async def test_an_instance_of_somebody_else_is_left_alone():
         await bootstrap(cluster)
 
 
+async def test_only_the_machines_themselves_need_an_answer_from_their_member():
+    absent = {"status": "Error", "config": None, "location": "pc2"}
+    cluster = cluster_with([{"name": "web", **absent}])
+    await bootstrap(cluster)
+    assert [one["status"] for one in cluster.leader.instances[1:]] == ["Running"] * 3
+    cluster = cluster_with([{"name": "osd-10-50-1-12", **absent}])
+    with pytest.raises(HostError, match="osd-10-50-1-12 is on pc2, where Incus does not answer"):
+        await bootstrap(cluster)
+    assert cluster.leader.ran == []
+
+
 async def test_without_cephs_settings_nothing_is_made():
     cluster = cluster_with([])
     del cluster.leader.files[KEYRING]

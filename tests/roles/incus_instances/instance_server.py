@@ -27,6 +27,19 @@ def instance(config=(), devices=(), **fields):
     return found | {"expanded_devices": PROFILE | dict(devices)} | fields
 
 
+def unanswered(name="web"):
+    """Return an instance as Incus lists it while its member does not answer."""
+    unknown = dict.fromkeys(("config", "devices", "profiles"))
+    return unknown | {
+        "name": name,
+        "project": "default",
+        "type": "container",
+        "status": "Error",
+        "location": "node3",
+        "ephemeral": False,
+    }
+
+
 class Incus(FakeHost):
     """A host with these instances, which keeps the documents that it is sent."""
 

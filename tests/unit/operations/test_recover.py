@@ -1,5 +1,6 @@
 """A lost quorum: when recovering is refused, its order, and each layer from whatever a killed run left."""
 
+import errno
 import json
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -20,7 +21,7 @@ from meshctl.engine.abilities import layers, offered
 from meshctl.engine.discovery import discover
 from meshctl.engine.events import Event, RunFinished
 from meshctl.engine.plan import Plan
-from meshctl.errors import ConnectError, ParseError, RefusedError, UsageError
+from meshctl.errors import CommandError, ConnectError, ParseError, RefusedError, UsageError
 from meshctl.host.fake import FakeHost
 from meshctl.operations.recover import RecoverCluster, RecoveryState, remove_lost_member_action, steps, survey
 from meshctl.operations.report import as_json
@@ -235,6 +236,21 @@ async def test_what_pools_wanted_before_survives_a_killed_run(roles: list[Role])
     host.enabled |= {"ceph-osd.target", "ceph.target"}
     await recovery_of(roles, "ceph_osd").recover(NODE1, host, lost(host))
     assert json.loads(world.keys[ceph.MIN_SIZE_KEY]) == {"incus": 2, ".mgr": 2}
+
+
+async def test_a_note_that_cannot_be_read_is_not_overwritten(roles: list[Role]) -> None:
+    class Unreadable(Lost):
+        def on_config_key_get(self, _: dict[str, Any]) -> tuple[int, str]:
+            return -errno.ETIMEDOUT, ""
+
+    world = Unreadable()
+    world.keys[ceph.MIN_SIZE_KEY] = '{"incus": 2}'
+    world.pools["incus"]["min_size"] = 1
+    host = Survivor(name="node1", world=world, active={"ceph-osd@0.service"}, enabled={"ceph-osd@0.service"})
+    host.enabled |= {"ceph-osd.target", "ceph.target"}
+    with pytest.raises(CommandError, match="config-key get"):
+        await recovery_of(roles, "ceph_osd").recover(NODE1, host, lost(host))
+    assert world.keys[ceph.MIN_SIZE_KEY] == '{"incus": 2}'
 
 
 async def test_an_osd_that_waits_for_itself_since_it_stalled_is_freed(roles: list[Role]) -> None:
