@@ -12,7 +12,7 @@ from meshctl.errors import CommandError, HostError, RefusedError, UsageError
 from meshctl.operations import aborted_volumes
 from meshctl.operations.disk_watchers import watchers
 from meshctl.operations.operation import Operation, Session, Steps
-from meshctl.roles.incus_instances import changes
+from meshctl.roles.incus_instances import changes, growth
 from meshctl.roles.incus_instances.refusals import refuse
 from meshctl.roles.incus_instances.survey import read_instances, read_survey
 from meshctl.services.incus import MARK, ports
@@ -77,6 +77,8 @@ async def restart_instance(entry: Entry, cluster: Cluster) -> None:
             await changes.update(host, cluster, entry, survey.with_stopped(entry))
     finally:  # If Incus rejects the change, the instance runs again with its old settings.
         await changes.start(host, entry)
+    if growth.unfinished_disks(instance):
+        await growth.finish(host, cluster, entry)
     if entry.section.port:
         what, timeout = f"port {entry.section.port} of {entry}", cluster.topology.timeouts.packages
         await host.until(what, lambda: ports.why_closed(cluster, entry), timeout=timeout, every=2)

@@ -15,7 +15,7 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.secret_keys import private
 from meshctl.topology.instances import Entry
 
-from . import iso
+from . import growth, iso
 from .definition import PROFILES, WINDOWS_SIZES, Settings, iso_volume, volumes, wanted_settings
 from .differences import Difference, describe, differences
 from .generated_disks import MAY_SEED, missing_disks
@@ -79,18 +79,23 @@ async def update(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     instance, found = survey.instances[str(entry)], differences(cluster, entry, survey)
     now, later = [one for one in found if not one.needs_restart], [one for one in found if one.needs_restart]
     await _create_volumes(host, cluster, entry, survey)
-    for one in now:
+    wanted, recorded = set(wanted_settings(cluster.topology, entry)), set(instance["config"].get(KEYS, "").split())
+    deleted = {one.key for one in later if not one.volume} - wanted
+    async with growth.recording(host, entry, instance, now):
+        await _change_volumes(host, entry, now)
+        if (own := [one for one in now if not one.volume]) or deleted - recorded:
+            await _put(host, entry, survey, own, wanted | deleted)
+    if instance["status"] == "Stopped":
+        await _add_generated_disks(host, entry)
+    return later
+
+
+async def _change_volumes(host: Host, entry: Entry, found: Sequence[Difference]) -> None:
+    for one in found:
         if volume := one.volume:
             setting = f"{one.key.partition(':')[2]}={one.wanted}"
             argv = ["incus", "storage", "volume", "set", volume.pool, volume.name, setting]
             await host.run([*argv, "--project", volume.project], reason=f"{entry}: {one}", timeout=_TIMEOUT)
-    wanted, recorded = set(wanted_settings(cluster.topology, entry)), set(instance["config"].get(KEYS, "").split())
-    deleted = {one.key for one in later if not one.volume} - wanted
-    if (own := [one for one in now if not one.volume]) or deleted - recorded:
-        await _put(host, entry, survey, own, wanted | deleted)
-    if instance["status"] == "Stopped":
-        await _add_generated_disks(host, entry)
-    return later
 
 
 async def _put(host: Host, entry: Entry, survey: Survey, found: Sequence[Difference], keys: set[str]) -> None:

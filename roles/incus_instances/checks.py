@@ -11,6 +11,7 @@ from meshctl.services.incus import ports, unanswered
 from meshctl.topology.instances import Entry, entries
 
 from .differences import Difference, describe, differences
+from .growth import unfinished_disks
 from .renaming import former_entry, rename_advice
 from .survey import Json, Survey
 
@@ -58,19 +59,27 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
 
     if instance is None:
         return problem("does not exist", expected, "missing", _missing_advice(cluster, entry, survey))
-    if survey.is_unanswered(str(entry)):
-        return problem(f"waits for its host {host}", expected, "no answer from Incus there", unanswered.ADVICE)
-    if (status := instance["status"]) == "Error":
-        advice = f"If it stays so, cut its power with `{' '.join(entry.command('stop', '--force'))}`, and run bootstrap."
-        return problem("is unavailable", expected, status, advice)
-    if status != expected:
-        return problem(f"is {status.lower()}", expected, status, "Run bootstrap, or change `running` in its entry.")
+    if instance["status"] != expected:
+        what, advice = _wrong_status(entry, instance)
+        return problem(what, expected, instance["status"], advice)
     if found := [one for one in differences(cluster, entry, survey) if not one.needs_restart]:
         return problem("differs from its entry", "no difference", describe(found), "Run bootstrap, or edit the entry.")
+    if section.running and (disks := ", ".join(unfinished_disks(instance))):
+        return problem("has not finished growing its disks", "no unfinished growth", disks, "Run bootstrap.")
     if section.port and section.running and (why := await ports.why_closed(cluster, entry)):
         advice = "Check the service in the instance, and `cloud-init status --long` if it uses cloud-init."
         return problem(f"does not answer on port {section.port}", _PORT_OPEN, why, advice)
     return None
+
+
+def _wrong_status(entry: Entry, instance: Json) -> tuple[str, str]:
+    """Return a description of an instance's unexpected status, and the advice for it."""
+    if unanswered.is_unanswered(instance):
+        return f"waits for its host {instance['location']}, where Incus does not answer", unanswered.ADVICE
+    if instance["status"] == "Error":
+        command = " ".join(entry.command("stop", "--force"))
+        return "is unavailable", f"If it stays so, cut its power with `{command}` on a host, and then run bootstrap."
+    return f"is {instance['status'].lower()}", "Run bootstrap, or change `running` in its entry."
 
 
 def _missing_advice(cluster: Cluster, entry: Entry, survey: Survey) -> str:

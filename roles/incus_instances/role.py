@@ -11,7 +11,7 @@ from meshctl.services.incus import unanswered, virtualization
 from meshctl.topology import Node, Topology
 from meshctl.topology.instances import Entry, entries
 
-from . import changes, checks, hardware
+from . import changes, checks, growth, hardware
 from .refusals import refuse
 from .renaming import unanswered_former_entry
 from .survey import IMAGE, Survey, marked_instances, read_instances, read_survey
@@ -102,18 +102,26 @@ async def _converge(host: Host, cluster: Cluster, entry: Entry, survey: Survey) 
         await changes.create(host, cluster, entry, survey)
     elif survey.is_unanswered(str(entry)):
         cluster.note(f"the entry {entry} is not applied, because Incus on {instance['location']} does not answer")
+        return
     elif instance["status"] == "Error":  # Its process does not respond, which the gate reports.
         return
     else:
-        if not section.running and instance["status"] != "Stopped":
-            await changes.stop(host, entry, instance, f"{entry} has `running: false`")
-            survey = survey.with_stopped(entry)
-        if waiting := await changes.update(host, cluster, entry, survey):
-            cluster.note(". ".join(checks.restart_notice(cluster, entry, waiting)))
-        if section.image and (image := instance["config"].get(IMAGE, section.image)) != section.image:
-            cluster.note(f"{entry} was created from {image}, and is not rebuilt from {section.image}")
+        await _update(host, cluster, entry, survey)
     if section.running and (instance is None or instance["status"] in {"Stopped", "Frozen"}):
         await changes.start(host, entry)
+    if instance and growth.unfinished_disks(instance):
+        await growth.finish(host, cluster, entry)
+
+
+async def _update(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:
+    section, instance = entry.section, survey.instances[str(entry)]
+    if not section.running and instance["status"] != "Stopped":
+        await changes.stop(host, entry, instance, f"{entry} has `running: false`")
+        survey = survey.with_stopped(entry)
+    if waiting := await changes.update(host, cluster, entry, survey):
+        cluster.note(". ".join(checks.restart_notice(cluster, entry, waiting)))
+    if section.image and (image := instance["config"].get(IMAGE, section.image)) != section.image:
+        cluster.note(f"{entry} was created from {image}, and is not rebuilt from {section.image}")
 
 
 async def _require_no_rename(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:

@@ -183,3 +183,13 @@ def test_the_disks_of_a_running_container_grow(lab):
         Path(lab.topology).write_text(f"{CLUSTER}  instances: {{big: {{image: httpd, host: node2, disks: {disks}}}}}")
         lab.bootstrap()
         assert [inside(lab, f"df -m {path}", "big").split()[-5] for path in ("/", "/srv")] == [str(size * 1024)] * 2
+
+
+def test_an_interrupted_growth_is_completed(lab):
+    """A failed run leaves the record and a larger image, for which Incus does not grow the file system."""
+    lab.ssh("node1", "incus config set big user.meshctl.growing=root && incus stop -f big")
+    lab.ssh("node1", "rbd resize incus/container_big --size 3G")
+    edit(lab, {"root: 2GiB": "root: 3GiB"})
+    lab.bootstrap()
+    assert inside(lab, "df -m /", "big").split()[-5] == "3072"
+    assert lab.ssh("node1", "incus config get big user.meshctl.growing").strip() == ""
