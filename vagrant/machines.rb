@@ -34,7 +34,7 @@ module Machines
   end
 
   def read(path)
-    YAML.safe_load(File.read(path)) || {}
+    YAML.safe_load(File.read(path), aliases: true) || {}
   rescue Errno::ENOENT
     variants = Dir[File.join(__dir__, "variants/*.yaml")].map { |file| File.basename(file, ".yaml") }.sort
     raise Error, "#{path} is not there; variants: #{variants.join(", ")}"

@@ -13,9 +13,10 @@ from meshctl.discover.insert import with_keys
 from meshctl.engine.abilities import layers
 from meshctl.topology import Finding, Topology, TopologyError, loads
 from meshctl.topology.loader import dotted
-from meshctl.topology.positions import parse
+from meshctl.topology.positions import Positioned, parse
 
 _EMPTY = "the topology has this key without a value; delete the key and import again"
+_SHARED = "its section is shared through a YAML anchor; write that section out and import again"
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,9 +49,10 @@ def complete(text: str, file: File, found: Inventory) -> Completed:
 
     Raises TopologyError if the file is invalid even without the new keys.
     """
-    data = parse(text).data
-    keys = {path: value for path, value in found.keys.items() if not _path_is_taken(data, path)}
-    omitted = [*found.omitted, *(Omission(dotted(path), _EMPTY) for path in found.keys if path not in keys)]
+    parsed = parse(text)
+    obstacles = {path: why for path in found.keys if (why := _obstacle(parsed, path))}
+    keys = {path: value for path, value in found.keys.items() if path not in obstacles}
+    omitted = [*found.omitted, *(Omission(dotted(path), why) for path, why in obstacles.items())]
     while True:
         new = with_keys(text, keys) if keys else text
         try:
@@ -64,6 +66,13 @@ def complete(text: str, file: File, found: Inventory) -> Completed:
             keys = {path: value for path, value in keys.items() if not any(_within(path, one) for one in refused)}
         else:
             return Completed(new, topology, tuple(map(dotted, keys)), tuple(dict.fromkeys(omitted)))
+
+
+def _obstacle(parsed: Positioned, path: Path) -> str:
+    """Return why a key cannot be inserted, or "". In a shared section, it would also appear in other places."""
+    if _path_is_taken(parsed.data, path):
+        return _EMPTY
+    return _SHARED if any(path[:length] in parsed.shared for length in range(1, len(path))) else ""
 
 
 def _path_is_taken(data: Any, path: Path) -> bool:

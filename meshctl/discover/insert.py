@@ -7,6 +7,7 @@ from typing import Any
 import yaml
 
 from meshctl.discover.sheet import quoted, word
+from meshctl.topology.positions import AliasNode, compose
 
 WIDTH = 120
 """The maximum line length. Longer values are written with one entry per line."""
@@ -19,7 +20,10 @@ class _Section(dict[str, Any]):
 
 
 def with_keys(text: str, keys: Mapping[tuple[str, ...], Any]) -> str:
-    """Return the YAML text with the values inserted at their paths. The paths must be new, and may be nested."""
+    """Return the YAML text with the values inserted at their paths.
+
+    The paths must be new, and may be nested. They must not lead through an anchor, an alias or a merged key.
+    """
     text = text if text.endswith("\n") else f"{text}\n"
     sections = _Section()
     for path, value in sorted(keys.items(), key=lambda one: len(one[0])):
@@ -28,7 +32,7 @@ def with_keys(text: str, keys: Mapping[tuple[str, ...], Any]) -> str:
             section = section.setdefault(key, type(section)())
         section[path[-1]] = deepcopy(value)
     additions: dict[int, str] = {}
-    if isinstance(root := yaml.compose(text, yaml.SafeLoader), yaml.MappingNode):
+    if isinstance(root := compose(text), yaml.MappingNode):
         _add(text, root, sections, additions)
     for at, more in sorted(additions.items(), reverse=True):
         text = text[:at] + more + text[at:]
@@ -40,7 +44,7 @@ def _add(text: str, node: yaml.MappingNode, sections: Mapping[str, Any], additio
 
     If two insertions have the same offset, the more deeply nested keys come first.
     """
-    there = {key.value: value for key, value in node.value}
+    there = {(key.value if isinstance(key, AliasNode) else key).value: value for key, value in node.value}
     for key in there.keys() & sections.keys():
         _add(text, there[key], sections[key], additions)
     if new := {key: value for key, value in sections.items() if key not in there}:

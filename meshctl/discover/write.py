@@ -5,11 +5,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+import yaml
+
 from meshctl.services.disks import DiskFacts, fitness
 from meshctl.services.network.segments import Segment
 from meshctl.topology import End
 from meshctl.topology.addresses import node_ids
 from meshctl.topology.lint.addresses import is_kernel_name
+from meshctl.topology.positions import YamlFault, compose, parse
 from meshctl.topology.settings import Ssh
 
 from . import lan
@@ -47,11 +50,20 @@ _SECTION = re.compile(r"^([a-z_]+):", re.MULTILINE)
 
 
 def preserved_sections(text: str) -> str:
-    """Return the sections of a topology file that discovery does not regenerate, including their comments."""
+    """Return the sections of a topology file that discovery does not regenerate, including their comments.
+
+    If they use an anchor of a regenerated section, their aliases are written out, and their comments are lost.
+    """
     starts = list(_SECTION.finditer(text))
     ends = [*(start.start() for start in starts), len(text)][1:]
     parts = [text[m.start() : end].strip() for m, end in zip(starts, ends, strict=True) if m[1] not in _WRITTEN]
-    return "\n\n".join(parts)
+    preserved = "\n\n".join(parts)
+    try:
+        compose(preserved)
+    except YamlFault:
+        sections = {key: value for key, value in parse(text).data.items() if key not in _WRITTEN}
+        return yaml.safe_dump(sections, sort_keys=False, allow_unicode=True, width=120).strip()
+    return preserved
 
 
 def topology_text(survey: Survey, frame: Frame) -> str:

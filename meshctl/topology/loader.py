@@ -1,6 +1,7 @@
 """Load a topology file into a Topology, or raise a TopologyError that lists every error with its line."""
 
 import difflib
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -12,12 +13,9 @@ from meshctl.topology.errors import Finding, TopologyError
 from meshctl.topology.lint import Severity, lint
 from meshctl.topology.lookalikes import lookalikes, plain
 from meshctl.topology.model import Topology
+from meshctl.topology.positions import MAX_BYTES, Positioned, YamlFault, parse, shortened
 from meshctl.topology.positions import Path as YamlPath
-from meshctl.topology.positions import Positioned, YamlFault, parse, shortened
 from meshctl.topology.resolve import Fault, resolve
-
-MAX_BYTES = 1 << 20
-"""The maximum file size. A topology of 100 nodes has about 20 kB, and PyYAML reads about 200 kB per second."""
 
 MOST_EXPLAINED = 500
 """The maximum number of validation errors to process.
@@ -87,12 +85,12 @@ def _resolve(positioned: Positioned, file: Path) -> Topology:
     try:
         return resolve(document, file)
     except Fault as fault:
-        findings = [_finding(positioned, where, message) for where, message in fault.findings]
+        findings = _findings(positioned, ((where, message, "") for where, message in fault.findings))
         raise TopologyError(file, findings) from fault
 
 
 def _lint(positioned: Positioned, topology: Topology, severity: Severity) -> list[Finding]:
-    return [_finding(positioned, where, message, rule.id) for rule, (where, message) in lint(topology, severity)]
+    return _findings(positioned, ((where, message, rule.id) for rule, (where, message) in lint(topology, severity)))
 
 
 def read(file: Path) -> str:
@@ -134,14 +132,17 @@ def _validate(positioned: Positioned, file: Path) -> Document:
         return Document.model_validate(positioned.data)
     except ValidationError as error:
         faults = error.errors(include_url=False)[:MOST_EXPLAINED]
-        raise TopologyError(file, list(dict.fromkeys(_explain(positioned, dict(one)) for one in faults))) from error
+        explained = dict.fromkeys(_explain(positioned, dict(one)) for one in faults)
+        raise TopologyError(file, _findings(positioned, ((*one, "") for one in explained))) from error
 
 
-def _explain(positioned: Positioned, fault: dict[str, Any]) -> Finding:
+def _explain(positioned: Positioned, fault: dict[str, Any]) -> tuple[YamlPath, str]:
     where = _existing_path(positioned, fault["loc"])
     message = str(fault["msg"]).removeprefix("Value error, ")
     if fault["type"] == "extra_forbidden":
         message = _unknown_key(fault["loc"])
+        if len(where) == 1 and where in positioned.shared:
+            message = f"{message.partition(';')[0]}; put the anchor on the first entry that uses the value"
     elif fault["type"] == "missing":
         message = f"the key {fault['loc'][-1]!r} is missing here"
     elif fault["type"] == "too_long":
@@ -150,7 +151,7 @@ def _explain(positioned: Positioned, fault: dict[str, Any]) -> Finding:
         message = f"`key: value` expected; found {_describe_value(fault['input'])}"
     elif not isinstance(fault["input"], dict | list):
         message = f"{message}; found {_describe_value(fault['input'])}"
-    return _finding(positioned, where, message)
+    return where, message
 
 
 def _describe_value(value: object) -> str:
@@ -192,12 +193,33 @@ def _models_in(annotation: Any) -> list[type[BaseModel]]:
     return [m for arg in getattr(annotation, "__args__", ()) for m in _models_in(arg)]
 
 
-def _finding(positioned: Positioned, where: YamlPath, message: str, rule: str = "") -> Finding:
-    """Create an error or warning for the YAML path `where`, or for its nearest parent that exists in the file."""
+def _findings(positioned: Positioned, faults: Iterable[tuple[YamlPath, str, str]]) -> list[Finding]:
+    """Create an error or warning from each YAML path, message and rule id.
+
+    A fault in a value that aliases repeat is reported once, where the value is written. If only a repetition has the
+    fault, the message also names the line of the alias.
+    """
+    findings: list[Finding] = []
+    reported = set()
+    for path, message, rule in faults:
+        where = _nearest_path(positioned, path)
+        place = positioned.keys.get(where) or positioned.values.get(where) or (1, 1)
+        alias = positioned.aliases.get(where)
+        if alias is None:
+            findings.append(Finding(*place, dotted(where), message, rule))
+        elif (place, message) not in reported:
+            findings.append(
+                Finding(*place, dotted(where), f"{message} (repeated by the alias in line {alias[0]})", rule)
+            )
+        reported.add((place, message))
+    return findings
+
+
+def _nearest_path(positioned: Positioned, where: YamlPath) -> YamlPath:
+    """Return a YAML path if it exists in the file, or else its nearest parent that does."""
     while where and where not in positioned.values:
         where = where[:-1]
-    place = positioned.keys.get(where) or positioned.values.get(where) or (1, 1)
-    return Finding(*place, dotted(where), message, rule)
+    return where
 
 
 def dotted(where: YamlPath) -> str:
