@@ -58,6 +58,7 @@ _CHOSEN = Edit(Effect.REFUSED, Effect.KEPT, _SUBNET, noted=True)
 _NIC = "Incus restarts; instances keep running."
 _ISOLATED = "A network that has an uplink cannot become isolated."
 _DNS = "Instances get the new servers when they renew their DHCP lease."
+_FIXED_IN_LAN = "An instance with a fixed address in the LAN needs a restart, at which cloud-init runs again."
 _VALUE = "To change the setting, configure the value that you want."
 _INSTANCE = "`plan` names the changes that wait for `meshctl instance restart`."
 _INSTALL = "Only new images use the setting. Installed hosts do not change."
@@ -172,7 +173,8 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("nic nodes", _NIC)
     | _refused("bridge", "Remove the old bridge from the console first.")
     | _applied("default", "Existing instances stay on their network.")
-    | _applied("dns", _DNS),
+    | _applied("dns", f"{_DNS} {_FIXED_IN_LAN}")
+    | _restart("search", _FIXED_IN_LAN),
     "NodeInstall": _applied("gateway dns dhcp disk system_size mac serial", _INSTALL),
     "NodeSection": _applied("address management_nic host_key", "Change the setting on the host first.")
     | _kept("disks", "Use `disk remove` to remove the OSD.", noted=False)

@@ -236,14 +236,14 @@ class NetworkSection(Section):
         None, description="The id of the network's VLAN on `nic`. The VLAN interface is created for you."
     )
     gateway: Interface4 | None = Field(
-        None, description="The IPv4 address of a physical or `lan` network's router, with prefix length."
+        None, description="The IPv4 router address of a physical, `lan` or `macvlan` network, with prefix length."
     )
     range: Range | None = Field(
         None,
         description="The IPv4 addresses of a physical or bridge network that OVN may use, written as `first-last`.",
     )
     gateway6: Interface6 | None = Field(
-        None, description="The IPv6 address of a physical or `lan` network's router, with prefix length."
+        None, description="The IPv6 router address of a physical, `lan` or `macvlan` network, with prefix length."
     )
     range6: Range6 | None = Field(
         None,
@@ -259,7 +259,13 @@ class NetworkSection(Section):
     dns: list[EitherAddress] = Field(
         default_factory=list,
         max_length=8,
-        description="The DNS servers of a physical network. Default: the DNS servers of the hosts.",
+        description="The DNS servers. A physical network defaults to those of the hosts. In a `lan` or `macvlan` "
+        "network, they apply to instances with a fixed address, and default to the router.",
+    )
+    search: list[ZoneName] = Field(
+        default_factory=list,
+        max_length=6,
+        description="The DNS search domains of instances with a fixed address in a `lan` or `macvlan` network.",
     )
     config: Config = Field(default_factory=dict, max_length=MOST_ENTRIES, description=f"{_CONFIG}.")
 

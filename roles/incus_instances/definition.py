@@ -4,13 +4,15 @@ import hashlib
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology import Topology
 from meshctl.topology import instance_resources as resources
-from meshctl.topology.instances import ISO, NETWORK_CONFIG, ROOT, USER_DATA, Entry, InstanceDisk
+from meshctl.topology.instances import ISO, NETWORK_CONFIG, ROOT, USER_DATA, Entry, InstanceDisk, InstanceNic
 from meshctl.topology.named_files import read_user_data
+from meshctl.topology.networks import NetworkSection
 
 from .hardware import device_against_migration
 
@@ -118,5 +120,18 @@ def _ethernet(topology: Topology, entry: Entry, name: str, mac: str) -> Json:
         "dhcp4": not nic.address,
         "addresses": [f"{address}/{lengths[address.version]}" for address in nic.addresses],
         "routes": [{"to": str(one.network.supernet(new_prefix=0)), "via": str(one.ip)} for one in used],
-        "nameservers": {"addresses": [str(one.ip) for one in used]},
+        "nameservers": _name_servers(topology.incus.networks[nic.network], nic, [one.ip for one in used]),
     }
+
+
+def _name_servers(network: NetworkSection, nic: InstanceNic, routers: list[IPv4Address | IPv6Address]) -> Json:
+    """Return the DNS settings of an interface with a fixed address in the LAN.
+
+    An instance that is one of the network's DNS servers does not get itself, because it must resolve names to install
+    that server. Without another server, it gets the routers.
+    """
+    servers = [one for one in network.dns if one not in nic.addresses] or routers
+    settings = {"addresses": list(map(str, servers))}
+    if network.search:
+        settings["search"] = network.search
+    return settings

@@ -163,7 +163,7 @@ def _address_faults(topology: Topology, entry: Entry, nic: InstanceNic) -> Itera
 def instance_gateway(topology: Topology) -> Iterator[Hit]:
     """Check that a `lan` network with fixed addresses has a gateway.
 
-    Without one, an instance gets a /24 or a /64, and neither a default route nor a name server.
+    Without one, an instance gets a /24 or a /64, no default route, and no name server unless the network has `dns`.
     """
     for where, entry in _entries(topology):
         for name, nic in entry.section.networks.items():
@@ -184,7 +184,9 @@ def instance_config(topology: Topology) -> Iterator[Hit]:
     for where, entry in _entries(topology):
         section = entry.section
         taken = {*section.options, *([USER_DATA] if section.cloud_init_file else [])}
-        taken |= {NETWORK_CONFIG} if resources.has_fixed_lan_address(topology, entry) else set()
+        if NETWORK_CONFIG in section.config and resources.has_fixed_lan_address(topology, entry):
+            advice = "delete it and set `dns` and `search` on the network, or delete the instance's fixed addresses"
+            yield (*where, "config", NETWORK_CONFIG), f"meshctl writes this option for a fixed LAN address; {advice}"
         for key in section.config:
             if key in taken or key.startswith(("volatile.", "user.meshctl")):
                 yield (*where, "config", key), "meshctl or Incus already sets this option for the instance; delete it"

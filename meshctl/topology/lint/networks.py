@@ -16,8 +16,8 @@ NETWORKS: YamlPath = ("incus", "networks")
 _KEYS = {
     "ovn": {"uplink", "acls", "zone", "forwards", "load_balancers", "peers", "address", "address6", "nat", "nat6"},
     "bridge": {"acls", "zone", "address", "address6", "nat", "nat6", "nic", "nodes", "vlan", "range"},
-    "lan": {"nic", "nodes", "vlan", "bridge", "gateway", "gateway6"},
-    "macvlan": {"nic", "nodes", "vlan"},
+    "lan": {"nic", "nodes", "vlan", "bridge", "gateway", "gateway6", "dns", "search"},
+    "macvlan": {"nic", "nodes", "vlan", "gateway", "gateway6", "dns", "search"},
     "physical": {"nic", "nodes", "vlan", "gateway", "range", "gateway6", "range6", "routes", "dns"},
 }
 _SECRETS = re.compile(r"peers\..*\.(key|password)")
@@ -35,13 +35,24 @@ def network_keys(topology: Topology) -> Iterator[Hit]:
     for name, network in topology.incus.networks.items():
         configured = network.model_fields_set - {"type", "config", "default"}
         for key in sorted(configured - _KEYS[network.type]):
-            types = " or ".join(kind for kind, keys in _KEYS.items() if key in keys)
-            text = f"a network of type {network.type} does not support {key}; delete the key, or use the type {types}"
-            yield (*NETWORKS, name, key), text
+            types = " or ".join(_fitting_types(network, configured))
+            advice = f"delete the key, or use the type {types}" if types else "delete the key"
+            yield (*NETWORKS, name, key), f"a network of type {network.type} does not support {key}; {advice}"
         if network.type == "bridge":
             yield from _bridge_keys((*NETWORKS, name), network)
         if network.type == "physical" and not all(network.nic_of(node.name) for node in topology.nodes):
             yield (*NETWORKS, name), "a physical network needs a NIC on every host; set `nic` or `nodes`"
+
+
+def _fitting_types(network: NetworkSection, configured: set[str]) -> list[str]:
+    """Return the types that support all of a network's keys, without those that would be refused for another reason.
+
+    A network in the LAN must stay there, because no other type can share a NIC with the host.
+    """
+    kinds = ["lan", "macvlan"] if network.in_lan else list(_KEYS)
+    if not network.in_lan and (network.default or not (network.nic or network.nodes)):
+        kinds.remove("physical")
+    return [kind for kind in kinds if configured <= _KEYS[kind]]
 
 
 def _bridge_keys(where: YamlPath, network: NetworkSection) -> Iterator[Hit]:

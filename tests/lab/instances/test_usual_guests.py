@@ -55,6 +55,7 @@ def write_topology(directory):
     incus["images"] |= {"debian": {"file": str(debian_image())}, "debian-vm": {"file": str(guest.path())}}
     incus["images"]["nginx"]["server"] = f"https://{HERE}:5000"
     del incus["networks"]["inside"]["vlan"], incus["networks"]["home"]  # The lab's containers have no VLANs.
+    incus["networks"]["inside"] |= {"dns": ["192.168.2.53"], "search": ["home.example.net"]}
     del entries["zigbee"]["networks"]
     entries["docker"]["cloud_init"] += DOCKER
     entries["router"]["networks"]["eth0"] = "overlay"
@@ -121,6 +122,12 @@ def test_all_guests_start(lab, directory):
     assert lab.ssh("node1", "incus config get zigbee migration.stateful") == "false\n"
     state = json.loads(lab.ssh("node1", "incus config get office volatile.vm.boot_state"))
     assert state["cpu_type"].startswith("host")
+
+
+def test_a_fixed_address_comes_with_the_name_server_of_its_network(lab):
+    until(lab, "node1", "incus exec router -- busybox ping -c1 192.168.2.10", 200)
+    settings = lab.ssh("node1", "incus exec media -- cat /run/systemd/network/10-netplan-eth0.network").split()
+    assert {"DNS=192.168.2.53", "Domains=home.example.net"} <= set(settings)
 
 
 def test_a_machine_boots_from_the_iso_until_its_disk_has_a_system(lab, directory):
