@@ -65,7 +65,7 @@ def _error_json(leaf: BaseException) -> dict[str, str]:
     if isinstance(leaf, click.Abort):
         return {"host": "", "what": "interrupted", "advice": _after_interruption(leaf)}
     if isinstance(leaf, click.ClickException):
-        return {"host": "", "what": leaf.format_message(), "advice": ""}
+        return {"host": "", "what": mistakes.message(leaf), "advice": mistakes.hint(leaf)}
     if isinstance(leaf, MeshctlError):
         return {"host": getattr(leaf, "host", ""), "what": _encodable(leaf.message), "advice": _encodable(leaf.advice)}
     return {"host": "", "what": _encodable(f"{_DEFECT}: {type(leaf).__name__}: {leaf}"), "advice": ""}
@@ -86,7 +86,7 @@ def _wrong_usage(error: click.ClickException, stream: TextIO) -> int:
         return 1
     context = error.ctx if isinstance(error, click.UsageError) else None
     advice = f"Run `{context.command_path} --help` for usage." if context else ""
-    _print_error(stream, error.format_message(), mistakes.hint(error) or advice)
+    _print_error(stream, mistakes.message(error), mistakes.hint(error) or advice)
     return 1
 
 

@@ -4,7 +4,27 @@ import re
 
 import click
 
-_COMMANDS = {"apply": "bootstrap", "deploy": "bootstrap", "up": "bootstrap", "diff": "plan", "drain": "evacuate"}
+from meshctl.cli import guest_commands
+
+_COMMANDS = {
+    "apply": "bootstrap",
+    "deploy": "bootstrap",
+    "up": "bootstrap",
+    "diff": "plan",
+    "drain": "evacuate",
+    "version": "--version",
+    "help": "--help",
+    "restart": "instance restart NAME",
+    "delete": "instance delete NAME",
+}
+_INSTANCE_COMMANDS = {"reboot": "instance restart NAME", "remove": "instance delete NAME", "rm": "instance delete NAME"}
+_DRY_RUN = "`meshctl plan` shows what would change."
+_NEW_HOST = "Write the host and its address under `nodes` in the topology, and then run `meshctl add NODE`."
+_OPTIONS = {
+    "bootstrap": dict.fromkeys(("--dry-run", "--check", "-n"), _DRY_RUN),
+    "add": dict.fromkeys(("--host", "--address"), _NEW_HOST),
+}
+_UNKNOWN_COMMAND = re.compile(r"No such command '([^']*)'")
 _FILES = {
     "import": (r".*\.(ov[af]|vmdk|qcow2|vdi|vhdx?|raw|img|(vma|tar)(\.\w+)?)", "import a guest", "instance import"),
     "restore": (r".*\.age|restic:.*", "restore a backup", "restore-backup"),
@@ -13,11 +33,22 @@ _FILES = {
 
 def hint(error: click.ClickException) -> str:
     """Return the advice for an unknown command or option, or ""."""
-    if isinstance(error, click.NoSuchOption) and error.ctx and error.ctx.info_name == "bootstrap":
-        return "`meshctl plan` shows what would change." * (error.option_name in {"--dry-run", "--check", "-n"})
-    at_top = isinstance(error, click.UsageError) and error.ctx and not error.ctx.parent
-    meant = (name for word, name in _COMMANDS.items() if at_top and f"No such command '{word}'" in error.message)
-    return "".join(f"The command for that is `meshctl {name}`." for name in meant)
+    if not (isinstance(error, click.UsageError) and error.ctx):
+        return ""
+    if isinstance(error, click.NoSuchOption):
+        return _OPTIONS.get(error.ctx.info_name or "", {}).get(error.option_name, "")
+    unknown, below_instance = _UNKNOWN_COMMAND.match(error.message), error.ctx.info_name == "instance"
+    if not unknown or (error.ctx.parent and not below_instance):
+        return ""
+    if meant := (_INSTANCE_COMMANDS if below_instance else _COMMANDS).get(unknown[1]):
+        return f"The command for that is `meshctl {meant}`."
+    return guest_commands.unknown_command_advice(unknown[1], below_instance=below_instance)
+
+
+def message(error: click.ClickException) -> str:
+    """Return the text of a usage error. If there is a hint, click's guess from the spelling is left out."""
+    text = error.format_message()
+    return re.sub(r" \(?(Did you mean|Possible options).*", "", text) if hint(error) else text
 
 
 def check_words(ctx: click.Context, words: list[str]) -> None:

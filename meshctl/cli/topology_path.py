@@ -3,16 +3,25 @@
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli import mistakes
+from meshctl.cli import guest_commands, mistakes
+from meshctl.errors import MeshctlError
+
+if TYPE_CHECKING:
+    from meshctl.topology import Topology
 
 VARIABLE = "MESHCTL_TOPOLOGY"
 FILE_NAME = "meshctl.yaml"
 
 _ARCHIVE_HEADER = b"age-encryption.org/"
+_SECOND_ARGUMENTS = {
+    **dict.fromkeys(("reboot", "evacuate", "restore", "power", "replace", "remove"), "a host"),
+    "restore-backup": "a backup",
+}
+"""What follows the topology in the commands where a guest's name is a likely mistake."""
 
 
 def default_topology() -> Path:
@@ -49,8 +58,10 @@ class _TopologyArgument(click.Argument):
         words = [word for one in arguments for word in _words(opts.get(one.name or ""))]
         if not ctx.resilient_parsing:
             mistakes.check_words(ctx, words)
-            if len(arguments) == len(words) == 1 and _is_host(words[0]):
-                raise mistakes.host_as_topology(ctx, words[0])
+            if len(arguments) == len(words) == 1:
+                _check_topology_word(ctx, words[0])
+            elif len(arguments) > 1:
+                _check_second_argument(ctx, words, arguments)
         if not ctx.resilient_parsing and not _starts_with_topology(words, arguments) and isinstance(opts, dict):
             words.insert(0, str(self._default_path()))
             for place, argument in enumerate(arguments[: len(words)]):
@@ -58,13 +69,56 @@ class _TopologyArgument(click.Argument):
         return super().handle_parse_result(ctx, opts, args)
 
 
-def _is_host(word: str) -> bool:
-    """Return whether a word is no file, but a host of the default topology."""
-    if "." in word or os.path.lexists(word) or not os.path.lexists(default_topology()):
-        return False
+def _check_topology_word(ctx: click.Context, word: str) -> None:
+    """Raise UsageError if the word for the topology is no file, but a host or a guest of the default topology."""
+    if not (_is_name(word) and os.path.lexists(default_topology())):
+        return
+    topology = _load(default_topology())
+    if any(node.name == word for node in topology.nodes):
+        raise mistakes.host_as_topology(ctx, word)
+    _refuse_guest(ctx, topology, word, "a topology")
+
+
+def _checked_path(ctx: click.Context, _param: click.Parameter, path: Path | None) -> Path | None:
+    if path and not ctx.resilient_parsing:
+        _check_topology_word(ctx, str(path))
+    return path
+
+
+def _check_second_argument(ctx: click.Context, words: list[str], arguments: list[click.Argument]) -> None:
+    """Raise UsageError if the word for a host or a backup is a guest of the topology, and no host."""
+    expected = _SECOND_ARGUMENTS.get(ctx.command_path.partition(" ")[2])
+    if not _starts_with_topology(words, arguments):
+        words = [str(default_topology()), *words]
+    # A topology in a pipe can be read only once.
+    if expected and words[1:] and _is_name(words[1]) and os.path.isfile(words[0]):  # noqa: PTH113  (it never raises)
+        try:
+            topology = _load(Path(words[0]))
+        except MeshctlError:  # The command reports why the topology is invalid.
+            return
+        if all(node.name != words[1] for node in topology.nodes):
+            _refuse_guest(ctx, topology, words[1], expected)
+
+
+def _refuse_guest(ctx: click.Context, topology: "Topology", word: str, expected: str) -> None:
+    from meshctl.topology.instances import entries  # noqa: PLC0415  (importing it takes half a second)
+
+    for entry in entries(topology.incus.instances):
+        if str(entry) == word:
+            path = None if topology.source == default_topology() else topology.source
+            advice = guest_commands.guest_name_advice(ctx.info_name or "", entry, path)
+            raise click.UsageError(f"{word} is a guest, but `{ctx.command_path}` expects {expected}. {advice}", ctx)
+
+
+def _is_name(word: str) -> bool:
+    """Return whether a word can be the name of a host or a guest, and is no file."""
+    return "." not in word and ":" not in word and not os.path.lexists(word)
+
+
+def _load(path: Path) -> "Topology":
     from meshctl.topology import load  # noqa: PLC0415  (importing it takes half a second)
 
-    return any(node.name == word for node in load(default_topology()).nodes)
+    return load(path)
 
 
 def _words(value: object) -> tuple[str, ...]:
@@ -100,3 +154,7 @@ def _may_be_topology(path: Path) -> bool:
 topology_argument = click.argument("topology", cls=_TopologyArgument, must_exist=True)
 future_topology_argument = click.argument("topology", cls=_TopologyArgument, must_exist=False)
 """The argument of the commands that also work without the file."""
+optional_topology_argument = click.argument(
+    "topology", metavar="[TOPOLOGY]", required=False, type=click.Path(path_type=Path), callback=_checked_path
+)
+"""The only argument of a command that decides by itself whether it needs the default topology."""

@@ -27,7 +27,11 @@ _name_argument = click.argument("name", metavar="[PROJECT/]NAME")
     epilog=examples("instance restart web"),
 )
 def group() -> None:
-    """Import, restart or delete a container or virtual machine. To create one, add it to `incus.instances`."""
+    """Import, restart or delete a container or virtual machine. To create one, add it to `incus.instances`.
+
+    Incus does everything else, as in `incus list`, `incus start NAME` and `incus exec NAME -- sh`. Run these commands
+    on a host, or on any machine after `meshctl access`.
+    """
 
 
 group.add_command(import_)

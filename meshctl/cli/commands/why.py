@@ -12,7 +12,7 @@ from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.since import log_timeout_option, since_option
-from meshctl.cli.topology_path import existing_default_topology
+from meshctl.cli.topology_path import existing_default_topology, optional_topology_argument
 from meshctl.cli.view.output import coloured, emit_json
 from meshctl.cli.view.wrapping import terminal_width
 
@@ -21,7 +21,7 @@ from meshctl.cli.view.wrapping import terminal_width
     short_help="Explain what happened, from the logs of all hosts.",
     epilog=examples("why", "why --since 3d --instance web", "why --from support.tar.gz"),
 )
-@click.argument("topology", metavar="[TOPOLOGY]", required=False, type=click.Path(path_type=Path))
+@optional_topology_argument
 @since_option
 @click.option("--instance", metavar="[PROJECT/]NAME", help="Show only the incidents that affected this instance.")
 @click.option(
