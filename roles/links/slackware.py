@@ -1,5 +1,6 @@
 """Render Slackware's configuration: arrays for rc.inet1, and a script for settings that rc.inet1 lacks."""
 
+import re
 from collections.abc import Sequence
 from typing import ClassVar
 
@@ -37,8 +38,11 @@ class Slackware(BootOnly):
         arrays, script = (_TEMPLATES.get_template(name) for name in ("rc.inet1.conf.j2", "rc.meshctl.j2"))
         devices = [device for device in devices if device.routed or not device.origin]
         inet1 = [device for device in devices if device.name != "lo" and (device.virtual or not device.master)]
+        default_names = [device.name for device in inet1 if re.fullmatch(r"eth[0-9]+", device.name)]
         return {
-            ARRAYS: text(arrays.render(node=node, devices=inet1, first=FIRST, words=_words)),
+            ARRAYS: text(
+                arrays.render(node=node, devices=inet1, default_names=default_names, first=FIRST, words=_words)
+            ),
             SCRIPT: text(script.render(node=node, devices=devices), mode=0o755),
         }
 

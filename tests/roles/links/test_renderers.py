@@ -73,6 +73,23 @@ def test_netplan_is_yaml_and_secret_enough_for_netplan() -> None:
     assert "eth0" not in network["ethernets"]
 
 
+@pytest.mark.parametrize(
+    ("owners_settings", "kept"),
+    [("", {0: "eth0"}), ("IFNAME[1]=br0; IFNAME[4]=eth2", {0: "eth0", 1: "br0"})],
+    ids=["unnamed slots", "the owner's names"],
+)
+def test_rc_inet1_finds_the_slots_of_nics_called_eth(owners_settings: str, kept: dict[int, str]) -> None:
+    """rc.inet1 calls each unnamed slot ethN, and configures an interface from the first slot with its name."""
+    mesh = kept_by("slackware")
+    arrays = Links(mesh).render(mesh.nodes[0])[slackware.ARRAYS].content.decode()
+    listing = 'for ((n = 0; n < MAXNICS; n++)); do echo "${IFNAME[n]:-eth$n} ${IPADDRS[n]}"; done'
+    output = subprocess.check_output(["bash", "-ec", f"{owners_settings}\n{arrays}\n{listing}"], text=True)
+    slots = [line.split() for line in output.splitlines()]
+    for port in mesh.nodes[0].ports:
+        assert next(slot for slot in slots if slot[0] == port.nic) == [port.nic, str(port.address)]
+    assert {number: slots[number][0] for number in kept} == kept
+
+
 def held(path: str) -> tuple[Holding, ...]:
     return (Holding(path, "eth1", ()),)
 
