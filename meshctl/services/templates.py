@@ -11,7 +11,7 @@ from meshctl.topology import endpoint
 
 def program(source: Path, settings: str = "") -> str:
     """Return a program for the hosts, with the header and the lines in `settings` after any first line with `#!`."""
-    content = source.read_text()
+    content = source.read_text(encoding="utf-8")
     start = content.index("\n") + 1 if content.startswith("#!") else 0
     return f"{content[:start]}# {HEADER}\n{settings}{content[start:]}"
 

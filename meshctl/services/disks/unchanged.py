@@ -6,7 +6,7 @@ from pathlib import Path
 
 from .facts import DiskFacts
 
-UNCHANGED = Path(__file__).with_name("unchanged.sh").read_text()
+UNCHANGED = Path(__file__).with_name("unchanged.sh").read_text(encoding="utf-8")
 
 
 def guarded(name: str, script: str, disk: DiskFacts, *words: str) -> list[str]:
