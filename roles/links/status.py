@@ -100,10 +100,11 @@ def derive_condition(
     problems += lossy.values()
     pieces = [piece for piece in parts(topology, without_cables=dead) if piece & looks.keys()]
     count, whole = len(topology.cables), len(topology.cables) - len(dead | narrow | lossy.keys())
-    details = {name: f"{sum(full for _, full in look.answers.values())} cables" for name, look in looks.items()}
+    noun = "connections" if any(cable.shared for cable in topology.cables) else "cables"
+    details = {name: f"{sum(full for _, full in look.answers.values())} {noun}" for name, look in looks.items()}
     return Condition(
         State.BROKEN if len(pieces) > 1 else State.DEGRADED if problems else State.HEALTHY,
-        f"{whole} of {count} cables carry their MTU"
+        f"{whole} of {count} {noun} carry their MTU"
         + _names(topology, dead, "dead")
         + _names(topology, narrow, "MTU too small")
         + _names(topology, set(lossy), "losing packets"),

@@ -14,7 +14,8 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.entrance import add_remote
-from meshctl.cli.view.output import columns, emit_json
+from meshctl.cli.view.output import emit_json
+from meshctl.cli.view.tables import table
 from meshctl.cli.view.wrapping import echo, echo_lines
 
 if TYPE_CHECKING:
@@ -141,7 +142,7 @@ async def _list(options: Options, topology: "Topology") -> None:
             [client.name, _allowed_projects(client), client.fingerprint[:12] or "token not used yet"]
             for client in found
         ]
-        echo(columns([["NAME", "MAY USE", "CERTIFICATE"], *rows]))
+        echo(table([["NAME", "MAY USE", "CERTIFICATE"], *rows]))
 
 
 def emit_clients(command: str, clients: Iterable["Client"]) -> None:

@@ -13,8 +13,9 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Group, Options, select_nodes
 from meshctl.cli.prompt.consent import ask, must_ask, yes_option
 from meshctl.cli.topology_path import topology_argument
-from meshctl.cli.view.output import coloured, columns, emit_json
-from meshctl.cli.view.wrapping import echo
+from meshctl.cli.view.output import coloured, emit_json
+from meshctl.cli.view.tables import fitted_rows
+from meshctl.cli.view.wrapping import echo, terminal_width
 
 if TYPE_CHECKING:
     from meshctl.cli.converge import Job
@@ -109,9 +110,9 @@ def _show(found: "Sequence[Entry]", options: Options) -> None:
     style = coloured(sys.stdout)
     rows = [["NODE", "PATH", "SUBJECT", "ISSUER", "EXPIRES", "DAYS", ""]]
     rows += [[e.node or "here", e.path, e.facts.subject, e.facts.issuer, *_expiry_cells(e)] for e in found]
-    for line, entry in zip(columns(rows).splitlines(), [None, *found], strict=True):
+    for text, entry in zip(fitted_rows(rows, terminal_width(sys.stdout)), [None, *found], strict=True):
         colour = _COLOURS.get(entry.state) if entry else None
-        echo(style(line, colour) if colour else line)
+        echo(style(text, colour) if colour else text)
 
 
 def _expiry_cells(entry: "Entry") -> list[str]:

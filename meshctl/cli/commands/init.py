@@ -24,6 +24,7 @@ from meshctl.cli.prompt.asking import Terminal
 from meshctl.cli.prompt.interview import Given, interview
 from meshctl.cli.prompt.login import login_options
 from meshctl.cli.topology_path import default_topology
+from meshctl.cli.view.hardware import hardware_summary
 from meshctl.cli.view.output import counted, emit_json
 from meshctl.cli.view.wrapping import echo, echo_lines
 from meshctl.textfile import check_new
@@ -139,11 +140,9 @@ def _show(options: Options, topology: "Topology", warnings: "Sequence[Finding]",
         click.echo(text, nl=False)
     for warning in warnings:
         echo(warning.at(topology.source), err=True)
-    disks = sum(len(node.osd_disks) for node in topology.nodes)
-    counts = (counted(len(topology.nodes), "host"), counted(len(topology.cables), "cable"), counted(disks, "disk"))
     where = f"written to {out}" if out else "save it as FILE"
     warned = f"; {counted(len(warnings), 'warning')}" if warnings else ""
-    echo(f"cluster {topology.cluster}, {', '.join(counts)}{warned}; {where}", err=True)
+    echo(f"cluster {topology.cluster}, {hardware_summary(topology)}{warned}; {where}", err=True)
     echo_lines(["Next:", *(f"  {line}" for line in following)], err=True)
 
 

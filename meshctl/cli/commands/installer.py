@@ -16,6 +16,7 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, node_named
 from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import columns, emit_json
+from meshctl.cli.view.tables import table
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:
@@ -174,7 +175,7 @@ def _report_media(hosts: "Sequence[Access]", out: Path) -> None:
         for node in (host.node for host in hosts)
     ]
     image = out / IMAGE
-    echo(columns([("NODE", "ADDRESS", "RECOGNISED BY", "SYSTEM DISK"), *rows]))
+    echo(table([("NODE", "ADDRESS", "RECOGNISED BY", "SYSTEM DISK"), *rows]))
     echo(f"\nWrite the image ({image.stat().st_size >> 20} MiB) to a USB stick, and boot each machine from it:")
     click.echo(f"  sudo dd if={shlex.quote(str(image))} of=/dev/STICK bs=4M conv=fsync")
     echo(f"For PXE or HTTP boot, serve {out / NETBOOT} with the boot file bootnetx64.efi.")

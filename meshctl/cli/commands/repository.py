@@ -15,6 +15,7 @@ from meshctl.cli.options import Group, Options
 from meshctl.cli.prompt.consent import DECLINED
 from meshctl.cli.topology_path import future_topology_argument
 from meshctl.cli.view.output import columns, counted, emit_json, one_line
+from meshctl.cli.view.tables import table
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:
@@ -99,7 +100,7 @@ def _table(inventory: "Inventory") -> str:
     series = {"(whole cluster)": [one for one in inventory.points if one.whole and one.complete and not one.pruned]}
     series |= {name: [one for one in inventory.points if name in one.guests] for name in inventory.guests}
     rows = [[one_line(name), str(len(own)), str(own[-1]), str(own[0])] for name, own in series.items() if own]
-    return columns([["GUEST", "BACKUPS", "OLDEST", "NEWEST"], *rows], "")
+    return table([["GUEST", "BACKUPS", "OLDEST", "NEWEST"], *rows], "")
 
 
 @group.command(

@@ -13,7 +13,8 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Group, Options, accept_new_option
 from meshctl.cli.prompt.login import login_options, minimal_topology
 from meshctl.cli.topology_path import default_topology, topology_argument
-from meshctl.cli.view.output import columns, emit_json
+from meshctl.cli.view.output import emit_json
+from meshctl.cli.view.tables import table
 from meshctl.cli.view.wrapping import echo, echo_lines
 from meshctl.textfile import check_new
 
@@ -179,7 +180,7 @@ def lines(kept: StoredState, here: str) -> Iterator[str]:
         for run in kept.runs[-_SHOWN:]:
             end = "ok" if run.ok else "; ".join(("failed", *run.problems))
             rows.append([run.at, run.by, run.command, str(run.changed), f"{run.wall_s:g}", end])
-        yield columns(rows, indent="")
+        yield table(rows, indent="")
 
 
 def as_json(kept: StoredState, here: str) -> dict[str, Any]:

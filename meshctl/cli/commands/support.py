@@ -85,7 +85,7 @@ async def _collect(
 
 def _show_contents(out: Path, contents: "Contents") -> None:
     echo(f"{out} contains:")
-    click.echo(columns([(one.name, one.description) for one in contents.members]))
+    echo(columns([(one.name, one.description) for one in contents.members]))
     if contents.aliases:
         echo("These names were replaced. This list is not in the archive.")
         click.echo(columns([(alias, one_line(name)) for name, alias in contents.aliases.items()]))

@@ -10,7 +10,9 @@ import click
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import topology_argument
+from meshctl.cli.view.hardware import hardware_summary
 from meshctl.cli.view.output import columns, counted, emit_json
+from meshctl.cli.view.tables import table
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:
@@ -40,10 +42,7 @@ def validate(options: Options, topology: Path) -> None:
         return
     for warning in found:
         echo(warning.at(topology))
-    disks = sum(len(node.osd_disks) for node in loaded.nodes)
-    cables = counted(sum(not cable.on_management for cable in loaded.cables), "cable")
-    counts = (counted(len(loaded.nodes), "host"), cables, counted(disks, "disk"))
-    echo(f"{topology}: cluster {loaded.cluster}, {', '.join(counts)}; {_verdict(len(found))}")
+    echo(f"{topology}: cluster {loaded.cluster}, {hardware_summary(loaded)}; {_verdict(len(found))}")
     if options.verbose:
         echo(_addresses(loaded))
 
@@ -148,4 +147,4 @@ def _addresses(topology: "Topology") -> str:
     rows += [[node.name, node.management, str(node.loopback)] for node in topology.nodes]
     cables = [["cable", "prefix", "MTU"]]
     cables += [[str(cable), str(cable.prefix or "link-local"), str(cable.mtu)] for cable in topology.cables]
-    return f"{columns(rows)}\n\n{columns(cables)}"
+    return f"{table(rows)}\n\n{table(cables)}"

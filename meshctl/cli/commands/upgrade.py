@@ -12,7 +12,8 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.prompt.consent import must_ask, yes_option
 from meshctl.cli.topology_path import topology_argument
-from meshctl.cli.view.output import columns, counted, emit_json
+from meshctl.cli.view.output import counted, emit_json
+from meshctl.cli.view.tables import table
 from meshctl.cli.view.wrapping import echo, echo_lines
 
 if TYPE_CHECKING:
@@ -208,9 +209,8 @@ def show(offers: "Offers", runbook: list[str]) -> Iterator[str]:
         for name, change in sorted(changes(offer).items()):
             rows[name, change.old, change.new, change.origin].append(host)
     if rows:
-        yield columns(
-            [("package", "installed", "available", "from", "on"), *((*row, ", ".join(on)) for row, on in rows.items())]
-        )
+        header = ("package", "installed", "available", "from", "on")
+        yield table([header, *((*row, ", ".join(on)) for row, on in rows.items())])
     else:
         yield "Every installed package is up to date."
     yield from (f"note: {note}" for note in unreadable_list_notes(offers))

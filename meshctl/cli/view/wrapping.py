@@ -18,10 +18,11 @@ _PROGRAMS = (
     "apt|apt-get|ceph|chmod|chown|chronyc|dpkg|ethtool|incus|ip|journalctl|modprobe|nft|ov[ns]-[a-z]+ctl|rbd|rclone|rm"
     "|ssh|ssh-[a-z-]+|sudo|sysctl|systemctl|vagrant|vtysh|date|dd|du|wipefs"
 )
-_MESHCTL = r"meshctl (?:[a-z-]+ ){0,3}(?:-|'|\S*[./]\w|\S+$)"
+_MESHCTL = r"meshctl (?!(?:[a-z]+ed|did|kept|let) )(?:[a-z-]+ ){0,3}(?:-|'|\S*[./]\w|\S+$)"
 """The pattern that distinguishes a meshctl command line from a sentence that starts with "meshctl".
 
-In a command line, at most three words come before an option, a path or the last word.
+In a command line, at most three words come before an option, a path or the last word, and the first one is not
+in the past tense.
 """
 _UNQUOTED_COMMAND = rf"(?:^|(?<=: ))(?=(?:{_PROGRAMS}) (?!on |is | )|{_MESHCTL})"
 """The pattern for the start of a shell command that has no backticks and begins a text or follows a colon."""

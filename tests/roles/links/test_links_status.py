@@ -46,3 +46,8 @@ def test_a_lost_ping_on_a_cable_that_loses_packets_is_not_taken_for_its_mtu():
     found = derive_condition(MESH, said, {}, {})
     assert found.detail == "2 of 3 cables carry their MTU; losing packets: node1:eth1 <-> node2:eth2"
     assert [one.seen for one in found.problems] == ["10 % packet loss"]
+
+
+def test_hosts_on_a_switch_have_connections() -> None:
+    switched = replace(MESH, cables=tuple(replace(cable, shared=True) for cable in MESH.cables))
+    assert derive_condition(switched, looks(), {}, {}).detail == "3 of 3 connections carry their MTU"
