@@ -47,8 +47,8 @@ async def read_machines(host: Host, disks: Iterable[Disk]) -> dict[str, Machine]
 
     def parse(data: Any) -> dict[str, Machine]:
         wanted = [one for one in data if one["name"] in names]
-        for one in filter(is_unanswered, wanted):
-            raise unanswered_error(one["name"], one["location"])
+        if unanswered := next(filter(is_unanswered, wanted), None):
+            raise unanswered_error(unanswered["name"], unanswered["location"])
         return instances(wanted)
 
     return await incusapi.read(host, f"{INSTANCES}?recursion=1", parse)

@@ -126,6 +126,8 @@ async def _update(host: Host, cluster: Cluster, entry: Entry, survey: Survey) ->
 
 async def _require_no_rename(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> None:
     """Raise HostError if a new entry may be the new name of an instance whose member does not answer."""
+    if not any(map(survey.is_unanswered, survey.instances)):
+        return
     if former := unanswered_former_entry(cluster.topology, entry, survey, await marked_instances(host)):
         member = survey.instances[former]["location"]
         message = f"{entry} is not created, because the removed entry {former} may have its address"
