@@ -110,7 +110,8 @@ derived from the ids of its two nodes, so adding a cable or a node does not renu
 
 The file must be encoded in UTF-8 or UTF-16, with any line endings. Text in a legacy code page is rejected at the first
 invalid character. Characters that only look like ASCII, such as no-break spaces, typographic quotes and full-width
-letters, are reported by name.
+letters, are reported by name. YAML [anchors and merge keys](../how-to/instances.md) may repeat a value. The limit of
+1 MiB then applies to the file with its repetitions written out.
 
 The **type** column uses these words. A link in it leads to a section with keys of its own.
 
