@@ -48,11 +48,13 @@ _NETWORKD = ("etc/systemd/system/multi-user.target.d/50-lab.conf", "[Unit]\nWant
 
 # The router names itself as the name server, so it must answer. Without a server, its kernel would refuse each query
 # with an ICMP message. Those are rate-limited, and a lookup that follows another one would wait for its timeout.
+_DNSMASQ = """\
+[Service]
+ExecStartPre=sh -c 'command -v dnsmasq || (apt-get update && apt-get -y --no-install-recommends install dnsmasq-base)'
+ExecStart=/usr/sbin/dnsmasq --keep-in-foreground --no-resolv --no-hosts --address=/#/
+"""
 _NAME_SERVER = (
-    (
-        "etc/systemd/system/lab-name-server.service",
-        "[Service]\nExecStart=/usr/sbin/dnsmasq --keep-in-foreground --no-resolv --no-hosts --address=/#/\n",
-    ),
+    ("etc/systemd/system/lab-name-server.service", _DNSMASQ),
     ("etc/systemd/system/multi-user.target.d/51-lab.conf", "[Unit]\nWants=lab-name-server.service\n"),
 )
 

@@ -24,6 +24,8 @@ LAB_SETUP, _, LAB_DIFFERENCES = (ROOT / "docs/tutorial/lab.md").read_text().part
 NODES = ("node1", "node2", "node3")
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 COMMAND_SECONDS = 1800
+WAIT_LONGER = "Pass --timeout 30 to wait longer."
+"""The advice of `status` if hosts answer late. The reader follows it, because another lab may use the same cores."""
 
 # The devices whose names start with lab- or ovs- belong to Open vSwitch itself, or to the lab's stand-in for it.
 NETWORK = """
@@ -88,10 +90,16 @@ class Reader:
             self.type(text, fails=place == "reports a fault")
 
     def type(self, commands, *, fails=False):
+        done = self._call(commands)
+        if commands == "meshctl status\n" and WAIT_LONGER in " ".join(done.stdout.split()):
+            done = self._call("meshctl status --timeout 30")
+        assert bool(done.returncode) == fails, done.stdout
+
+    def _call(self, commands):
         done = self.user.call(on_terminal(f"set -e; {self.function}{commands}"), COMMAND_SECONDS)
         print(done.stdout, flush=True)
         self.shown += " ".join(done.stdout.split())
-        assert bool(done.returncode) == fails, done.stdout
+        return done
 
     def _type_in_guest(self, command):
         """Type a command on the console until it succeeds, and return the guest's boot ID."""
@@ -136,6 +144,7 @@ def installed_networks(reader):
 @pytest.mark.usefixtures("installed_networks")
 def test_the_first_bootstrap_gives_a_healthy_cluster_with_a_virtual_machine_in_the_lan(reader):
     reader.follow(steps(4, 7))
+    assert "cannot resolve names" not in reader.shown
     assert "timeouts" not in (reader.user.home / "meshctl.yaml").read_text()
     assert len(re.findall(r"node\d: /dev/\S+ \([^)]* GB\) will be overwritten for Ceph", reader.shown)) == 3
     assert reader.shown.count("The virtual machine vm1 will be created from guest") == 1
