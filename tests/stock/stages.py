@@ -109,7 +109,7 @@ def container(folder: Path):
         assert profile.startswith("incus-c1_"), profile
         address = machine.output("incus list c1 --format csv --columns 4").split()[0]
         subprocess.run([*IN_LAN, "ping", "-q", "-c", "1", "-w", "30", address], check=True)
-        machine.meshctl("verify")
+        machine.meshctl("verify", "--wait", "900")  # On the emulated CPU, all gates together can overload Incus.
         return f"c1 has {address}"
 
 
