@@ -105,8 +105,11 @@ def _rows(owner: str, config: Mapping[str, str]) -> str:
 
 # The API returns only the name of an instance on an offline member, and waits for a member that has just failed.
 
-_CONFIG = f"""SELECT instance_id, key, value FROM (
+# A tenant decides how long a value is. Only leading zeros can make a valid one long, so its end is kept. meshctl writes
+# its marks to the instance itself, and could not remove one that comes from a profile.
+_CONFIG = f"""SELECT instance_id, key, COALESCE(substr(value, -4096), '') FROM (
 SELECT instance_id, key, value, apply_order FROM instances_profiles JOIN profiles_config USING (profile_id)
+WHERE key NOT LIKE 'user.meshctl%'
 UNION ALL SELECT instance_id, key, value, 1000000 FROM instances_config)
 WHERE key LIKE 'boot.%' OR key LIKE '%cluster.%' OR key LIKE 'user.meshctl%' OR key LIKE 'volatile.%.host_name'
 OR key LIKE 'volatile.%last_state.%' OR key LIKE 'volatile.%.hwaddr'
@@ -129,10 +132,13 @@ COALESCE((SELECT value FROM nodes_config WHERE node_id = nodes.id AND key = '{ca
 COALESCE((SELECT value FROM nodes_config WHERE node_id = nodes.id AND key = 'scheduler.instance'), 'all'),
 COALESCE((SELECT group_concat(g.name) FROM nodes_cluster_groups JOIN cluster_groups g ON g.id = group_id
 WHERE node_id = nodes.id), '') FROM nodes WHERE state != 1 ORDER BY id"""
+_RESTRICTED = """(SELECT project_id FROM projects_config
+WHERE key = 'restricted' AND lower(value) IN ('true', '1', 'yes', 'on'))"""
 _SETTINGS = f"""SELECT 'pool', name, driver FROM storage_pools
 UNION ALL SELECT 'project', p.name, c.value FROM projects p JOIN projects_config c ON c.project_id = p.id
-WHERE c.key = 'restricted.cluster.groups' AND c.value != ''
-AND p.id IN (SELECT project_id FROM projects_config WHERE key = 'restricted' AND value = 'true')
+WHERE c.key = 'restricted.cluster.groups' AND c.value != '' AND p.id IN {_RESTRICTED}
+UNION ALL SELECT 'tenant', CAST(id AS TEXT), COALESCE(strftime('%s', last_use_date), '0') FROM instances
+WHERE project_id IN {_RESTRICTED}
 UNION ALL SELECT 'ovn', p.name, n.name FROM networks n JOIN projects p ON p.id = n.project_id WHERE n.type = {OVN}
 UNION ALL SELECT 'volume', p.name, v.name FROM storage_volumes v JOIN projects p ON p.id = v.project_id
 WHERE v.type = {CUSTOM} AND v.content_type != {_FILE_SYSTEM}
