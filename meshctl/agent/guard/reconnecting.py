@@ -53,7 +53,9 @@ def restore_records(system: System, before: Instance, now: Instance) -> None:
 def reconnect(system: System, one: Instance, port: Port) -> None:
     """Recreate the guest's logical port in OVN, and enable it after Incus has applied its ACLs and routes."""
     instance = system.incus("GET", one.path(), seconds=_SECONDS)
-    mac = instance["expanded_devices"][port.device].get("hwaddr") or one.config[f"volatile.{port.device}.hwaddr"]
+    nic = instance["expanded_devices"].get(port.device, {})
+    if not (nic and (mac := nic.get("hwaddr") or one.mac_address(port.device))):
+        raise OSError(f"the NIC {port.device} was removed or has no valid MAC address, so it cannot be reconnected")
     addresses = one.config.get(f"volatile.{port.device}.last_state.ip_addresses", "").replace(",", " ")
     chassis = system.run("ovs-vsctl", "get", "Open_vSwitch", ".", "external_ids:system-id").strip()
     columns = [f'addresses="{mac} dynamic"', f'dynamic_addresses="{mac} {addresses}"', "enabled=false"]

@@ -7,6 +7,8 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from . import keys
+
 KEY = "user.meshctl.host"
 """The member configuration key that holds a host's capacity, as space-separated `NAME=VALUE` pairs."""
 
@@ -25,7 +27,7 @@ THREADS = "sys/devices/system/cpu/cpu[0-9]*/topology"
 """The pattern, relative to the root directory, that matches once for each CPU thread that Incus counts."""
 
 _USED = "used:"
-_SIZE = re.compile(r"(\d+) ?(?:([kKMGTPE])(i?)B|B?)")
+_SIZE = re.compile(r"([0-9]+) ?(?:([kKMGTPE])(i?)B|B|bytes|)")
 
 
 @dataclass(frozen=True)
@@ -99,17 +101,17 @@ def osd_memory_target(total: int, osds_on_host: int) -> int:
 
 
 def limit_in_bytes(limit: str, total: int) -> int:
-    """Convert a `limits.memory` value to bytes, or return 0 if the value is empty or not recognised.
+    """Convert a `limits.memory` value to bytes, or return 0 if the value is empty, negative or not recognised.
 
     A percentage is relative to `total`, the host's memory.
     """
-    if limit.endswith("%") and limit[:-1].isdigit():
-        return total * int(limit[:-1]) // 100
-    found = _SIZE.fullmatch(limit)
-    if not found:
-        return 0
-    exponent = "KMGTPE".index(found[2].upper()) + 1 if found[2] else 0
-    return int(int(found[1]) * (1024 if found[3] else 1000) ** exponent)
+    size = 0
+    if limit.endswith("%"):
+        size = total * keys.integer(limit.removesuffix("%")) // 100
+    elif found := _SIZE.fullmatch(limit):
+        exponent = "KMGTPE".index(found[2].upper()) + 1 if found[2] else 0
+        size = keys.integer(found[1]) * (1024 if found[3] else 1000) ** exponent
+    return max(0, min(size, keys.LARGEST))
 
 
 def shown(size: int) -> str:

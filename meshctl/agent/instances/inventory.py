@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from . import capacity, marks
+from . import capacity, keys, marks
 from .capacity import GIB, MIB, Capacity
 
 VM_MEMORY = GIB
@@ -71,7 +71,7 @@ class Instance:
     @property
     def autostarts(self) -> bool:
         """Whether Incus starts the instance at boot if it was running before."""
-        return not self.config.get("boot.autostart") or self.enabled("boot.autostart")
+        return keys.follows_last_state(self.config.get("boot.autostart", "")) or self.enabled("boot.autostart")
 
     @property
     def resumes(self) -> bool:
@@ -103,8 +103,12 @@ class Instance:
         return shlex.join(["incus", *verb.split(), self.name, *arguments, *project])
 
     def number(self, key: str, default: int = 0) -> int:
-        """Return a numeric setting."""
-        return int(self.config.get(key) or default)
+        """Return a numeric setting, within the bounds of `keys.py`."""
+        return keys.number(key, self.config.get(key, ""), default)
+
+    def mac_address(self, nic: str) -> str:
+        """Return the MAC address that Incus has recorded for a NIC, or "" if the key holds anything else."""
+        return keys.mac_address(self.config.get(f"volatile.{nic}.hwaddr", ""))
 
     def enabled(self, key: str) -> bool:
         """Return a boolean setting that is off by default."""

@@ -1,7 +1,6 @@
 """Decide which hosts have a CPU on which a virtual machine can start, or to which it can migrate live."""
 
-import re
-
+from . import keys
 from .capacity import MOST_HOTPLUG_CPUS
 from .inventory import Instance, Inventory
 from .marks import BOOT_STATE
@@ -27,19 +26,19 @@ def migration_obstacle(one: Instance, found: Inventory, target: str) -> str:
     return ""
 
 
-def _is_pinned(one: Instance) -> bool:
-    return not (one.config.get("limits.cpu") or "1").isdigit()
+def _has_fixed_cpus(one: Instance) -> bool:
+    return not keys.is_cpu_count(one.config.get("limits.cpu", ""))
 
 
 def _threads_needed(one: Instance) -> int:
-    highest = max(map(int, re.findall(r"\d+", one.config.get("limits.cpu", ""))), default=1)
-    return highest + 1 if _is_pinned(one) else min(highest, MOST_HOTPLUG_CPUS)
+    threads = keys.cpu_threads(one.config.get("limits.cpu", ""))
+    return threads if _has_fixed_cpus(one) else min(threads, MOST_HOTPLUG_CPUS)
 
 
 def _slots_follow_host(one: Instance) -> bool:
     """Return whether Incus gives the virtual machine one CPU hotplug slot for each thread of its current host.
 
     QEMU cannot load the state of a machine with a different number of slots. Since version 7.0.2, Incus records the
-    number when it starts a machine, and keeps it in a migration. A machine with pinned CPUs has no such slots.
+    number when it starts a machine, and keeps it in a migration. A machine with fixed CPUs has no such slots.
     """
-    return not _is_pinned(one) and '"max_cpus"' not in one.config.get(BOOT_STATE, "")
+    return not _has_fixed_cpus(one) and '"max_cpus"' not in one.config.get(BOOT_STATE, "")
