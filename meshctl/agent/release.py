@@ -14,12 +14,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from . import host_processes, mount_table
 from .system import ANSWER, System
 
 T = TypeVar("T")
 
 _CGROUPS = "/sys/fs/cgroup"
-_MONITOR = r"^\[lxc monitor\] /var/lib/incus/containers "
+_MONITOR = r"\[lxc monitor\] /var/lib/incus/containers "
 _QEMU = "^[^ ]*qemu-system[^ ]* .*/run/incus/"
 _IMAGE = re.compile("(zombie_)?(container|virtual-machine|custom|image)_")
 """The pattern of the names that Incus gives to RBD images."""
@@ -70,7 +71,8 @@ def list_open_disks(system: System) -> list[str]:
     """Return everything through which this host could still write to the disk of an instance on Ceph."""
     # A CephFS that was unmounted lazily keeps its client, with the writes that it has buffered, until they are aborted.
     clients = list(system.path("/sys/class/bdi").glob("ceph-*"))
-    mounted = {line.split()[2] for line in _read(system.path("/proc/1/mountinfo")).splitlines() if " - ceph " in line}
+    table = mount_table.rows(mount_table.read(system, "/proc/1/mountinfo")) if clients else ()
+    mounted = {row[2] for row in table if row[row.index("-") + 1] == "ceph"}
     machines = (f"the virtual machine with the process ID {pid}" for pid in _machines(system))
     return [*_mapped(system).values(), *machines, *["CephFS"] * (len(clients) > len(mounted))]
 
@@ -79,8 +81,9 @@ def running_containers(system: System) -> set[str]:
     """Return the directory names of the containers of Incus that have processes. LXC and LXD name cgroups alike."""
     groups = system.path(_CGROUPS).glob("lxc.payload.*")
     populated = {group.name.removeprefix("lxc.payload.") for group in groups if _is_populated(group)}
-    monitors = system.run("pgrep", "-af", _MONITOR, check=False).splitlines() if populated else ()
-    return populated & {line.split()[4] for line in monitors}
+    listing = system.run("pgrep", "-af", f"^{_MONITOR}", check=False) if populated else ""
+    monitors = re.findall(rf"^([0-9]+) {_MONITOR}(\S+)", listing, re.MULTILINE)
+    return populated & {name for pid, name in monitors if not host_processes.is_in_container(system, pid)}
 
 
 def kill_container(system: System, name: str) -> None:
@@ -98,7 +101,7 @@ def close_machine(system: System, name: str) -> None:
     """Kill a virtual machine and its helpers, and unmount and unmap its root disk. `name` is its directory's name."""
     places = re.compile(rf"/var/lib/incus/(storage-pools/[^/]+/virtual-machines|devices)/{re.escape(name)}(/|$)")
     volumes = [one for one in reversed(mounts(system)) if places.match(one.place)]
-    try_each(system.kill, map(int, system.run("pgrep", "-f", f"{_QEMU}{name}/", check=False).split()))
+    try_each(system.kill, host_processes.matching(system, f"{_QEMU}{name}/"))
     try_each(system.kill, _holders(system, volumes))
     try_each(lambda one: unmount(system, one), volumes)
     images = {f"virtual-machine_{name}", f"virtual-machine_{name}.block"}
@@ -106,7 +109,7 @@ def close_machine(system: System, name: str) -> None:
 
 
 def mounts(system: System) -> list[Mount]:
-    return [Mount(*line.split()[:3]) for line in system.path("/proc/self/mounts").read_text().splitlines()]
+    return [Mount(*row[:3]) for row in mount_table.rows(mount_table.read(system))]
 
 
 def unmount(system: System, mount: Mount) -> None:
@@ -165,6 +168,10 @@ def is_ceph_volume(mount: Mount) -> bool:
 
 
 def _uses_ceph(system: System, container: str) -> bool:
+    """Return whether a container has a disk on Ceph. The host's mounts come first, because it can change its own."""
+    own = re.compile(rf"/var/lib/incus/(storage-pools/[^/]+/containers|devices)/{re.escape(container)}(/|$)")
+    if any(is_ceph_volume(one) and own.match(one.place) for one in mounts(system)):
+        return True
     lists = system.path(f"{_CGROUPS}/lxc.payload.{container}").rglob("cgroup.procs")
     tables = (_read(system.path(f"/proc/{pid}/mountinfo")) for file in lists for pid in _read(file).split())
     return bool(re.search(r" - (\S+ /dev/rbd|ceph )", next(filter(None, tables), "")))
@@ -172,9 +179,9 @@ def _uses_ceph(system: System, container: str) -> bool:
 
 def _machines(system: System) -> list[int]:
     """Return the process IDs of the virtual machines whose QEMU is itself a client of Ceph."""
-    pids = system.run("pgrep", "-f", _QEMU, check=False).split()
+    pids = host_processes.matching(system, _QEMU)
     threads = {pid: system.path(f"/proc/{pid}/task").glob("*/comm") for pid in pids}
-    return [int(pid) for pid, names in threads.items() if "msgr-worker-0\n" in map(_read, names)]
+    return [pid for pid, names in threads.items() if "msgr-worker-0\n" in map(_read, names)]
 
 
 def _mapped(system: System) -> dict[str, str]:

@@ -6,7 +6,7 @@ program never touches a share itself, because that can hang.
 
 import logging
 
-from . import database
+from . import database, mount_table
 from .instances import expected, marks, mobility, moving
 from .instances.mobility import SHARES
 from .system import System
@@ -35,7 +35,7 @@ class Shares:
 
     def check(self) -> None:
         system = self._system
-        mounts = {line.split()[1] for line in system.read("/proc/self/mounts").splitlines()}
+        mounts = {row[1] for row in mount_table.rows(mount_table.read(system))}
         missing = {name for name in self._names if mount_point(name) not in mounts}
         for name in self._names:
             link = system.path(f"{LINKS}/{name}")

@@ -32,10 +32,9 @@ _INSTANCES = (
     *("-mindepth", "1", "-maxdepth", "1", "-printf", r"%f\n"),
 )
 _RUNNING = ("pgrep", "-af", r"^\[lxc monitor\] /var/lib/incus/|^[^ ]*qemu-system[^ ]* .*/run/incus/")
-_UNMOUNT = (
-    "awk '$2 ~ \"^/(var/lib|run)/incus/\" { print $2 }' /proc/mounts | "
-    'sort -r | while read -r at; do umount -l "$at"; done'
-)
+# The kernel writes a space in a volume's name as \040, and printf decodes \0040.
+_UNMOUNT = r"""awk -F '[ ]' '$2 ~ "^/(var/lib|run)/incus/" { print $2 }' /proc/mounts | sort -r | sed 's/\\/\\0/g' |
+while IFS= read -r at; do printf '%b\0' "$at" | xargs -0 umount -l; done"""
 
 # Incus deletes these devices when it shuts down, but only with a quorum, which the last members to stop do not have.
 # Only a network of type bridge has a directory. The veth pairs connect OVN's uplink to a Linux bridge.

@@ -1,6 +1,7 @@
 """Create, update and verify the networks, ACLs and DNS zones in the topology's `incus` section."""
 
 import asyncio
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
 from meshctl.contract.cluster import Cluster
@@ -51,7 +52,7 @@ def _leftover_notes(topology: Topology, networks: Iterable[Resource], paths: Ite
     for path in paths:
         yield (
             f"{path} was removed from the topology but still exists in Incus; "
-            f"to delete the object, run `incus query -X DELETE {path}`"
+            f"to delete the object, run `incus query -X DELETE {shlex.quote(path)}`"
         )
 
 

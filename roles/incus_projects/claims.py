@@ -1,5 +1,6 @@
 """Read from the Incus database which uplink addresses each project uses."""
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
@@ -45,19 +46,24 @@ def from_rows(rows: Sequence[Any]) -> Iterator[Claim]:
             networks.setdefault((project, name), {})[key] = value
         elif project != "default":
             owner, _, device = name.partition("/")
-            nic = f"incus {'config' if kind == 'instance' else 'profile'} device unset {owner} {device} {key}"
-            release = nic if device else f"incus network {kind.replace(' ', '-')} delete {name} {value}"
+            nic = ["config" if kind == "instance" else "profile", "device", "unset", owner, device, key]
+            release = nic if device else ["network", kind.replace(" ", "-"), "delete", name, value]
             by = f"the {kind} {owner}" if device else f"a {kind} of the network {name}"
             subnets = (ip_network(one, strict=False) for one in listed(value))
-            yield from (Claim(project, one, by, f"{release} --project {project}") for one in subnets)
+            yield from (Claim(project, one, by, _command(project, *release)) for one in subnets)
     for (project, name), config in networks.items():
         if project != "default" and (uplink := networks.get(("default", config.get("network", "")))):
             yield from _of_network(project, name, config, uplink)
 
 
+def _command(project: str, *words: str) -> str:
+    """Return a command line for the owner. The tenant has chosen the names in it, so they are quoted."""
+    return shlex.join(["incus", *words, "--project", project])
+
+
 def _of_network(project: str, name: str, config: Mapping[str, str], uplink: Mapping[str, str]) -> Iterator[Claim]:
     def claim(value: str, setting: str, *, router: bool = False) -> Claim:
-        release = f"incus network set {name} {setting} --project {project}"
+        release = _command(project, "network", "set", name, setting)
         return Claim(project, ip_network(value, strict=False), f"the network {name}", release, router)
 
     for family in ("ipv4", "ipv6"):

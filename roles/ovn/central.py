@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from meshctl.agent.host_processes import command_lines_of
 from meshctl.errors import CommandTimeout
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output
@@ -158,11 +159,11 @@ async def erase_drafts(host: Host, topology: Topology) -> None:
 
 
 async def running_processes(host: Host, names: str) -> tuple[frozenset[str], ...]:
-    """Return the command-line arguments of the running processes with the given names.
+    """Return the command-line arguments of the host's own processes with the given names.
 
     The arguments differ from the configuration files if a process has not been restarted since the files changed.
     """
-    return parse.processes((await host.query(["ps", "-C", names, "-o", "args="], ok=(0, 1))).stdout)
+    return parse.processes((await host.query(["sh", "-c", command_lines_of(names)])).stdout)
 
 
 @dataclass(frozen=True, slots=True)

@@ -132,3 +132,29 @@ def test_a_virtual_machine_keeps_running_without_proof(target, reason):
     }
     check_twice(target, changes[reason])
     assert (500 in target.processes, target.commands) == (True, [])
+
+
+@pytest.mark.parametrize(
+    ("name", "in_table"), [("my data", r"my\040data"), ("a\\040\n", r"a\134040\012"), ("a\rb\u2028c", "a\rb\u2028c")]
+)
+def test_a_volume_is_unmounted_under_its_real_name(host, name, in_table):
+    host.volume(f"custom/shop_{in_table}", f"custom_shop_{name}")
+    release.main(host)
+    assert [one.name for one in host.path(f"/unmounted{POOL}/custom").iterdir()] == [f"shop_{name}"]
+
+
+def test_a_process_in_a_container_is_neither_a_virtual_machine_nor_a_monitor(host):
+    host.process(500, QEMU.format("vm"), thread="msgr-worker-0")
+    host.process(501, "[lxc monitor] /var/lib/incus/containers db")
+    host.process(502, "[lxc monitor] /var/lib/incus/containers ")
+    for pid in (500, 501):
+        host.write(f"/proc/{pid}/status", f"Name:\tnested\nNSpid:\t{pid}\t7\n")
+    assert release.running_containers(host) == {"web", "scratch"}
+    release.main(host)
+    assert 500 in host.processes
+
+
+def test_a_container_that_hides_its_mounts_is_killed_all_the_same(host):
+    host.write("/proc/201/mountinfo", "1 0 0:50 / / rw - tmpfs tmpfs rw\n")
+    release.main(host)
+    assert 201 not in host.processes

@@ -44,6 +44,9 @@ class HostPath:
             raise FileNotFoundError(self.text)
         return self.host.files[self.text]
 
+    def read_bytes(self):
+        return self.read_text().encode()
+
     def _mount(self, name):
         kind = "virtual-machines" if is_machine(name) else "containers"
         return f"/dev/rbd{self.cluster.id_of(name)} /var/lib/incus/storage-pools/remote/{kind}/{name} ext4 rw\n"

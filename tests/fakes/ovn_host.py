@@ -77,7 +77,6 @@ class OvnHost(FakeHost):
         tables: dict[str, Callable[[list[str]], str | None]] = {
             "systemctl": self._systemctl,
             "sh": self._shell,
-            "ps": self._ps,
             "mv": self._move,
             "rm": self._remove,
             "ovs-appctl": self._status,
@@ -124,6 +123,8 @@ class OvnHost(FakeHost):
 
     def _shell(self, argv: list[str]) -> str | None:
         script, args = argv[1], argv[3:]
+        if script.startswith("ps "):
+            return self._ps()
         if "grep incusd" in script:
             return "incusd\n" if self.incus_connected else ""
         if "head -c 13" in script:
@@ -165,7 +166,7 @@ class OvnHost(FakeHost):
             del self.drafts[path]
         return ""
 
-    def _ps(self, argv: list[str]) -> str:
+    def _ps(self) -> str:
         certificates = f"--private-key={KEY} --certificate={CERTIFICATE} --ca-cert={CA}"
         running = [db for db in self.by_file.values() if db.letter in self.active]
         lines = [f"ovsdb-server {certificates if self.tls[db.letter] else ''} {db.file}" for db in running]

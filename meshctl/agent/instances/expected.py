@@ -2,11 +2,13 @@
 
 from collections.abc import Collection
 
+from meshctl.agent.host_processes import COMMAND_LINES
+
 from . import marks
 from .inventory import Instance, Inventory
 
 # LXC's monitor process is named after its container, and QEMU's arguments name the virtual machine's directory.
-PROCESSES = r"""ps -eww -o args= | sed -n -e 's|^\[lxc monitor\] /var/lib/incus/containers \([^ ]*\).*|\1|p' \
+PROCESSES = rf"""{COMMAND_LINES} | sed -n -e 's|^\[lxc monitor\] /var/lib/incus/containers \([^ ]*\).*|\1|p' \
 -e 's|^[^ ]*qemu-system[^ ]* .* /run/incus/\([^/ ]*\)/qemu\.conf.*|\1|p'"""
 
 

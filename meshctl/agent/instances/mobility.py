@@ -1,6 +1,8 @@
 """Decide whether an instance can move to another host, and whether it can move while running."""
 
+import shlex
 from collections.abc import Mapping
+from urllib.parse import quote
 
 from .inventory import DISK, NIC, NONE, TPM, TRUE, Device, Instance, Inventory
 
@@ -58,10 +60,9 @@ def backup_obstacle(one: Instance) -> str:
     """Return a message with a fix if a backup record prevents moving the instance, and otherwise ""."""
     if not one.backup:
         return ""
-    path = one.path(f"/backups/{one.backup.partition('/')[2]}")
-    return (
-        f"Incus cannot move an instance that has a backup record; `incus query -X DELETE '{path}'` deletes the backup"
-    )
+    path = one.path(f"/backups/{quote(one.backup.partition('/')[2], safe='')}")
+    command = shlex.join(["incus", "query", "-X", "DELETE", path])
+    return f"Incus cannot move an instance that has a backup record; `{command}` deletes the backup"
 
 
 def is_on_ceph(one: Instance, found: Inventory) -> bool:

@@ -7,6 +7,7 @@ import json
 import logging
 from collections import Counter
 
+from meshctl.agent import host_processes
 from meshctl.agent.system import System
 
 from . import osds, record, serving, system_disk
@@ -98,7 +99,7 @@ class DaemonProbe:
             return "it waits for the CPU, for memory or for a disk"
         if waits_in_kernel(system, self._pid(daemon)):
             return "it waits in the kernel, for example for a NIC that resets"
-        if daemon.name == "incus" and system.run("pgrep", "-f", r"\.pyz release ", check=False):
+        if daemon.name == "incus" and host_processes.matching(system, r"\.pyz release "):
             return "healing has frozen it to close the disks of lost instances"
         return ""
 

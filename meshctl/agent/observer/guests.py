@@ -1,9 +1,9 @@
 """The probe that checks the disks and the ports of the running instances, without entering them."""
 
 import json
-import re
 from collections.abc import Collection, Iterator
 
+from meshctl.agent import mount_table
 from meshctl.agent.instances import expected, moving, ports
 from meshctl.agent.instances.inventory import Instance
 from meshctl.agent.system import ANSWER, System
@@ -11,7 +11,6 @@ from meshctl.agent.system import ANSWER, System
 from .record import Fault, Reading
 
 READ_ONLY, DISCONNECTED = "instance-read-only", "instance-disconnected"
-_VOLUME = re.compile(r" (/var/lib/incus/storage-pools/[^/ ]+/[^/ ]+/[^/ ]+) rw\S* .*- \S+ (\S+) (\S+)$", re.MULTILINE)
 _ABORTED = frozenset({"ro", "emergency_ro", "shutdown"})
 _BOUND = (
     "ovs-vsctl",
@@ -30,8 +29,11 @@ def aborted_volumes(mountinfo: str, instance: Instance) -> dict[str, str]:
     for disk in (one for one in disks if {"pool", "source"} <= one.keys()):
         volume = disk["source"].partition("/")[0]
         own |= {f"{pools}/{disk['pool']}/custom/{project}_{volume}" for project in (instance.project, "default")}
-    mounts = _VOLUME.findall("\n".join(line for line in mountinfo.splitlines() if line.split()[4] in own))
-    return {place: device for place, device, options in mounts if _ABORTED.intersection(options.split(","))}
+    return {
+        place: device
+        for _, _, _, _, place, mount_options, *_, device, options in mount_table.rows(mountinfo)
+        if place in own and mount_options.startswith("rw") and _ABORTED.intersection(options.split(","))
+    }
 
 
 def read(system: System, name: str, lan_networks: Collection[str]) -> Reading:
@@ -40,7 +42,7 @@ def read(system: System, name: str, lan_networks: Collection[str]) -> Reading:
     found = moving.read_inventory(system)
     own = [one for one in found.on(name) if one.directory in running]
     bound = [dict(ids).get("iface-id", "") for ((_, ids),) in json.loads(system.run(*_BOUND, seconds=ANSWER))["data"]]
-    faults = list(_read_only_faults(system.read("/proc/self/mountinfo"), own))
+    faults = list(_read_only_faults(mount_table.read(system, "/proc/self/mountinfo"), own))
     for one, nic in ports.missing(found, [one.directory for one in own], bound):
         evidence = f"{nic} of {one} has no bound port in br-int"
         faults.append(Fault(DISCONNECTED, str(one), evidence, {"restart": one.command("restart")}))

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import meshctl.agent
+from meshctl.agent.host_processes import command_lines_of
 from meshctl.host.base import File, Files, Host, Result, text
 from meshctl.services.systemd.removal import erase
 from meshctl.services.systemd.resident import keep_running, retire, unit_file
@@ -29,7 +30,7 @@ _FORMER_PATHS = tuple(
 )
 _FORMER_COMMAND = re.compile(r"-m meshctl\.roles\.(healing|instances|gateway_watch|monitoring)\.|/meshctl/strays ")
 _ARCHIVE = re.compile(rf"{DIRECTORY}/(\w+)\.pyz")
-_SURVEY = """grep -hs ^Exec /etc/systemd/system/meshctl-*.service; ps -ww -C python3,strays -o args=
+_SURVEY = f"""grep -hs ^Exec /etc/systemd/system/meshctl-*.service; {command_lines_of("python3,strays")}
 echo ---; ls -d "$0"/*.pyz "$@" 2>/dev/null; true"""
 
 
