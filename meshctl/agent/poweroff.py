@@ -102,7 +102,7 @@ class Shutdown:
             if one.running
         ]
         guests = [one for one in running if not one.runs_an_osd]
-        stopped = [result for batch in stop_order.batches(guests) for result in self._stop_all(batch)]
+        stopped = self._run_announced([partial(self._stop_sequence, one) for one in stop_order.sequences(guests)])
         self._system.retry(partial(self._system.sql, *database.hand_over(self._name)), ELECTION)
         return all(stopped) and len(guests) == len(running)
 
@@ -123,8 +123,14 @@ class Shutdown:
                 _log.warning("waiting for the instances on %s to shut down", ", ".join(logged := awaited))
             self._system.sleep(0.5)
 
-    def _stop_all(self, batch: Sequence[Instance]) -> list[bool]:
-        return self._run_announced([partial(self._stop, one) for one in batch])
+    def _stop_sequence(self, batches: Sequence[Sequence[Instance]]) -> bool:
+        """Stop one batch after another, and return whether all instances are stopped."""
+        stopped: list[bool] = []
+        with ThreadPoolExecutor(AT_ONCE) as pool:
+            for batch in batches:
+                stopped += pool.map(self._stop, batch)
+                self._announce(STOPPING)  # Without the database, this raises and the other batches are left to Incus.
+        return all(stopped)
 
     def _run_announced(self, actions: Sequence[Callable[[], T]]) -> list[T]:
         """Run the actions at the same time, and keep telling the other hosts that this one needs Ceph."""

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from meshctl.agent.instances import marks, mobility
+from meshctl.agent.instances import marks, mobility, stop_order
 from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.agent.mover import CRASHED
 from meshctl.contract.cluster import Cluster
@@ -136,13 +136,11 @@ class Evacuation:
             )
 
     async def _stop_the_rest(self, plan: Sequence[Decision], movers: Movers) -> None:
-        """Stop the remaining instances in the order of `boot.stop.priority`. Raise HostError if one keeps running."""
+        """Stop the remaining instances in the order of a shutdown. Raise HostError if one keeps running."""
         left = [one for one in await self._remaining_instances() if one.should_run and not one.runs_an_osd]
-        for priority in sorted({one.number("boot.stop.priority") for one in left}, reverse=True):
-            group = [one for one in left if one.number("boot.stop.priority") == priority]
-            errors = await movers.carry_out([Decision(one, Move(one.member, str(one), Action.STOP)) for one in group])
-            if errors:
-                await self._abort_if_running(errors)
+        if left:
+            await movers.install()
+        await together(*(self._stop_sequence(batches, movers) for batches in stop_order.sequences(left)))
         reasons = {one.instance.id: one.move.reason for one in plan if one.move.action is Action.STOP}
         for one in (one for one in left if mobility.mode(one) not in mobility.STOP_MODES):
             why = self._errors(one) or reasons.get(one.id, "it was started during the evacuation")
@@ -152,6 +150,12 @@ class Evacuation:
                 else ""
             )
             self.cluster.note(f"{one} is stopped until {self.node.name} is restored: {why}{hint}")
+
+    async def _stop_sequence(self, batches: Sequence[Sequence[Instance]], movers: Movers) -> None:
+        for batch in batches:
+            errors = await movers.carry_out([Decision(one, Move(one.member, str(one), Action.STOP)) for one in batch])
+            if errors:
+                await self._abort_if_running(errors)
 
     async def _abort_if_running(self, errors: Mapping[int, str]) -> None:
         """Raise HostError if an instance whose stop has failed still runs. The next steps would take its network."""

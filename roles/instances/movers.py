@@ -87,7 +87,7 @@ class Movers:
         return errors
 
     async def start(self, instances: Sequence[Instance]) -> None:
-        """Start instances in descending order of `boot.autostart.priority`, and report each failure as a note."""
+        """Start each project's instances by descending `boot.autostart.priority`, and report each failure as a note."""
         slots = asyncio.Semaphore(AT_ONCE[Action.RESTART])
 
         async def start_instance(instance: Instance) -> None:
@@ -97,30 +97,37 @@ class Movers:
                 remedy = f"Fix the cause, then run `{instance.command('start')}`"
                 self.cluster.note(f"{instance} does not start on {instance.member}: {error}. {remedy}")
 
+        async def start_project(project: str) -> None:
+            own = [each for each in instances if each.project == project]
+            for priority in sorted({each.number("boot.autostart.priority") for each in own}, reverse=True):
+                await together(
+                    *(start_instance(each) for each in own if each.number("boot.autostart.priority") == priority)
+                )
+
         if instances:
             await self.install()
-        for priority in sorted({each.number("boot.autostart.priority") for each in instances}, reverse=True):
-            await together(
-                *(start_instance(each) for each in instances if each.number("boot.autostart.priority") == priority)
-            )
+        await together(*map(start_project, dict.fromkeys(each.project for each in instances)))
 
     async def shut_down(self, instances: Sequence[Instance]) -> None:
         """Stop instances in reverse boot order.
 
-        If an instance does not stop, raise HostError and leave the later instances running.
+        If an instance does not stop, raise HostError and leave the later instances of its sequence running.
         """
-        slots = asyncio.Semaphore(AT_ONCE[Action.STOP])
 
-        async def stop_instance(instance: Instance) -> None:
+        async def stop_instance(instance: Instance, slots: asyncio.Semaphore) -> None:
             async with slots:
                 error = await self._handle(instance.member, instance, f"shut down {instance}", "shut-down")
             if error:
                 advice = f"Run `{instance.command('stop', '--force')}`, then run the same meshctl command again."
                 raise HostError(instance.member, f"{instance} does not stop: {error}", advice=advice)
 
+        async def stop_sequence(batches: Sequence[Sequence[Instance]]) -> None:
+            slots = asyncio.Semaphore(AT_ONCE[Action.STOP])
+            for batch in batches:
+                await together(*(stop_instance(each, slots) for each in batch))
+
         await self.install()
-        for batch in stop_order.batches(instances):
-            await together(*map(stop_instance, batch))
+        await together(*map(stop_sequence, stop_order.sequences(instances)))
 
     async def prove_mapping(self, host: Host) -> None:
         """Raise HostError unless the host can map a Ceph RBD image."""

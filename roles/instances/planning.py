@@ -83,11 +83,17 @@ class Planner:
             )
         fitting = [name for name in roomy if placement.fits(instance, self.inventory, name)]
         if not fitting:
-            source, missing = instance.member, placement.overcommit(instance, self.inventory, roomy)
-            reason = f"it needs {shown(instance.memory)} of memory, and the other hosts are {shown(missing)} short"
-            return Decision(instance, Move(source, str(instance), Action.REFUSED, reason))
+            return self._plan_without_memory(instance, roomy)
         live = [name for name in fitting if not self._restart_reason(instance, name)]
         return self._assign(instance, (live or fitting)[0])
+
+    def _plan_without_memory(self, instance: Instance, members: Collection[str]) -> Decision:
+        """Refuse the evacuation, unless the instance is a tenant's and only its marks say that it should run."""
+        if not instance.takes_memory:
+            return self._decide(instance, Action.STOP, "it is stopped, and no other host has the memory to start it")
+        source, missing = instance.member, placement.overcommit(instance, self.inventory, members)
+        reason = f"it needs {shown(instance.memory)} of memory, and the other hosts are {shown(missing)} short"
+        return Decision(instance, Move(source, str(instance), Action.REFUSED, reason))
 
     def _why_cannot_return(self, instance: Instance, member: str) -> str:
         if instance.running and instance.id in self._conflicts:

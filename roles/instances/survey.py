@@ -7,7 +7,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from meshctl.agent.instances import marks, mobility
-from meshctl.agent.instances.inventory import Instance, Inventory
+from meshctl.agent.instances.inventory import Instance, Inventory, Observation
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError
 from meshctl.host.base import Host
@@ -45,6 +45,8 @@ async def current_inventory(host: Host) -> Inventory:
     for instance in inventory.instances:
         if inventory.members[instance.member].online:
             instance.running = (instance.project, instance.name) not in stopped
+            if instance.restricted:
+                instance.observation = Observation(instance.member, instance.running)
             if instance.resumes and not instance.running:
                 instance.config[marks.START] = marks.PENDING
     return inventory

@@ -65,6 +65,19 @@ def test_the_delay_of_an_instance_holds_up_the_following_ones(faults):
     assert 40 < min(times[name] for name in NAMES) - times["db"] < 50
 
 
+@pytest.mark.parametrize("restricted", ["true", "false"])
+def test_priority_and_a_limited_delay_order_only_the_instances_of_one_project(faults, restricted):
+    cluster = faults.cluster
+    cluster.add_project("shop", restricted)
+    first = {"boot.autostart.priority": "100", "boot.autostart.delay": "1200"}
+    cluster.add("first", "node3", config=first, project="shop")
+    cluster.add("second", "node3", project="shop")
+    cluster.should_run += ["first", "second"]
+    times = start_times(faults)
+    assert starts.LONGEST_DELAY < times.pop("second") - times["first"] < starts.LONGEST_DELAY + 10
+    assert times["web"] == times["first"] > max(times.values()) - 8
+
+
 def test_only_the_instance_that_a_run_is_changing_waits(faults):
     faults.lock(200, reserved.instance("web"))
     times = start_times(faults)

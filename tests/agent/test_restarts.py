@@ -70,7 +70,6 @@ def host(tmp_path):
     host = Host(tmp_path)
     host.add("stray", "node1")
     host.add("vm", "node3", vm=True)
-    host.sql("ALTER TABLE instances ADD COLUMN last_use_date")
     with exits.listening(host) as host.exits:
         host.start_guard()
         yield host

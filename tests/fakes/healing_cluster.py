@@ -65,7 +65,7 @@ class Cluster(World):
         self.hanging_until, self.sources = {}, []  # `sources` names the source of each live migration.
         self._known_peers, self._peers_expire = {}, 0
         self.given_up = set()  # The IDs of the instances that a returning host has marked as failed since their start.
-        self.database.create_function("strftime", 2, lambda _, time: int(self.now if time == "now" else time))
+        self.database.create_function("strftime", 2, lambda _, time: int(self.now if time == "now" else time or 0))
         self.database.create_function("datetime", 2, lambda time, _: time)
         self.database.execute("UPDATE nodes SET heartbeat = ?", [self.now])
         self._add_instances()
@@ -209,6 +209,7 @@ class Cluster(World):
         self.given_up.discard(self.id_of(name))
         host.copies.setdefault(name, Copy()).running = True
         self.configure(name, {marks.POWER: "RUNNING"})
+        self.record_start(name)
         self.assert_one_writer()
 
     def forward(self, source, target):

@@ -4,7 +4,8 @@ CREATE TABLE nodes (id INTEGER, name, address, state, heartbeat);
 CREATE TABLE projects (id, name);
 CREATE TABLE nodes_config (node_id INTEGER, key, value, UNIQUE (node_id, key));
 CREATE TABLE projects_config (project_id, key, value);
-CREATE TABLE instances (id, name, project_id, node_id INTEGER, type DEFAULT 0, ephemeral DEFAULT 0, creation_date);
+CREATE TABLE instances (id, name, project_id, node_id INTEGER, type DEFAULT 0, ephemeral DEFAULT 0, creation_date,
+    last_use_date);
 CREATE TABLE instances_backups (instance_id, name);
 CREATE TABLE instances_snapshots (id, instance_id, name, description, stateful, creation_date, expiry_date);
 CREATE TABLE instances_snapshots_config (instance_snapshot_id, key, value, UNIQUE (instance_snapshot_id, key));

@@ -27,12 +27,18 @@ class IncusDaemons(SimulatedSystem):
         self.done, self.failing, self.running = [], set(), {"web", "db"}
         self.unconnected = []
 
-    def add(self, name, member, *, vm=False, running=True, config=None, devices=None):
-        """Add an instance with the default profile. A virtual machine can migrate live unless `config` differs."""
+    def add(self, name, member, *, vm=False, running=True, config=None, devices=None, project="default"):
+        """Add an instance with the default profile. A virtual machine can migrate live unless `config` differs.
+
+        The name must be unique among all projects.
+        """
         number = self._one("SELECT COALESCE(MAX(id), 0) + 1 FROM instances")
         self.database.execute(
-            "INSERT INTO instances VALUES (?, ?, 1, ?, ?, 0, NULL)", [number, name, member[-1], int(vm)]
+            "INSERT INTO instances (id, name, project_id, node_id, type) VALUES (?, ?, ?, ?, ?)",
+            [number, name, self._one("SELECT id FROM projects WHERE name = ?", project), member[-1], int(vm)],
         )
+        if running and project != "default":
+            self.record_start(name)
         self.database.execute("INSERT INTO instances_profiles VALUES (?, 1, 1)", [number])
         usual = {marks.POWER: "RUNNING" if running else "STOPPED", **({"migration.stateful": "true"} if vm else {})}
         self.configure(name, usual | (config or {}))
@@ -45,6 +51,15 @@ class IncusDaemons(SimulatedSystem):
             self.database.executemany(
                 "INSERT INTO instances_devices_config VALUES (?, ?, ?)", [(row, *one) for one in settings.items()]
             )
+
+    def add_project(self, name, restricted="true"):
+        number = self._one("SELECT MAX(id) + 1 FROM projects")
+        self.database.execute("INSERT INTO projects VALUES (?, ?)", [number, name])
+        self.database.execute("INSERT INTO projects_config VALUES (?, 'restricted', ?)", [number, restricted])
+
+    def record_start(self, name):
+        statement = "UPDATE instances SET last_use_date = datetime(?, 'unixepoch') WHERE name = ?"
+        self.database.execute(statement, [int(self.now), name])
 
     def configure(self, name, config):
         number = self._one("SELECT id FROM instances WHERE name = ?", name)

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from meshctl.agent import database
-from meshctl.agent.instances import capacity
+from meshctl.agent.instances import capacity, expected, moving
 from meshctl.agent.instances.capacity import Capacity, Reservation
 from meshctl.agent.system import System
 
@@ -36,10 +36,23 @@ def container_memory(cgroups: Path) -> dict[str, int]:
     return used
 
 
+def with_tenants(system: System, name: str, measured: Capacity) -> Capacity:
+    """Add which of the tenants' instances have processes on the member `name`.
+
+    The starts are read before the processes, so that a start in between counts as a later one.
+    """
+    tenants = [one for one in moving.read_inventory(system).on(name) if one.restricted]
+    if not tenants:
+        return measured
+    running = frozenset(system.run("sh", "-c", expected.PROCESSES).split()) & {one.directory for one in tenants}
+    return replace(measured, tenants_running=running, tenants_checked=max(one.last_start for one in tenants))
+
+
 def publish(system: System, name: str, reservation: Reservation, *, ready: bool = True) -> Capacity:
     """Write the capacity of the member `name` to the Incus database if it has changed, and return it."""
     drivers = system.incus("GET", "/1.0", seconds=60)["environment"]["driver"]
     now = replace(measure_capacity(system, reservation, runs_vms="qemu" in drivers), ready=ready)
+    now = with_tenants(system, name, now)
     stored, started = system.sql(database.member_keys(capacity.KEY), database.OBSOLETE_FAILURES)
     if not any((member, value) == (name, str(now)) for member, value, _ in stored):
         system.sql(database.set_member_key(name, capacity.KEY, str(now)))

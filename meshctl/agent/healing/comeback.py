@@ -5,6 +5,7 @@ service.
 """
 
 import logging
+from collections import Counter
 from contextlib import suppress
 from typing import Any
 
@@ -21,6 +22,8 @@ from .watch import Watch
 
 HEALTHY_SECONDS = 30
 """The number of seconds for which Incus, Ceph and OVN must be healthy on this host before its instances return."""
+TENANT_ROUNDS = 10
+"""The rounds of starts after which the return no longer waits for a tenant, who can keep setting the mark."""
 
 _log = logging.getLogger(__name__)
 
@@ -31,6 +34,7 @@ class Comeback:
     def __init__(self, system: System, watch: Watch, address: str) -> None:
         self._system, self._watch, self._address = system, watch, address
         self._failures: list[str] = []
+        self._tenant_rounds: Counter[str] = Counter()
         self._running_since = system.monotonic()
         self.releasing = False
         """Whether the agent has yet to finish closing this host's Ceph disks, which can fail while Ceph is down."""
@@ -48,6 +52,7 @@ class Comeback:
     def unfence(self, name: str) -> None:
         """Remove this host from Ceph's blocklist, once it can no longer write to disks that other hosts took over."""
         self._failures.clear()
+        self._tenant_rounds.clear()
         self._running_since = self._system.monotonic()
         self.release()
         if not facts.storage(self._system).record(name).out:
@@ -139,9 +144,10 @@ class Comeback:
             if one.id in record.starting:
                 self._system.sql(database.set_key(one.id, marks.START, marks.PENDING))
         reachable = [one for one in self._pending(name, record) if found.members[one.member].online]
+        self._tenant_rounds.update({one.tenant for one in reachable if one.restricted})
         for instance, error in starts.start_all(self._system, reachable, moving.start_or_mark):
             _log.warning("%s failed to restart: %s", instance, error)
-        return self._pending(name, record)
+        return [one for one in self._pending(name, record) if self._tenant_rounds[one.tenant] < TENANT_ROUNDS]
 
     def _pending(self, name: str, record: Record) -> list[Instance]:
         """Return the instances of this host, here or on another host in service, that are marked to be started."""

@@ -36,10 +36,12 @@ class Restarts:
         self.starts = Starts(system)
         self._not_before: dict[int, float] = {}
         self._unplaced: dict[int, str] = {}
+        self._planned: dict[int, str] = {}
 
     def collect_started(self) -> set[int]:
         """Return the IDs of the instances that have started since the previous call."""
         ended = {one.id: error for one, error in self.starts.ended()}
+        self._planned = {number: member for number, member in self._planned.items() if number not in ended}
         for number in (number for number, error in ended.items() if error):
             self._not_before[number] = self._system.monotonic() + self._system.stretched(PAUSE)
         return {number for number, error in ended.items() if not error}
@@ -52,8 +54,11 @@ class Restarts:
             for one in orphans
             if one.instance.id not in starting and now >= self._not_before.get(one.instance.id, 0)
         }
+        sources = {one.instance.id: one.source.name for one in orphans}
         for one in found.instances:
             one.member = starting.get(one.id, one.member)
+            if sources.get(one.id, one.member) != one.member:
+                one.observation = None  # The instance has moved, and needs its memory although it has no processes yet.
         self.starts.begin_due(self._placed(due, found), lambda one: self._restart(due[one.id], one, found, read_at))
 
     def _placed(self, due: Mapping[int, Orphan], found: Inventory) -> Iterator[Instance]:
@@ -65,10 +70,20 @@ class Restarts:
                         _log_failure(due[one.id], reason)
                     self._unplaced[one.id] = reason
                     continue
-                fitting = (name for name in rescue.best_hosts(one, found) if placement.fits(one, found, name))
-                one.member = min(fitting, key=self._system.host_reserved)
+                one.member = self._planned[one.id] = self._host_for(one, found)
             self._unplaced.pop(one.id, None)
             yield one
+
+    def _host_for(self, one: Instance, found: Inventory) -> str:
+        """Return the best host with enough memory. An instance that waits for its turn keeps the host that it got.
+
+        Other projects start meanwhile in the memory that this choice has left, and a new choice might no longer fit.
+        """
+
+        def rank(name: str) -> tuple[bool, bool, bool]:
+            return self._system.host_reserved(name), not found.members[name].ready, name != self._planned.get(one.id)
+
+        return min((name for name in placement.candidates(one, found) if placement.fits(one, found, name)), key=rank)
 
     def _restart(self, orphan: Orphan, placed: Instance, found: Inventory, read_at: float) -> None:
         try:

@@ -26,7 +26,7 @@ MOST_HOTPLUG_CPUS = 64
 THREADS = "sys/devices/system/cpu/cpu[0-9]*/topology"
 """The pattern, relative to the root directory, that matches once for each CPU thread that Incus counts."""
 
-_USED = "used:"
+_USED, _RUNS = "used:", "runs:"
 _SIZE = re.compile(r"([0-9]+) ?(?:([kKMGTPE])(i?)B|B|bytes|)")
 
 
@@ -48,11 +48,17 @@ class Capacity:
     """Whether the host has what the start of an instance needs (`readiness.py`)."""
     model: str = ""
     """A checksum of the CPU's name and flags."""
+    tenants_running: frozenset[str] = frozenset()
+    """The directory names of the tenants' instances that have processes."""
+    tenants_checked: int = 0
+    """The time of the latest start of a tenant's instance that `tenants_running` takes into account."""
 
     def __str__(self) -> str:
         own = {"total": self.total, "reserved": self.reserved, "vms": int(self.runs_vms), "vendor": self.vendor}
         own |= {} if self.ready else {"ready": 0}
         own |= {"model": self.model} if self.model else {}
+        own |= {"checked": self.tenants_checked} if self.tenants_checked else {}
+        own |= {f"{_RUNS}{name}": 1 for name in sorted(self.tenants_running)}
         used = {f"{_USED}{name}": size for name, size in sorted(self.used.items())}
         return " ".join(f"{name}={value}" for name, value in {**own, "threads": self.threads, **used}.items())
 
@@ -69,7 +75,9 @@ def published(text: str) -> Capacity | None:
         used = {name.removeprefix(_USED): int(size) for name, size in pairs.items() if name.startswith(_USED)}
         total, reserved, threads = int(pairs["total"]), int(pairs["reserved"]), int(pairs.get("threads", 0))
         ready, model = pairs.get("ready") != "0", pairs.get("model", "")
-        return Capacity(total, reserved, pairs["vms"] == "1", pairs["vendor"], used, threads, ready, model)
+        running = frozenset(name.removeprefix(_RUNS) for name in pairs if name.startswith(_RUNS))
+        runs_vms, checked = pairs["vms"] == "1", int(pairs.get("checked", 0))
+        return Capacity(total, reserved, runs_vms, pairs["vendor"], used, threads, ready, model, running, checked)
     except (KeyError, ValueError):
         return None
 

@@ -31,6 +31,14 @@ class Device:
     settings: dict[str, str] = field(default_factory=dict)
 
 
+@dataclass(frozen=True)
+class Observation:
+    """Whether an instance has processes on a member, according to evidence that a tenant cannot write."""
+
+    member: str
+    has_processes: bool
+
+
 @dataclass
 class Instance:
     """A container or a virtual machine. `config` has only the keys that affect placement and migration."""
@@ -49,6 +57,12 @@ class Instance:
     """Whether the instance is running, according to the last state that its host reported."""
     memory: int = 0
     """The memory that the instance needs while it runs, in bytes."""
+    restricted: bool = False
+    """Whether the instance's project is restricted. A tenant can then set its power state and every `user.*` key."""
+    last_start: int = 0
+    """The time of the last start of a tenant's instance, or 0."""
+    observation: Observation | None = None
+    """What the host knows about a tenant's instance. It no longer applies once the instance has another member."""
 
     def __str__(self) -> str:
         return self.name if self.project == "default" else f"{self.project}/{self.name}"
@@ -62,6 +76,23 @@ class Instance:
     def origin(self) -> str:
         """The member from which the instance was evacuated and to which it will return, or ""."""
         return self.config.get(marks.INCUS_ORIGIN) or self.config.get(marks.ORIGIN, "")
+
+    @property
+    def trusted_origin(self) -> str:
+        """The origin, unless a tenant may have written it. Incus rejects a tenant's `volatile.evacuate.origin`."""
+        return self.config.get(marks.INCUS_ORIGIN, "") if self.restricted else self.origin
+
+    @property
+    def tenant(self) -> str:
+        """The instance's project if it is restricted, or "" for all the owner's instances."""
+        return self.project if self.restricted else ""
+
+    @property
+    def takes_memory(self) -> bool:
+        """Whether the instance's memory counts on its member. A tenant's keys alone do not reserve memory."""
+        if self.observation and self.observation.member == self.member:
+            return self.observation.has_processes
+        return self.should_run
 
     @property
     def should_run(self) -> bool:
@@ -85,7 +116,8 @@ class Instance:
     @property
     def runs_an_osd(self) -> bool:
         """Whether the instance is an OSD virtual machine (role ceph_vm), which stops and starts together with Ceph."""
-        return self.is_vm and marks.MANAGED in self.config and self.name.startswith("osd-")
+        is_marked = self.project == "default" and marks.MANAGED in self.config
+        return self.is_vm and is_marked and self.name.startswith("osd-")
 
     @property
     def root_pool(self) -> str:
@@ -197,8 +229,12 @@ def inventory(results: Sequence[Sequence[Any]]) -> Inventory:
             instances[number].config[key] = value
     _apply_devices(instances, devices)
     members = {row[0]: _member(*row) for row in servers}
+    tenants = {int(number): int(last_start) for kind, number, last_start in settings if kind == "tenant"}
     for one in instances.values():
         one.running = one.config.get(marks.POWER) == "RUNNING"
+        if one.id in tenants:
+            one.restricted, one.last_start = True, max(0, tenants[one.id])
+            one.observation = _observation(one, members.get(one.member))
         one.memory = _memory(one, members)
     return Inventory(
         sorted(instances.values(), key=lambda one: -one.number("boot.autostart.priority")),
@@ -228,14 +264,27 @@ def _names(listed: str) -> frozenset[str]:
     return frozenset(name.strip() for name in listed.split(",")) - {""}
 
 
+def _observation(one: Instance, member: Member | None) -> Observation | None:
+    """Compare an instance with the processes that its host has published.
+
+    The power state decides only if Incus has started the instance since the host looked.
+    """
+    if not (member and member.capacity):
+        return None
+    has_started_since = one.running and one.last_start > member.capacity.tenants_checked
+    return Observation(member.name, has_started_since or one.directory in member.capacity.tenants_running)
+
+
 def _memory(one: Instance, members: Mapping[str, Member]) -> int:
     """Return the memory that an instance needs, in bytes.
 
     A container rarely reaches its memory limit. The result for a container is therefore its measured usage, if a host
-    has published a measurement.
+    has published a measurement. A tenant's container never counts with its limit, which the tenant can raise at will.
     """
     hosts = {name: member.capacity for name, member in members.items() if member.capacity}
     used = [host.used[one.directory] for host in hosts.values() if one.directory in host.used and not one.is_vm]
     total = hosts[one.member].total if one.member in hosts else 0
     limit = capacity.limit_in_bytes(one.config.get("limits.memory", ""), total)
+    if one.restricted and not one.is_vm:
+        limit = 0
     return max(used) if used else limit or (VM_MEMORY if one.is_vm else CONTAINER_MEMORY)

@@ -1,5 +1,6 @@
 """Choose a host for an instance, and check that the remaining hosts have enough memory if some hosts fail."""
 
+from collections import Counter
 from collections.abc import Collection
 from copy import deepcopy
 from dataclasses import dataclass
@@ -16,7 +17,7 @@ def free_memory(found: Inventory, member: str) -> int:
     """Return the bytes that a member has left for additional instances, which is negative if it is overcommitted."""
     capacity = found.members[member].capacity
     return (capacity.available if capacity else _UNKNOWN) - sum(
-        one.memory for one in found.on(member) if one.should_run
+        one.memory for one in found.on(member) if one.takes_memory
     )
 
 
@@ -37,7 +38,8 @@ def candidates(one: Instance, found: Inventory) -> list[str]:
 
 def _may_run(one: Instance, member: Member, found: Inventory) -> bool:
     group, allowed = one.config.get("volatile.cluster.group"), found.allowed_groups.get(one.project)
-    scheduled = member.name == one.origin or member.scheduler == "all" or (member.scheduler == "group" and bool(group))
+    is_origin = member.name == one.trusted_origin
+    scheduled = is_origin or member.scheduler == "all" or (member.scheduler == "group" and bool(group))
     able = not one.is_vm or member.capacity is None or member.capacity.runs_vms
     in_groups = (not group or group in member.groups) and (allowed is None or bool(allowed & member.groups))
     return member.serves and scheduled and able and in_groups and processors.has_enough_threads(one, found, member.name)
@@ -48,12 +50,26 @@ def fits(one: Instance, found: Inventory, member: str) -> bool:
     return not one.should_run or one.memory <= free_memory(found, member)
 
 
-def in_order(instances: Collection[Instance]) -> list[Instance]:
-    """Sort instances for placement by `boot.autostart.priority`, and then by memory size in descending order.
+def by_priority(instances: Collection[Instance]) -> list[Instance]:
+    """Sort instances by `boot.autostart.priority`, and then by memory size in descending order.
 
     Placing large instances first makes the best use of the hosts' free memory.
     """
     return sorted(instances, key=lambda one: (-one.number("boot.autostart.priority"), -one.memory))
+
+
+def in_order(instances: Collection[Instance]) -> list[Instance]:
+    """Sort instances in the order in which they get memory.
+
+    The owner's instances come first. The tenants then take turns, so a tenant's priorities order only that tenant's
+    instances. A tenant's instance whose host saw no processes comes last, because its power state may be forged.
+    """
+    turns: Counter[str] = Counter()
+    ranks: dict[int, tuple[bool, bool, int]] = {}
+    for one in by_priority(instances):
+        turns[one.tenant] += 1
+        ranks[one.id] = (one.restricted, one.restricted and not one.takes_memory, turns[one.tenant])
+    return sorted(instances, key=lambda one: ranks[one.id])
 
 
 @dataclass(frozen=True)
@@ -81,7 +97,8 @@ def shortfall(found: Inventory, lost: Collection[str]) -> Shortfall:
     leaving = [name for name in lost if name in after.members and after.members[name].serves]
     for name in leaving:
         after.members[name].online = False
-    healed = in_order([one for name in leaving for one in after.on(name) if mobility.heals(one, after)])
+    running = (one for name in leaving for one in after.on(name) if one.takes_memory)
+    healed = in_order([one for one in running if mobility.heals(one, after)])
     left = [one for one in healed if not _place(one, after) and candidates(one, after)]
     return Shortfall(sum(overcommit(one, after, candidates(one, after)) for one in left), tuple(map(str, left)))
 

@@ -1,9 +1,24 @@
 """Decide in which order instances stop when their hosts are powered off, and which of them start again."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from itertools import groupby
 
 from .inventory import Instance
+
+TENANT_BATCHES = 3
+"""The number of batches in which a tenant's instances stop at most. Each can take a whole shutdown timeout."""
+
+
+def sequences(instances: Collection[Instance]) -> list[list[list[Instance]]]:
+    """Return the batches of the owner and those of each tenant. No sequence waits for another one."""
+    found = []
+    for tenant in sorted({one.tenant for one in instances}):
+        own = batches(one for one in instances if one.tenant == tenant)
+        if tenant and len(own) > TENANT_BATCHES:
+            last = [one for batch in own[TENANT_BATCHES - 1 :] for one in batch]
+            own = [*own[: TENANT_BATCHES - 1], last]
+        found.append(own)
+    return found
 
 
 def batches(instances: Iterable[Instance]) -> list[list[Instance]]:

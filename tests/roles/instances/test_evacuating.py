@@ -65,10 +65,10 @@ class Member(MaintenanceHost):
     def _api(self, path):
         if "/operations" in path:
             return {"running": self.daemons.member_operations()}
-        names = (name for node in TRIANGLE.nodes for name in self.daemons.on(node.name))
+        instances, running = moving.read_inventory(self.daemons).instances, self.daemons.running
         statuses = [
-            {"project": "default", "name": one, "status": "Running" if one in self.daemons.running else "Stopped"}
-            for one in names
+            {"project": one.project, "name": one.name, "status": "Running" if one.name in running else "Stopped"}
+            for one in instances
         ]
         return statuses if "/instances" in path else {"config": {}}
 
@@ -110,6 +110,15 @@ class World(IncusDaemons):
 @pytest.fixture
 def world():
     return World()
+
+
+async def test_a_tenants_stopped_instance_that_fits_nowhere_does_not_block_the_host(world):
+    world.memory(node1=4, node2=4, node3=4)
+    world.add_project("shop")
+    forged = {"limits.memory": "1TiB", marks.START: marks.PENDING}
+    world.add("giant", "node3", vm=True, running=False, config=forged, project="shop")
+    await world.drain()
+    assert (world.on("node3"), world.running) == (["giant"], {"web", "db"})
 
 
 async def test_the_table_says_what_happens_to_each_instance_and_why(world):
