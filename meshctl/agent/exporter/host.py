@@ -8,6 +8,7 @@ from contextlib import suppress
 from meshctl.agent import database, reserved
 from meshctl.agent.healing import states
 from meshctl.agent.instances import conflicts, crashes, expected, marks, moving, mtu, placement, readiness
+from meshctl.agent.instances.inventory import Instance
 from meshctl.agent.observer import guests, record
 from meshctl.agent.system import System
 
@@ -41,10 +42,10 @@ def instances(settings: Settings, system: System) -> Iterator[str]:
     stranded = [one for one in placement.stranded(found) if placement.not_healed_because(one, found)]
     failed = [one for one in found.instances if one.config.get(marks.START) == marks.FAILED and not one.running]
     for one in (*stranded, *failed):
-        yield sample("instance_not_started", 1, name=one)
+        yield sample("instance_not_started", 1, **_labels(one))
     for one in filter(crashes.record_of, found.instances):
         yield sample("instance_crashed", 1, name=one)
-        yield sample("crashed_instance_down", crashes.is_down(one), name=one)
+        yield sample("crashed_instance_down", crashes.is_down(one), **_labels(one))
     for one, _ in conflicts.of_running(found):
         yield sample("instance_duplicate_address", 1, name=one)
     running = system.run("sh", "-c", expected.PROCESSES).split()
@@ -52,9 +53,14 @@ def instances(settings: Settings, system: System) -> Iterator[str]:
         yield sample("instance_running", 1, name=one)
     failed_at_boot = [row[0] for row in system.sql(database.FAILED_AT_BOOT)[0]]
     for one in expected.missing(found, [settings["host"]], running, failed_at_boot):
-        yield sample("instance_not_running", 1, name=one)
+        yield sample("instance_not_running", 1, **_labels(one))
     for one, size in mtu.instances(found, mtu.ports(system.run(*mtu.command(settings["mtu"])))):
         yield sample("instance_oversized_mtu", size, name=one)
+
+
+def _labels(one: Instance) -> dict[str, str]:
+    """Return the labels of an instance that is down. A tenant can cause that at will, so it is no critical alert."""
+    return {"name": str(one), "tenant": one.tenant} if one.restricted else {"name": str(one)}
 
 
 def observations(_settings: Settings, system: System) -> Iterator[str]:

@@ -45,6 +45,21 @@ def test_every_known_issue_has_an_alert_and_every_alert_its_labels():
         assert "`meshctl why TOPOLOGY`" in one["fix"]
 
 
+def test_only_critical_alerts_about_hosts_and_ceph_suppress_the_one_about_stalled_writes():
+    alerts = rules.alerts(monitored("triangle"))
+    (causes,) = re.findall(r'ALERTS\{alertname=~"([^"]+)"\}', alerts["writes-stalled"]["when"])
+    for cause in causes.split("|"):
+        assert alerts[cause]["critical"]
+        assert "instance" not in alerts[cause]["summary"]
+
+
+def test_no_alert_about_one_instance_has_a_host_by_which_it_could_suppress_another():
+    summaries = [one["summary"] for one in rules.alerts(monitored("triangle")).values()]
+    about_instances = [one for one in summaries if re.search("instance <(name|part)>", one)]
+    assert about_instances
+    assert not [one for one in about_instances if "<host>" in one]
+
+
 @pytest.mark.parametrize(
     ("name", "counts"), [("five", [4, 4, 4, 2, 2]), ("ipv6-only", [4] * 3), ("homelab-single", [4])]
 )

@@ -1,0 +1,59 @@
+"""Debian's promtool evaluates all rules, to show that no alert about one guest hides an alert about the cluster."""
+
+import asyncio
+import subprocess
+from dataclasses import replace
+
+import pytest
+import yaml
+
+from meshctl.lab.image.build import ensure
+from meshctl.roles.monitoring import rules
+from meshctl.topology.monitoring import Monitoring
+from tests.lab.fetched import fetch
+from tests.roles import golden
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+STALL = 'meshctl_fault{host="node1", issue="writes-stalled", part="incus"}'
+FAILED_DAEMON = 'meshctl_fault{host="node1", issue="daemon-failed", part="chrony"}'
+OWNERS, TENANTS = '{host="node1", name="web"}', '{host="node1", name="shop/web", tenant="shop"}'
+CASES = [
+    ([STALL, f"meshctl_crashed_instance_down{OWNERS}"], ["writes-stalled", "crashed-instance-down"]),
+    ([STALL, f"meshctl_instance_not_started{OWNERS}"], ["writes-stalled", "instance-not-started"]),
+    ([STALL, f"meshctl_instance_not_running{OWNERS}"], ["writes-stalled", "instance-not-running"]),
+    ([STALL, f"meshctl_crashed_instance_down{TENANTS}"], ["writes-stalled", "tenant-instance-down"]),
+    ([STALL, f"meshctl_instance_not_started{TENANTS}"], ["writes-stalled", "tenant-instance-down"]),
+    ([STALL, f"meshctl_instance_not_running{TENANTS}"], ["writes-stalled", "tenant-instance-down"]),
+    ([STALL, 'meshctl_fault{issue="address-conflict", part="192.0.2.9"}'], ["writes-stalled", "address-conflict"]),
+    ([STALL, "meshctl_ceph_paused"], ["paused-ceph"]),
+    ([FAILED_DAEMON, 'meshctl_memory_missing_bytes{host="node1"}'], ["daemon-failed", "memory-shortfall"]),
+]
+
+
+def case(series, alerts):
+    """Return the test in which the last series has existed for ten minutes when the first one appears."""
+    fault, older = series
+    samples = [{"series": fault, "values": "_x10 1x10"}, {"series": older, "values": "1x20"}]
+    query = {
+        "expr": 'count by (alertname) (ALERTS{alertstate="firing"})',
+        "eval_time": "19m",
+        "exp_samples": [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in alerts],
+    }
+    return {"interval": "1m", "input_series": samples, "promql_expr_test": [query]}
+
+
+def evaluate(promtool, directory):
+    topology = replace(golden.topology("triangle"), monitoring=Monitoring())
+    (directory / "rules").write_text(yaml.safe_dump(rules.rules(rules.alerts(topology), topology.nodes[0])))
+    tests = {"rule_files": ["rules"], "evaluation_interval": "1m", "tests": [case(*one) for one in CASES]}
+    (directory / "tests").write_text(yaml.safe_dump(tests))
+    argv = [promtool, "test", "rules", "tests"]
+    return subprocess.run(argv, cwd=directory, capture_output=True, text=True, check=False)
+
+
+def test_an_alert_about_a_guest_hides_none_about_the_cluster(tmp_path):
+    for package in fetch(asyncio.run(ensure("full", print)) / "rootfs", tmp_path / "apt", "promtool"):
+        subprocess.run(["dpkg-deb", "-x", package, tmp_path], check=True)
+    done = evaluate(tmp_path / "usr/bin/promtool", tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
