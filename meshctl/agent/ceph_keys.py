@@ -19,6 +19,11 @@ def _keys(system: System, path: str) -> dict[str, str]:
     return dict(_KEY.findall(system.read(path)))
 
 
+def admin_secret(system: System, path: str) -> str:
+    """Return the secret of `client.admin` in a keyring, or "" if the keyring is missing or lacks it."""
+    return _keys(system, path).get("client.admin", "")
+
+
 def _replace_keys(path: Path, keys: dict[str, str]) -> None:
     """Replace those keys that the keyring has, if it exists."""
     if not path.exists():

@@ -7,6 +7,7 @@ from contextlib import suppress
 import pytest
 
 from meshctl.agent import verdict
+from meshctl.agent.ceph_keys import ADMIN
 from meshctl.agent.failover.loop import EVERY, STABLE, RouteWatch
 from meshctl.agent.failover.peer import Peer
 from meshctl.agent.healing.loop import Agent
@@ -30,9 +31,10 @@ class World:
         self.passes(1)
 
     def watch(self, name, root, delay):
-        for directory in ("run/ceph", "run/meshctl-ceph-failover"):
+        for directory in ("run/ceph", "run/meshctl-ceph-failover", "etc/ceph"):
             (root / directory).mkdir(parents=True, exist_ok=True)
         (root / f"run/ceph/ceph-mon.{name}.asok").touch()
+        (root / ADMIN[1:]).write_text("[client.admin]\n\tkey = secret\n")
         peers = [Peer(other, ADDRESSES[other], (other,), 8443) for other in NAMES if other != name]
         return RouteWatch(HostSystem(self, name, root), name, ADDRESSES[name], delay, peers)
 
@@ -99,9 +101,9 @@ class HostSystem(SimulatedSystem):
     def source_for(self, address):
         return ADDRESSES[self._name] if (self._name, f"node{address[-1]}") in self._world.routes else "192.0.2.1"
 
-    def send_datagram(self, address, port, text):
+    def send_datagram(self, address, port, text, **_options):
         if (self._name, address) in self._world.links:
-            self._world.inboxes[address].append(text)
+            self._world.inboxes[address].append((self._name, text))
 
     def datagrams(self, port):
         return self._world.inboxes.pop(self._name, [])
@@ -144,6 +146,46 @@ def test_a_lost_host_is_marked_once_without_skipping_the_read_lease(world, caplo
     closed = {f"ss 10.50.1.3{port} on {name}" for port in ("", ":3300") for name in ("node1", "node2")}
     assert set(world.did("ss")) == closed
     assert "marked osd.3 of node3 down: node1, node2 have no route to it" in caplog.text
+
+
+def test_unsigned_beacons_neither_close_connections_nor_delay_the_marking(world):
+    world.inboxes["node1"].append(("node2", "node2 has closed its connections"))
+    world.watches["node1"].check()
+    assert not world.did("ss")
+    world.lose("node3")
+    for _ in range(6):
+        world.inboxes["node1"].append(("node3", "node3"))
+        world.passes(EVERY)
+    assert world.did("down")
+
+
+class FormerChannel:
+    """The beacons of release 0.4.0, which sends the bare text and takes every datagram for one."""
+
+    def __init__(self, system):
+        self._system = system
+
+    def send(self, host, text):
+        self._system.send_datagram(host, 0, text)
+
+    def receive(self):
+        return [text for _, text in self._system.datagrams(0) if text.partition(" ")[0] in NAMES]
+
+
+@pytest.mark.parametrize("former", [["node1"], ["node3"], ["node1", "node2"]])
+def test_hosts_of_mixed_versions_hear_each_other_and_mark_a_lost_host_as_fast(world, tmp_path, former):
+    for name in NAMES:
+        world.watches[name] = world.watch(name, tmp_path, 10)
+        if name in former:
+            world.watches[name].beacons._channel = FormerChannel(HostSystem(world, name, tmp_path))
+    world.inboxes.clear()
+    world.passes(1)
+    world.lose("node3", links=False)
+    world.passes(5)
+    assert not world.did("down")
+    world.links -= {pair for pair in world.links if "node3" in pair}
+    world.passes(1.2)
+    assert world.did("down")
 
 
 def test_incus_hears_of_a_loss_only_after_the_delay(world):

@@ -64,13 +64,13 @@ class RouteWatcher(Process):
     def source_for(self, address):
         return self._host.address if self._others[address] in self._cluster.peers(self._host) else ""
 
-    def send_datagram(self, address, port, text):
+    def send_datagram(self, address, port, text, **_options):
         peer = self._cluster.hosts[address.removeprefix("link:")]
         if self._cluster.cable_works(self._host, peer):
             peer.datagrams[self._host.name] = text
 
     def datagrams(self, port):
-        return [self._host.datagrams.pop(name) for name in list(self._host.datagrams)]
+        return [(f"link:{name}", self._host.datagrams.pop(name)) for name in list(self._host.datagrams)]
 
 
 class StraySearch(Process):

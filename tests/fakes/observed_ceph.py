@@ -3,6 +3,7 @@
 import json
 import math
 
+from meshctl.agent.ceph_keys import ADMIN
 from meshctl.agent.observer.osds import OsdProbe
 from meshctl.agent.observer.peers import Peers
 from meshctl.agent.observer.probation import TEST_EVERY
@@ -27,6 +28,7 @@ class ObservedHost(SimulatedSystem):
         self.further_disks = {}
         """The seconds of each commit of this host's other OSDs, by their numbers."""
         self.write(f"/run/ceph/ceph-osd.{osd}.asok", "")
+        self.write(ADMIN, "[client.admin]\n\tkey = secret\n")
         self.settings = {"name": self.name, "hosts": HOSTS, "disks": ["/dev/sdb"], "bypass": True}
         self.peers = Peers(self, self.name, HOSTS)
         self.probe = OsdProbe(self, self.settings, self.peers)
@@ -59,7 +61,7 @@ class ObservedHost(SimulatedSystem):
         return "" if self.cluster.at(address).lost else HOSTS[self.name]
 
     def send_datagram(self, address, _port, text, **_options):
-        self.cluster.at(address).inbox.append(text)
+        self.cluster.at(address).inbox.append((HOSTS[self.name], text))
 
     def datagrams(self, _port):
         texts, self.inbox = self.inbox, []

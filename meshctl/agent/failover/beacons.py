@@ -6,6 +6,7 @@ A ping would not do, because the kernel of a frozen host still answers it.
 import math
 from collections.abc import Collection, Sequence
 
+from meshctl.agent.datagrams import Channel
 from meshctl.agent.system import System
 
 from .peer import Peer
@@ -19,11 +20,16 @@ _CLOSED = " has closed its connections"
 """The suffix of a beacon for a neighbour that was given up, and could not be sent a TCP reset for lack of a route."""
 
 
+def _author(beacon: str) -> str:
+    return beacon.removesuffix(_CLOSED)
+
+
 class Beacons:
     """This host's beacon, and the time at which each neighbour's last one arrived."""
 
     def __init__(self, system: System, name: str, peers: Sequence[Peer]) -> None:
         self._system, self._name, self._peers = system, name, peers
+        self._channel = Channel(system, PORT, name, {peer.name: peer.links for peer in peers}, _author)
         self._heard: dict[str, float] = {}
         self._last: dict[str, str] = {}
         self._given_up = False
@@ -31,16 +37,13 @@ class Beacons:
     def send(self, closed: Collection[str]) -> None:
         """Send the beacon, and tell the neighbours in `closed` that this host has closed its connections to them."""
         for peer in self._peers:
-            text = f"{self._name}{_CLOSED}" if peer.name in closed else self._name
-            for link in peer.links:
-                self._system.send_datagram(link, PORT, text)
+            self._channel.send(peer.name, f"{self._name}{_CLOSED}" if peer.name in closed else self._name)
 
     def receive(self) -> None:
-        texts = {text.removesuffix(_CLOSED): text for text in self._system.datagrams(PORT)}
-        names = texts.keys() & {peer.name for peer in self._peers}
-        self._last |= {name: texts[name] for name in names}
-        new = names - self._heard.keys()
-        self._heard |= dict.fromkeys(names, self._system.monotonic())
+        texts = {_author(text): text for text in self._channel.receive()}
+        self._last |= texts
+        new = texts.keys() - self._heard.keys()
+        self._heard |= dict.fromkeys(texts, self._system.monotonic())
         if new:
             self._system.path(HEARD).write_text(" ".join(self._heard))
 
