@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 
-from meshctl.agent.instances import marks
+from meshctl.agent.instances import keys, marks
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.services.incus import ports, unanswered
@@ -47,7 +47,7 @@ def _will_be_started(config: Json) -> bool:
     if config.get(marks.START) == marks.PENDING:
         return True
     autostart = config.get("boot.autostart", "")
-    return autostart.lower() in _TRUE if autostart else config.get(marks.POWER) == "RUNNING"
+    return config.get(marks.POWER) == "RUNNING" if keys.follows_last_state(autostart) else autostart.lower() in _TRUE
 
 
 async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | None:

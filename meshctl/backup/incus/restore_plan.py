@@ -1,6 +1,7 @@
 """Find the objects in an archive that the cluster lacks, and plan their restore without changing anything."""
 
 import asyncio
+import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -108,7 +109,9 @@ def _refuse_recreated(cluster: Cluster, wanted: Sequence[Item], existing: Mappin
     if new := [one for one in wanted if one in existing and creation(existing[one]) not in {"", creation(one)}]:
         deletions = [f"incus delete -f {one.name} --project {one.project}" for one in new if one.kind == "instance"]
         volumes = (one for one in new if one.kind == "volume")
-        deletions += [f"incus storage volume delete {one.pool} {one.name} --project {one.project}" for one in volumes]
+        deletions += [
+            f"incus storage volume delete {one.pool} {shlex.quote(one.name)} --project {one.project}" for one in volumes
+        ]
         raise RefusedError(
             cluster.leader.name,
             f"a bootstrap has created these again, without the archived data: {', '.join(map(str, new))}",
