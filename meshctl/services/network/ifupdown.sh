@@ -3,13 +3,21 @@
 
 # These options only configure addresses. Any other option may need the hooks and the link change of a whole `ifdown`.
 ADDRESS_OPTIONS='address|netmask|network|broadcast|gateway|metric|scope|dns-[a-z]*|hostname|leasetime|vendor|client'
-ADDRESS_OPTIONS="$ADDRESS_OPTIONS|accept_ra|autoconf|privext|dhcp|request_prefix|dad-[a-z]*|ll-[a-z]*"
+ADDRESS_OPTIONS="$ADDRESS_OPTIONS|accept_ra|autoconf|privext|dhcp|request_prefix|dad-[a-z]*|ll-[a-z]*|preferred-lifetime"
+
+# Succeed if the stanzas with which a device was configured have only those options. A mapping may name other stanzas
+# by now. ifupdown2 rejects these queries, and therefore gets a whole `ifdown`.
+sets_only_addresses() {
+	configured=$(ifquery --state "$1")
+	options=$(ifquery --no-mappings "${configured:-$1}") || return 1
+	! printf %s "$options" | grep -qvE "^($ADDRESS_OPTIONS):"
+}
 
 # Deconfigure a device, and keep its link up if its stanzas allow that. A port that goes down needs seconds for its
 # carrier, and a switch with spanning tree then blocks it for 30 s. `ifdown` has no option to keep the link up, so this
 # function runs the other commands that `ifdown --no-act` prints.
 deconfigure() {
-	if ifquery "$1" | grep -qvE "^($ADDRESS_OPTIONS):"; then
+	if ! sets_only_addresses "$1"; then
 		timeout $((30 * ${MESHCTL_SLOW:-1})) ifdown "$1"
 		return
 	fi

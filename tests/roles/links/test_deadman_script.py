@@ -45,7 +45,11 @@ echo "ifdown $*" >>"$LOG"
 [ "$1" != --no-act ] || printf 'dhcpcd -k %s\nip link set dev %s down\n' "$3" "$3" >&2
 """
 IFQUERY = r"""#!/bin/sh
-cat "$KERNEL/options" 2>/dev/null
+# As with the bridge's mapping, a device's name alone leads to a stanza without options.
+case $* in
+"--state "*) echo "$2=configured" ;;
+"--no-mappings "*=configured) [ ! -e "$KERNEL/options" ] || cat "$KERNEL/options" ;;
+esac
 """
 LINKS = """\
 1: lo: <LOOPBACK,UP,LOWER_UP> mtu 65536 qdisc noqueue state UNKNOWN
