@@ -4,7 +4,7 @@ import random
 from functools import partial
 
 from tests.faults import table
-from tests.life import ceph_keys, crashes, failures, healing_events, maintenance, overlaps
+from tests.life import ceph_keys, crashes, failures, healing_events, maintenance, overlaps, overwritten_data
 
 _ON_ONE_HOST = (
     maintenance.edit,
@@ -48,9 +48,9 @@ EVENTS |= {f"killed_{name}": partial(overlaps.killed, EVENTS[name]) for name in 
 EVENTS["rotate_keys"] = ceph_keys.rotate_keys  # It takes too long to be drawn by chance.
 
 SHORT_LIFE = [
-    ("backup", maintenance.backup),
+    ("backup", overwritten_data.back_up_both_states),
     ("power_loss", partial(failures.power_loss, host="node2")),
-    ("restore_instance", partial(maintenance.restore_instance, name="files")),
+    ("restore_instance", overwritten_data.restore_second_state),
     ("evacuate", partial(maintenance.evacuate, host="node1")),
     ("replace_host", partial(failures.replace_host, host="node1")),
     ("upgrade", partial(maintenance.upgrade, sources=("incus",))),

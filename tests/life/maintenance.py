@@ -111,9 +111,11 @@ def backup_options(cluster):
 
 
 def backup(cluster, random):
+    """Back up the cluster, and return meshctl's report."""
     acknowledged = cluster.workload.history.snapshot()
     report = cluster.owner.operate("backup", *backup_options(cluster))
     cluster.memory.backup = Backup(report["file"], acknowledged)
+    return report
 
 
 def scheduled_backup(cluster, random):

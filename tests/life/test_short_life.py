@@ -1,4 +1,4 @@
-"""One cluster is backed up, loses a host, heals, and gets an instance restored, a host replaced and an upgrade."""
+"""One cluster is backed up twice, loses a host, heals, and has an instance restored, a host replaced and an upgrade."""
 
 import os
 
