@@ -1,13 +1,14 @@
 """Archives that build on each other, and what is restored from them without a host."""
 
 from dataclasses import replace
-from pathlib import Path
+from pathlib import Path, PosixPath
 
 import pyrage
 import pytest
 
 from meshctl.backup.archives import series
 from meshctl.backup.archives.archive import Archive, Contents
+from meshctl.backup.archives.offsite import RemoteError
 from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.backup.operations.restore import bases, open_archive
 from meshctl.cli.main import run
@@ -135,6 +136,63 @@ def test_no_archive_gives_way_to_one_that_may_hold_less(tmp_path, written, retai
             series.record_exclusions(tmp_path, entry, {*word.split(",")} - {"all"})
     series.prune(tmp_path, "c", 2)
     assert [int(stamp[-2]) for stamp in series.entries(tmp_path, "c")] == retained
+
+
+def write_archive(folder, entry):
+    (folder / entry.name).write_text("age-encryption.org/v1\n")
+    return entry
+
+
+def test_the_files_of_other_clusters_and_programs_are_not_deleted(tmp_path):
+    others = [write_archive(tmp_path, series.Entry("other", "20260101T020000Z")).name, "by-hand.tar.age"]
+    (tmp_path / "by-hand.tar.age").touch()
+    own = write_archive(tmp_path, series.Entry("c", "20270101T020000Z"))
+    series.mark_incomplete(tmp_path / "by-hand.tar.age")
+    assert (series.entries(tmp_path, "c"), series.prune(tmp_path, "c", 1)) == ({own.stamp: own}, [])
+    assert {file.name for file in tmp_path.iterdir()} == {*others, own.name}
+
+
+def test_no_archive_builds_on_one_without_volumes(tmp_path):
+    (full,) = nightly(tmp_path, 1)
+    write_archive(tmp_path, series.Entry("c", "20270102T020000Z"))
+    assert series.next_entry(tmp_path, "c").base == full.stamp
+
+
+def test_an_archive_without_volumes_displaces_none_with_them_whatever_its_record_says(tmp_path):
+    list(nightly(tmp_path, 1))
+    series.record_exclusions(tmp_path, write_archive(tmp_path, series.Entry("c", "20270102T020000Z")), ())
+    assert series.surplus(tmp_path, "c", 1) == []
+
+
+class RemoteFolder(PosixPath):
+    """A directory in which, as with rclone, reading a missing file does not raise OSError."""
+
+    def read_bytes(self):
+        if not self.exists():
+            raise RemoteError("object not found")
+        return super().read_bytes()
+
+
+def test_a_remote_archive_without_records_does_not_stop_the_pruning(tmp_path):
+    write_archive(tmp_path, series.Entry("c", "20270101T020000Z", volumes=True))
+    assert series.surplus(RemoteFolder(tmp_path), "c", 1) == []
+
+
+def test_an_archive_that_cannot_be_read_displaces_none(tmp_path):
+    write_archive(tmp_path, series.Entry("c", "20270101T020000Z"))
+    (tmp_path / series.Entry("c", "20270102T020000Z").name).mkdir()
+    assert series.surplus(tmp_path, "c", 1) == []
+
+
+def test_an_archive_is_deleted_before_its_base(tmp_path):
+    made = list(nightly(tmp_path, 8))
+    deleted = [file.name for file in series.prune(tmp_path, "c", 1) if file.suffix == ".age"]
+    assert deleted == [one.name for one in reversed(made[:7])]
+
+
+def test_an_archive_that_names_itself_as_its_base_is_not_built_on(tmp_path):
+    write_archive(tmp_path, series.Entry("c", "20270101T020000Z", volumes=True, base="20270101T020000Z"))
+    assert not series.next_entry(tmp_path, "c").base
 
 
 async def test_a_chain_is_read_oldest_first_and_no_other_archive_stands_in(archives, envelope):

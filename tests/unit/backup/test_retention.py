@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from meshctl.backup.repository.inventory import Inventory, Snapshot, parse_moment, record_tags, tags
-from meshctl.backup.repository.retention import of_guests, surplus
+from meshctl.backup.repository.retention import holders_of, of_guests, surplus
 from meshctl.errors import UsageError
 from meshctl.topology.timers import Retention
 
@@ -151,6 +151,61 @@ def test_a_second_record_with_the_same_time_hides_no_data_within_the_duration():
 def test_a_backup_from_the_future_does_not_take_the_place_of_the_newest_of_the_cluster():
     runs = backup(9, "web", "db", complete=False), backup(8, "web", whole=False), backup(-9, "web", complete=False)
     assert not surplus(inventory(*runs), Retention(last=1), NOW)
+
+
+def test_a_backup_of_this_very_second_is_not_in_the_future():
+    older = backup(1, "web", complete=False)
+    assert surplus(inventory(older, backup(0, "web", complete=False)), Retention(last=1), NOW) == older
+    killed = backup(1, "web", recorded=False)
+    assert surplus(inventory(killed, backup(0, "web")), Retention(), NOW) == killed
+
+
+def test_a_scheduled_backup_gives_way_to_a_later_one_of_its_day():
+    morning = backup(1.1, "web")
+    assert surplus(inventory(morning, backup(1, "web")), Retention(last=1, days=14), NOW) == morning
+
+
+def test_a_record_within_the_duration_keeps_old_data_although_it_is_not_the_first_of_its_time():
+    old, recent = backup(40, "idle"), backup(20, "idle")
+    other = Snapshot("other", "other", [tag for tag in recent[-1].tags if not tag.startswith("part=")])
+    found = Inventory({one.name: one for one in (other, old[0], recent[-1], *backup(1, "web"))})
+    assert "idle" in pruned(found, within=30, last=1).snapshots
+
+
+@pytest.mark.parametrize("later", [backup(-9, "db"), backup(1, "db", whole=False)], ids=["future", "one guest"])
+def test_only_a_past_backup_of_the_cluster_ends_the_resumption_of_an_interrupted_one(later):
+    assert not surplus(inventory(backup(3, "web"), backup(2, "web", recorded=False), later), Retention(last=1), NOW)
+
+
+def test_an_upload_of_the_last_complete_run_stays_although_its_record_does_not_name_it():
+    assert not surplus(inventory(backup(1, "web"), backup(1, "db", recorded=False)), Retention(last=1), NOW)
+
+
+def test_recorded_backups_are_deleted_although_none_is_complete():
+    older = backup(2, "web", complete=False)
+    assert surplus(inventory(older, backup(1, "web", complete=False)), Retention(last=1), NOW) == older
+
+
+def test_a_backup_without_an_identity_neither_splits_a_guest_nor_joins_two():
+    def run(age, created):
+        return backup(age, "web", own_tags={"web": export(created)})
+
+    assert days(pruned(inventory(run(3, "May"), run(2, "May"), run(1, None)), last=1), "web") == ["27-06-29"]
+    assert days(pruned(inventory(run(3, "May"), run(2, None), run(1, "May")), last=1), "web") == ["27-06-29"]
+    left = pruned(inventory(run(3, "May"), run(2, None), run(1, "June")), last=1)
+    assert days(left, "web") == ["27-06-29", "27-06-27"]
+
+
+def test_an_exported_instance_is_known_by_its_own_export_and_not_by_its_volume():
+    def run(age, volume_id):
+        return backup(age, "web", "volume", own_tags={"web": export("May"), "volume": disk("custom_volume", volume_id)})
+
+    assert days(pruned(inventory(run(2, "x"), run(1, "y")), last=1), "web") == ["27-06-29"]
+
+
+def test_a_volume_is_held_only_by_the_instances_that_were_saved_with_it():
+    found = inventory(backup(2, "db"), backup(1, "web", "db", "volume"))
+    assert (holders_of(found, "volume"), holders_of(found, "db")) == (["web"], [])
 
 
 def test_forgetting_a_guest_keeps_the_others():
