@@ -23,7 +23,7 @@ TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybo
 	rclone restic fuse3 fuse2fs python3-pyfuse3
 
 .PHONY: help setup packages images demo test test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
-	site lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock
+	site lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock test-mutation
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 25
@@ -128,6 +128,10 @@ test-unit: $(READY) test-packages ## Run the tests that need no lab
 
 fuzz: $(READY) ## Fuzz 40 times as long as test-unit, with new inputs; FUZZ=night: 400 times
 	MESHCTL_FUZZ=$(FUZZ) $(BIN)/pytest tests/fuzz
+
+test-mutation: $(READY) ## Run or resume mutmut on the code that deletes, skips or kills; MUTATION="retention keys"
+	@$(BIN)/python -m pip --disable-pip-version-check install -q -r tests/mutation/requirements.txt
+	$(BIN)/python -m tests.mutation $(MUTATION)
 
 test-lab: setup test-packages ## Run only the short lab tests (root)
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" tests/lab
