@@ -310,10 +310,10 @@ def test_the_lease_is_held_only_while_its_renewal_is_fresh(host):
 def test_a_younger_member_claims_the_lease_late_and_only_from_an_agent_that_respects_it(host, caplog, uses_lease):
     storage = storage_with(keys={f"{KEYS}node0/leases": "true"} if uses_lease else {})
     claims = []
-    for seconds in (PRECEDENCE - 1, 1, 1, 1):
+    for seconds in (PRECEDENCE - 1, 1, 1, 1, 1):
         claims.append(host.lease.claim(["node0", "node1"], storage))
         host.next_check(seconds)
-    assert claims == [False, False, uses_lease, uses_lease]
+    assert claims == [False, False, uses_lease, uses_lease, uses_lease]
     assert caplog.messages == (
         ["the agent on node0 has not acted, so this host heals in its place"] if uses_lease else []
     )

@@ -36,6 +36,7 @@ class Image:
     def __init__(self, words=(), size=4 * SEGMENT):
         self.head, self.snapshots, self.metadata, self.newest = State(size), {}, {}, 0
         self.exists, self.reads, self.writes = True, [], []
+        self.has_asked_osds = False
         self.before_read = self.before_write = lambda _number: None
         self.write(dict(words))
 
@@ -86,8 +87,9 @@ class _Handle:
         snapshots = self._image.snapshots.items()
         return [{"id": number, "name": state.name, "namespace": state.namespace} for number, state in snapshots]
 
-    def diff_iterate(self, offset, length, since, report, **_how):
+    def diff_iterate(self, offset, length, since, report, *, whole_object=False, **_how):
         """Report the objects that were written after the snapshot `since`, but no discarded one."""
+        self._image.has_asked_osds |= not whole_object
         ids = {state.name: number for number, state in self._image.snapshots.items()}
         if since and since not in ids:
             raise ImageNotFoundError

@@ -327,6 +327,11 @@ def test_the_survey_keeps_the_base_and_removes_what_interrupted_backups_have_lef
     assert names_of_snapshots(backups) == [f"{PREFIX}1", "snapshot_monday", f"{PREFIX}new"]
 
 
+def test_the_survey_reads_only_the_object_map(backups):
+    images.survey_disks(backups.repository, [backups.disk(backups.image.snapshot(f"{PREFIX}new"))], PREFIX)
+    assert not backups.image.has_asked_osds
+
+
 def test_the_survey_keeps_no_snapshot_that_was_never_saved(backups):
     backups.image.snapshot(f"{PREFIX}interrupted")
     disk = backups.disk(backups.image.snapshot(f"{PREFIX}new"))

@@ -91,6 +91,12 @@ def test_a_name_that_is_not_utf_8_does_not_hide_a_later_file(parent):
     assert parent.verdict() is Verdict.READ_ALL
 
 
+def test_a_deleted_file_does_not_hide_another_whose_name_looks_the_same_in_json(parent, monkeypatch):
+    parent.add("file", present=b"new", ctime=LONG_AGO)
+    monkeypatch.setattr(skipped_files, "_paths_of", lambda directory, _saved: [directory / "gone", directory / "file"])
+    assert parent.verdict() is Verdict.READ_ALL
+
+
 def test_a_touched_file_is_compared_up_to_its_last_byte(parent):
     parent.add("large", bytes(SEGMENT) + b"a", bytes(SEGMENT) + b"b", ctime=LONG_AGO)
     assert parent.verdict() is Verdict.READ_ALL
