@@ -44,7 +44,7 @@ OVN, CUSTOM = 3, 2
 """The types of OVN networks and of custom volumes (networks.go and storage_volumes.go in internal/server/db)."""
 _FILE_SYSTEM = 0
 """The content type of a volume that is neither a block device nor an ISO."""
-_DEVICE_TYPES = (
+DEVICE_TYPES = (
     *("none", "nic", "disk", "unix-char", "unix-block", "usb", "gpu", "infiniband", "proxy", "unix-hotplug"),
     *("tpm", "pci"),
 )
@@ -197,6 +197,39 @@ def instances_elsewhere(member: str) -> str:
     """Return the query for the directory names of other members' instances. A standalone daemon has none."""
     return f"""SELECT CASE p.name WHEN 'default' THEN '' ELSE p.name || '_' END || i.name
 FROM instances i JOIN projects p ON p.id = i.project_id WHERE i.node_id != {_id("nodes", member)}"""
+
+
+def _settings_as_json(table: str, column: str) -> str:
+    """Return the two columns with the keys of the object `o`, and with the type and the keys of each of its devices."""
+    pairs = "SELECT json_group_object(key, value) FROM"
+    device = f"json_array(d.type, json(({pairs} {table}_devices_config WHERE {column}_device_id = d.id)))"
+    devices = f"SELECT json_group_object(d.name, {device}) FROM {table}_devices d WHERE d.{column}_id = o.id"
+    return f"({pairs} {table}_config WHERE {column}_id = o.id), ({devices})"
+
+
+def describe_instance(instance: str) -> str:
+    """Return the query for all that a backup needs of an instance, apart from its profiles and snapshots."""
+    columns = "architecture, ephemeral, stateful, description, creation_date, last_use_date"
+    return f"SELECT {columns}, {_settings_as_json('instances', 'instance')} FROM instances o WHERE id = {instance}"
+
+
+def describe_profiles(instance: str) -> str:
+    """Return the query for the names and settings of an instance's profiles, in the order in which they apply."""
+    return f"""SELECT o.name, {_settings_as_json("profiles", "profile")} FROM profiles o
+JOIN instances_profiles used ON used.profile_id = o.id WHERE used.instance_id = {instance} ORDER BY used.apply_order"""
+
+
+def describe_snapshots(kind: str, owner: str) -> str:
+    """Return the query for the snapshots of an "instance" or of a volume, which has neither a state nor devices."""
+    if kind == "instance":
+        table, column = "instances_snapshots", "instance_id"
+        details = f"stateful, {_settings_as_json(table, 'instance_snapshot')}"
+    else:
+        table, column = "storage_volumes_snapshots", "storage_volume_id"
+        config = f"SELECT json_group_object(key, value) FROM {table}_config WHERE storage_volume_snapshot_id = o.id"
+        details = f"0, ({config}), json_object()"
+    return f"""SELECT name, description, creation_date, expiry_date, {details} FROM {table} o
+WHERE {column} = {owner} ORDER BY creation_date, id"""
 
 
 def pool_settings(pool: str) -> str:
@@ -472,7 +505,7 @@ def _replace_devices(snapshot: str, devices: Mapping[str, Mapping[str, str]]) ->
     table = "instances_snapshots_devices"
     yield f"DELETE FROM {table} WHERE instance_snapshot_id = {snapshot}"
     for name, device in devices.items():
-        kind = _DEVICE_TYPES.index(device["type"])
+        kind = DEVICE_TYPES.index(device["type"])
         yield f"INSERT INTO {table} (instance_snapshot_id, name, type) VALUES ({snapshot}, {literal(name)}, {kind})"
         own = f"(SELECT id FROM {table} WHERE instance_snapshot_id = {snapshot} AND name = {literal(name)})"
         yield from _replace_config(f"{table}_config", "instance_snapshot_device_id", own, device)

@@ -29,7 +29,7 @@ async def shared_files(host: Host, cluster: Cluster) -> AsyncIterator[Piece]:
     """Yield a dump of the global database and the list of API objects. This requires a quorum."""
     del cluster
     yield await output(host, "incus/global.sql", [*_SQL, "global", ".dump"], seconds=_LEADERLESS)
-    yield piece(catalog.FILE, catalog.encode(await catalog.with_snapshots(host, await catalog.list_objects(host))))
+    yield piece(catalog.FILE, catalog.encode(await catalog.list_with_snapshots(host)))
 
 
 async def member_files(node: Node, host: Host, cluster: Cluster) -> AsyncIterator[Piece]:

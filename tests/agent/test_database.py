@@ -25,6 +25,9 @@ SNAPSHOT = {"created_at": "2026", "stateful": True, "config": {"a": "b"}, "devic
 CALLS = {
     "instances_elsewhere": [("node1",)],
     "crash_records": [("node1",)],
+    "describe_instance": [(INSTANCE,)],
+    "describe_profiles": [(INSTANCE,)],
+    "describe_snapshots": [("instance", INSTANCE), ("volume", VOLUME)],
     "pool_settings": [("remote",)],
     "heard_members": [(0.75,)],
     "trust_member": [("node1", "5f29", "pem")],

@@ -14,6 +14,8 @@ from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import select
 
+from . import offline
+
 FILE = "incus/objects.json"
 EXCLUDED = "incus/excluded.json"
 """The file with the instances and volumes whose data the owner has excluded from a backup."""
@@ -135,15 +137,36 @@ async def list_objects(host: Host) -> list[Item]:
     return sorted(dict.fromkeys(_without_downloads(found)), key=lambda one: _KINDS.index(one.kind))
 
 
-async def with_snapshots(host: Host, items: Sequence[Item]) -> list[Item]:
-    """Return the items, with `snapshots` added to the body of each item that has snapshots."""
+async def list_for_backup(host: Host) -> list[Item]:
+    """Return all Incus objects, with the settings of the stopped instances whose member does not answer."""
+    return await _with_stopped_instances(host, await list_objects(host))
+
+
+async def list_with_snapshots(host: Host) -> list[Item]:
+    """Return the objects of `list_for_backup`, with `snapshots` added to the body of each one that has snapshots."""
+    listed = await list_objects(host)
+    lacks_member = any(offline.is_placeholder(one.body) for one in listed)
     owners = {tuple(row) for row in await select(host, database.SNAPSHOT_OWNERS)}
 
     async def completed(item: Item) -> Item:
         if item.kind not in {"instance", "volume"} or item.member or (item.project, item.name) not in owners:
             return item
-        listed = await _objects(host, item.url(f"{item.path}/snapshots") + "&recursion=1")
-        return replace(item, body={**item.body, "snapshots": listed})
+        return replace(item, body={**item.body, "snapshots": await _snapshots(host, item, lacks_member=lacks_member)})
+
+    return list(await asyncio.gather(*map(completed, await _with_stopped_instances(host, listed))))
+
+
+async def _snapshots(host: Host, item: Item, *, lacks_member: bool) -> Sequence[Mapping[str, Any]]:
+    if lacks_member:
+        return await offline.snapshots(host, item.project, item.name, item.pool if item.kind == "volume" else "")
+    return await _objects(host, item.url(f"{item.path}/snapshots") + "&recursion=1")
+
+
+async def _with_stopped_instances(host: Host, items: Sequence[Item]) -> list[Item]:
+    async def completed(item: Item) -> Item:
+        if item.kind != "instance" or not offline.is_placeholder(item.body):
+            return item
+        return replace(item, body=await offline.stopped_instance(host, item.project, item.body))
 
     return list(await asyncio.gather(*map(completed, items)))
 

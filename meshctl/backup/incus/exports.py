@@ -44,7 +44,7 @@ async def exports(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Pi
     """
     first = next(iter(cluster.hosts.values()))
     drivers, failures = await catalog.drivers(first), []
-    for item in (one for one in await catalog.list_objects(first) if drivers.get(one.pool) in LOCAL_DRIVERS):
+    for item in (one for one in await catalog.list_for_backup(first) if drivers.get(one.pool) in LOCAL_DRIVERS):
         try:
             async for one in _export(cluster, item):
                 yield one

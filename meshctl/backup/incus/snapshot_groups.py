@@ -99,7 +99,9 @@ async def take_snapshots(
         async with frozen(host, group.frozen):
             await take(group.items)
 
-    failures |= {one: HostError(one.body["location"], f"{one} cannot be read") for one in items if not one.pool}
+    for item in (one for one in items if not one.pool):
+        reason = f"{item} cannot be read, because it may still run on a host that does not answer"
+        failures[item] = HostError(item.body["location"], reason)
     groups = group_items([one for one in items if one.pool])
     for group in (one for one in groups if one.frozen):
         await failures.attempt(group.items, take_frozen(group))

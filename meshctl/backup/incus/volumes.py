@@ -28,7 +28,7 @@ async def volumes(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piec
     All snapshots are taken first, so that they are close in time. A failed image does not stop the others.
     """
     hosts = list(cluster.hosts.values())
-    items, pools = await asyncio.gather(catalog.list_objects(hosts[0]), catalog.rbd_pools(hosts[0]))
+    items, pools = await asyncio.gather(catalog.list_for_backup(hosts[0]), catalog.rbd_pools(hosts[0]))
     failures, images = Failures(), list[tuple[Item, ImageSnapshot]]()
 
     async def take_one(item: Item, name: str) -> None:
