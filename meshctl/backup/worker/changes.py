@@ -57,6 +57,14 @@ def changed_segments(image: Any, base: Any, base_name: str) -> set[int]:
     return {number for number in segments if number * SEGMENT < image.size()}
 
 
+def estimate_bytes(image: Any, base_name: str | None) -> int:
+    """Return about how much a backup reads. Only an image with large objects needs a question to the OSDs for that."""
+    found = covering(image, SEGMENT, [(0, image.size())], base_name, whole_object=True)
+    if _unit(image) > SEGMENT:  # The segments of an object that were never written are not read.
+        found = covering(image, SEGMENT, ranges_of(found, SEGMENT), None)
+    return len(found) * SEGMENT
+
+
 def updated_versions(image: Any, before: Mapping[int, int], changed: set[int], version: int) -> dict[int, int]:
     """Return the version of each segment that has data. It is the id of the RBD snapshot from which it is read."""
     kept = {number: old for number, old in before.items() if number not in changed}

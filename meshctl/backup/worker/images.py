@@ -96,8 +96,7 @@ def survey_disks(_restic: Restic, disks: Sequence[Disk], prefix: str) -> list[di
         base = max((one for one in names if str(one) in disk["stored"] and names[one].startswith(prefix)), default=0)
         _remove(disk, prefix, (base, disk["snapshot"]))
         with opened(disk, disk["snapshot"]) as image:
-            found = changes.covering(image, changes.SEGMENT, [(0, image.size())], names.get(base), whole_object=True)
-        return {"estimate": len(found) * changes.SEGMENT}
+            return {"estimate": changes.estimate_bytes(image, names.get(base))}
 
     return _for_each(disks, survey)
 

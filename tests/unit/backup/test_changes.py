@@ -59,3 +59,18 @@ def test_a_resized_or_flattened_image_is_not_compared_with_its_base():
     assert changes.is_comparable(Image({0}, parent_overlap=SEGMENT), base)
     assert not changes.is_comparable(Image({0}, parent_overlap=SEGMENT, segments=9), base)
     assert not changes.is_comparable(Image({0}), base)
+
+
+class SparseImage(Image):
+    """An image in whose objects only the first 4 KiB were written."""
+
+    def diff_iterate(self, offset, length, since, report, *, whole_object=False):
+        def report_extent(start, size, exists):
+            report(start, size if whole_object else 4096, exists)
+
+        super().diff_iterate(offset, length, since, report_extent)
+
+
+def test_the_estimate_leaves_out_the_unwritten_segments_of_large_objects():
+    image = SparseImage({0, 1, 3}, written={3}, object_size=8 * SEGMENT, segments=32)
+    assert [changes.estimate_bytes(image, base) for base in (None, "base")] == [3 * SEGMENT, SEGMENT]
