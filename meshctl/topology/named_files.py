@@ -9,6 +9,8 @@ from meshctl import textfile
 from meshctl.topology.instances import Entry
 from meshctl.topology.model import Topology
 
+_PUBLIC_BACKUP_KEYS = frozenset({"ca_certificate", "known_hosts"})
+
 
 @dataclass(frozen=True, slots=True)
 class NamedFile:
@@ -25,7 +27,7 @@ class NamedFile:
 
 
 def named_files(topology: Topology) -> Iterator[NamedFile]:
-    """Yield the images, user data, web interface, signing key and secret files of a topology."""
+    """Yield the images, user data, web interface, public keys, certificates and secret files of a topology."""
     for files, secret in ((_public_files(topology), False), (_secrets(topology), True)):
         yield from (NamedFile(where, resolve_path(topology, file), secret) for where, file in files if file)
 
@@ -41,6 +43,12 @@ def _public_files(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | N
         yield ("incus", "web_ui"), topology.incus.web_ui
     if source := topology.packages.ceph:
         yield ("packages", "ceph", "key"), source.key
+    yield from (one for one in _backup_files(topology) if one[0][-1] in _PUBLIC_BACKUP_KEYS)
+
+
+def _backup_files(topology: Topology) -> Iterator[tuple[tuple[str, ...], str]]:
+    for name, timer in topology.backup_timers.items():
+        yield from (((*name.split("."), key), file) for key, file in timer.files.items())
 
 
 def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]:
@@ -50,8 +58,7 @@ def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]
             yield ("monitoring", name, "url_file"), endpoint.url_file if endpoint else None
         yield ("monitoring", "zabbix", "secret"), monitoring.zabbix.secret if monitoring.zabbix else None
     yield from ((("nodes", node.name, "bmc", "secret"), node.bmc.secret) for node in topology.nodes if node.bmc)
-    for name, timer in topology.backup_timers.items():
-        yield from (((*name.split("."), key), file) for key, file in timer.files.items())
+    yield from (one for one in _backup_files(topology) if one[0][-1] not in _PUBLIC_BACKUP_KEYS)
     yield from ((("shares", name, "secret"), one.secret) for name, one in (topology.shares or {}).items())
     yield ("ups", "secret"), topology.ups.secret if topology.ups else None
 

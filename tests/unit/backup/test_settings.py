@@ -16,6 +16,7 @@ from meshctl.backup.selection import Selection
 from meshctl.errors import MeshctlError, UsageError
 from meshctl.roles.timers.status import outdated
 from meshctl.topology import load
+from meshctl.topology.lint.files import named_file
 
 TRIANGLE = (Path(__file__).parents[3] / "topologies/triangle.yaml").read_text()
 S3 = "restic:s3:https://s3.example.net/home"
@@ -107,3 +108,14 @@ def test_the_exporter_names_outdated_guests_and_does_not_call_a_running_backup_m
     )
     late, due, _ = map(str.strip, storage._scheduled_jobs({"backup": ["k", 10]}, timers, system))
     assert ('guests="web"' in late, float(late.split()[-1]), float(due.split()[-1])) == (True, 1, 150)
+
+
+def test_only_the_secret_files_of_a_destination_must_be_private(tmp_path):
+    for name in ("login", "ca.pem", "id", "known_hosts"):
+        (tmp_path / name).touch()
+        (tmp_path / name).chmod(0o644)
+    text = f"""backups:
+  far: {{to: '{S3}', secret: login, ca_certificate: ca.pem}}
+  nas: {{to: 'restic:sftp:me@nas:/home', ssh_key: id, known_hosts: known_hosts}}"""
+    found = [where for where, _message in named_file(topology(tmp_path, text))]
+    assert found == [("backups", "far", "secret"), ("backups", "nas", "ssh_key")]
