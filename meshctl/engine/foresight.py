@@ -5,13 +5,13 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.role import Problem, Scope
+from meshctl.contract.role import Problem, Role, Scope, problem_of
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Event, Kind, Report, RunFinished, RunStarted, State, StepFinished, StepResult
 from meshctl.engine.executor import report_of
 from meshctl.engine.plan import Plan
 from meshctl.engine.preview import Preview, Previewer
-from meshctl.errors import HostError, HostsError, RefusedError
+from meshctl.errors import HostError, HostsError, MeshctlError, RefusedError, single
 from meshctl.host.base import Host
 from meshctl.host.views import remembering
 
@@ -37,6 +37,37 @@ def refusal_report(plan: Plan, preview: Preview, cluster: str, emit: Callable[[E
         emit(StepFinished(result))
     emit(RunFinished(report))
     return report
+
+
+async def foresee(plan: Plan, cluster: Cluster) -> None:
+    """Raise the first error that a role of the plan can foresee."""
+    await asyncio.gather(*(role.foresee(cluster) for role in _planned_roles(plan, cluster)))
+
+
+async def with_foreseen_refusals(preview: Preview, plan: Plan, cluster: Cluster) -> Preview:
+    """Add what `foresee` would refuse to a preview that has changes and no problem.
+
+    Any other error becomes a note, because it may be cured by an option of the run, such as the owner's key.
+    """
+    if preview.empty or preview.problems:
+        return preview
+    problems: list[tuple[str, Problem]] = []
+    notes = list(preview.notes)
+    for role in _planned_roles(plan, cluster):
+        try:
+            await role.foresee(cluster)
+        except MeshctlError as failure:
+            for error in single(failure):
+                if isinstance(error, RefusedError):
+                    problems.append((f"{role.name}.prepare", problem_of(error, "")))
+                else:
+                    notes.append(f"a bootstrap may stop before its first change: {error}")
+    return replace(preview, problems=tuple(problems), notes=tuple(notes))
+
+
+def _planned_roles(plan: Plan, cluster: Cluster) -> list[Role]:
+    planned = {step.role for step in plan.order()}
+    return [role for role in roles_of(cluster.topology) if role.name in planned]
 
 
 async def list_creations(plan: Plan, cluster: Cluster) -> tuple[str, ...]:

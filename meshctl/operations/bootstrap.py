@@ -1,6 +1,5 @@
 """The `bootstrap` command, which builds the cluster, and the `verify` command, which only checks its health."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -11,7 +10,7 @@ from meshctl.contract.trust import Entrance
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Event, Report
 from meshctl.engine.executor import Executor
-from meshctl.engine.foresight import list_creations, refusal_report
+from meshctl.engine.foresight import foresee, list_creations, refusal_report
 from meshctl.engine.limits import EVERYTHING, Limits
 from meshctl.engine.plan import Plan, bootstrap_plan, verify_plan, workload_plan
 from meshctl.engine.preview import Preview, Previewer
@@ -64,8 +63,7 @@ class Bootstrap(Operation):
             plan, preview = await self._preview(seen)
             if report := refusal_report(plan, preview, cluster.topology.cluster, emit):
                 return report
-        chosen = {step.role for step in plan.order()}
-        await asyncio.gather(*(role.foresee(cluster) for role in roles_of(cluster.topology) if role.name in chosen))
+        await foresee(plan, cluster)
         if self.agree:
             creations = await list_creations(plan, cluster)
             await self.agree(replace(preview, notes=(*preview.notes, *self._edits.notes), creations=creations))

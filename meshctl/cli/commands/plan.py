@@ -22,6 +22,7 @@ from meshctl.cli.view.wrapping import echo_lines
 if TYPE_CHECKING:
     from meshctl.contract.cluster import Cluster
     from meshctl.engine.limits import Limits
+    from meshctl.engine.plan import Plan
     from meshctl.engine.preview import Preview
     from meshctl.topology import Topology
 
@@ -72,6 +73,7 @@ async def _preview(
 ) -> "Preview":
 
     from meshctl.contract.cluster import Cluster
+    from meshctl.engine.foresight import with_foreseen_refusals
     from meshctl.operations.connection import connect_all_hosts
     from meshctl.operations.edit_history import read_history_and_unused_roles
 
@@ -85,6 +87,7 @@ async def _preview(
         preview = await preview_bootstrap(cluster, limits, unused - limits.roles)
         if not (cluster.earlier or preview.empty) and (refused := await _edit_refusals(cluster)):
             return refused
+        preview = await with_foreseen_refusals(preview, _steps(cluster, limits, unused - limits.roles), cluster)
         preview = replace(preview, notes=(*preview.notes, *edits.notes))
         return await _with_margin(preview, cluster) if preview.changes else preview
 
@@ -144,13 +147,18 @@ async def preview_bootstrap(cluster: "Cluster", limits: "Limits", unused: frozen
     return previews[-1]
 
 
-async def _preview_once(cluster: "Cluster", limits: "Limits", unused: frozenset[str]) -> "Preview":
+def _steps(cluster: "Cluster", limits: "Limits", unused: frozenset[str]) -> "Plan":
     from meshctl.engine.discovery import roles_of
     from meshctl.engine.plan import bootstrap_plan
+
+    return bootstrap_plan(cluster.topology, roles_of(cluster.topology), limits).without(unused)
+
+
+async def _preview_once(cluster: "Cluster", limits: "Limits", unused: frozenset[str]) -> "Preview":
     from meshctl.engine.preview import Previewer
     from meshctl.host.views import remembering
 
-    steps = bootstrap_plan(cluster.topology, roles_of(cluster.topology), limits).without(unused)
+    steps = _steps(cluster, limits, unused)
     async with remembering(cluster.hosts) as hosts:
         return await Previewer(steps, replace(cluster, hosts=hosts)).run()
 

@@ -1,20 +1,23 @@
 """What is refused is known before the first change, whichever role comes to it and whatever lies before it."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role, Scope
 from meshctl.engine.discovery import discover
-from meshctl.engine.events import Event, RunFinished, State
-from meshctl.engine.foresight import check_new_machine, refusal_report
+from meshctl.engine.events import Change, Event, RunFinished, State
+from meshctl.engine.foresight import check_new_machine, refusal_report, with_foreseen_refusals
 from meshctl.engine.plan import Plan, bootstrap_plan
-from meshctl.engine.preview import Previewer
+from meshctl.engine.preview import Preview, Previewer
 from meshctl.errors import FormerSelfError, HostsError, RefusedError
 from meshctl.host import Host
 from meshctl.host.fake import FakeHost
 from meshctl.topology import Node
+from meshctl.topology.settings import Incus
+from tests.clusters import cluster_of
 from tests.unit.engine.toys import Diary, MakeRole, ToyRole
 
 ROLES = discover()
@@ -97,3 +100,18 @@ async def test_a_new_machine_is_looked_at_before_the_others_change(
     with pytest.raises(HostsError, match="node3: it is in use") as caught:
         await check_new_machine(plan, cluster, new)
     assert caught.value.exit_code == RefusedError.exit_code
+
+
+@pytest.mark.parametrize(
+    ("policy", "status", "problems", "notes"),
+    [("Installed: 6.0.4-2", 0, ["incus_images.prepare"], 0), ("Installed: 7.0.1-1", 0, [], 0), ("", 100, [], 3)],
+)
+async def test_a_plan_shows_what_a_role_refuses_only_before_the_run(cluster, policy, status, problems, notes):
+    image = {"image": "library/nginx:stable", "server": "https://registry.example.net", "protocol": "oci"}
+    topology = replace(cluster.topology, incus=Incus(images={"nginx": image}))
+    hosts = [FakeHost(node.name).on("apt-cache policy incus", policy, status=status) for node in topology.nodes]
+    role = type("Images", (ROLES["incus_images"],), {"needs": frozenset()})
+    cluster = cluster_of(topology, hosts)
+    change = Change("incus_images@node1", "node1", "run", "incus query", "there is no image nginx", "")
+    preview = await with_foreseen_refusals(Preview((change,), (), ()), plan_of(cluster, [role]), cluster)
+    assert ([step for step, _ in preview.problems], len(preview.notes)) == (problems, notes)
