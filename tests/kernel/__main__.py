@@ -8,7 +8,7 @@ import time
 import traceback
 from pathlib import Path
 
-from tests.kernel import building, fencing, hardware, power, replacing, stalling
+from tests.kernel import building, fencing, hardware, power, replacing, restoring, stalling
 from tests.kernel.cluster import lab_in, resumed_cluster
 from tests.lab.conftest import ROOT
 from tests.life.daemons import NoAnswerError
@@ -17,7 +17,7 @@ from tests.vagrant.results import Results
 STAGES = {
     stage.__name__: stage
     for stage in (
-        *(building.bootstrap, building.guests),
+        *(building.bootstrap, building.guests, restoring.backup),
         *(fencing.cut, fencing.pause, fencing.without_healing),
         *(hardware.partition_label, hardware.apparmor, hardware.clock, hardware.time_server, hardware.vlan),
         *(stalling.stall, power.shutdown, power.panic, power.hang),
