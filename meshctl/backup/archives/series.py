@@ -13,7 +13,7 @@ ARCHIVE.incomplete               a mark that the archive of this name lacks data
 
 import json
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cache, partial
@@ -161,25 +161,43 @@ def surplus(folder: Location, cluster: str, keep: int) -> list[Location]:
     that a retained archive is based on are retained too.
     """
     archives = entries(folder, cluster)
+    needed: set[Entry] = set()
+    for entry in _retained_entries(folder, archives, keep):
+        needed.update(_chain(archives, entry.stamp))
+    files = []
+    for entry in archives.values():
+        if entry not in needed:
+            files += _files_of(folder, entry)
+    return files
+
+
+def _retained_entries(folder: Location, archives: dict[str, Entry], keep: int) -> Iterator[Entry]:
+    """Yield the archives that fewer than `keep` complete ones replace."""
     complete = list(complete_entries(folder, archives))
-    excluded = {entry: _exclusions(folder, entry) for entry in archives.values() if entry.volumes}
+    exclusions = {entry: _exclusions(folder, entry) for entry in archives.values() if entry.volumes}
+    for old in archives.values():
+        replacements = [new for new in complete if _replaces(new, old, exclusions)]
+        if len(replacements) < keep:
+            yield old
 
-    def replaces(new: Entry, old: Entry) -> bool:
-        """Without a record, the old archive may hold every kind of data, and the new one may lack any."""
-        lacks = excluded.get(new)
-        return not old.volumes or (lacks is not None and lacks <= (excluded[old] or frozenset()))
 
-    retained = (
-        old for old in archives.values() if sum(new.stamp > old.stamp and replaces(new, old) for new in complete) < keep
-    )
-    needed = {entry for one in retained for entry in _chain(archives, one.stamp)}
-    files = (
-        folder / name
-        for entry in archives.values()
-        if entry not in needed
-        for name in (entry.incomplete_mark, entry.name, entry.size_record, entry.exclusion_record)
-    )
-    return [file for file in files if file.exists()]
+def _replaces(new: Entry, old: Entry, exclusions: Mapping[Entry, frozenset[str] | None]) -> bool:
+    """Return whether an archive is newer than another, and holds every kind of data that the other may hold."""
+    if new.stamp <= old.stamp:
+        return False
+    if not old.volumes:
+        return True
+    excluded_from_new = exclusions.get(new)
+    if excluded_from_new is None:  # An archive without volumes, or without a record, may lack any kind of data.
+        return False
+    excluded_from_old = exclusions[old] or frozenset()  # Without a record, it may hold every kind.
+    return excluded_from_new <= excluded_from_old
+
+
+def _files_of(folder: Location, entry: Entry) -> list[Location]:
+    """Return an archive with the marks and records that it has."""
+    names = (entry.incomplete_mark, entry.name, entry.size_record, entry.exclusion_record)
+    return [folder / name for name in names if (folder / name).exists()]
 
 
 def prune(folder: Location, cluster: str, keep: int) -> list[Location]:
