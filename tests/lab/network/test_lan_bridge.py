@@ -83,6 +83,11 @@ def check_renewal(lab: Lab, device: str) -> None:
         time.sleep(2)
 
 
+def remove_link_local_address(lab: Lab) -> None:
+    """Remove the address that dhcpcd keeps if it got no lease during a rollback; see the README of the role nics."""
+    lab.ssh("node1", f"ip -4 address flush dev {NIC} to 169.254.0.0/16")
+
+
 def carrier_changes(lab: Lab) -> str:
     return lab.ssh("node1", f"cat /sys/class/net/{NIC}/carrier_changes")
 
@@ -142,8 +147,7 @@ def test_a_bridge_that_gets_no_lease_is_rolled_back(lab: Lab) -> None:
     assert f"instead of {ADDRESS}" in said
     assert carrier_changes(lab) == before
     check_renewal(lab, NIC)
-    # dhcpcd keeps the link-local address that it took while the server was silent; see the README of the role nics.
-    lab.ssh("node1", f"ip -4 address flush dev {NIC} to 169.254.0.0/16")
+    remove_link_local_address(lab)
     check_network(lab, NIC)
 
 
@@ -155,6 +159,7 @@ def test_a_failing_ifup_is_rolled_back_at_once(lab: Lab) -> None:
     assert done.returncode == 4, said
     assert "ifup: failed to bring up" in said
     check_renewal(lab, NIC)
+    remove_link_local_address(lab)
     check_network(lab, NIC)
 
 
