@@ -13,6 +13,7 @@ from meshctl.errors import ParseError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import select
+from meshctl.services.incus.unanswered import is_unanswered
 
 from . import offline
 
@@ -145,7 +146,7 @@ async def list_for_backup(host: Host) -> list[Item]:
 async def list_with_snapshots(host: Host) -> list[Item]:
     """Return the objects of `list_for_backup`, with `snapshots` added to the body of each one that has snapshots."""
     listed = await list_objects(host)
-    lacks_member = any(offline.is_placeholder(one.body) for one in listed)
+    lacks_member = any(is_unanswered(one.body) for one in listed)
     owners = {tuple(row) for row in await select(host, database.SNAPSHOT_OWNERS)}
 
     async def completed(item: Item) -> Item:
@@ -164,7 +165,7 @@ async def _snapshots(host: Host, item: Item, *, lacks_member: bool) -> Sequence[
 
 async def _with_stopped_instances(host: Host, items: Sequence[Item]) -> list[Item]:
     async def completed(item: Item) -> Item:
-        if item.kind != "instance" or not offline.is_placeholder(item.body):
+        if item.kind != "instance" or not is_unanswered(item.body):
             return item
         return replace(item, body=await offline.stopped_instance(host, item.project, item.body))
 

@@ -32,11 +32,6 @@ _STOPPED = {"status": "Stopped", "status_code": 102}
 Body = Mapping[str, Any]
 
 
-def is_placeholder(instance: Body) -> bool:
-    """Return whether the API has listed only the name and the location of an instance."""
-    return instance.get("status") == "Error" and not instance.get("config")
-
-
 async def stopped_instance(host: Host, project: str, placeholder: Body) -> Body:
     """Return the description of an instance that is recorded as stopped, and the placeholder of any other.
 

@@ -13,7 +13,7 @@ def is_unanswered(instance: Any) -> bool:
     Incus gives such an instance the status Error, and no options, devices or profiles (cmd/incusd/instances_get.go).
     The instance may still be running. An instance whose own process hangs has the same status, with its options.
     """
-    return bool(instance["status"] == "Error" and not instance["config"])
+    return bool(instance.get("status") == "Error" and not instance.get("config"))
 
 
 def unanswered_error(name: str, member: str) -> HostError:
