@@ -63,12 +63,20 @@ class Lab:
         return done.stdout
 
 
+def release_options(options: tuple[str, ...]) -> tuple[str, ...]:
+    """Add `--backports` to the options of `lab up` if MESHCTL_BACKPORTS is set, and the test chooses no release."""
+    chooses = any(option.startswith(("--release", "--backports", "--pc")) for option in options)
+    if chooses or not os.environ.get("MESHCTL_BACKPORTS"):
+        return options
+    return (*options, "--backports")
+
+
 def running_lab(name: str, *options: str, topology: str = TRIANGLE) -> Iterator[Lab]:
     """A fresh lab, gone afterwards."""
     lab = Lab(name, topology)
     lab.ok("lab", "down", lab.topology)
     try:
-        lab.ok("lab", "up", lab.topology, *options, timeout=900)
+        lab.ok("lab", "up", lab.topology, *release_options(options), timeout=900)
         yield lab
     finally:
         lab.ok("lab", "down", lab.topology)

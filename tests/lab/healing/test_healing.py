@@ -30,6 +30,8 @@ def workload(tmp_path_factory):
         with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
             for node in NODES:
                 workload.launch(f"on-{node}", f"--target {node}")
+            if lab.ssh("node1", "incus --version").startswith("7."):  # Incus 6.0.4 does not know this value.
+                lab.ssh("node1", "incus config set on-node2 boot.autostart=last-state")
             yield workload
 
 
