@@ -27,6 +27,9 @@ uplink:
 ceph:
   filesystems: {shared: {}}
 
+# The smoke test could otherwise start its machine on node4 with KVM, which crashes the QEMU that emulates that host.
+incus: {virtual_machines: false}
+
 ssh: {connect_timeout: 180}
 ospf: {hello: 5, dead: 40}
 bfd: {interval: 2000, multiplier: 5}
