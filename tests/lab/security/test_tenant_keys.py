@@ -19,7 +19,7 @@ CLIENT = Path(__file__).with_name("tenant_client.py").read_text()
 TENANT = """
 incus:
   projects:
-    shop: {pools: {remote: 2GiB}, networks: [overlay], instance: {disk: 100MiB}}
+    shop: {pools: {remote: 2GiB}, networks: [overlay], instance: {disk: 256MiB}}
   certificates:
     alice: {certificate: alice.crt, projects: [shop]}
 """
