@@ -9,7 +9,7 @@ from meshctl.contract.existing import Existing, Inventory, Omission, together
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus import Resource, importable
-from meshctl.services.incus.storagepools import wanted
+from meshctl.services.incus.storagepools import endpoint_ca, wanted
 from meshctl.services.incus.storagepools.sources import member_configs, source
 from meshctl.topology.pools import MEMBERS_OWN
 
@@ -25,9 +25,8 @@ async def importable_pools(cluster: Cluster) -> Inventory:
     """Return the storage pools and pool settings that are not in the topology file."""
     topology, host = cluster.topology, cluster.leader
     pools = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
-    named = {
-        one.name: {*one.config, *one.once} for one in (wanted.remote(topology), *wanted.additional_pools(topology))
-    }
+    additional = await endpoint_ca.accepted_pools(host, topology)
+    named = {one.name: {*one.config, *one.once} for one in (wanted.remote(topology), *additional)}
     named.setdefault(topology.incus.local_pool, set())
     beside = (
         importable.omitted_settings(f"the storage pool {name}", pools[name].config, known | _CHOSEN)

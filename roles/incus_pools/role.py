@@ -15,8 +15,8 @@ from meshctl.services import incus as incusapi
 from meshctl.services.disks.overwriting import overwritten_disks
 from meshctl.services.incus import creation, deleted_settings, unavailable
 from meshctl.services.incus.resources import Declared
-from meshctl.services.incus.storagepools import judge, making, wanted
-from meshctl.services.incus.storagepools.wanted import ENDPOINT
+from meshctl.services.incus.storagepools import endpoint_ca, judge, making, wanted
+from meshctl.services.incus.storagepools.wanted import CA_FILE, ENDPOINT
 from meshctl.topology import Node
 
 from . import local
@@ -67,7 +67,7 @@ class IncusPoolsRole(Role):
 
     async def _converge(self, host: Host, cluster: Cluster) -> None:
         pools = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
-        for pool in wanted.additional_pools(self.topology):
+        for pool in await endpoint_ca.accepted_pools(host, self.topology):
             current = pools.get(pool.name)
             creation.refuse_other(host, pool, current)
             await making.converge(host, cluster, pool, current)
@@ -88,8 +88,10 @@ class IncusPoolsRole(Role):
         if not further:
             return []
         listed = incusapi.read(host, incusapi.POOLS, incusapi.pools)
-        pools, unusable = await asyncio.gather(listed, unavailable.problems(host, further))
-        judged = [problem for pool in further for problem in judge.pool(host.name, pool, pools)]
+        pools, accepted, unusable = await asyncio.gather(
+            listed, endpoint_ca.accepted_pools(host, self.topology), unavailable.problems(host, further)
+        )
+        judged = [problem for pool in accepted for problem in judge.pool(host.name, pool, pools)]
         return [*judged, *unusable, *await _bucket_problems(cluster, further)]
 
 
@@ -109,7 +111,7 @@ async def _bucket_problems(cluster: Cluster, pools: Sequence[creation.Wanted]) -
     async def check(node: Node, host: Host) -> list[Problem]:
         found = []
         for pool in (pool for pool in pools if ENDPOINT in pool.config):
-            url, ca = pool.config[ENDPOINT], pool.config.get(f"{ENDPOINT}_cert_file", "")
+            url, ca = pool.config[ENDPOINT], pool.config.get(CA_FILE, "")
             result = await host.query(["python3", "-c", _S3_REQUEST, url, ca, host.patience(5)], ok=(0, 1))
             if not result.ok:
                 what = f"Incus cannot create buckets in the pool {pool.name}"

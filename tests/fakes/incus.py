@@ -318,6 +318,8 @@ class World:
         }
         config = daemon.config | (self.config if daemon.clustered else {})
         extensions = ["storage", *(["cluster_evacuating_restoring"] if daemon.version > "6.0.4" else [])]
+        if daemon.version >= "7.0.2":
+            extensions.append("storage_cephobject_endpoint_cert")
         return {"config": config, "environment": environment, "api_extensions": extensions}
 
     def _member(self, name: str) -> Json:

@@ -10,6 +10,7 @@ from meshctl.topology.storage import GatewaySection
 from . import locks
 
 ENDPOINT = "cephobject.radosgw.endpoint"
+CA_FILE = f"{ENDPOINT}_cert_file"
 
 CLIENT = "incus"
 """The cephx user of Incus. The role ceph_config must write its keyring on every host before a pool is created."""
@@ -58,7 +59,7 @@ def _gateway_settings(topology: Topology) -> dict[str, str]:
     gateway = topology.ceph.gateway or GatewaySection()
     first = next((node for node in topology.nodes if runs_gateway(topology, node)), topology.nodes[0])
     name = shared_name(topology) or first.management
-    return {ENDPOINT: gateway.endpoint(name)} | ({f"{ENDPOINT}_cert_file": CA} if gateway.tls else {})
+    return {ENDPOINT: gateway.endpoint(name)} | ({CA_FILE: CA} if gateway.tls else {})
 
 
 def on_ceph(kind: str) -> dict[str, str]:

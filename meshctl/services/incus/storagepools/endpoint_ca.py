@@ -1,0 +1,46 @@
+"""Give a bucket pool the CA of its S3 endpoint in the form that the running Incus accepts.
+
+Incus 6.0 takes the path of a file. Incus 7.0.2 rejects that key, and takes the certificate itself. An upgrade converts
+the key of an existing pool.
+"""
+
+from dataclasses import replace
+from typing import Any
+
+from meshctl.errors import HostError
+from meshctl.host.base import Host
+from meshctl.services import incus as incusapi
+from meshctl.services.incus.creation import Wanted
+from meshctl.services.parsing import parser
+from meshctl.topology import Topology
+
+from .wanted import CA_FILE, ENDPOINT, additional_pools
+
+CA_TEXT = f"{ENDPOINT}_cert"
+_EXTENSION = "storage_cephobject_endpoint_cert"
+
+
+async def accepted_pools(host: Host, topology: Topology) -> list[Wanted]:
+    """Return the additional storage pools of the topology, with the keys that the Incus on `host` accepts."""
+    pools = additional_pools(topology)
+    if not any(CA_FILE in pool.config for pool in pools) or not await incusapi.read(host, "/1.0", _takes_text):
+        return pools
+    return [await _with_text(host, pool) for pool in pools]
+
+
+@parser
+def _takes_text(server: Any) -> bool:
+    return _EXTENSION in server["api_extensions"]
+
+
+async def _with_text(host: Host, pool: Wanted) -> Wanted:
+    """Replace the path of the CA file with its content, unless the topology gives the certificate itself."""
+    config = dict(pool.config)
+    path = config.pop(CA_FILE, "")
+    if path and CA_TEXT not in config:
+        text = await host.read(path)
+        if text is None:
+            advice = f"Copy the file to {host.name}, or correct `{CA_FILE}` in `incus.storage.{pool.name}.config`."
+            raise HostError(host.name, f"the CA file {path} of the storage pool {pool.name} is missing", advice=advice)
+        config[CA_TEXT] = text
+    return replace(pool, config=config)

@@ -1,0 +1,63 @@
+"""A bucket pool trusts the CA of a gateway with TLS, on each series of Incus."""
+
+import pytest
+
+from meshctl.errors import HostError
+from meshctl.host.base import File
+from meshctl.services.incus.storagepools.endpoint_ca import CA_TEXT
+from meshctl.services.incus.storagepools.wanted import CA_FILE
+from meshctl.services.tls import CA
+from meshctl.topology import load
+from tests.fakes import incus as incusworld
+from tests.roles import golden
+from tests.roles.incus_pools.pool_hosts import apply, hosts, incus, verify
+
+__all__ = ["hosts", "incus"]  # the fixtures
+
+BUCKETS = "ceph: {gateway: {tls: true}}\nincus: {storage: {s3: {driver: cephobject}}}\n"
+
+
+@pytest.fixture
+def topology(tmp_path):
+    file = tmp_path / "buckets.yaml"
+    file.write_text((golden.TOPOLOGIES / "triangle.yaml").read_text() + BUCKETS)
+    return load(file)
+
+
+def prepare(hosts, incus, version, certificate):
+    for name, host in hosts.items():
+        incus.daemons[name].version = version
+        host.on("python3 -c *")
+        if certificate:
+            host.files[CA] = File(certificate.encode())
+
+
+def trusted(incus):
+    return {key: value for key, value in incus.pools["s3"]["config"].items() if key in {CA_FILE, CA_TEXT}}
+
+
+@pytest.mark.parametrize(("version", "expected"), [("6.0.4", {CA_FILE: CA}), ("7.0.2", {CA_TEXT: "the CA\n"})])
+async def test_the_pool_gets_the_key_that_its_incus_accepts(topology, hosts, incus, version, expected):
+    prepare(hosts, incus, version, "the CA\n")
+    await apply(topology, hosts)
+    assert trusted(incus) == expected
+    assert await verify(topology, hosts) == []
+    before = incusworld.changes(hosts)
+    await apply(topology, hosts)
+    assert incusworld.changes(hosts) == before
+
+
+async def test_the_copy_in_incus_follows_a_new_ca(topology, hosts, incus):
+    prepare(hosts, incus, "7.0.2", "the old CA\n")
+    await apply(topology, hosts)
+    prepare(hosts, incus, "7.0.2", "the new CA\n")
+    assert await verify(topology, hosts) == [f"the setting {CA_TEXT} of storage pool s3 differs from the topology"]
+    await apply(topology, hosts)
+    assert trusted(incus) == {CA_TEXT: "the new CA\n"}
+
+
+async def test_a_missing_ca_file_is_named(topology, hosts, incus):
+    prepare(hosts, incus, "7.0.2", None)
+    with pytest.raises(HostError, match=f"the CA file {CA} of the storage pool s3 is missing"):
+        await apply(topology, hosts)
+    assert "s3" not in incus.pools
