@@ -52,7 +52,7 @@ def fill(lab, size):
     for name, guest, used in (("large", "node1-1", size * 10 // 11), ("small", "node1-2", size // 11)):
         volume, path = f"remote {name}", f"/var/lib/incus/storage-pools/remote/custom/default_{name}"
         lab.ssh("node1", f"incus storage volume create {volume} size={used * 5 // 4 >> 20}MiB")
-        lab.ssh("node1", f"incus storage volume attach {volume} {guest} /data && echo hello >{path}/hello")
+        lab.ssh("node1", f"incus storage volume attach {volume} {guest} {name} /data && echo hello >{path}/hello")
         assert not lab.there("node1", f"python3 - {path}/data {used}", given=HALF_COMPRESSIBLE, timeout=3600).returncode
 
 

@@ -12,7 +12,7 @@ NAME, VOLUME = "saved", "saved_data"
 _CREATE = f"""set -e; exec </dev/null
 incus storage volume create remote {VOLUME} size=64MiB
 incus create -q box {NAME} -d root,size=256MiB --target {CONTAINERS[0]}
-incus storage volume attach remote {VOLUME} {NAME} /data
+incus storage volume attach remote {VOLUME} {NAME} {VOLUME} /data
 """
 _SUMS = "sha256sum /root/a /data/a"
 _OVERWRITE = f"""set -e

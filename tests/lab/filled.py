@@ -45,14 +45,14 @@ incus network zone record entry add example.net www A 192.0.2.1
 incus profile create small; incus profile set small limits.memory=200MiB; incus profile set default limits.processes=500
 incus storage volume create remote data size=200MiB; incus storage volume create remote raw --type block size=64MiB
 incus create -q box web -n inner -p default -p small -c environment.TOKEN=s3cret --target node1
-incus storage volume attach remote data web /data; incus start web
+incus storage volume attach remote data web data /data; incus start web
 put web /root/a 20000000; put web /data/a 1000000
 incus snapshot create web first; incus storage volume snapshot create remote data first
 incus config set web user.stage=2; put web /root/a 1000; incus snapshot create web dropped
 put web /root/b 1000; incus snapshot create web renamed; put web /data/a 10
 rbd bench --io-type write --io-pattern rand --io-total 400K incus/custom_default_raw.block >/dev/null
 incus storage volume create local cache --target node2; incus storage volume create local cache --target node3
-incus create -q box scratch -s local --target node2; incus storage volume attach local cache scratch /cache
+incus create -q box scratch -s local --target node2; incus storage volume attach local cache scratch cache /cache
 incus start scratch; put scratch /root/a 5000; put scratch /cache/a 5000; incus snapshot create scratch first
 incus create -q --empty --vm machine -d root,size=1GiB -c limits.memory=256MiB; incus snapshot create machine first
 incus publish -q web/first --alias golden os=busybox

@@ -38,7 +38,7 @@ def record(version, commit, directory):
         subprocess.run([*release, "bootstrap", topology, "--yes"], cwd=source, timeout=1200, check=True)
         launch_containers(lab, web="")
         lab.ssh("node1", "incus storage volume create remote data size=32MiB </dev/null")
-        lab.ssh("node1", "incus storage volume attach remote data web /data")
+        lab.ssh("node1", "incus storage volume attach remote data web data /data")
         for line in LINES:
             for file in FILES:
                 lab.ssh("node1", f"incus exec -T web -- sh -c 'echo {line} >>{file}; sync -f {file}'")

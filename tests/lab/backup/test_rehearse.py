@@ -66,7 +66,7 @@ incus exec web -- /bin/busybox sh -c 'echo precious >/note; sync /note'
 incus project create shop -c features.images=false </dev/null
 incus init httpd db --project shop -s local -n overlay </dev/null
 incus storage volume create remote data --project shop </dev/null
-incus storage volume attach remote data db /data --project shop
+incus storage volume attach remote data db data /data --project shop
 """
 MARKUP = "<img src=x onerror=document.title=1>"
 BROKEN = f"""

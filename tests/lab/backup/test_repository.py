@@ -32,7 +32,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 GUESTS = """set -e; exec </dev/null
 incus storage volume create remote data size=400MiB; incus storage volume create remote raw --type block size=64MiB
 for name in web idle; do incus create -q box $name -d root,size=256MiB --target node1; done
-incus storage volume attach remote data web /data; incus start web
+incus storage volume attach remote data web data /data; incus start web
 incus exec -T web -- sh -c 'head -c 200000000 /dev/urandom >/data/big; echo one >/data/a; sync -f /data/a'
 rbd bench --io-type write --io-pattern rand --io-total 20K incus/custom_default_raw.block >/dev/null
 """

@@ -31,7 +31,7 @@ SECTIONS = "ceph: {filesystems: {shared: {}}, gateway: {tls: true, users: [app]}
 WEB = """set -e; exec </dev/null
 incus storage volume create remote data size=400MiB
 incus create -q box web -d root,size=256MiB --target node1
-incus storage volume attach remote data web /data
+incus storage volume attach remote data web data /data
 incus start web
 """
 COLD = """set -e; exec </dev/null
@@ -39,7 +39,7 @@ incus profile create small
 incus profile set small limits.memory=200MiB user.note=profile
 incus storage volume create remote attic size=64MiB
 incus create -q box cold -p default -p small -c user.note=own -d root,size=256MiB --target node3
-incus storage volume attach remote attic cold /attic
+incus storage volume attach remote attic cold attic /attic
 incus start cold
 incus exec -T cold -- sh -c 'head -c 1000000 /dev/urandom >/root/a; head -c 1000000 /dev/urandom >/attic/a'
 incus exec -T cold -- sh -c 'sync -f /root/a; sync -f /attic/a; sha256sum /root/a /attic/a' >/var/tmp/cold.sums

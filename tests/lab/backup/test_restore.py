@@ -26,12 +26,12 @@ incus profile device add default eth0 nic network=overlay name=eth0 --project sh
 incus storage volume create remote data size=200MiB
 incus storage volume create remote raw --type block size=100MiB
 incus create -q box web -s remote -n inner -c environment.TOKEN=s3cret
-incus storage volume attach remote data web /data; incus start web
+incus storage volume attach remote data web data /data; incus start web
 incus launch -q box till --project shop
 incus create -q box scratch -s local
 rbd create -s 8 incus/mine; ceph osd pool create own 1; rbd pool init own; rados -p own put a /bin/sh
 incus storage volume create local cache --target node2
-incus create -q box wiki --target node2; incus storage volume attach local cache wiki /cache
+incus create -q box wiki --target node2; incus storage volume attach local cache wiki cache /cache
 incus snapshot create wiki before
 incus profile set default limits.processes=500
 incus network set UPLINK ipv4.routes=198.51.100.0/24
