@@ -111,7 +111,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "Endpoint": _applied("url url_file secret"),
     "FilesystemPoolSection": _POOL | _refused("pool", "Add a file system, and copy the files."),
     "FilesystemSection": _applied("metadata data snapshots"),
-    "Firewall": _applied("enabled clients"),
+    "Firewall": _applied("enabled clients nas_clients"),
     "Floating": _applied("address names vrrp"),
     "ForwardSection": _applied("target ports"),
     "GatewaySection": _applied("port tls names nodes metadata data")

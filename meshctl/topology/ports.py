@@ -53,6 +53,9 @@ class Direction:
 CEPH = "6800-7568"
 """The port range of Ceph's OSDs, managers and metadata servers (ms_bind_port_min, ms_bind_port_max)."""
 
+SHARE_PORTS = {"nfs": (111, 2049), "cifs": (139, 445)}
+"""The standard ports of a NAS, by the file system type of a share. NFS version 3 asks rpcbind on port 111 first."""
+
 _OVN = {
     "northbound": ("6641", "northbound database"),
     "southbound": ("6642", "southbound database"),
@@ -84,6 +87,40 @@ SERVED = Direction(
         ),
     ),
 )
+
+_REACH_OF_INSTANCES = """\
+What an instance reaches depends on the [uplink](../how-to/uplink.md) of its OVN network. The row for a NAT bridge also
+applies to instances that are directly on a `bridge` network. "Open ports" are those that this page does not mark as
+closed, such as SSH and the Incus API.
+
+| uplink | source address | management addresses | mesh addresses | ports of `shares` |
+|---|---|---|---|---|
+| separate network | the OVN router's | nothing | nothing | open |
+| management network | the OVN router's | open ports | nothing | open |
+| NAT bridge | a host's | open ports | nothing | closed |
+
+* If your router forwards packets from the uplink to these addresses, instances reach the open ports there. An instance
+  on a `lan` or `macvlan` network reaches what any machine in that LAN reaches.
+* Behind a NAT bridge, S3, zone transfers and an Incus API with `incus.api: all` are also open at the mesh addresses.
+  The host that has the bridge offers only these, DHCP and DNS, unless the bridge has a `nic`.
+* `firewall.clients` admits an instance behind a NAT bridge to all ports at the mesh addresses. With one port, also list
+  the hosts' management addresses, because the instance arrives at the other hosts with one of them.
+* Behind a NAT bridge, the firewall closes TCP and UDP ports 111 and 2049 of an NFS server, 139 and 445 of an SMB
+  server, and the `port` and `mountport` in a share's `options`. The other services of that machine stay reachable. If a
+  share's `source` has a name, these ports are closed **for all destinations**. If it has an IPv4 address, they are also
+  closed for all IPv6 destinations, and the reverse. `firewall.nas_clients` admits an instance.
+* With the other uplinks, only the NAS can refuse an instance. Export to the hosts' addresses, and not to a subnet that
+  contains `uplink.range`.
+
+The firewall sees all instances of an OVN network with the address of its router, which
+`incus network get NETWORK volatile.network.ipv4.address` prints. To admit all networks, list the bridge's subnet:
+
+```yaml
+firewall: {nas_clients: [172.20.20.0/24]}
+```
+
+From outside, instances are reachable through network forwards, load balancers and addresses in
+`uplink.bgp.announce`."""
 
 DIRECTIONS = (
     Direction(
@@ -118,6 +155,7 @@ DIRECTIONS = (
             ),
             Use(protocol="TCP", port="5209", purpose="Throughput tests with iperf3 by `certify`", closed="mesh"),
         ),
+        after="Each BFD session sends from its own UDP port, starting at 49152. `ss` lists these ports as listening.",
     ),
     Direction(
         "Between hosts, from loopback to loopback",
@@ -212,13 +250,10 @@ DIRECTIONS = (
             Use(
                 protocol="any",
                 ends="anything beyond the uplink",
-                purpose="Outgoing traffic through the OVN router, with NAT to the router's address in `uplink.range`",
+                purpose="Outgoing traffic through the OVN router, with NAT to the router's address on the uplink",
             ),
         ),
-        after="""\
-Hosts do not forward instance traffic into the mesh or the management network. From outside, instances are reachable
-through network forwards, load balancers and addresses in `uplink.bgp.announce`.
-See [The uplink](../how-to/uplink.md).""",
+        after=_REACH_OF_INSTANCES,
     ),
     Direction(
         "On the uplink",
@@ -271,6 +306,10 @@ See [The uplink](../how-to/uplink.md).""",
             ),
             Use(protocol="TCP", purpose="Alerts and metrics, to the servers configured in `monitoring`"),
             Use(protocol="TCP", port=str(NUT), key="ups.port", purpose="Battery status queries to `ups.server`"),
+            Use(
+                protocol="TCP, UDP", port="111, 2049", purpose="NFS servers in `shares`. Version 3 needs further ports"
+            ),
+            Use(protocol="TCP", port="139, 445", purpose="SMB servers in `shares`"),
             Use(protocol="UDP, TCP", port="53", purpose="DNS lookups for the servers above"),
         ),
     ),

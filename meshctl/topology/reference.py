@@ -85,6 +85,10 @@ shows where they block a port for machines that are neither cluster hosts nor li
 * `all`: The port is blocked on all addresses of a host.
 * `mesh`: The port is blocked only on the mesh addresses, so your own services can use it on other addresses.
 
+The firewall recognises a host only by its mesh address. At the management address, a host therefore reaches the same
+ports as any other machine. With [one port](../how-to/links.md#one-port), it also reaches OSPF and UDP ports 3784 and
+3790 there.
+
 """
 
 _LINT_HEAD = """# Lint rules

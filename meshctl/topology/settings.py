@@ -295,6 +295,12 @@ class Firewall(Section):
         description="Additional networks that may reach these services, for example a CephFS client or a monitoring "
         "server.",
     )
+    nas_clients: list[EitherNetwork] = Field(
+        default_factory=list,
+        max_length=MOST_ENTRIES,
+        description="The addresses or networks behind a NAT bridge that may use the servers of `shares`, where they "
+        "have the rights of a host. For an OVN network, list the address of its router on the bridge.",
+    )
 
 
 class Smoke(Section):

@@ -1,7 +1,8 @@
-"""Parse the list of a host's sockets that `ss` prints."""
+"""Parse a host's lists of sockets, tracked connections and addresses."""
 
+import re
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 from meshctl.services.parsing import parser
 
@@ -33,3 +34,36 @@ def _address(text: str) -> IPv4Address | IPv6Address | None:
         return None
     address = ip_address(text.strip("[]").partition("%")[0])
     return getattr(address, "ipv4_mapped", None) or address
+
+
+@dataclass(frozen=True, slots=True)
+class TrackedConnection:
+    """A TCP or UDP connection in the kernel's conntrack table, with the addresses of its first packet."""
+
+    source: IPv4Address | IPv6Address
+    destination: IPv4Address | IPv6Address
+    port: int
+    translated: bool
+    """Whether NAT replaces the source address."""
+
+
+@parser
+def tracked_connections(text: str) -> tuple[TrackedConnection, ...]:
+    """Parse the lines of /proc/net/nf_conntrack that describe TCP or UDP connections."""
+    return tuple(_tracked_connection(line) for line in text.splitlines())
+
+
+def _tracked_connection(line: str) -> TrackedConnection:
+    request, reply = re.findall(r"src=(\S+) dst=(\S+) sport=\d+ dport=(\d+)", line)
+    source, destination, port = request
+    return TrackedConnection(ip_address(source), ip_address(destination), int(port), translated=reply[1] != source)
+
+
+@parser
+def interface_networks(text: str) -> dict[str, list[IPv4Network | IPv6Network]]:
+    """Parse the output of `ip -o address show` into the subnets of each interface."""
+    networks: dict[str, list[IPv4Network | IPv6Network]] = {}
+    for line in text.splitlines():
+        _index, name, _family, address = line.split()[:4]
+        networks.setdefault(name, []).append(ip_network(address, strict=False))
+    return networks

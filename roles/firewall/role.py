@@ -13,6 +13,7 @@ from meshctl.services.systemd.units import reload_if_stale, units
 from meshctl.services.templates import environment
 from meshctl.topology import Node
 
+from .nas_clients import refuse_nas_clients
 from .outside_clients import refuse_outside_clients
 from .rules import rules
 
@@ -56,7 +57,7 @@ class Firewall(Role):
         """Load the firewall rules in one transaction.
 
         The host restores its previous rules unless a new SSH connection confirms the change. Raises RefusedError if the
-        rules would cut off machines that currently use the cluster.
+        rules would cut off machines that currently use the cluster, or instances that use the NAS.
         """
         files = self.render(node)
         if not files:
@@ -69,6 +70,7 @@ class Firewall(Role):
             return
         if fault == _ABSENT:
             await refuse_outside_clients(self.topology, node, host, cluster)
+        await refuse_nas_clients(self.topology, host, cluster)
         async with deadman.guarded(host, {*files, AT_BOOT}, (), deadline=deadman.deadline(self.topology)):
             await host.put(files)
             reason = "the firewall rules have changed" if differing else fault

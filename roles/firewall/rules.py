@@ -9,6 +9,8 @@ from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.ports import closed, served
 
+from .nas import nas_rules
+
 Prefix = IPv4Network | IPv6Network
 
 LINK_LOCAL = IPv6Network("fe80::/10")
@@ -18,6 +20,7 @@ def rules(topology: Topology, node: Node) -> str:
     """Render meshctl's nftables table as a file for `nft -f`."""
     own = mesh_prefixes(topology)
     uplink, instances = _uplink_nics(topology, node), _instance_bridges(topology)
+    peers = _peer_prefixes(topology)
     api = [topology.incus.port] if node.single_address and topology.incus.api == "management" else []
     return environment(__package__).get_template("firewall.nft.j2").render(
         nics=sorted({port.nic for port in node.own_ports}),
@@ -31,6 +34,11 @@ def rules(topology: Topology, node: Node) -> str:
         uplink=uplink,
         instances=instances,
         outside=[*uplink, *instances],
+        bridges=[name for name, network in topology.incus.networks.items() if network.type == "bridge"],
+        peers=by_family(peers),
+        trusted=by_family([*own, *peers]),
+        nas=nas_rules(topology),
+        nas_clients=by_family(topology.firewall.nas_clients),
         providers=providers(topology),
         management=node.management_address,
         ssh=topology.ssh.port,
@@ -44,6 +52,15 @@ def mesh_prefixes(topology: Topology) -> list[Prefix]:
     if topology.nodes[0].single_address:  # Other machines of the LAN have addresses in the loopbacks' prefix.
         return [*(one for one in prefixes if one != topology.loopbacks), *map(ip_network, topology.loopback_addresses)]
     return prefixes
+
+
+def _peer_prefixes(topology: Topology) -> list[Prefix]:
+    """Return the known addresses of the hosts outside the mesh, and those of their BGP peers."""
+    addresses = [node.management_address for node in topology.nodes if node.management_address]
+    addresses += [one.ip for node in topology.nodes for one in node.uplink_addresses]
+    if topology.floating:
+        addresses.append(topology.floating.address)
+    return [ip_network(address) for address in (*addresses, *providers(topology))]
 
 
 def _osd_vm_prefixes(topology: Topology) -> list[Prefix]:

@@ -1,4 +1,4 @@
-"""A topology for the firewall, and the marker of the tests that load its rules."""
+"""Topologies for the firewall, and the marker of the tests that load its rules."""
 
 import pytest
 import yaml
@@ -15,6 +15,13 @@ def triangle(**more) -> Topology:
     for key, section in more.items():
         text[key] = text.get(key, {}) | section
     return loads(yaml.safe_dump(text), TRIANGLE)
+
+
+def behind_nat(bridge=None, **sections) -> Topology:
+    """Return the example with one port and further sections. Its only network is the NAT bridge `nat0`."""
+    path = golden.TOPOLOGIES / "one-port.yaml"
+    networks = {"nat0": {"type": "bridge", "address": "172.20.20.1/24", "address6": "fd00:20::1/64", **(bridge or {})}}
+    return loads(yaml.safe_dump(yaml.safe_load(path.read_text()) | {"incus": {"networks": networks}} | sections), path)
 
 
 real = pytest.mark.needs("root", "nft")
