@@ -21,6 +21,7 @@ theme:
   features: [navigation.tabs, navigation.sections, content.code.copy, search.highlight]
 
 markdown_extensions:
+  - footnotes
   - pymdownx.superfences
   - toc:
       permalink: true
