@@ -1,17 +1,23 @@
 """Keep the shares of a NAS mounted, and start the instances that have waited for them.
 
-A share's path leads through a link that exists only while it is mounted, so nothing sees the empty mount point. This
-program never touches a share itself, because that can hang.
+A share's path leads through a link that exists only while it is mounted, so nothing sees the empty mount point. That
+link is created only after the mount has got the flag `nosymfollow`. This program never touches a share itself, because
+that can hang.
 """
 
 import logging
+from collections.abc import Mapping, Sequence
 
 from . import database, mount_table
 from .instances import expected, marks, mobility, moving
 from .instances.mobility import SHARES
-from .system import System
+from .system import ANSWER, System
 
 LINKS = "/run/meshctl-shares"
+NOSYMFOLLOW = "nosymfollow"
+FOLLOWING = ":symfollow"
+"""The suffix that marks, in this program's arguments, the name of a share whose symbolic links the host follows."""
+MOUNTS = "/proc/self/mountinfo"
 _POLL, _RETRY = 2, 30
 
 _log = logging.getLogger(__name__)
@@ -25,23 +31,39 @@ def mount_unit(name: str) -> str:
     return f"{mount_point(name)[1:].replace('/', '-')}.mount"
 
 
-class Shares:
-    """The shares of the host `host`."""
+def mount_flags(mountinfo: str) -> dict[str, list[str]]:
+    """Return the flags of the topmost mount at each mount point, without the options of its file system."""
+    return {row[4]: row[5].split(",") for row in mount_table.rows(mountinfo)}
 
-    def __init__(self, system: System, host: str, names: set[str]) -> None:
-        self._system, self._host, self._names = system, host, names
+
+def remount_command(name: str, flags: Sequence[str], *, follows_links: bool) -> list[str]:
+    """Return the command that sets or clears `nosymfollow` on a mounted share, and keeps its other `flags`.
+
+    The flag cannot be one of the mount options, because mount.cifs 7.4 passes it to the file system, which rejects it.
+    """
+    kept = [flag for flag in flags if flag != NOSYMFOLLOW]
+    options = ",".join(["remount", "bind", *kept, "symfollow" if follows_links else NOSYMFOLLOW])
+    return ["mount", "--internal-only", "--no-canonicalize", "--no-mtab", "-o", options, "none", mount_point(name)]
+
+
+class Shares:
+    """The shares of the host `host`. `follows_links` says for each name whether the host may follow its links."""
+
+    def __init__(self, system: System, host: str, follows_links: Mapping[str, bool]) -> None:
+        self._system, self._host, self._follows_links = system, host, follows_links
+        self._next_remount = dict.fromkeys(follows_links, 0.0)
         self._returned: set[str] = set()
         self._next_attempt = 0.0
 
     def check(self) -> None:
         system = self._system
-        mounts = {row[1] for row in mount_table.rows(mount_table.read(system))}
-        missing = {name for name in self._names if mount_point(name) not in mounts}
-        for name in self._names:
+        mounts = mount_flags(mount_table.read(system, MOUNTS))
+        missing = {name for name in self._follows_links if mount_point(name) not in mounts}
+        for name in self._follows_links:
             link = system.path(f"{LINKS}/{name}")
             if name in missing:
                 link.unlink(missing_ok=True)
-            elif not link.is_symlink():
+            elif self._set_link_flag(name, mounts[mount_point(name)]) and not link.is_symlink():
                 link.symlink_to(mount_point(name))
                 self._returned.add(name)
         if missing and system.monotonic() >= self._next_attempt:
@@ -50,6 +72,21 @@ class Shares:
         if self._returned and self._may_start():
             self._start_instances()
             self._returned.clear()
+
+    def _set_link_flag(self, name: str, flags: Sequence[str]) -> bool:
+        """Set or clear `nosymfollow` as configured, and return whether the mount now has the right flag."""
+        follows_links = self._follows_links[name]
+        if (NOSYMFOLLOW not in flags) == follows_links:
+            return True
+        if self._system.monotonic() < self._next_remount[name]:
+            return False
+        try:
+            self._system.run(*remount_command(name, flags, follows_links=follows_links), seconds=ANSWER)
+        except OSError as error:
+            _log.warning("the flag %s of the share %s could not be changed: %s", NOSYMFOLLOW, name, error)
+            self._next_remount[name] = self._system.monotonic() + _RETRY
+            return False
+        return True
 
     def _may_start(self) -> bool:
         """Return whether Incus has finished its own starts, and no run of meshctl changes this host."""
@@ -72,7 +109,7 @@ class Shares:
 
 
 def main(system: System, host: str, *names: str) -> None:
-    shares = Shares(system, host, set(names))
+    shares = Shares(system, host, {name.removesuffix(FOLLOWING): name.endswith(FOLLOWING) for name in names})
     while True:
         try:
             shares.check()

@@ -222,7 +222,8 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("gateway gateway6 routes")
     | _applied("range range6", "Routers outside the new range get a new address.")
     | _applied("dns", _DNS),
-    "Share": _applied("source user secret options", "Running instances keep the old mount until they restart."),
+    "Share": _applied("source user secret options", "Running instances keep the old mount until they restart.")
+    | _applied("follow_links", "Turning it off is refused while a disk's source or a backup leads through a link."),
     "Ups": _applied("host driver device options server port name user secret"),
     "UserSection": _applied("projects view"),
     "Zabbix": _applied("server port secret"),

@@ -15,6 +15,11 @@ class Share(Section):
     user: UserName | None = Field(None, description="The SMB user. Default: a guest.")
     secret: LocalPath | None = Field(None, description="The file with the password of `user`.")
     options: MountOptions | None = Field(None, description="Further mount options, such as `vers=4.1,hard`.")
+    follow_links: bool = Field(
+        default=False,
+        description="Whether the hosts follow symbolic links on the share. Whoever can write to it can then point a "
+        "guest's disk or a backup at the hosts' files.",
+    )
 
     @property
     def kind(self) -> str:

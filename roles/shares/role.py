@@ -4,7 +4,7 @@ import asyncio
 from typing import ClassVar
 
 from meshctl.agent.instances.mobility import SHARES
-from meshctl.agent.shares import LINKS, mount_point, mount_unit
+from meshctl.agent.shares import FOLLOWING, LINKS, mount_point, mount_unit
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error, split
 from meshctl.contract.role import Problem, Role
@@ -20,11 +20,18 @@ from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.shares import Share
 
+from . import symbolic_links
 from .removal import UNIT, credentials, remove_others
 
 _CREATE = 'mkdir -p "$1" && chattr +i "$1" && ln -sT "$2" "$3"'
 # `stat` gets no pipe, because it can outlive its signal.
 _ANSWERS = 'timeout -s KILL "$1" stat -f "$2/." >/dev/null 2>&1 </dev/null'
+_CONTAINER_ROOT = 1_000_000
+"""The host's ID for an unprivileged container's root: the first subordinate ID that Debian's Incus package adds."""
+_OWNERSHIP_OPTIONS = frozenset(
+    {"uid", "gid", "noperm", "multiuser", "cifsacl", "idsfromsid", "modefromsid", "unix", "linux", "posix"}
+)
+"""The options of mount.cifs(8) with which the operator decides who owns the files or may write them."""
 
 
 class SharesRole(Role):
@@ -57,6 +64,7 @@ class SharesRole(Role):
             self._credentials(cluster.first_node, name)
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        await symbolic_links.refuse_paths_through_links(host, cluster)
         await remove_others(host, self._shares)
         for name, share in self._shares.items():
             if not await present(host, f"/sbin/mount.{share.kind}"):
@@ -86,17 +94,18 @@ class SharesRole(Role):
     def _mount(self, name: str) -> Files:
         share, seconds = self._shares[name], round(self.topology.timeouts.stretched(20))
         template = environment(__package__).get_template("share.mount.j2")
-        values = {"name": name, "share": share, "where": mount_point(name), "options": _options(name, share)}
+        values = {"name": name, "share": share, "where": mount_point(name), "options": mount_options(name, share)}
         return {unit_file(mount_unit(name)): text(template.render(values, seconds=seconds))}
 
     def _service(self, node: Node) -> Files:
-        command = agent.command(self.topology, "keep-shares", node.name, *self._shares)
+        names = [name + FOLLOWING if share.follow_links else name for name, share in self._shares.items()]
+        command = agent.command(self.topology, "keep-shares", node.name, *names)
         template = environment(__package__).get_template("shares.service.j2")
         return {unit_file(UNIT): text(template.render(command=command, watchdog=watchdog_settings(self.topology)))}
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check the shares. A dead NAS must block no maintenance, so it fails only a run that changes them."""
-        found = await problems(cluster, seconds=5)
+        found = [*await problems(cluster, seconds=5), *await symbolic_links.problems(cluster)]
         if any(step.startswith(f"{self.name}@") for step in cluster.changed()):
             return found
         for one in found:
@@ -104,10 +113,21 @@ class SharesRole(Role):
         return []
 
 
-def _options(name: str, share: Share) -> list[str]:
+def mount_options(name: str, share: Share) -> list[str]:
     """Return the mount options. A soft mount returns errors in the end, so that instances and hosts can stop."""
     own = "retry=0" if share.kind == "nfs" else f"credentials={credentials(name)}" if share.secret else "guest"
-    return ["nofail", "nosuid", "nodev", "soft", own, *filter(None, [share.options])]
+    return ["nofail", "nosuid", "nodev", "soft", own, *_ownership(share), *filter(None, [share.options])]
+
+
+def _ownership(share: Share) -> list[str]:
+    """Return the options that let a container's root write to an SMB share, which has no Unix owners of its own.
+
+    The kernel checks the mode 0755 against this owner. `noperm` would let every user of a host write instead.
+    """
+    configured = {option.partition("=")[0] for option in (share.options or "").split(",")}
+    if share.kind == "nfs" or configured & _OWNERSHIP_OPTIONS:
+        return []
+    return [f"uid={_CONTAINER_ROOT}", f"gid={_CONTAINER_ROOT}"]
 
 
 async def host_problems(topology: Topology, host: Host, seconds: int) -> list[Problem]:

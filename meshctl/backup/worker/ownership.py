@@ -13,7 +13,8 @@ def return_to_owner(location: str) -> None:
     owner = Path(location, "config").stat()
     if not owner.st_uid:
         return
-    for _, directories, files, parent in os.fwalk(Path(location).resolve()):
+    # With "/.", the kernel resolves a link in `location`. Unlike `Path.resolve`, it honours a share's `nosymfollow`.
+    for _, directories, files, parent in os.fwalk(f"{location}/."):
         for name in (*directories, *files):
             # Another restic may have deleted its lock. An NFS server that refuses root has not let it write this file.
             with suppress(FileNotFoundError, PermissionError):
