@@ -198,6 +198,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _restart("config", "Keys such as `environment.*` require an instance restart, which `status` does not report."),
     "ProjectSection": _applied("pools networks limits instance allow", "Incus rejects a limit below the current usage.")
     | _applied("addresses", "Removing an address that is in use is refused.")
+    | _applied("shares", "Incus rejects the removal of a share that an instance or a profile still uses.")
     | _applied("uplinks", "Adding or deleting the key is refused unless the project is empty.")
     | _refused("images", "The setting can be changed only while the project is empty.")
     | _kept("own_networks profiles", "The network or profile now belongs to the tenant.")

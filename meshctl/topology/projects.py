@@ -18,6 +18,7 @@ from meshctl.topology.values import (
     ProjectName,
     SettingName,
     SettingValue,
+    ShareName,
     Size,
     Url,
 )
@@ -170,6 +171,12 @@ class ProjectSection(Section):
         max_length=MOST_ENTRIES,
         description="The cluster groups from `incus.groups` in which the project's instances may run. `[]` allows "
         "all groups. By default the setting in Incus is left unchanged.",
+    )
+    shares: list[ShareName] = Field(
+        default_factory=list,
+        max_length=MOST_ENTRIES,
+        description="The entries of `shares` that the project's instances may attach as disks. Other host paths stay "
+        "forbidden.",
     )
     limits: LimitsSection = Field(LimitsSection(), description="Limits on the project's total resources.")
     instance: InstanceSection = Field(

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from meshctl.agent.instances.mobility import SHARES
 from meshctl.services.incus import importable
 from meshctl.topology.projects import ALLOWANCES, InstanceSection, LimitsSection, ProjectSection, bytes_of
 
@@ -19,6 +20,7 @@ _LISTS = {
 _LIMITS = {name: f"limits.{name.replace('_', '-')}" for name in LimitsSection.model_fields}
 _SIZE = re.compile(r"[0-9]+([kMGTPE]i?B)?")
 _POOL = "limits.disk.pool."
+_SHARE_PATH = re.compile(rf"{SHARES}/([a-z][a-z0-9_]{{0,31}})")
 
 
 def project(config: Config, pools: Iterable[str], profile: Json) -> dict[str, Json]:
@@ -29,17 +31,27 @@ def project(config: Config, pools: Iterable[str], profile: Json) -> dict[str, Js
     first = [one.get("pool") for one in profile["devices"].values() if one.get("path") == "/"]
     every = sorted(pools, key=lambda pool: (pool not in first, pool))
     limited = {pool: config.get(_POOL + pool) for pool in every if config.get(_POOL + pool) != "0"}
+    shares = _shares(config)
+    allowed = [one for one in ALLOWANCES if config.get(f"restricted.{one}") == "allow"]
     section = {
         "pools": _pools(limited),
         **{
             key: [one.strip() for one in config.get(name, "").split(",") if one.strip()] for key, name in _LISTS.items()
         },
+        "shares": shares,
         "limits": _limits(config, limited),
         "instance": _instance(config, profile, limited),
-        "allow": [one for one in ALLOWANCES if config.get(f"restricted.{one}") == "allow"],
+        "allow": [one for one in allowed if not (shares and one == "devices.disk")],
         "images": "" if config.get("features.images") == "true" else "shared",
     }
     return {key: value for key, value in section.items() if value}
+
+
+def _shares(config: Config) -> list[str]:
+    """Return the shares to which a project's disks are limited, or [] if it may use no host path or any other."""
+    paths = config.get(wanted.DISK_PATHS, "").split(",")
+    names = [found[1] for found in map(_SHARE_PATH.fullmatch, paths) if found]
+    return names if config.get(wanted.DISKS) == "allow" and len(names) == len(paths) else []
 
 
 def _pools(pools: Mapping[str, str | None]) -> Json:
@@ -53,7 +65,7 @@ def _pools(pools: Mapping[str, str | None]) -> Json:
 
 def unsupported_settings(config: Config) -> list[str]:
     """Return the settings of a project for which the topology has no key."""
-    known = wanted.settings(ProjectSection(groups=[]), ())
+    known = wanted.settings(ProjectSection(groups=[], shares=_shares(config)), ())
     return [key for key in importable.user_settings(config) if key not in known and not key.startswith(_POOL)]
 
 

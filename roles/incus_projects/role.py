@@ -112,8 +112,8 @@ def _has_tenancy(topology: Topology) -> bool:
 async def _converge(host: Host, project: Declared, cluster: Cluster, there: Tenants, seen: Seen) -> None:
     """Create or update a project and its default profile, in an order that Incus accepts.
 
-    Incus refuses to remove a network from a project while a profile uses it. It also refuses a profile that uses a
-    network which the project does not allow.
+    Incus refuses to remove a network or a share from a project while a profile uses it. It also refuses a profile that
+    uses one which the project does not allow.
     """
     topology = cluster.topology
     present, section = there.projects.get(project.name), topology.incus.projects[project.name]
@@ -126,19 +126,25 @@ async def _converge(host: Host, project: Declared, cluster: Cluster, there: Tena
         await project_networks.converge(host, topology, project.name, new=present is None)
         await _put_profile(host, project.name, profile, after)
         return
-    networks = [present["config"].get(_ACCESS, ""), project.fields["config"][_ACCESS]]
-    if profile["devices"] != after["devices"] and all(networks) and len(set(networks)) > 1:
-        await _widen(host, project, present, networks)
+    if profile["devices"] != after["devices"]:
+        await _widen(host, project, present)
     await _put_profile(host, project.name, profile, after)
     await resources.converge(host, [project], seen)
 
 
-async def _widen(host: Host, project: Declared, present: Json, networks: list[str]) -> None:
-    """Allow both the old and the new networks while the default profile is changed."""
-    config = {**present["config"], _ACCESS: ",".join(networks)}
-    body = {"description": present.get("description", ""), "config": config}
-    reason = f"the default profile of {project.name} moves to another network"
-    await incusapi.change(host, "PUT", project.path, body, reason=reason)
+async def _widen(host: Host, project: Declared, present: Json) -> None:
+    """Allow both the old and the new networks and shares while the default profile is changed."""
+    old, new = present["config"], project.fields["config"]
+    config = dict(old)
+    for key in (_ACCESS, wanted.DISK_PATHS):
+        if old.get(key) and new.get(key) and old[key] != new[key]:
+            config[key] = f"{old[key]},{new[key]}"
+    if wanted.DISK_PATHS in new and old.get(wanted.DISKS) != "allow":
+        config |= {key: new[key] for key in (wanted.DISKS, wanted.DISK_PATHS)}
+    if config != old:
+        body = {"description": present.get("description", ""), "config": config}
+        reason = f"the default profile of {project.name} moves to another network or share"
+        await incusapi.change(host, "PUT", project.path, body, reason=reason)
 
 
 async def _put_profile(host: Host, project: str, there: Json, after: Json) -> None:

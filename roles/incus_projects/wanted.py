@@ -9,9 +9,10 @@ module closes three remaining gaps:
 """
 
 import base64
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from meshctl.agent.instances.mobility import SHARES
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Topology
 from meshctl.topology.projects import ALLOWANCES, CertificateSection, ProfileSection, ProjectSection, bytes_of
@@ -34,6 +35,8 @@ _DEFAULT_RESTRICTIONS = {
     **{f"restricted.{one}": BLOCKED.get(one, "block") for one in ALLOWANCES},
 }
 """The default restrictions of a restricted project (`allRestrictions` in Incus 6.0)."""
+
+DISKS, DISK_PATHS = "restricted.devices.disk", "restricted.devices.disk.paths"
 
 BOUNDLESS = "1EiB"
 """A disk limit so large that it is effectively unlimited."""
@@ -73,9 +76,20 @@ def settings(project: ProjectSection, pools: Iterable[str]) -> dict[str, str]:
         "restricted.networks.uplinks": ",".join(project.uplinks),
         **({} if project.groups is None else {"restricted.cluster.groups": ",".join(project.groups)}),
         **{f"restricted.{one}": "allow" if one in project.allow else BLOCKED.get(one, "block") for one in ALLOWANCES},
+        **share_settings(project.shares),
         **{f"limits.{name.replace('_', '-')}": _text(value) for name, value in limits.items()},
         **{_POOL + pool: _text(project.pools[pool]) if pool in project.pools else "0" for pool in sorted(pools)},
     }
+
+
+def share_settings(shares: Sequence[str]) -> dict[str, str]:
+    """Return the settings that allow disks on these shares and on no other host path.
+
+    Incus allows every path if the list is empty, so a project without shares gets neither setting.
+    """
+    if not shares:
+        return {}
+    return {DISKS: "allow", DISK_PATHS: ",".join(f"{SHARES}/{name}" for name in shares)}
 
 
 def disk(project: ProjectSection) -> str:

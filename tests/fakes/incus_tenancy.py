@@ -88,6 +88,8 @@ class Tenancy(FakeHost):
             ]
         if path in (named := {"/1.0/projects": self.projects, "/1.0/cluster/groups": self.groups}):
             return [{"name": name, **one} for name, one in named[path].items()]
+        if path.startswith("/1.0/projects/"):
+            return self.projects[path.removeprefix("/1.0/projects/")]
         if path == "/1.0/profiles":
             return [{"project": project, "name": name, **one} for (project, name), one in self.profiles.items()]
         return [
@@ -109,10 +111,10 @@ class Tenancy(FakeHost):
                 self.profiles[body["name"], "default"] = {"config": {}, "devices": {}, "description": ""}
             case "PUT", ["projects", name]:
                 assert all(body["config"].values()), "an empty restriction is none"
-                self._networks(body["config"], self.profiles[name, "default"]["devices"])
+                self._check_restrictions(body["config"], self.profiles[name, "default"]["devices"])
                 self.projects[name] = body
             case "PUT", ["profiles", name]:
-                self._networks(self.projects[project]["config"], body["devices"])
+                self._check_restrictions(self.projects[project]["config"], body["devices"])
                 self.profiles[project, name] = body
             case "POST", ["profiles"]:
                 self.profiles[project, body["name"]] = {"description": "", **body}
@@ -138,7 +140,7 @@ class Tenancy(FakeHost):
             case _:
                 raise AssertionError(method, path)
 
-    def _networks(self, config: Json, devices: Json) -> None:
+    def _check_restrictions(self, config: Json, devices: Json) -> None:
         """Check the project's restrictions, as checkRestrictions in Incus does."""
         allowed = config.get("restricted.networks.access", "")
         for one in devices.values():
@@ -147,3 +149,15 @@ class Tenancy(FakeHost):
                 or (allowed and one["network"] not in allowed.split(","))
             ):
                 raise ValueError("Network not allowed in project")
+            if one["type"] == "disk" and "pool" not in one and not allows_host_path(config, one["source"]):
+                raise ValueError("Disk source path not allowed")
+
+
+def allows_host_path(config: Json, source: str) -> bool:
+    """Return whether a project with these settings may attach a path of the host. An empty list allows every path."""
+    if config.get("restricted") != "true":
+        return True
+    parents = config.get("restricted.devices.disk.paths", "").split(",")
+    return config.get("restricted.devices.disk") == "allow" and any(
+        f"{source}/".startswith(f"{one}/") for one in parents
+    )

@@ -85,6 +85,11 @@ CASES = {
     "incus-option-names": TRIANGLE + "incus: {instances: {a: {config: {limit.cpu: 2}}}}\n",
     "incus-moves-instances": TRIANGLE + "incus: {config: {cluster.healing_threshold: 30}}\n",
     "share-login": TRIANGLE + "shares: {films: {source: //nas/films, user: me}}\n",
+    "share-or-all-paths": tenant("shop: {pools: [remote], shares: [nas], allow: [devices.disk]}")
+    + "shares: {nas: 'nas:/a'}\n",
+    "share-holds-backups": tenant("shop: {pools: [remote], shares: [nas]}")
+    + "shares: {nas: 'nas:/a', films: 'nas:/b'}\nbackup: {to: 'restic:/mnt/meshctl/nas/home'}\n"
+    + f"monitoring: {{}}\nsecrets: {{age_recipients: [{AGE}]}}\n",
     "share-exists": TRIANGLE + "incus: {instances: {a: {devices: {d: {type: disk, source: /mnt/meshctl/a}}}}}\n",
     "instance-gateway": TRIANGLE
     + "incus: {networks: {n: {type: lan}}, instances: {a: {networks: {eth0: {network: n, address: 192.0.2.9}}}}}\n",

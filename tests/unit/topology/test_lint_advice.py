@@ -209,7 +209,15 @@ FIXES = [
     Fix("secret-in-clear", "without TLS", {"http:": "https:"}),
     Fix("segment-protocol", "requires ospf", {"openfabric": "ospf"}),
     Fix("share-exists", "`shares` has no entry a", {END: "shares: {a: 'nas:/a'}\n"}),
+    Fix(
+        "share-exists",
+        "`shares` has no entry flims; known: films",
+        {"[flims]": "[films]"},
+        f"{TRIANGLE}shares: {{films: 'nas:/a'}}\nincus: {{projects: {{shop: {{pools: [remote], shares: [flims]}}}}}}\n",
+    ),
+    Fix("share-holds-backups", "give the project a separate share", {"shares: [nas]": "shares: [films]"}),
     Fix("share-login", "set both `user` and `secret`", {"user: me": "user: me, secret: token"}),
+    Fix("share-or-all-paths", "delete one of them", {", allow: [devices.disk]": ""}),
     Fix(
         "shared-wire",
         "share one physical link",
