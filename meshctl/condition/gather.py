@@ -6,6 +6,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from meshctl.condition.causes import add_causes
 from meshctl.condition.hosts import AbsentHost, ImpatientHost, with_deadline
 from meshctl.condition.layers import Ability, check_layers
 from meshctl.condition.management import management_condition
@@ -37,6 +38,9 @@ from meshctl.topology import Topology
 
 PATIENCE = 5.0
 """The timeout in seconds for all queries of one layer together. Only a hung daemon takes more than a second."""
+
+_CAUSES_SHARE = 0.5
+"""The share of the patience that the look at silent daemons may take, after all checks have ended."""
 
 UNKNOWN = "unknown"
 
@@ -150,7 +154,9 @@ def _timed_out(condition: Condition) -> bool:
 
 def _late_without_reason(condition: Condition) -> bool:
     late = late_hosts(condition.nodes)
-    return bool(late - {one.host for one in condition.findings if not one.advisory}) if late else _timed_out(condition)
+    explained = {finding.host for finding in condition.findings if not finding.advisory}
+    explained |= {problem.host for problem in condition.problems if problem.cause}
+    return bool(late - explained) if late else _timed_out(condition)
 
 
 async def examine(
@@ -182,6 +188,7 @@ async def examine(
             check_layers(cached, abilities(), _gated_roles(), patience),
             _read_activity(view, activities() if activity else ()),
         )
+        found = await add_causes(with_deadline(cached, {}, _CAUSES_SHARE * patience), found)
     finally:
         await asyncio.gather(*(host.close() for host in hosts.values()))
     found = management_condition(cluster) | found

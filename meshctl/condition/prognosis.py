@@ -57,8 +57,10 @@ def problems(found: Examination) -> Iterator[tuple[str, Problem]]:
     for layer, condition in found.conditions.items():
         for problem in (*condition.problems, *_unexplained_problems(layer, condition)):
             about_absent = any(re.search(rf"\b{name}\b", problem.what) for name in found.unreachable)
-            if not about_absent and (problem.what, problem.seen) not in reported:
-                reported.add((problem.what, problem.seen))
+            # Several hosts can report one fault, but each silent daemon is a fault of its own host.
+            fault = (problem.what, problem.seen, problem.host if problem.cause else "")
+            if not about_absent and fault not in reported:
+                reported.add(fault)
                 yield layer, problem
 
 

@@ -63,6 +63,8 @@ class Finding:
     """Whether the issue is only informational, so that the cluster still counts as healthy."""
     root_cause: bool = False
     """Whether the part makes other layers fail or wait. The finding then comes first, and their problems follow."""
+    unit: str = ""
+    """The systemd unit on `host` whose daemon does not run. meshctl then adds the reason to the evidence."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,6 +151,8 @@ class Condition:
     """What the instances suffer, such as "instances on node1 cannot write". Reports begin with it."""
     unreliable: Mapping[str, str] = field(default_factory=dict)
     """The hosts whose copies and votes do not count although their daemons are up, each with its faulty part."""
+    unit: str = ""
+    """The systemd unit of the daemon that each host was asked. meshctl examines it on the hosts that are broken."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

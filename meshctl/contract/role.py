@@ -55,6 +55,10 @@ class Problem:
     """Whether the problem is a standalone Incus that can become the first member if the operator agrees."""
     blocks_starts: bool = False
     """Whether an instance would not start on the host, or would lack its disk or its network there."""
+    unit: str = ""
+    """The systemd unit on `host` whose daemon is silent. meshctl then finds out why, and ends a hopeless wait."""
+    cause: str = ""
+    """The reason that meshctl has found for `unit`, such as "the package chrony is not installed"."""
 
 
 def problem_of(error: MeshctlError, host: str) -> Problem:

@@ -33,6 +33,7 @@ from meshctl.engine.events import (
     StepStarted,
 )
 from meshctl.engine.plan import Plan
+from meshctl.engine.silent_daemons import SilentDaemons, with_causes
 from meshctl.errors import CommandTimeout, ConnectError, ConnectionLost, MeshctlError, RefusedError, WaitError, single
 from meshctl.host.base import Host, HostChange, Record
 from meshctl.host.overload import overload
@@ -180,10 +181,11 @@ class Executor:
         given_up = await self._awaited(step)
         seen: tuple[Problem, ...] = ()
         timeout = step.deadline if self._patience is None else self._patience
+        daemons = SilentDaemons(cluster)
 
         async def check() -> str:
             nonlocal seen
-            found = await _check_gate(cluster, step)
+            found = await daemons.mark_hopeless(await _check_gate(cluster, step))
             if found and found != seen:
                 self._emit(GateWaits(step, found, self._now()))
             seen = found
@@ -194,15 +196,20 @@ class Executor:
         try:
             await until("its health check", check, timeout=timeout, every=step.patience.poll)
         except WaitError:
-            seen = await self._with_overload(seen)
+            seen = await self._with_overload(await with_causes(cluster, seen))
+        else:
+            seen = await with_causes(cluster, seen)
         if seen and _all_on_hosts(given_up, seen):
             raise _Blocked
         return tuple(problem for problem in seen if problem.host not in given_up)
 
     async def _with_overload(self, problems: Iterable[Problem]) -> tuple[Problem, ...]:
-        """Add to the advice of problems whose time has run out that hosts are overloaded, if they are."""
+        """End the advice of problems whose time has run out with the overloaded hosts, unless a cause is known."""
+        found = tuple(problems)
+        if any(problem.cause for problem in found):
+            return found
         slow = await overload(self._cluster.hosts)
-        return tuple(replace(one, advice=f"{slow} {one.advice}".strip()) for one in problems)
+        return tuple(replace(problem, advice=f"{problem.advice}\n{slow}".strip()) for problem in found)
 
     async def _awaited(self, step: Step) -> frozenset[str]:
         """Wait for the parallel steps that a health check needs, and return the hosts on which such a step failed."""

@@ -7,6 +7,7 @@ from dataclasses import replace
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, problem_of
 from meshctl.engine.events import Patience, Step
+from meshctl.engine.silent_daemons import SilentDaemons
 from meshctl.engine.steps import gate
 from meshctl.errors import ConnectionLost, HostError, MeshctlError, single
 from meshctl.host.views import RememberingHost
@@ -58,12 +59,13 @@ def health_gate(roles: Sequence[Role], node: Node | None = None, *, name: str = 
 
 async def wait_for_gate(role: Role, cluster: Cluster) -> None:
     """Wait until a role's health check passes. Raises HostError at once for a problem that waiting cannot resolve."""
-    gates = Gates([role])
+    gates, daemons = Gates([role]), SilentDaemons(cluster)
 
     async def failures() -> str:
-        problems = await gates.look(cluster)
+        problems = await daemons.mark_hopeless(await gates.look(cluster))
         if final := next((problem for problem in problems if problem.final), None):
-            raise HostError(final.host, final.what, advice=final.advice)
+            what = f"{final.what}: {final.seen}" if final.cause else final.what
+            raise HostError(final.host, what, advice=final.advice)
         return listed(map(_sentence, problems), "; ")
 
     await until(

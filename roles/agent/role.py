@@ -44,7 +44,7 @@ class AgentRole(Role):
         states = await cluster.each(lambda _node, host: units(host, UNIT, files=False))
         what, advice = "containers that another host takes over would keep running", "Run bootstrap to start the unit."
         return [
-            Problem(name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice)
+            Problem(name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice, unit=UNIT)
             for name, seen in states.items()
             if (unit := seen[UNIT]).installed and not unit.active
         ]

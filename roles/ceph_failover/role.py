@@ -88,7 +88,7 @@ def _problems(node: Node, services: Mapping[str, tuple[Unit, list[str]]]) -> Ite
     senders = {port.peer for port in node.ports if port.peer in services and services[port.peer][0].active}
     if not unit.active:
         advice = "Run bootstrap to start the service."
-        yield Problem(node.name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice)
+        yield Problem(node.name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice, unit=UNIT)
     elif unheard := ", ".join(sorted(senders - set(heard))):
         advice = f"Let UDP port {PORT} pass between the hosts."
         yield Problem(node.name, what, "a beacon from each neighbour", f"none from {unheard}", f"cat {HEARD}", advice)

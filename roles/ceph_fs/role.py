@@ -115,6 +115,7 @@ class CephFsRole(Role):
                 "neither",
                 "ceph fs status",
                 f"journalctl -u {service(node)}",
+                unit=service(node),
             )
             for node in manager_hosts(self.topology)
             if node.name not in seen.hosts

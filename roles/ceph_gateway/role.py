@@ -98,6 +98,7 @@ class CephGatewayRole(Role):
                 seen.faults[node.name],
                 f"systemctl status {service(node)}",
                 f"Check the gateway's log: journalctl -u {service(node)}",
+                unit=service(node),
             )
             for node in self.topology.nodes
             if seen.faults.get(node.name)

@@ -83,6 +83,7 @@ def diagnose_osds(node: Node, osds: Mapping[int, str], found: Sequence[DiskFacts
                 f"`journalctl -u ceph-osd@{osd}`, `smartctl -a {home.path}`",
                 f"systemctl status ceph-osd@{osd}",
                 leftover=True,
+                unit=f"ceph-osd@{osd}.service",
             )
             continue
         states = "; ".join(f"{disk.path} {_state(disk)}" for disk in found) or "the topology lists no disks"

@@ -15,7 +15,11 @@ _UNWRITABLE = re.compile("Read-only file system|No space left on device")
 
 async def read_failure(node: Node, host: Host) -> UnitFailure:
     """Return the state of the monitor's systemd unit and the end of its log."""
-    return await unit_failure(host, f"ceph-mon@{node.name}.service")
+    return await unit_failure(host, _unit(node))
+
+
+def _unit(node: Node) -> str:
+    return f"ceph-mon@{node.name}.service"
 
 
 def problem(node: Node, failure: UnitFailure, topology: str) -> Problem:
@@ -25,9 +29,8 @@ def problem(node: Node, failure: UnitFailure, topology: str) -> Problem:
     """
     command = f"ceph daemon mon.{node.name} mon_status"
     what = "the monitor does not answer"
-    return Problem(
-        node.name, what, "an answer", str(failure), command, _advice(node, failure, topology), final=failure.failed
-    )
+    advice = _advice(node, failure, topology)
+    return Problem(node.name, what, "an answer", str(failure), command, advice, final=failure.failed, unit=_unit(node))
 
 
 def _advice(node: Node, failure: UnitFailure, topology: str) -> str:

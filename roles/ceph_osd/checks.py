@@ -48,7 +48,8 @@ def osd_problems(node: Node, disk: Disk, seen: DiskFacts, osds: Mapping[str, Osd
         return [Problem(node.name, what, "an OSD", contents, command, advice)]
     if not (osd.up and osd.in_):
         state, advice = f"{'up' if osd.up else 'down'} and {'in' if osd.in_ else 'out'}", _advice(osd)
-        return [Problem(node.name, f"osd.{osd.id} on {where} is {state}", "up and in", state, "ceph osd tree", advice)]
+        what, unit = f"osd.{osd.id} on {where} is {state}", "" if osd.up or osd.held else f"ceph-osd@{osd.id}.service"
+        return [Problem(node.name, what, "up and in", state, "ceph osd tree", advice, unit=unit)]
     return list(_crush_problems(node, disk, seen, osd.id, places))
 
 

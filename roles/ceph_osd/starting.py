@@ -30,7 +30,18 @@ async def _converge_raw(host: Host, labels: Sequence[Label]) -> None:
         seen = await units(host, *services, *activations, *_TARGETS)
         if any(seen[name].stale for name in activations):
             await reload_if_stale(host, *activations, reason="the unit that activates OSDs has changed")
+        for label, service in zip(labels, services, strict=True):
+            if seen[service].state in {"failed", "activating"}:
+                await _restore_owner(host, label)
         await start(host, seen, *services)
+
+
+async def _restore_owner(host: Host, label: Label) -> None:
+    """Give the devices of a raw OSD back to the user `ceph`. Otherwise only the activation at boot would do that."""
+    devices = [f"/var/lib/ceph/osd/ceph-{label.osd}/{name}" for name in ("block", "block.db", "block.wal")]
+    argv = ["find", "-L", *devices, "-maxdepth", "0", "!", "-type", "l", "!", "-user", "ceph"]
+    if paths := (await host.query(argv, ok=(0, 1))).stdout.split():
+        await host.run(["chown", "ceph:ceph", *paths], reason=f"osd.{label.osd} may not open its disk")
 
 
 async def _converge_lvm(host: Host, label: Label) -> None:

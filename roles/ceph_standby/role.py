@@ -71,6 +71,7 @@ class CephStandbyRole(Role):
                 "neither",
                 "ceph mgr dump",
                 f"systemctl status ceph-mgr@{node.name}; journalctl -u ceph-mgr@{node.name}",
+                unit=f"ceph-mgr@{node.name}.service",
             )
             for node in manager_hosts(self.topology)
             if node.name not in running

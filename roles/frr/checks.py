@@ -13,6 +13,7 @@ from .parse import Adjacency, BfdPeer, Route
 from .reach import ROUTES, loopbacks
 
 LINK_LOCAL = "fe80:"
+_UNIT = "frr.service"
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +69,7 @@ def _zebra_problem(node: Node) -> Problem:
         seen="only the other daemons are running",
         command="vtysh -c 'show daemons'",
         advice="Run bootstrap again to start FRR. `journalctl -u frr` shows why zebra stopped.",
+        unit=_UNIT,
     )
 
 
@@ -93,6 +95,7 @@ def _no_answer_problem(node: Node, who: str, command: str) -> Problem:
         seen="no valid JSON",
         command=command,
         advice="Read `systemctl status frr` and `journalctl -u frr`.",
+        unit=_UNIT,
     )
 
 

@@ -81,4 +81,4 @@ async def problems(host: Host) -> list[Problem]:
     if unit.active or not unit.installed:
         return []
     what, advice = "the host would remain the gateway if its uplink failed", "Run bootstrap to start the service."
-    return [Problem(host.name, what, f"{UNIT} active", unit.state, JOURNAL, advice)]
+    return [Problem(host.name, what, f"{UNIT} active", unit.state, JOURNAL, advice, unit=UNIT)]

@@ -83,5 +83,6 @@ def problems(host: str, word: State, why: str) -> list[Problem]:
     """Return a problem if the host's agent is not running, is still starting, or hangs."""
     if not (advice := _ADVICE.get(word)):
         return []
-    seen = why or "the agent is not running"
-    return [Problem(host, "the host cannot take over instances", "an active healing agent", seen, JOURNAL, advice)]
+    what, seen = "the host cannot take over instances", why or "the agent is not running"
+    unit = UNIT if word is State.STOPPED else ""
+    return [Problem(host, what, "an active healing agent", seen, JOURNAL, advice, unit=unit)]

@@ -33,6 +33,7 @@ from meshctl.topology import Topology
 
 from . import checks as gate
 from . import damaged, entrance, evacuation, forwarding, outdated, parse, proxy, sql
+from .census import SERVICE
 from .joining import address
 from .upgrade import untested
 
@@ -113,7 +114,8 @@ async def condition(cluster: Cluster) -> Condition:
         outdated.OUTDATED.on(name, outdated.EVIDENCE, outdated.fix(cluster.topology), outdated.JOURNAL)
         for name in behind
     )
-    return replace(found, findings=(*missed, *found.findings, *_damaged(cluster.topology, reasons, found)))
+    findings = (*missed, *found.findings, *_damaged(cluster.topology, reasons, found))
+    return replace(found, findings=findings, unit=SERVICE)
 
 
 def _untested(daemons: Mapping[str, Daemon]) -> Iterator[Finding]:

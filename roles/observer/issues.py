@@ -143,4 +143,5 @@ def _finding(topology: Topology, host: str, fault: Fault) -> Finding:
     )
     command = f"journalctl -u {unit}" if unit and fault.issue != daemons.HUNG else f"cat {FILE}"
     root_cause = fault.issue in _ROOT_CAUSES or (unit or "").startswith(_LOWEST_UNITS)
-    return Finding(fault.issue, host, fault.evidence, fix, command, root_cause=root_cause)
+    failed_unit = unit if unit and fault.issue == daemons.FAILED else ""
+    return Finding(fault.issue, host, fault.evidence, fix, command, root_cause=root_cause, unit=failed_unit)

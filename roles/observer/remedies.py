@@ -1,32 +1,13 @@
 """The one ladder of remedies for a faulty daemon: restart it, restore its files, and replace its host."""
 
+from meshctl.services.systemd.silence import package_of
 from meshctl.topology import Topology
-
-_PACKAGES = {
-    "ceph-mds": "ceph-mds",
-    "ceph-mgr": "ceph-mgr",
-    "ceph-mon": "ceph-mon",
-    "ceph-osd": "ceph-osd",
-    "ceph-radosgw": "radosgw",
-    "chrony": "chrony",
-    "frr": "frr",
-    "incus": "incus-base",
-    "meshctl-alertmanager": "prometheus-alertmanager",
-    "meshctl-node": "prometheus-node-exporter",
-    "meshctl-prometheus": "prometheus",
-    "ovn-controller": "ovn-host",
-    "ovn-northd": "ovn-central",
-    "ovn-ovsdb": "openvswitch-common",
-    "ovs-vswitchd": "openvswitch-switch",
-    "ovsdb-server": "openvswitch-common",
-}
-"""The package with the program of the units that begin with each prefix."""
 
 
 def ladder(topology: Topology, host: str, unit: str) -> str:
     """Return the remedies for a unit, from the mildest to the last resort."""
     name = unit.removesuffix(".service")
-    package = next((package for prefix, package in _PACKAGES.items() if name.startswith(prefix)), "")
+    package = package_of(name)
     installed = f"$(dpkg-query -W {package} | tr '\\t' =)"  # Without its version, apt would upgrade this host alone.
     steps = [
         f"On {host}, run `{_restart(name)}`. Instances keep running.",

@@ -123,6 +123,7 @@ def _server_problem(host: str, database: Database, expected: str, seen: str) -> 
         command=" ".join(database.status()),
         advice=f"Read `systemctl status {database.unit}` and /var/log/ovn/ovsdb-server-{database.letter}.log. "
         "Run bootstrap to start a stopped server or to get advice on a damaged database.",
+        unit=database.unit,
     )
 
 
@@ -180,6 +181,7 @@ def _controllers(looks: Mapping[str, DaemonState]) -> Iterator[Problem]:
                 command="ovs-appctl -t ovs-vswitchd version",
                 advice="Run `systemctl restart ovs-vswitchd`. `journalctl -u ovs-vswitchd` shows its log.",
                 blocks_starts=True,
+                unit="ovs-vswitchd.service",
             )
 
 
@@ -195,6 +197,7 @@ def _daemon_problem(host: str, daemon: str, expected: str, seen: str, question: 
         seen=seen or "no answer",
         command=f"ovn-appctl -t {daemon} {question}",
         advice=f"Read /var/log/ovn/{daemon}.log.",
+        unit="" if seen else f"{daemon}.service",
     )
 
 

@@ -72,7 +72,7 @@ class Time(Role):
         if clock is None:
             yield Problem(
                 node.name, "chronyd does not answer", "a running chronyd", "no answer", " ".join(_TRACKING),
-                "systemctl status chrony",
+                f"Run `meshctl bootstrap {self.topology.source}` to start chronyd.", unit="chrony.service",
             )  # fmt: skip
         elif (not clock.tracking.synchronised or node.name in local[1:]) and not self._has_peer_source(node, clock):
             yield Problem(

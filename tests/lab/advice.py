@@ -26,7 +26,7 @@ def refusal(lab, *options):
 
 def follow(lab, host, advice, *answers):
     """Run the commands of a piece of advice in turn: meshctl's on this machine, all others on the host."""
-    # On an overloaded machine, the advice of a gate begins with a remark about this topology key.
+    # On an overloaded machine, the advice of a gate ends with a remark about this topology key.
     commands = [one for one in advice.split("`")[1::2] if one != "timeouts.slow"]
     assert commands, advice
     for command in commands:

@@ -136,8 +136,8 @@ def _problem_lines(found: "Examination", style: Style, columns: int | None) -> I
         where = f" on {problem.host}: "
         yield from hanging(style(layer, "yellow") + where, problem.what, columns)
         for label in ("expected", "seen", "command", "advice"):
-            if text := getattr(problem, label):
-                yield from wrap_lines([field_line(label, text)], columns).splitlines()
+            for number, line in enumerate(getattr(problem, label).strip().splitlines()):
+                yield from wrap_lines([field_line(label, line, continued=number > 0)], columns).splitlines()
     if effects:
         yield ""
         yield from hanging("", EFFECTS, columns)

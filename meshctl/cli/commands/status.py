@@ -150,6 +150,10 @@ def _remarks(found: "Examination", columns: int | None, doctor: str) -> Iterator
     for finding in found.findings:
         remedy = f". {finding.remedy}" if finding.remedy else ""
         yield from hanging(f"  {finding.issue}: ", f"{finding.host}: {finding.evidence}{remedy}", columns)
+    causes = ((one.host, one.cause) for condition in found.conditions.values() for one in condition.problems)
+    for host, cause in dict.fromkeys(causes):
+        if cause:
+            yield from hanging("  cause: ", f"{host}: {cause}", columns)
     yield from _notes(found, columns)
     if found.slowness:
         yield from hanging("  ", found.slowness, columns)

@@ -148,11 +148,12 @@ _LINES = 3
 _ERROR_LINE = re.compile(
     r"error|fail|unable|cannot|can't|denied|refused|in use|no space|corrupt|missing|\(\d+\)", re.IGNORECASE
 )
-_SYSTEMD = re.compile(r"^\S+\.(service|socket): |^(Start|Stopp)(ed|ing) ")
+_SYSTEMD = re.compile(r"^\S+\.(service|socket): |^(Start|Stopp)(ed|ing) |^Failed to start \S+\.service")
 """Matches systemd's own log lines about a unit, which do not explain why the unit failed."""
 
 _FAILURE_SCRIPT = (
-    'systemctl show -p ActiveState,SubState,Result -- "$1"; echo; journalctl -b -u "$1" -n 40 -o cat --no-pager'
+    'systemctl show -p ActiveState,SubState,Result,LoadState -- "$1"; echo; '
+    'journalctl -q -b -u "$1" -n 40 -o cat --no-pager'
 )
 
 
@@ -166,6 +167,12 @@ class UnitFailure:
     failed: bool
     state: str
     lines: tuple[str, ...]
+    load: str = "loaded"
+    """The unit's LoadState, such as `loaded`, `not-found` or `masked`."""
+    restarts: bool = False
+    """Whether the daemon has exited and systemd waits to start it again."""
+    runs_from_unit_file: bool = False
+    """Whether the unit is active and still has its file. A daemon can outlive the removal of its package."""
 
     def __str__(self) -> str:
         return "\n".join((self.state, *self.lines))
@@ -188,4 +195,12 @@ def parse_failure(output: str) -> UnitFailure:
     lines = [line.strip() for line in own if line.strip() and not _SYSTEMD.search(line)]
     errors = list(dict.fromkeys(line for line in lines if _ERROR_LINE.search(line)))
     state = f"{active} ({fields.get('SubState', '')}, {fields.get('Result', '')})"
-    return UnitFailure(active == "failed", state, tuple((errors or lines)[-_LINES:]))
+    load = fields.get("LoadState", "loaded")
+    return UnitFailure(
+        failed=active == "failed",
+        state=state,
+        lines=tuple((errors or lines)[-_LINES:]),
+        load=load,
+        restarts=fields.get("SubState", "").startswith("auto-restart"),
+        runs_from_unit_file=(active, load) == ("active", "loaded"),
+    )

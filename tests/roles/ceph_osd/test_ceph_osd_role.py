@@ -11,8 +11,8 @@ from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
 from meshctl.roles.ceph_osd.purge import ENV_DIRECTORY
 from meshctl.roles.ceph_osd.role import UNIT, VOLUME, CephOsdRole
-from meshctl.roles.ceph_osd.starting import resume
-from meshctl.services.disks import uuid_mark
+from meshctl.roles.ceph_osd.starting import converge, resume
+from meshctl.services.disks import Label, uuid_mark
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.ceph import FSID, UUID, World, changes
@@ -155,7 +155,18 @@ async def test_after_maintenance_too():
 async def test_an_osd_that_does_not_run_is_down_whatever_ceph_remembers(cluster, hosts):
     role = await bootstrap(cluster)
     hosts[1].active.discard("ceph-osd@1.service")
-    assert [(one.host, one.seen) for one in await role.verify(cluster)] == [("node2", "down and in")]
+    (problem,) = await role.verify(cluster)
+    assert (problem.host, problem.seen, problem.unit) == ("node2", "down and in", "ceph-osd@1.service")
+
+
+@pytest.mark.parametrize("foreign", ["/var/lib/ceph/osd/ceph-1/block", ""])
+async def test_a_failed_raw_osd_gets_its_disk_back_before_it_starts(foreign):
+    host = FakeHost("node2").on("systemctl *").on("chown *").on("find -L /var/lib/ceph/osd/ceph-1/block *", foreign)
+    host.on("systemctl show *", "Id=ceph-osd@1.service\nActiveState=failed\nUnitFileState=enabled\n")
+    await converge(host, [Label(UUID, FSID, 1)])
+    changes = [command for command in host.ran if "enable" not in command]
+    assert changes[-1] == "systemctl start ceph-osd@1.service"
+    assert changes[:-1] == ([f"chown ceph:ceph {foreign}"] if foreign else [])
 
 
 async def test_a_logical_volume_that_never_ran_is_made_anew(cluster: Cluster, hosts: list[DiskHost]) -> None:
