@@ -76,9 +76,12 @@ async def reachable_hosts(
 
 
 async def examination(
-    topology: "Topology", options: Options, seconds: float, *, activity: bool = False
+    topology: "Topology", options: Options, seconds: float, *, activity: bool = False, advice: bool = False
 ) -> "Examination":
-    """Query the cluster's health. Unresponsive hosts and daemons are listed in the result and raise no error."""
+    """Query the cluster's health. Unresponsive hosts and daemons are listed in the result and raise no error.
+
+    With `advice`, a bootstrap that the result advises is previewed, which can take another `seconds`.
+    """
     import meshctl.operations.connection  # noqa: F401  (see the next comment)
     from meshctl.condition.gather import abilities, examine
     from meshctl.engine.discovery import discover
@@ -87,7 +90,12 @@ async def examination(
     began = time.monotonic()
     async with reachable_hosts(topology, options, seconds) as (cluster, away):
         left = max(_MIN_QUERY_TIME, seconds - (time.monotonic() - began))
-        return await examine(cluster, away, patience=left, activity=activity)
+        found = await examine(cluster, away, patience=left, activity=activity)
+        if not advice or (found.state == "healthy" and not found.advisories):
+            return found
+        from meshctl.operations.bootstrap_advice import with_workable_advice
+
+        return await with_workable_advice(found, cluster, seconds)
 
 
 async def timeline_of(

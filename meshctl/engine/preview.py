@@ -103,9 +103,8 @@ class Previewer:
     async def run(self) -> Preview:
         """Dry-run every step and return the combined preview."""
         steps = self.plan.order()
-        roles = dict.fromkeys(step.role for step in steps)
         with waiting_for("the preview of the changes"):
-            await self._ask_all([[step for step in steps if step.role == role] for role in roles])
+            await self.try_steps()
             await self._ask_again([step for step in steps if step.id in self._to_recheck - self._silent])
             await self._look_again([step for step in steps if step.kind is Kind.VERIFY])
         unknown = [self._unknown(step) for step in steps if self._lies_behind_changes(step)]
@@ -115,6 +114,20 @@ class Previewer:
             problems=tuple(self._faults(steps)),
             notes=tuple(dict.fromkeys(note for step in steps for note in self._notes_of(step))),
         )
+
+    async def try_steps(self) -> None:
+        """Dry-run every step once."""
+        steps = self.plan.order()
+        roles = dict.fromkeys(step.role for step in steps)
+        await self._ask_all([[step for step in steps if step.role == role] for role in roles])
+
+    def refusals(self) -> list[Problem]:
+        """Return the refusals of the steps that have been tried so far, in the order of the plan."""
+        return [
+            problem_of(error, step.node or "")
+            for step in self.plan.order()
+            for error in _refusals(self._errors.get(step.id))
+        ]
 
     async def _ask_all(self, groups: Sequence[Sequence[Step]]) -> None:
         """Dry-run all groups of steps concurrently, with a time limit for groups that depend on planned changes."""

@@ -14,7 +14,7 @@ from meshctl.services.incus import Member
 from meshctl.services.systemd.units import Unit, units
 from meshctl.topology import Node, Topology
 
-from . import adoption, parse, proxy
+from . import adoption, parse, proxy, purged
 from .parse import Server
 from .sockets import CLIENT_ADDRESS_KEY, Api, canonical, sockets
 
@@ -119,7 +119,9 @@ async def take_census(cluster: Cluster) -> Census:
         if state is State.FREE:
             founder = seed is None and node == cluster.topology.nodes[0]
             state = await _standalone_state(cluster, host, facts, founder=founder)
-            _refuse_former(host, node, first)
+            _refuse_former(cluster.topology, node, first)
+        elif facts.server is None and await purged.is_purged(host):
+            _refuse_former(cluster.topology, node, first)
         return state
 
     states = await cluster.each(host_state)
@@ -152,12 +154,12 @@ def _refuse_versions(looks: Mapping[str, HostFacts], seed: str | None) -> None:
             )
 
 
-def _refuse_former(host: Host, node: Node, seed: HostFacts | None) -> None:
+def _refuse_former(topology: Topology, node: Node, seed: HostFacts | None) -> None:
     if seed and node.name in (seed.members or {}):
         raise FormerSelfError(
-            host.name,
+            node.name,
             "Incus on this host is new and empty, but the cluster still has a member with its name",
-            advice=f"If the machine was reinstalled, run `meshctl replace` for {node.name} to recover its instances.",
+            advice=purged.advice(topology, node.name),
         )
 
 

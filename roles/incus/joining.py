@@ -15,7 +15,7 @@ from meshctl.services.incus import Member, creation, daemon
 from meshctl.services.systemd.units import start_units
 from meshctl.topology import Node, Topology, endpoint
 
-from . import member_config, ovn_wait, parse, proxy, sql
+from . import member_config, ovn_wait, parse, proxy, purged, sql
 from .adoption import LIST_DATA
 from .census import SERVICE
 from .sockets import CLIENT_ADDRESS_KEY
@@ -191,8 +191,9 @@ async def _join(topology: Topology, node: Node, host: Host, seed: Host, clients:
     await seed.until("this member's Online status", lambda: why_not_joined(seed, seed, seed.name), timeout=30)
     values = await member_config.join_values(topology, node, seed)  # refuses before the host is given a token
     await _set_client_address(host, clients)
-    if any(key.entity == "storage-pool" for key in values):  # Incus opens Ceph pools during the join
-        await fencing.unfence_newcomer(topology, node, host, seed)
+    if pools := sorted({key.name for key in values if key.entity == "storage-pool"}):
+        await fencing.unfence_newcomer(topology, node, host, seed)  # Incus opens Ceph pools during the join.
+        await purged.delete_mount_points(host, pools)
     for pool, directory in member_config.pool_directories(topology, node):
         await creation.make_folder(host, pool, directory)
     preseed = join_preseed(topology, node, await _request_token(node, seed), values)

@@ -16,7 +16,7 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.systemd import agent
 from meshctl.topology import Node
 
-from . import evacuation, joining, member_config, sql
+from . import evacuation, joining, member_config, purged, sql
 from .maintenance import database_error
 
 ALIVE = sql.command("global", database.heard_members(1))
@@ -34,7 +34,9 @@ async def stale_members(node: Node, host: Host, cluster: Cluster) -> list[str]:
     if not await _is_stale_member(node, host, other):
         return []
     found, lost = await read_inventory(other), "is lost: its disks were on the host"
+    orphans = await purged.orphaned_instances(host, found)
     return [
+        *(f"instance {one.name} still runs on {node.name}, and is killed there" for one in orphans),
         *(
             f"instance {one.name} {'moves to another host' if mobility.is_on_ceph(one, found) else lost}"
             for one in found.on(node.name)
@@ -48,10 +50,16 @@ async def remove_member(node: Node, host: Host, cluster: Cluster) -> None:
     """Remove a lost member once Incus lists it as offline.
 
     Instances that are stored on Ceph are first moved to other members. The member's other instances are deleted.
+    If the machine still runs, but has lost its Incus database, its daemon and its instances on Ceph are killed first.
     """
     other = any_other_host(node, cluster)
     if await _is_stale_member(node, host, other):
+        if await purged.has_orphaned_daemon(host):
+            await _wait_for_other_members(node, other)
+            await purged.stop_orphaned_daemon(host)
         await wait_offline(node, other)
+        if await purged.orphaned_instances(host, await read_inventory(other)):
+            await purged.kill_instances(host, cluster)
         await fencing.fence(cluster.topology, node, other)
         await _rescue_instances(node, other, cluster)
         await member_config.save_values(cluster.topology, node, other)
@@ -152,6 +160,17 @@ async def wait_offline(node: Node, other: Host) -> None:
             f"the Incus member is {error.seen}, but it is not the machine at {node.management}",
             advice="Switch the old host off first. To remove a running host, use meshctl remove.",
         ) from None
+
+
+async def _wait_for_other_members(node: Node, other: Host) -> None:
+    """Wait until no other member is offline, because the database may then need the vote of this member's daemon."""
+
+    async def offline() -> str:
+        seen = await incusapi.read(other, incusapi.MEMBERS, incusapi.members)
+        names = [name for name, member in seen.items() if name != node.name and member.status == "Offline"]
+        return ", ".join(f"{name} is Offline" for name in names)
+
+    await other.until(f"the Incus members other than {node.name}", despite_errors(offline), timeout=FAILURE_DETECTION)
 
 
 async def _online_members(other: Host) -> list[str]:

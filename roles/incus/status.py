@@ -1,7 +1,7 @@
 """Report Incus members, voters and instances, without blocking on a database that has no leader."""
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from meshctl.agent import database
@@ -32,13 +32,14 @@ from meshctl.services.parsing import parse_output
 from meshctl.topology import Topology
 
 from . import checks as gate
-from . import damaged, entrance, evacuation, forwarding, outdated, parse, proxy, sql
-from .census import SERVICE
+from . import damaged, entrance, evacuation, forwarding, outdated, parse, proxy, purged, sql
+from .census import HOME, SERVICE
 from .joining import address
 from .upgrade import untested
 
 HALF_JOINED = KnownIssue(
-    "half-joined-incus-member", "A host has only partly joined the Incus cluster and cannot be used."
+    "half-joined-incus-member",
+    "A host has only partly joined the Incus cluster, or has lost its Incus database, and cannot be used.",
 )
 EVACUATED = KnownIssue(
     "evacuated-member", "A host is still evacuated: no instances run there, and the other hosts carry its load."
@@ -88,6 +89,8 @@ class Shared:
     """The hosts whose daemon answers but could not read the member list."""
     unforwarded: Mapping[str, Problem] = field(default_factory=dict)
     """The requests between members that failed, keyed by the member that was to answer."""
+    purged: Collection[str] = ()
+    """The hosts whose daemon does not answer and that have no database of Incus."""
 
 
 async def condition(cluster: Cluster) -> Condition:
@@ -105,17 +108,23 @@ async def condition(cluster: Cluster) -> Condition:
     daemons, silent = split({name: await task for name, task in queries.items()})
     silent |= dict.fromkeys(reasons, Part(State.BROKEN, "the host's Incus database is damaged"))
     silent |= dict.fromkeys(behind, Part(State.BROKEN, "the host has missed an upgrade of Incus"))
-    found = (
-        assess_condition(cluster.topology, daemons, silent, await _read_global_database(cluster, daemons))
-        if daemons
-        else no_answer(silent)
-    )
+    found = no_answer(silent)
+    if daemons:
+        shared, emptied = await asyncio.gather(_read_global_database(cluster, daemons), _purged_hosts(cluster, silent))
+        found = assess_condition(cluster.topology, daemons, silent, replace(shared, purged=emptied))
     missed = (
         outdated.OUTDATED.on(name, outdated.EVIDENCE, outdated.fix(cluster.topology), outdated.JOURNAL)
         for name in behind
     )
     findings = (*missed, *found.findings, *_damaged(cluster.topology, reasons, found))
     return replace(found, findings=findings, unit=SERVICE)
+
+
+async def _purged_hosts(cluster: Cluster, silent: Mapping[str, Part]) -> frozenset[str]:
+    """Return the hosts without a database. A daemon without one cannot be late, because it has no socket either."""
+    asked = [name for name, part in silent.items() if part.detail not in {TOO_SLOW, _ABSENT}]
+    answers = await asyncio.gather(*(answer_or_error(purged.is_purged(cluster.hosts[name])) for name in asked))
+    return frozenset(name for name, answer in zip(asked, answers, strict=True) if answer is True)
 
 
 def _untested(daemons: Mapping[str, Daemon]) -> Iterator[Finding]:
@@ -303,7 +312,9 @@ def diagnose(
     for node in topology.nodes:
         own = daemons[node.name].server.clustered if node.name in daemons else silent[node.name].detail
         counted = address(topology, node) in daemons[reporter].raft
-        if evidence := _membership_mismatch(reporter, own=own, listed=node.name in view, counted=counted):
+        if node.name in view and _has_lost_database(node.name, daemons, shared, daemons[reporter].server):
+            yield _lost_database(topology, node.name, reporter)
+        elif evidence := _membership_mismatch(reporter, own=own, listed=node.name in view, counted=counted):
             yield _half_joined(topology, node.name, evidence)
         if own != _ABSENT and (member := view.get(node.name)) and member.status in evacuation.AWAY:
             yield Finding(
@@ -323,6 +334,20 @@ def diagnose(
             f"If that host is permanently gone, run on {reporter}: `incus admin cluster remove-raft-node {unknown}`",
             "incus admin cluster list-database",
         )
+
+
+def _has_lost_database(name: str, daemons: Mapping[str, Daemon], shared: Shared, member: parse.Server) -> bool:
+    """Return whether a host has no database, or a new one. An unfinished join leaves the cluster's certificate."""
+    if name not in daemons:
+        return name in shared.purged
+    server = daemons[name].server
+    return not server.clustered and server.fingerprint != member.fingerprint
+
+
+def _lost_database(topology: Topology, host: str, reporter: str) -> Finding:
+    evidence = f"Incus on this host has lost its database, but {reporter} still lists the host as a member"
+    command = f"ls {HOME}/cluster.crt {HOME}/database"
+    return Finding(HALF_JOINED.name, host, evidence, purged.advice(topology, host), command, root_cause=True)
 
 
 def _membership_mismatch(reporter: str, *, own: bool | str, listed: bool, counted: bool) -> str:

@@ -45,7 +45,7 @@ def doctor(options: Options, topology: Path, *, timeout: float) -> int:
     from meshctl.topology import load
 
     loaded = load(topology)
-    found = asyncio.run(examination(loaded, options, patience(loaded, timeout)))
+    found = asyncio.run(examination(loaded, options, patience(loaded, timeout), advice=True))
     expected = prognosis(found)
     power = _power_states(found, timeout) if options.lab is None else {}
     if options.json:

@@ -42,8 +42,10 @@ def replace(
     The new machine must have a freshly installed system, and the name, addresses and cabling of the old machine. The
     command first shows the entries that Ceph, OVN and Incus still have for the old machine.
 
-    The command refuses (exit code 6) if the old machine is running, or if its disks may hold the last copy of any data.
-    It is safe to run again after an interruption.
+    The command also joins a running host again whose Incus has lost its database, as after `apt-get purge`.
+
+    It refuses (exit code 6) if the old machine runs beside the new one, or if its disks may hold the last copy of any
+    data. It is safe to run again after an interruption.
     """
     import asyncio
 

@@ -9,10 +9,14 @@ from meshctl.host.base import Host
 from meshctl.services.ceph import OSD_DUMP, Command, ask, tell
 from meshctl.services.parsing import parser
 from meshctl.services.systemd import agent
+from meshctl.services.systemd.units import units
 from meshctl.topology import Node, Topology, bracketed
 
 _NO_COMMAND = 127
 """The exit code for "command not found". A new machine may not have Python yet."""
+
+_CLIENT_UNITS = ("ceph-mgr@*", "ceph-mds@*", "ceph-radosgw@*")
+"""The daemons that are clients of the OSDs, and so lose their connections while their host is fenced."""
 
 
 def _address(node: Node) -> str:
@@ -82,6 +86,18 @@ async def unfence(topology: Topology, node: Node, host: Host, other: Host) -> No
     await _send_with_retries(
         other, fencing.blocklist("rm", _address(node)), f"{node.name} belongs to the cluster again"
     )
+    await _restart_clients(host)
+
+
+async def _restart_clients(host: Host) -> None:
+    """Restart the daemons that ran while their host was fenced. A new machine has none."""
+    seen = await units(host, *_CLIENT_UNITS, files=False)
+    if names := [name for name, unit in seen.items() if unit.runs or unit.state == "failed"]:
+        reason = "Ceph has rejected these daemons while their host was fenced"
+        await host.run(
+            ["systemctl", "reset-failed", *names], reason=reason
+        )  # They may start three times in 30 minutes.
+        await host.run(["systemctl", "restart", "--no-block", *names], reason=reason)
 
 
 async def unfence_newcomer(topology: Topology, node: Node, host: Host, other: Host) -> None:

@@ -343,6 +343,28 @@ async def test_a_reinstalled_member_is_not_joined_over_its_own_entry(
         await bootstrap(triangle, hosts)
 
 
+async def test_a_member_whose_incus_was_purged_is_refused_before_any_change(triangle, hosts, incus):
+    incus.found("node1", "node2", "node3")
+    incus.daemons["node3"].answers = False
+    hosts["node3"].on("test ! -e *")
+    with pytest.raises(RefusedError, match="still has a member with its name") as refused:
+        await bootstrap(triangle, hosts)
+    assert f"`meshctl replace {triangle.source} node3`" in refused.value.advice
+    assert incusworld.changes(hosts) == []
+
+
+async def test_a_host_joins_after_the_mount_points_of_its_earlier_incus_are_deleted(triangle, hosts, incus):
+    incus.found("node1", "node2")
+    incus.pools["remote"] = {"name": "remote", "driver": "ceph", "status": "Created", "locations": ["node1", "node2"]}
+    incus.pools["remote"] |= {"config": {}, "used_by": []}
+    daemon = incus.daemons["node3"]
+    daemon.folder = "/var/lib/incus/storage-pools/remote"
+    hosts["node3"].on(f"test -d {daemon.folder}")
+    hosts["node3"].on(f"sh -c mountpoint * sh {daemon.folder}", then=lambda: setattr(daemon, "folder", ""))
+    await bootstrap(triangle, hosts)
+    assert "node3" in incus.members
+
+
 async def test_without_quorum_no_second_cluster_is_founded(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
@@ -361,7 +383,10 @@ async def test_a_newcomer_in_the_place_of_a_fenced_host_can_open_the_clusters_po
     incus.pools["remote"] = {"name": "remote", "driver": "ceph", "status": "Created", "locations": ["node1", "node2"]}
     incus.pools["remote"] |= {"config": {}, "used_by": []}
     incus.fenced = {"10.50.1.3:0/0", "10.50.1.3:0/1706362594"}
-    hosts["node3"].on("* open-disks *")
+    hosts["node3"].on("* open-disks *").on("systemctl reset-failed ceph-*").on("systemctl restart --no-block *")
+    clients = "Id=ceph-mgr@node3.service\nActiveState=active\n\nId=ceph-mds@node3.service\nActiveState=inactive\n"
+    hosts["node3"].on("systemctl show * ceph-radosgw@*", clients)
     await bootstrap(triangle, hosts)
+    assert "systemctl restart --no-block ceph-mgr@node3.service" in hosts["node3"].ran
     assert set(incus.members) == {"node1", "node2", "node3"}
     assert incus.fenced == {"10.50.1.3:0/1706362594"}

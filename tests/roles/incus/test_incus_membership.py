@@ -1,13 +1,15 @@
 """A member of Incus that was permanently lost."""
 
+import subprocess
 from dataclasses import replace
 
 import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, RefusedError, WaitError
+from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
-from meshctl.roles.incus import membership
+from meshctl.roles.incus import membership, purged
 from tests.clusters import cluster_of
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, World
@@ -38,7 +40,7 @@ def incus() -> World:
 
 
 def cluster(incus: World, place: FakeHost | None = None) -> tuple[FakeHost, Cluster]:
-    there = place or FakeHost(name="node3").on("test -e /var/lib/incus/cluster.crt", status=1)
+    there = place or FakeHost(name="node3").on("test *", status=1)
     others = [Quick(name=name, world=incus) for name in ("node1", "node2")]
     return there, cluster_of(TRIANGLE, [*others, there])
 
@@ -133,6 +135,80 @@ async def test_a_member_that_lives_is_left_alone(incus: World, status: str) -> N
     with pytest.raises(RefusedError, match=f"the Incus member is {status}"):
         await membership.remove_member(NODE3, there, mesh)
     assert list(incus.members) == ["node1", "node2", "node3"]
+
+
+# A host whose Incus was purged
+
+MOUNTS = """/dev/sda1 / ext4 rw 0 0
+/dev/rbd0 /var/lib/incus/storage-pools/remote/containers/web ext4 rw 0 0
+/dev/sdc1 /var/lib/incus/storage-pools/local/containers/scratch ext4 rw 0 0
+/dev/rbd1 /var/lib/incus/storage-pools/remote/containers/other ext4 rw 0 0
+/dev/rbd2 /mnt/var/lib/incus/storage-pools/remote/containers/idle ext4 rw 0 0
+"""
+STOP, RELEASE = "sh -c systemctl stop --no-block *", "/usr/bin/python3 * release *"
+
+
+def purged_host(incus: World, events: list[str]) -> FakeHost:
+    """Return node3 with a daemon and an instance that still run. `events` records what is done to them, and when."""
+    host = FakeHost(name="node3", files={"/proc/mounts": text(MOUNTS)}).on("test -e *", status=1).on("test ! -e *")
+    host.on("systemctl show *", "Id=incus.service\nActiveState=active\n")
+    incus.status["node3"] = "Online"
+
+    def stop() -> None:
+        events.append("stop")
+        incus.status["node3"] = "Offline"
+        host.on("systemctl show *")
+
+    def release() -> None:
+        events.append(f"release after {[*incus.fenced, *incus.tables.done]}")
+
+    return host.on(STOP, then=stop).on(RELEASE, then=release)
+
+
+async def test_a_purged_host_ends_its_daemon_and_instances_before_they_start_elsewhere(incus: World) -> None:
+    events: list[str] = []
+    there, mesh = cluster(incus, purged_host(incus, events))
+    listed = await membership.stale_members(NODE3, there, mesh)
+    assert [line for line in listed if "killed" in line] == ["instance web still runs on node3, and is killed there"]
+    assert there.ran == []
+    await membership.remove_member(NODE3, there, mesh)
+    assert events == ["stop", "release after []"]
+    assert incus.tables.done == ["web to node2", "idle to node1", "start web"]
+    assert incus.fenced == {"10.50.1.3:0/0"}
+
+
+async def test_a_disk_that_stays_open_is_a_note_and_the_host_is_fenced(incus: World) -> None:
+    there, mesh = cluster(incus, purged_host(incus, []).on(RELEASE, status=1, stderr="still open: container_web\n"))
+    notes: list[str] = []
+    await membership.remove_member(NODE3, there, replace(mesh, note=notes.append))
+    assert (notes, incus.fenced) == (["node3: still open: container_web"], {"10.50.1.3:0/0"})
+
+
+async def test_a_daemon_that_has_its_database_is_not_killed_and_nor_are_its_instances(incus: World) -> None:
+    there, mesh = cluster(incus, purged_host(incus, []).on("test ! -e *", status=1))
+    with pytest.raises(RefusedError, match="the Incus member is Online"):
+        await membership.remove_member(NODE3, there, mesh)
+    assert there.ran == []
+
+
+async def test_a_purged_daemon_keeps_its_vote_while_another_member_is_offline(incus: World) -> None:
+    there, mesh = cluster(incus, purged_host(incus, []))
+    incus.status["node2"] = "Offline"
+    with pytest.raises(WaitError, match="node2 is Offline"):
+        await membership.remove_member(NODE3, there, mesh)
+    assert there.ran == []
+
+
+async def test_only_empty_mount_points_are_deleted(tmp_path) -> None:
+    host = FakeHost().on("test -d *").on("sh -c *")
+    await purged.delete_mount_points(host, ["remote"])
+    script = host.ran[0].removeprefix("sh -c ").removesuffix(" sh /var/lib/incus/storage-pools/remote")
+    for directory in ("empty/containers/web", "empty/custom", "used/containers/web/rootfs", "used/images"):
+        (tmp_path / directory).mkdir(parents=True)
+    for pool in ("empty", "used"):
+        subprocess.run(["sh", "-c", script, "sh", tmp_path / pool], check=True)  # noqa: ASYNC221
+    left = sorted(str(path.relative_to(tmp_path)) for path in tmp_path.rglob("*"))
+    assert left == ["used", "used/containers", "used/containers/web", "used/containers/web/rootfs"]
 
 
 # Leaving alive

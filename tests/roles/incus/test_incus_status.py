@@ -80,6 +80,21 @@ def test_a_member_by_one_account_only(own: Daemon | None, counted: bool) -> None
     ]
 
 
+REFUSED = Part(State.BROKEN, "The incus daemon doesn't appear to be started")
+
+
+@pytest.mark.parametrize(
+    ("fingerprint", "purged", "commands"),
+    [(None, {"node3"}, ["replace"]), (None, set(), []), ("new", set(), ["replace"]), ("f", set(), ["bootstrap"])],
+)
+def test_a_member_without_its_database_is_to_be_replaced(fingerprint, purged, commands) -> None:
+    """A standalone daemon with the cluster's certificate has only failed to finish its join."""
+    standalone = {"node3": Daemon(Server("node3", False, fingerprint, {}), {})} if fingerprint else {}
+    shared = Shared({"node1": MEMBERS, "node2": MEMBERS}, purged=purged)
+    found = assess_condition(MESH, without("node3") | standalone, {} if standalone else {"node3": REFUSED}, shared)
+    assert [finding.fix.split()[2] for finding in found.findings] == commands
+
+
 def test_a_host_that_never_joined_is_no_half_member() -> None:
     view = {name: member for name, member in MEMBERS.items() if name != "node3"}
     raft = {address: role for address, role in RAFT.items() if address != "10.50.1.3:8443"}
