@@ -53,7 +53,7 @@ async def _fault(cluster: Cluster) -> str:
     if examined.state is not State.HEALTHY:
         return examined.headline
     reasons = ((node, reason) for node in cluster.topology.nodes for reason in may_fail(examined.facts, node.name))
-    return next((f"{node.name} may not fail: {reason}" for node, reason in reasons), "")
+    return next((f"the cluster needs {node.name}: {reason}" for node, reason in reasons), "")
 
 
 async def drill(cluster: Cluster, say: Say) -> tuple[HostLoss, ...]:

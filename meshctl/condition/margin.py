@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from itertools import combinations
 
 from meshctl.contract.condition import TOO_SLOW, Condition, PlacementGroup, Quorum, late_hosts
+from meshctl.contract.layers import title_of
 from meshctl.topology import Topology
 from meshctl.topology.connectivity import parts, unreachable_pairs
 
@@ -126,6 +127,13 @@ def margin(facts: Facts) -> int:
     return len(names)
 
 
+def survival(hosts: int) -> str:
+    """Describe a margin of this many hosts, as the rest of a sentence that begins with "The cluster"."""
+    if not hosts:
+        return "has no host to spare"
+    return "survives the loss of any one host" if hosts == 1 else f"survives the loss of any {hosts} hosts"
+
+
 def _quorum(quorum: Quorum, gone: Collection[str]) -> Reason | None:
     alive = quorum.alive & quorum.voters
     left = alive - frozenset(gone)
@@ -160,7 +168,7 @@ def _instance_hosts(facts: Facts, gone: frozenset[str]) -> Iterator[Reason]:
 
 def _unready_successors(facts: Facts, gone: frozenset[str]) -> Iterator[Reason]:
     for name in sorted({name for successors in facts.successors for name in successors(gone)} & facts.unready.keys()):
-        yield Reason("instances", f"they might move to {name}, which has a fault in the {facts.unready[name]} layer")
+        yield Reason("instances", f"they might move to {name}, which has a fault in {title_of(facts.unready[name])}")
 
 
 def _placement(groups: Collection[PlacementGroup], gone: Collection[str]) -> Iterator[Reason]:

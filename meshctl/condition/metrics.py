@@ -12,7 +12,7 @@ from meshctl.contract.condition import State
 
 HELP = {
     "meshctl_state": "State of the cluster: 0 healthy, 1 degraded, 2 broken.",
-    "meshctl_layer_state": "State of a layer: 0 healthy, 1 degraded, 2 broken.",
+    "meshctl_layer_state": "State of a role: 0 healthy, 1 degraded, 2 broken.",
     "meshctl_issue": "1 for each known issue that meshctl doctor finds. The 'fix' label says what to do.",
     "meshctl_margin_hosts": "Largest N for which any N hosts can currently fail without an outage.",
     "meshctl_host_up": "1 if the host is reachable over SSH.",

@@ -9,7 +9,7 @@ from itertools import combinations
 from meshctl.agent.instances import placement
 from meshctl.agent.instances.capacity import Capacity, shown
 from meshctl.agent.instances.inventory import Inventory, Member
-from meshctl.condition.margin import Facts, cable_may_fail, may_fail
+from meshctl.condition.margin import Facts, cable_may_fail, may_fail, survival
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Quorum
 from meshctl.host.base import Host
@@ -73,8 +73,8 @@ def margin(topology: Topology, found: Inventory) -> str:
         hosts += 1
     direct = [index for index, cable in enumerate(topology.cables) if not cable.shared]
     cables = sum(not cable_may_fail(facts, index) for index in direct)
-    parts = [{0: "no host may fail", 1: "any one host may fail"}.get(hosts, f"any {hosts} hosts may fail")]
-    parts += [f"{cables} of {len(direct)} cables may fail"] if direct else []
+    parts = [f"it {survival(hosts)}"]
+    parts += [f"{cables} of {len(direct)} cables are redundant"] if direct else []
     parts += [f"up to {shown(missing)} of memory is missing when a host is lost"] if missing else []
     return ", ".join(parts)
 

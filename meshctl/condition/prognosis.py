@@ -5,8 +5,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from meshctl.condition.gather import Examination
-from meshctl.condition.margin import Reason, cable_may_fail, margin, may_fail
+from meshctl.condition.margin import Reason, cable_may_fail, margin, may_fail, survival
 from meshctl.contract.condition import TOO_SLOW, Condition, State
+from meshctl.contract.layers import LAYERS, title_of
 from meshctl.contract.role import Problem
 from meshctl.engine.discovery import discover, roots
 
@@ -20,10 +21,16 @@ class Prognosis:
     cables: Mapping[str, Sequence[Reason]]
 
     def __str__(self) -> str:
-        if not self.hosts:
-            free = [name for name, reasons in self.nodes.items() if not reasons]
-            return f"only {', '.join(free)} may fail" if free else "no host may fail"
-        return "any one host may fail" if self.hosts == 1 else f"any {self.hosts} hosts may fail"
+        return f"it {self.predicate}"
+
+    @property
+    def predicate(self) -> str:
+        """The rest of a sentence that begins with "The cluster"."""
+        free = [name for name, reasons in self.nodes.items() if not reasons]
+        if self.hosts or not free:
+            return survival(self.hosts)
+        needed = [name for name in self.nodes if name not in free]
+        return f"survives the loss of {' or '.join(free)}, but needs {' and '.join(needed)}"
 
 
 def prognosis(found: Examination) -> Prognosis:
@@ -64,13 +71,14 @@ def problems(found: Examination) -> Iterator[tuple[str, Problem]]:
                 yield layer, problem
 
 
-def _unexplained_problems(layer: str, condition: Condition) -> Iterator[Problem]:
-    """Yield a problem for each host on which the cluster layer is broken although no cause was reported.
+def _unexplained_problems(role: str, condition: Condition) -> Iterator[Problem]:
+    """Yield a problem for each host on which the role is broken although no cause was reported.
 
     This happens, for example, when a daemon hangs.
     """
     explained = {one.host for one in condition.problems} | {one.host for one in condition.findings}
+    subject = title_of(role) if title_of(role) in LAYERS else f"the role {role}"
     for name, part in condition.nodes.items():
         if part.state is State.BROKEN and name not in explained:
-            what = f"the state of {layer} is unknown" if part.detail == TOO_SLOW else f"{layer} is {part.state}"
+            what = f"the state of {subject} is unknown" if part.detail == TOO_SLOW else f"{subject} is {part.state}"
             yield Problem(name, f"{what} on {name}", "", part.detail)

@@ -102,6 +102,8 @@ class Role(ABC):
     """Whether the role manages the owner's instances. Maintenance neither applies it nor waits for its health check."""
     disturbs_host: ClassVar[bool] = True
     """Whether `apply` may interrupt its host's daemons or network. Healing and alerts then pause for that host."""
+    action: ClassVar[str] = ""
+    """The words with which `plan` sums up the role's commands, if they leave nothing behind, as those of a test."""
     poll: ClassVar[float] = 0.3
     """The interval in seconds between calls of `verify`. Roles with an expensive check use a longer interval."""
 

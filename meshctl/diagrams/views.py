@@ -4,7 +4,7 @@ import textwrap
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from meshctl.diagrams.layers import NEEDS, layer_of
+from meshctl.contract.layers import NEEDS, layer_of
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.plan import bootstrap_plan
 from meshctl.topology import Node, Topology

@@ -53,6 +53,12 @@ Files = Mapping[str, File]
 """A mapping from absolute paths to the desired files."""
 
 
+class Action(str):
+    """A reason that is worded as the change itself, such as "install chrony". `plan` shows it without the command."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class HostChange:
     """An applied or planned change on a host: a written file, a service action or another command."""

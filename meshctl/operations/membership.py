@@ -38,7 +38,7 @@ async def stale_members(roles: Sequence[Role], node: Node, cluster: Cluster) -> 
             found[name] = await ask(node, cluster.host(node), cluster)
             return ""
 
-        await until(f"the layer {name} to list its members", despite_errors(attempt), timeout=FAILURE_DETECTION)
+        await until(f"the role {name} to list its members", despite_errors(attempt), timeout=FAILURE_DETECTION)
 
     await asyncio.gather(*(query_layer(name, ask) for name, ask in asked.items()))
     return {name: found[name] for name in asked if found[name]}

@@ -368,7 +368,7 @@ class Timeouts(Section):
         60, description="The timeout for a command that changes a host, unless the command has its own timeout."
     )
     gate: Seconds = Field(
-        120, description="How long to wait for the health check of a cluster layer, such as Ceph or OVN, to pass."
+        120, description="How long to wait for the health check of a role, such as `ceph_osd` or `ovn`, to pass."
     )
     packages: Seconds = Field(1200, description="The timeout for installing packages on one host.")
     slow: float = Field(

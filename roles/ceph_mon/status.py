@@ -93,7 +93,7 @@ def quorum_condition(
     if not alive and is_majority(late_hosts(silent), voters):
         return no_answer(silent)
     healthy = quorum.holds and alive == voters and not silent
-    detail = f"{len(alive)}/{len(voters)} in quorum" + (f", led by {leader}" if leader else ", no leader")
+    detail = f"{len(alive)} of {len(voters)} monitors in quorum" + (f", led by {leader}" if leader else ", no leader")
     return Condition(
         State.HEALTHY if healthy else State.DEGRADED if quorum.holds else State.BROKEN,
         detail,
@@ -107,8 +107,8 @@ def _part(name: str, status: parse.MonStatus | None, quorum: Quorum) -> Part:
     if status is None:
         return Part(State.BROKEN, "the monitor does not answer")
     if name not in quorum.alive:
-        return Part(State.DEGRADED, f"mon {status.state}")
-    return Part(State.HEALTHY, "mon leader" if name == quorum.leader else "")
+        return Part(State.DEGRADED, f"monitor {status.state}")
+    return Part(State.HEALTHY, "monitor leader" if name == quorum.leader else "")
 
 
 STATUS = Status(condition=condition)

@@ -74,7 +74,7 @@ _ISSUES = {
     ),
     guests.DISCONNECTED: (
         "A running instance has no port in Open vSwitch, so it is cut off from its OVN network.",
-        "When the ovn layer is healthy, run `{restart}`.",
+        "When OVN is healthy, run `{restart}`.",
     ),
     writes.STALLED: (
         "A host's test write to Ceph has failed, so its instances cannot write either.",

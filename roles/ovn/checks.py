@@ -78,7 +78,7 @@ def port_problem(node: Node, fault: str, port: str) -> Problem:
         seen="no TLS handshake",
         command=f"openssl s_client -connect {bracketed(node.loopback)}:{port}",
         advice="Check that the server is running, that no firewall blocks the port, "
-        "and that `meshctl verify` passes for the pki layer.",
+        "and that `meshctl verify` passes for the role pki.",
     )
 
 
@@ -152,7 +152,7 @@ def _leaders(topology: Topology, database: Database, servers: Mapping[str, Clust
             command=" ".join(database.status()),
             advice="One host has created a separate cluster. See roles/ovn/README.md."
             if len(clusters) > 1
-            else "The servers elect a leader within seconds once they can reach each other. Check the frr layer first.",
+            else "The servers elect a leader within seconds once they can reach each other. Check the routing first.",
         )
 
 

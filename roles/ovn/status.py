@@ -46,7 +46,8 @@ WRONG_ENCAPSULATION = KnownIssue(
 )
 
 _IDS = ("--format=json", "--columns=external_ids", "list", "Open_vSwitch", ".")
-_NAMES = {"nb": "OVN's northbound database", "sb": "OVN's southbound database"}
+_DIRECTIONS = {"nb": "northbound", "sb": "southbound"}
+_NAMES = {letters: f"OVN's {direction} database" for letters, direction in _DIRECTIONS.items()}
 _REGISTERED = (
     select("Chassis", "_uuid", "name", "hostname"),
     select("Encap", "type", "ip", "chassis_name"),
@@ -142,7 +143,7 @@ def derive_condition(topology: Topology, looks: Mapping[str, HostStatus], silent
     state = State.DEGRADED if problems or silent else State.HEALTHY
     return Condition(
         state if has_quorum else State.BROKEN,
-        "; ".join(_quorum_summary(quorum) for quorum in quorums) + f"; {len(rows or ())} chassis",
+        "; ".join(_quorum_summary(quorum) for quorum in quorums) + f"; {len(rows or ())} hosts registered",
         nodes={**host_parts(looks, problems, {name: ", ".join(duties) for name, duties in roles.items()}), **silent},
         findings=tuple(diagnose(topology, looks)),
         quorums=quorums,
@@ -180,7 +181,7 @@ def _former_members(database: Database, looks: Mapping[str, HostStatus]) -> dict
 
 def _quorum_summary(quorum: Quorum) -> str:
     letters = next(letters for letters, name in _NAMES.items() if name == quorum.name)
-    alive = f"{letters} {len(quorum.alive & quorum.voters)}/{len(quorum.voters)} voters"
+    alive = f"{len(quorum.alive & quorum.voters)} of {len(quorum.voters)} {_DIRECTIONS[letters]} servers"
     if quorum.leader:
         return f"{alive}, led by {quorum.leader}"
     return f"{alive}, the leader does not answer" if quorum.alive else f"{alive}, no leader"
@@ -188,10 +189,12 @@ def _quorum_summary(quorum: Quorum) -> str:
 
 def _roles(name: str, look: HostStatus, rows: tuple[Chassis, ...] | None) -> list[str]:
     leads = [
-        f"{letter} leader" for letter, status in look.daemons.servers.items() if status and status.role == "leader"
+        f"{_DIRECTIONS[letter]} leader"
+        for letter, status in look.daemons.servers.items()
+        if status and status.role == "leader"
     ]
     northd = ["active northd"] if look.daemons.northd == "active" else []
-    gateway = ["gateway chassis"] if any(row.gateway and row.name == name for row in rows or ()) else []
+    gateway = ["gateway"] if any(row.gateway and row.name == name for row in rows or ()) else []
     return [*leads, *northd, *gateway]
 
 

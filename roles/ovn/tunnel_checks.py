@@ -9,7 +9,7 @@ from meshctl.contract.role import Problem
 from meshctl.topology import Topology
 
 _ADVICE = (
-    "Check that the frr layer is healthy, and that no firewall drops the tunnels' UDP packets. "
+    "Check that the routing is healthy, and that no firewall drops the tunnels' UDP packets. "
     "If both hold, run `systemctl restart ovs-vswitchd` on this host."
 )
 

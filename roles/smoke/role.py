@@ -22,6 +22,7 @@ class SmokeRole(Role):
     summary: ClassVar[str] = "test instances on all hosts reach the uplink, Ceph and, at full MTU, each other"
     needs: ClassVar[frozenset[str]] = frozenset({"incus_storage", "incus_network", "instances"})
     scope: ClassVar[Scope] = Scope.CLUSTER
+    action: ClassVar[str] = "run the smoke test"
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Run the smoke test, remove everything that it created, and record in Incus that this configuration passed.

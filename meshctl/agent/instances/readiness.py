@@ -51,7 +51,7 @@ def needs(pool: str, source: str) -> tuple[Need, ...]:
             "a connection to each of OVN's databases",
             _OVN,
             "ss -txp state established | grep incusd",
-            "If the ovn layer is healthy, run `systemctl restart incus` on this host. Instances keep running.",
+            "If OVN is healthy, run `systemctl restart incus` on this host. Instances keep running.",
         ),
         Need(
             "Ceph",

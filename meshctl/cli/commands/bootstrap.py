@@ -103,7 +103,7 @@ def bootstrap(
     metavar="SECONDS",
     default=10.0,
     show_default=True,
-    help="How long a layer may take to become healthy. If given, it also applies to hosts that are still booting.",
+    help="How long a role may take to become healthy. If given, it also applies to hosts that are still booting.",
 )
 @accept_new_option
 @click.pass_obj

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 @timeout_option
 @click.pass_obj
 def doctor(options: Options, topology: Path, *, timeout: float) -> int:
-    """Report which host or cable failures the cluster can survive now, and diagnose its problems.
+    """Diagnose the cluster's problems, and report which losses of hosts or cables it would survive now.
 
     Known issues are listed first, each with evidence and a fix, followed by any other failed health checks.
 
@@ -92,28 +92,62 @@ def lines(
     columns: int | None,
     power: "PowerStates | None" = None,
 ) -> Iterator[str]:
-    """Yield the lines of the text report."""
+    """Yield the lines of the text report: the faults, the failure margin, and the notes."""
     headline = style(found.headline, COLOURS[found.verdict()])
-    yield from hanging(f"{headline}: ", "; ".join(filter(None, (found.effect, str(expected)))), columns)
+    yield from hanging(f"{headline}: " if found.effect else headline, found.effect, columns)
     for name in found.unreachable:
         yield from _unreachable_lines(found, name, (power or {}).get(name), columns)
-    for name, reasons in expected.nodes.items():
-        yield from _verdict(name, reasons, style, columns, _impact_text(found, name))
-    switched = {str(cable) for cable in found.topology.cables if cable.shared}
-    for name, reasons in expected.cables.items():
-        if name not in switched:
-            yield from _verdict(f"cable {name}", reasons, style, columns, "")
-    if switched:
-        yield from _verdict("the switch", _switch_reasons(found), style, columns, "")
-    for finding in (*found.findings, *merge_advisories(found.advisories)):
-        yield ""
-        title = style(f"note: {finding.issue}", "yellow") if finding.advisory else style(finding.issue, "red")
-        yield f"{title} on {finding.host}"
-        yield from hanging("  seen:     ", finding.evidence, columns)
-        if finding.command:
-            yield f"  shown by: {one_line(finding.command)}"
-        yield from hanging("  fix:      ", finding.fix, columns)
+    for finding in found.findings:
+        yield from _finding_lines(finding, style(finding.issue, "red"), columns)
     yield from _problem_lines(found, style, columns)
+    yield ""
+    yield from _margin_lines(found, expected, style, columns)
+    for note in merge_advisories(found.advisories):
+        yield from _finding_lines(note, style(f"note: {note.issue}", "yellow"), columns)
+
+
+def _finding_lines(finding: "Finding", title: str, columns: int | None) -> Iterator[str]:
+    yield ""
+    yield f"{title} on {finding.host}"
+    yield from hanging("  seen:     ", finding.evidence, columns)
+    if finding.command:
+        yield f"  shown by: {one_line(finding.command)}"
+    yield from hanging("  fix:      ", finding.fix, columns)
+
+
+def _margin_lines(found: "Examination", expected: "Prognosis", style: Style, columns: int | None) -> Iterator[str]:
+    """Yield the losses that the cluster survives, and why it needs each of the other hosts and cables."""
+    yield from hanging("", f"The cluster {expected.predicate}.", columns)
+    for name, reasons in expected.nodes.items():
+        if reasons:
+            yield from _needed_lines(found, name, reasons, style, columns)
+        elif carried := _hosted_items(found, name):
+            yield from hanging(f"  {name} carries ", ", ".join(carried), columns)
+    switched = {str(cable) for cable in found.topology.cables if cable.shared}
+    direct = {name: reasons for name, reasons in expected.cables.items() if name not in switched}
+    needed = {f"the cable {name}": reasons for name, reasons in direct.items() if reasons}
+    spare = []
+    if len(needed) < len(direct):
+        spare.append("any other cable" if needed else "any one cable")
+    if switched and (reasons := _switch_reasons(found)):
+        needed["the switch"] = reasons
+    elif switched:
+        spare.append("the switch")
+    for name, reasons in needed.items():
+        yield from _needed_lines(found, name, reasons, style, columns)
+    if spare:
+        yield f"It survives the loss of {', or of '.join(spare)}."
+
+
+def _needed_lines(
+    found: "Examination", name: str, reasons: "Sequence[Reason]", style: Style, columns: int | None
+) -> Iterator[str]:
+    from meshctl.contract.layers import title_of
+
+    yield f"  {style(f'{name} is needed', 'red')}:"
+    subjects = (title_of(one.about) if one.about in found.facts.unknown else one.about for one in reasons)
+    for line in dict.fromkeys(f"{subject}: {one.text}" for subject, one in zip(subjects, reasons, strict=True)):
+        yield from hanging("    ", line, columns)
 
 
 def _switch_reasons(found: "Examination") -> list["Reason"]:
@@ -129,35 +163,21 @@ def _problem_lines(found: "Examination", style: Style, columns: int | None) -> I
     """Yield the text for the failed health checks. Root causes are shown in full, and follow-on failures briefly."""
     from meshctl.cli.view.summary import EFFECTS
     from meshctl.condition.prognosis import problems_by_cause
+    from meshctl.contract.layers import title_of
 
     causes, effects = problems_by_cause(found)
-    for layer, problem in causes:
+    for role, problem in causes:
         yield ""
         where = f" on {problem.host}: "
-        yield from hanging(style(layer, "yellow") + where, problem.what, columns)
+        yield from hanging(style(title_of(role), "yellow") + where, problem.what, columns)
         for label in ("expected", "seen", "command", "advice"):
             for number, line in enumerate(getattr(problem, label).strip().splitlines()):
                 yield from wrap_lines([field_line(label, line, continued=number > 0)], columns).splitlines()
     if effects:
         yield ""
         yield from hanging("", EFFECTS, columns)
-        for layer, problem in effects:
-            yield from hanging(f"  {layer} on {problem.host}: ", problem.what, columns)
-
-
-def _verdict(name: str, reasons: "Sequence[Reason]", style: Style, columns: int | None, carried: str) -> Iterator[str]:
-    if not reasons:
-        yield from hanging(f"  {style(f'{name} may fail', 'green')}", carried, columns)
-        return
-    yield f"  {style(f'{name} may not fail', 'red')}:"
-    for reason in reasons:
-        yield from hanging("    ", str(reason), columns)
-
-
-def _impact_text(found: "Examination", name: str) -> str:
-    """Describe the instances and the daemon roles, such as database leader, that a failure of the host affects."""
-    carried = _hosted_items(found, name)
-    return f"; this would affect {', '.join(carried)}" if carried else ""
+        for role, problem in effects:
+            yield from hanging(f"  {title_of(role)} on {problem.host}: ", problem.what, columns)
 
 
 def as_json(found: "Examination", expected: "Prognosis", power: "PowerStates | None" = None) -> dict[str, Any]:

@@ -28,7 +28,7 @@ from meshctl.cli.view.output import emit_json
 @timeout_option
 @click.pass_obj
 def metrics(options: Options, topology: Path, *, out: Path | None, timeout: float) -> int:
-    """Print the state of layers, hosts, cables, quorums, fault tolerance and known issues as Prometheus metrics.
+    """Print the state of roles, hosts, cables, quorums, fault tolerance and known issues as Prometheus metrics.
 
     Exits with 0 even if the cluster is unhealthy. This command changes nothing and takes no lock.
     """

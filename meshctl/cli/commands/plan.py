@@ -43,8 +43,8 @@ def plan(
 ) -> int:
     """Show the files that a bootstrap would write, the commands it would run and the services it would change.
 
-    This command changes nothing. Steps that depend on the result of earlier changes are listed separately. Long
-    commands are abbreviated unless you pass -v.
+    This command changes nothing. Parts that depend on the result of earlier changes are listed separately. Pass -v to
+    see the name of each step, long commands in full, and the commands that install packages or run the smoke test.
 
     Exits with 0 if there is nothing to do, 2 if there are changes, and 4 if a problem would stop a bootstrap, such as
     an unhealthy layer that no change would fix.

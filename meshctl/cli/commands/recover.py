@@ -97,7 +97,7 @@ def show(topology: "Topology", ground: "RecoveryState") -> Iterator[str]:
     yield f"These hosts will be permanently removed: {names}."
     yield "These machines must never start again with their old disks."
     yield "Data that exists only on these machines is lost, including instances and volumes on their local pools."
-    yield f"State of {ground.survivor.name}, by layer:"
+    yield f"State of {ground.survivor.name}, by role:"
     yield from (f"  {name}: {one.detail}" for name, one in ground.quorums.items())
 
 

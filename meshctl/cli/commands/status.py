@@ -113,17 +113,19 @@ def _show_status(
 
 def lines(found: "Examination", *, style: Style, columns: int | None, doctor: str) -> Iterator[str]:
     """Yield the lines of the status screen."""
+    from meshctl.condition.rows import status_rows
+
     nodes, away = found.topology.nodes, found.unreachable
     yield style(found.headline, COLOURS[found.verdict()]) + f"  {len(nodes) - len(away)} of {len(nodes)} hosts answer"
     if found.effect:
         yield from hanging("  effect: ", found.effect, columns)
-    layers = {name: one for name, one in found.conditions.items() if one.detail or one.state != "healthy"}
-    wide = max(map(len, layers), default=0)
-    for layer, condition in layers.items():
-        verdict = found.verdict(layer)
-        shown = f"  {layer.ljust(wide)}  {style(verdict.ljust(8), COLOURS[verdict])}  "
-        unseen = ", ".join(name for name in away if name in condition.nodes)
-        yield from hanging(shown, condition.detail + (unseen and f" ({unseen} not seen)"), columns)
+    rows = status_rows(found)
+    wide = max((len(row.title) for row in rows), default=0)
+    for row in rows:
+        label = f"  {row.title.ljust(wide)}  {style(row.verdict.ljust(8), COLOURS[row.verdict])}  "
+        for detail in row.details or ("",):
+            yield from hanging(label, detail, columns)
+            label = " " * len(click.unstyle(label))
     wide = max(len(node.name) for node in nodes)
     for node in nodes:
         yield from hanging(f"  {node.name.ljust(wide)}  ", _host(found, node.name), columns)
@@ -132,11 +134,12 @@ def lines(found: "Examination", *, style: Style, columns: int | None, doctor: st
 
 def _host(found: "Examination", name: str) -> str:
     from meshctl.contract.condition import TOO_SLOW
+    from meshctl.contract.layers import title_of
 
     if name in found.unreachable:
         return f"unreachable: {found.unreachable[name].message}"
-    parts = {layer: condition.nodes[name] for layer, condition in found.conditions.items() if name in condition.nodes}
-    silent = [layer for layer, part in parts.items() if part.detail == TOO_SLOW]
+    parts = {role: condition.nodes[name] for role, condition in found.conditions.items() if name in condition.nodes}
+    silent = dict.fromkeys(title_of(role) for role, part in parts.items() if part.detail == TOO_SLOW)
     details = [part.detail for part in parts.values() if part.detail not in {"", TOO_SLOW}]
     return " · ".join([*dict.fromkeys(details), *([f"{TOO_SLOW}: {', '.join(silent)}"] if silent else [])])
 

@@ -8,8 +8,11 @@ from typing import Any
 from meshctl.cli.view.notes import merge_notes
 from meshctl.cli.view.output import Style, columns, counted, one_line
 from meshctl.cli.view.wrapping import Verbatim, field_line
+from meshctl.contract.layers import title_of
+from meshctl.engine.discovery import discover
 from meshctl.engine.events import Change
-from meshctl.engine.preview import Preview
+from meshctl.engine.preview import Preview, Unknown
+from meshctl.host.base import Action
 
 _COLOURS = (("+++", "white"), ("---", "white"), ("@@", "cyan"), ("+", "green"), ("-", "red"))
 
@@ -43,18 +46,22 @@ def _change(change: Change) -> dict[str, str]:
 
 
 def lines(preview: Preview, *, style: Style, whole: bool = False) -> Iterator[str]:
-    """Yield the text output of `plan`. If `whole` is true, long commands are not abbreviated."""
-    for (step, host), changes in groupby(preview.changes, key=lambda change: (change.step, change.host)):
-        yield style(f"{step} on {host}" if not step.endswith(f"@{host}") else step, "white")
+    """Yield the text output of `plan`. If `whole` is true, it has every command in full, under the ID of its step."""
+    actions = {} if whole else {name: role.action for name, role in discover().items() if role.action}
+    listed = [change for change in preview.changes if _role(change.step) not in actions]
+    steps = (*(change.step for change in preview.changes), *(one.step for one in preview.unknown))
+    summed_up = dict.fromkeys(actions[role] for role in map(_role, steps) if role in actions)
+    for heading, changes in groupby(listed, key=lambda change: _heading(change.step, change.host, whole=whole)):
+        yield style(heading, "white")
         for change in changes:
-            yield from _lines_of(change, style, COMMAND if not whole else None)
+            yield from _lines_of(change, style, whole=whole)
         yield ""
-    if preview.unknown:
-        yield style("These steps depend on the changes above:", "yellow")
-        yield from (f"  {one.step}: may need more changes after {_first(one.after)}" for one in preview.unknown)
+    if unknown := [one for one in preview.unknown if _role(one.step) not in actions]:
+        yield style("These parts may need more changes after those above:", "yellow")
+        yield from _unknown_lines(unknown, whole=whole)
         yield ""
     for step, problem in preview.problems:
-        yield style(f"{step} on {problem.host}:", "red") + f" {one_line(problem.what)}"
+        yield style(f"{_heading(step, problem.host, whole=whole)}:", "red") + f" {one_line(problem.what)}"
         for name in ("expected", "seen", "command", "advice"):
             if text := getattr(problem, name):
                 yield field_line(name, text)
@@ -62,32 +69,49 @@ def lines(preview: Preview, *, style: Style, whole: bool = False) -> Iterator[st
     if preview.margin:
         yield style("The cluster's failure margin would change:", "yellow")
         yield columns([("before:", preview.margin[0]), ("after:", preview.margin[1])])
-    yield _summary(preview)
+    yield _summary(preview, listed, list(summed_up), len(unknown))
+
+
+def _role(step: str) -> str:
+    return step.partition("@")[0].partition(".")[0]
+
+
+def _heading(step: str, host: str, *, whole: bool) -> str:
+    """Name the layer and the host of a step, or the step itself if `whole` is true."""
+    name = step if whole else title_of(_role(step))
+    return f"{name} on {host}" if host and not name.endswith(f"@{host}") else name
+
+
+def _unknown_lines(unknown: Sequence[Unknown], *, whole: bool) -> Iterator[str]:
+    if whole:
+        yield from (f"  {one.step}: after {_first(one.after)}" for one in unknown)
+    else:
+        yield f"  {', '.join(dict.fromkeys(title_of(_role(one.step)) for one in unknown))}"
 
 
 def overview(preview: Preview, hosts: Sequence[str], *, style: Style, more: str) -> Iterator[str]:
-    """Yield a summary of the planned changes for the confirmation prompt, with counts for each cluster layer.
+    """Yield a summary of the planned changes for the confirmation prompt, with counts for each role.
 
     `more` is the command that lists the changes in full.
     """
     counts: dict[str, dict[str, Counter[str]]] = {}
     for change in preview.changes:
-        layer = counts.setdefault(change.step.partition("@")[0], {})
-        layer.setdefault(change.host, Counter())[change.kind] += 1
+        role_counts = counts.setdefault(change.step.partition("@")[0], {})
+        role_counts.setdefault(change.host, Counter())[change.kind] += 1
     if counts:
         yield style("What would change:", "white")
-        rows = [row for layer, seen in counts.items() for row in _rows(layer, seen, hosts)]
+        rows = [row for role, seen in counts.items() for row in _rows(role, seen, hosts)]
         total = {host: sum((seen.get(host, Counter()) for seen in counts.values()), Counter()) for host in hosts}
         yield columns([*rows, *_rows("in total", {host: seen for host, seen in total.items() if seen}, hosts)])
         yield f"  To see each change and its reason: {more}"
     if preview.unknown:
-        layers = dict.fromkeys(one.step.partition("@")[0].partition(".")[0] for one in preview.unknown)
+        roles = dict.fromkeys(_role(one.step) for one in preview.unknown)
         heading = "These roles cannot be fully planned until earlier steps have run: "
-        yield style(heading, "yellow") + ", ".join(layers)
+        yield style(heading, "yellow") + ", ".join(roles)
     yield from blocking_problems(preview, style)
     yield from (f"note: {one_line(note)}" for note in merge_notes(preview.notes))
     if not (counts or preview.unknown or preview.problems or preview.notes):
-        yield "No changes are needed, but some layers are unhealthy. Bootstrap would wait for them to recover."
+        yield "No changes are needed, but some health checks fail. Bootstrap would wait for them to pass."
 
 
 def blocking_problems(preview: Preview, style: Style) -> Iterator[str]:
@@ -96,8 +120,8 @@ def blocking_problems(preview: Preview, style: Style) -> Iterator[str]:
         yield style(f"Blocked: {step} on {problem.host}:", "red") + f" {one_line(problem.what)}"
 
 
-def _rows(layer: str, seen: Mapping[str, Counter[str]], hosts: Sequence[str]) -> Iterator[tuple[str, str, str]]:
-    """Yield the table rows of one cluster layer, combining hosts that have the same numbers of changes."""
+def _rows(role: str, seen: Mapping[str, Counter[str]], hosts: Sequence[str]) -> Iterator[tuple[str, str, str]]:
+    """Yield the table rows of one role, combining hosts that have the same numbers of changes."""
     alike: dict[str, list[str]] = {}
     for host in hosts:
         if host in seen:
@@ -105,20 +129,24 @@ def _rows(layer: str, seen: Mapping[str, Counter[str]], hosts: Sequence[str]) ->
             alike.setdefault(text, []).append(host)
     for i, (text, names) in enumerate(alike.items()):
         where = "every host" if len(names) == len(hosts) > 1 else ", ".join(names)
-        yield ("" if i else layer, where, text)
+        yield ("" if i else role, where, text)
 
 
 def _first(steps: tuple[str, ...]) -> str:
     return steps[0] if len(steps) == 1 else f"{steps[0]} and {counted(len(steps) - 1, 'other step')}"
 
 
-def _lines_of(change: Change, style: Style, longest: int | None) -> Iterator[str]:
+def _lines_of(change: Change, style: Style, *, whole: bool) -> Iterator[str]:
+    is_action = isinstance(change.reason, Action)
+    if is_action and not whole:
+        yield f"  {one_line(change.reason)}"
+        return
     if change.kind != "file":
         command = one_line(change.target)
-        if longest and len(command) > longest:
-            command = f"{command[:longest].rsplit(' ', 1)[0]} …"
+        if not whole and len(command) > COMMAND:
+            command = f"{command[:COMMAND].rsplit(' ', 1)[0]} …"
         yield Verbatim(f"  {change.kind}  {command}")
-        yield f"    because: {one_line(change.reason)}"
+        yield f"    {'to' if is_action else 'because:'} {one_line(change.reason)}"
         return
     yield f"  file  {change.target}"
     yield from (Verbatim(f"    {in_colour(line, style)}") for line in change.diff.splitlines())
@@ -130,12 +158,16 @@ def in_colour(line: str, style: Style) -> str:
     return Verbatim(style(line, colour) if colour else line)
 
 
-def _summary(preview: Preview) -> str:
+def _summary(preview: Preview, listed: Sequence[Change], actions: Sequence[str], unknown_steps: int) -> str:
     if preview.empty:
         return "Nothing to do: every host matches the topology."
     if not (preview.changes or preview.unknown):
         return f"Nothing to change, but {counted(len(preview.problems), 'problem')} to fix: see above"
-    text = f"{counted(len(preview.changes), 'change')} on {counted(len({c.host for c in preview.changes}), 'host')}"
-    unknown = f"; {counted(len(preview.unknown), 'step')} cannot be fully planned yet" if preview.unknown else ""
+    text = f"{counted(len(listed), 'change')} on {counted(len({change.host for change in listed}), 'host')}"
+    if actions:
+        text = (
+            f"{text if listed else 'No changes'}; a bootstrap would {'also ' if listed else ''}{' and '.join(actions)}"
+        )
+    unknown = f"; {counted(unknown_steps, 'step')} cannot be fully planned yet" if unknown_steps else ""
     problems = f"; {counted(len(preview.problems), 'problem')} to fix first" if preview.problems else ""
     return text + unknown + problems

@@ -144,7 +144,7 @@ def _next_steps(report: Report, again: str) -> Iterator[str]:
     broken = dict.fromkeys(
         r.step.role for r in report.results if r.state in {State.FAILED, State.BLOCKED, State.INTERRUPTED}
     )
-    yield f"Healthy layers: {', '.join(works) or 'none yet'}"
+    yield f"Healthy roles: {', '.join(works) or 'none yet'}"
     yield f"Failed or not reached: {', '.join(broken)}"
     yield f"{'Resume' if report.interrupted else 'Fix this, then resume'} with: {again}"
     if any(result.step.kind is Kind.APPLY for result in report.results):

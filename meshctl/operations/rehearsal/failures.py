@@ -38,7 +38,7 @@ async def try_failures(stage: Stage) -> None:
     """Try every fault. A wrong prediction fails the rehearsal, but the remaining faults are still tried."""
     with stage.phase("ask doctor", setup=True) as phase:
         margin = await _healthy_margin(stage.twin)
-        phase.summary = f"hosts that may fail at once: {margin['hosts']}"
+        phase.summary = f"hosts whose simultaneous loss the cluster survives: {margin['hosts']}"
     for fault in _faults(stage, margin):
         await try_fault(stage, fault)
 
@@ -53,10 +53,14 @@ async def try_fault(stage: Stage, fault: Fault) -> None:
 def wrong_prediction(subject: str, prediction: Mapping[str, Any], outage: str) -> list[Issue]:
     """Return a problem if the outcome contradicts the prediction. `outage` is "" if the cluster survived."""
     if prediction["may_fail"] and outage:
-        return [Issue("", f"doctor claimed that {subject} may fail, but its failure caused an outage", outage)]
+        return [
+            Issue(
+                "", f"doctor claimed that the cluster survives the loss of {subject}, but it caused an outage", outage
+            )
+        ]
     if not prediction["may_fail"] and not outage:
         reasons = "; ".join(f"{one['about']}: {one['text']}" for one in prediction["reasons"])
-        return [Issue("", f"doctor claimed that {subject} may not fail, but the cluster survived", reasons)]
+        return [Issue("", f"doctor claimed that the cluster needs {subject}, but it survived the loss", reasons)]
     return []
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
-from meshctl.host.base import Files, Host
+from meshctl.host.base import Action, Files, Host
 from meshctl.services import apt
 from meshctl.services.apt import distributions
 from meshctl.services.apt.distributions import Distribution
@@ -109,7 +109,7 @@ async def install(
     result = await host.run(
         ["sh", "-s", "--", *keys, "--", *packages, *(["--", *later] if later else [])],
         stdin=INSTALL,
-        reason=f"{len(packages)} packages are missing",
+        reason=Action(f"install {', '.join(packages)}"),
         timeout=cluster.topology.timeouts.packages,
     )
     for line in result.stderr.splitlines():
@@ -143,9 +143,10 @@ def problems(node: Node, lacking: Sequence[str]) -> list[Problem]:
     """Return a health check problem that lists the missing packages, or an empty list if no package is missing."""
     if not lacking:
         return []
+    what = f"the package {lacking[0]} is missing" if len(lacking) == 1 else f"{len(lacking)} packages are missing"
     return [
         Problem(
-            node.name, f"{len(lacking)} packages are missing", "all packages installed", ", ".join(lacking),
+            node.name, what, "all packages installed", ", ".join(lacking),
             f"dpkg-query -W {' '.join(lacking)}",
             f"Run apt-get install {' '.join(lacking)}, or let meshctl install them (`packages.install`).", final=True,
         )

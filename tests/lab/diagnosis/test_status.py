@@ -21,8 +21,8 @@ def test_a_healthy_cluster(cluster: Lab) -> None:
     assert {part["state"] for part in report["layers"].values()} == {"healthy"}
     assert layer(report, "links") == "healthy: 3 of 3 cables carry their MTU"
     assert layer(report, "frr") == "healthy: 6 of 6 adjacencies Full"
-    assert "nb 3/3 voters" in layer(report, "ovn")
-    assert "3/3 in quorum" in layer(report, "ceph_mon")
+    assert "3 of 3 northbound servers" in layer(report, "ovn")
+    assert "3 of 3 monitors in quorum" in layer(report, "ceph_mon")
     assert "; 3 of 3 OSDs up" in layer(report, "ceph_health")  # a busy machine leaves warnings of what was
     assert "3 of 3 members online" in layer(report, "incus")
     assert "a synced write takes" in layer(report, "observer")
@@ -86,7 +86,8 @@ def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
     try:
         # On a busy machine OVN may still be electing when the monitors are done, and until then it is broken.
         report = until(
-            cluster, lambda report: report["state"] == "degraded" and "2/3 in quorum" in layer(report, "ceph_mon")
+            cluster,
+            lambda report: report["state"] == "degraded" and "2 of 3 monitors in quorum" in layer(report, "ceph_mon"),
         )
         assert report["nodes"]["node3"]["reachable"] is False
         assert "172.31.0.13" in report["nodes"]["node3"]["error"]
@@ -98,10 +99,12 @@ def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
         began = time.monotonic()
         status(cluster)
         assert time.monotonic() - began < LONGEST
-        report = until(cluster, lambda report: "0/3 in quorum" in layer(report, "ceph_mon"))
+        report = until(cluster, lambda report: "0 of 3 monitors in quorum" in layer(report, "ceph_mon"))
         assert report["state"] == "broken"
         assert layer(report, "ceph_health") == "broken: no reachable monitor has a quorum"
-        assert layer(report, "ovn").startswith("broken: nb 0/3 voters, no leader; sb 0/3 voters, no leader")
+        assert layer(report, "ovn").startswith(
+            "broken: 0 of 3 northbound servers, no leader; 0 of 3 southbound servers, no leader"
+        )
     finally:
         cluster.ssh("node2", "systemctl start ovn-ovsdb-server-nb ovn-ovsdb-server-sb ovn-northd ceph-mon@node2")
         cluster.ok("lab", "power-on", cluster.topology, "node3")

@@ -137,8 +137,8 @@ def test_memory_decides_placement_the_margin_and_refusals(lab, tmp_path):
     assert instances(lab)["big2"][0] == "node2", "which has most instances, and most memory"
     margin = run(lab, "plan", str(tight))[1]["margin"]
     assert (margin["before"].split(",")[0], margin["after"].split(",")[0]) == (
-        "any one host may fail",
-        "no host may fail",
+        "it survives the loss of any one host",
+        "it has no host to spare",
     )
     lab.ok("bootstrap", str(tight), "--yes")
     try:

@@ -69,7 +69,7 @@ def check_message(said: str, line: str) -> None:
     assert re.search(r"links@node2: the network change was rolled back", said), said
     assert line in said
     assert "node2 is reachable again with its previous configuration" in said
-    assert "Healthy layers: preflight" in said
+    assert "Healthy roles: preflight" in said
     assert "Fix this, then resume with:" in said
 
 

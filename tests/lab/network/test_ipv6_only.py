@@ -49,8 +49,8 @@ def test_status_and_doctor(mesh: Lab) -> None:
     report = until(mesh, healthy)
     assert layer(report, "links") == "healthy: 3 of 3 cables carry their MTU"
     assert layer(report, "frr") == "healthy: 6 of 6 adjacencies Full"
-    assert "nb 3/3 voters" in layer(report, "ovn")
-    assert "3/3 in quorum" in layer(report, "ceph_mon")
+    assert "3 of 3 northbound servers" in layer(report, "ovn")
+    assert "3 of 3 monitors in quorum" in layer(report, "ceph_mon")
     assert examined(mesh, free_of_issues)["margin"]["hosts"] == 1
 
 
@@ -61,7 +61,7 @@ def test_a_cut_cable(mesh: Lab) -> None:
         assert " ttl=63 " in mesh.ssh("node1", PING)
         report = until(mesh, lambda report: layer(report, "links").startswith("degraded: 2 of 3 cables"))
         assert report["state"] == "degraded"
-        assert "3/3 in quorum" in layer(report, "ceph_mon")
+        assert "3 of 3 monitors in quorum" in layer(report, "ceph_mon")
     finally:
         mesh.ok("lab", "heal", mesh.topology, "node1", "node2")
     until(mesh, healthy)

@@ -192,7 +192,7 @@ def test_plan_shows_what_would_be_destroyed(lab: Lab) -> None:
     done = lab.call("plan", lab.topology, *WIPE)
     assert done.returncode == 2, done.stdout + done.stderr
     for node, contents in (("node1", "gpt"), ("node2", "LVM2_member"), ("node3", f"Ceph cluster {THEIRS}")):
-        pattern = rf"wipe@{node}\n.*\n +because: --wipe destroys everything on {TITLE}: .*{contents}"
+        pattern = rf"Wipe on {node}\n.*\n +because: --wipe destroys everything on {TITLE}: .*{contents}"
         assert re.search(pattern, done.stdout), done.stdout
     assert signatures(lab) == [{"gpt", "PMBR"}, {"LVM2_member"}, {"ceph_bluestore"}]
 

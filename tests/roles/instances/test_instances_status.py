@@ -100,13 +100,13 @@ def test_a_container_counts_with_its_use_once_that_is_measured(daemons):
 def test_the_designed_margin_counts_memory_and_copies(daemons):
     assert (
         planned_margin.margin(TRIANGLE, moving.read_inventory(daemons))
-        == "any one host may fail, 3 of 3 cables may fail"
+        == "it survives the loss of any one host, 3 of 3 cables are redundant"
     )
     single_copy = replace(TRIANGLE, ceph=TRIANGLE.ceph.model_copy(update={"replicas": 1}))
-    assert planned_margin.margin(single_copy, moving.read_inventory(daemons)).startswith("no host may fail")
+    assert planned_margin.margin(single_copy, moving.read_inventory(daemons)).startswith("it has no host to spare")
     daemons.add("big", "node3", config={"limits.memory": "9GiB"})
     assert planned_margin.margin(TRIANGLE, moving.read_inventory(daemons)) == (
-        "no host may fail, 3 of 3 cables may fail, up to 1.1 GiB of memory is missing when a host is lost"
+        "it has no host to spare, 3 of 3 cables are redundant, up to 1.1 GiB of memory is missing when a host is lost"
     )
 
 
@@ -230,7 +230,7 @@ def test_a_host_may_not_fail_if_its_instances_might_move_to_one_that_cannot_star
     assert condition.state is State.DEGRADED
     facts = collect_facts(TRIANGLE, ["node1", "node2", "node3"], {"instances": condition})
     assert [str(reason) for reason in may_fail(facts, "node3")] == [
-        "instances: they might move to node2, which has a fault in the instances layer"
+        "instances: they might move to node2, which has a fault in Incus"
     ]
     assert may_fail(facts, "node2") == []
 

@@ -38,7 +38,7 @@ async def test_a_disk_that_stalls_the_instances_comes_first_and_its_copy_does_no
     found = await examined(cluster_with("writes-stalled", "disk-stalling"), Finding("other", "node1", "", ""))
     assert (found.verdict(), found.effect) == ("broken", "instances on node2 cannot write")
     assert [one.issue for one in found.findings] == ["disk-stalling", "other", "writes-stalled"]
-    assert str(prognosis(found)) == "only node2 may fail"
+    assert str(prognosis(found)) == "it survives the loss of node2, but needs node1 and node3"
 
 
 async def test_a_disk_that_lags_is_only_a_note_and_blocks_no_maintenance():
@@ -59,7 +59,7 @@ async def test_an_old_record_is_unknown(age, verdict):
 
 async def test_one_instances_trouble_blocks_no_maintenance():
     found = await examined(cluster := cluster_with("instance-read-only"))
-    assert (found.verdict(), str(prognosis(found))) == ("degraded", "any one host may fail")
+    assert (found.verdict(), str(prognosis(found))) == ("degraded", "it survives the loss of any one host")
     assert await ObserverRole(TRIANGLE).verify(cluster) == []
 
 

@@ -11,8 +11,11 @@ from tests.roles.ovn.healthy_hosts import NAMES, ROWS, healthy
 def test_a_healthy_cluster() -> None:
     found = derive_condition(MESH, healthy(), {})
     assert (found.state, found.findings, found.problems) == (State.HEALTHY, (), ())
-    assert found.detail == "nb 3/3 voters, led by node1; sb 3/3 voters, led by node1; 3 chassis"
-    assert found.nodes["node1"].detail == "nb leader, sb leader, active northd, gateway chassis"
+    assert (
+        found.detail
+        == "3 of 3 northbound servers, led by node1; 3 of 3 southbound servers, led by node1; 3 hosts registered"
+    )
+    assert found.nodes["node1"].detail == "northbound leader, southbound leader, active northd, gateway"
     assert [(one.alive, one.voters, one.leader) for one in found.quorums] == [
         (frozenset(NAMES), frozenset(NAMES), "node1")
     ] * 2
@@ -56,7 +59,7 @@ def test_without_a_majority_it_is_broken() -> None:
     cut = {letter: replace(status, leader="unknown") for letter, status in alone.daemons.servers.items() if status}
     found = derive_condition(MESH, {"node2": replace(alone, daemons=replace(alone.daemons, servers=cut))}, {})
     assert found.state is State.BROKEN
-    assert found.detail.startswith("nb 0/3 voters, no leader; sb 0/3 voters, no leader")
+    assert found.detail.startswith("0 of 3 northbound servers, no leader; 0 of 3 southbound servers, no leader")
 
 
 def test_rows_of_the_database() -> None:

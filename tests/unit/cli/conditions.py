@@ -18,10 +18,10 @@ THREE = frozenset({"node1", "node2", "node3"})
 NOOUT = Finding("flag-left-behind", "node1", "noout is set", "`ceph osd unset noout`", "ceph osd dump", leftover=True)
 OVN = Condition(
     State.HEALTHY,
-    "nb 3/3 voters, led by node1",
-    nodes={name: Part(State.HEALTHY, "nb leader" if name == "node1" else "") for name in sorted(THREE)},
+    "3 of 3 northbound servers, led by node1",
+    nodes={name: Part(State.HEALTHY, "northbound leader" if name == "node1" else "") for name in sorted(THREE)},
     quorums=(Quorum("OVN's northbound database", THREE, THREE, "node1"),),
-    carries={"node1": ("OVN's nb leader",)},
+    carries={"node1": ("OVN's northbound leader",)},
 )
 HEALTHY = Examination(TRIANGLE, {"ovn": OVN}, seconds=0.7)
 AWAY = Examination(
@@ -30,7 +30,7 @@ AWAY = Examination(
         "ovn": replace(
             OVN,
             state=State.DEGRADED,
-            detail="nb 2/3 voters, led by node1",
+            detail="2 of 3 northbound servers, led by node1",
             quorums=(replace(OVN.quorums[0], alive=frozenset({"node1", "node2"})),),
             problems=(
                 Problem("node1", "no answer from node3", "an answer", "silence"),

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from meshctl.cli.main import run
+from meshctl.contract.layers import layer_of
 from meshctl.diagrams import formats, views
-from meshctl.diagrams.layers import layer_of
 from meshctl.engine.discovery import all_needs, roles_of
 from meshctl.topology import load
 

@@ -48,7 +48,7 @@ def test_events_are_those_of_a_day_and_repeated_ones_stand_once():
 
 def test_the_page_says_what_happened_what_may_fail_and_what_to_do():
     html = page.page(replace(AWAY, unread={"instances": "no answer in time"}), NOW)
-    assert "triangle is degraded: no host may fail" in html
+    assert "triangle is degraded: it has no host to spare" in html
     assert "node3 is down" in html
     assert "<code>ceph osd unset noout</code>" in html
     assert "Could not read instances (no answer in time)" in html

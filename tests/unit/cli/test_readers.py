@@ -181,7 +181,7 @@ def test_summary_of_a_failure_says_what_works_and_how_to_go_on() -> None:
         "            node1",
         "  command:  ceph quorum_status",
         "  advice:   Look at `journalctl -u ceph-mon@node3`.",
-        "Healthy layers: preflight, links, frr",
+        "Healthy roles: preflight, links, frr",
         "Failed or not reached: ceph_mon, incus_storage",
         "Fix this, then resume with: meshctl --lab bootstrap t.yaml",
     ):

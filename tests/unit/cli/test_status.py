@@ -19,6 +19,8 @@ from tests.unit.cli.conditions import AWAY, HEALTHY, LOCKED, OVN, THREE, TRIANGL
 from tests.unit.cli.recorded import UNREACHABLE
 from tests.unit.cli.schemas import check
 
+BLIND = Condition(State.BROKEN, TOO_SLOW, unknown=TOO_SLOW)
+
 
 def screen(found: Examination, columns: int | None = None) -> list[str]:
     return list(status.lines(found, style=plain, columns=columns, doctor="meshctl doctor t.yaml"))
@@ -27,8 +29,8 @@ def screen(found: Examination, columns: int | None = None) -> list[str]:
 def test_a_healthy_cluster_on_a_screen() -> None:
     assert screen(HEALTHY) == [
         "triangle is healthy  3 of 3 hosts answer",
-        "  ovn  healthy   nb 3/3 voters, led by node1",
-        "  node1  nb leader",
+        "  OVN  healthy   3 of 3 northbound servers, led by node1",
+        "  node1  northbound leader",
         "  node2",
         "  node3",
     ]
@@ -37,10 +39,10 @@ def test_a_healthy_cluster_on_a_screen() -> None:
 def test_hosts_away_and_leftovers_are_on_the_screen() -> None:
     assert screen(AWAY) == [
         "triangle is degraded  2 of 3 hosts answer",
-        "  ovn          degraded  nb 2/3 voters, led by node1 (node3 not seen)",
-        "  ceph_health  degraded  HEALTH_WARN",
-        "  time         degraded",
-        "  node1  nb leader · no answer in time: time",
+        "  OVN     degraded  2 of 3 northbound servers, led by node1 (node3 not seen)",
+        "  Ceph    degraded  HEALTH_WARN (see flag-left-behind below)",
+        "  Clocks  degraded",
+        "  node1  northbound leader · no answer in time: Clocks",
         "  node2",
         "  node3  unreachable: port 22 of 172.31.0.13 does not answer",
         "  flag-left-behind: node1: noout is set",
@@ -72,39 +74,39 @@ def test_wrapped_lines_hang() -> None:
 
 def test_a_doctor_s_report() -> None:
     assert report(HEALTHY) == [
-        "triangle is healthy: any one host may fail",
-        "  node1 may fail; this would affect OVN's nb leader",
-        "  node2 may fail",
-        "  node3 may fail",
-        "  cable node1:eth1 <-> node2:eth2 may fail",
-        "  cable node2:eth1 <-> node3:eth2 may fail",
-        "  cable node1:eth2 <-> node3:eth1 may fail",
+        "triangle is healthy",
+        "",
+        "The cluster survives the loss of any one host.",
+        "  node1 carries OVN's northbound leader",
+        "It survives the loss of any one cable.",
     ]
     replace_it = f"meshctl replace {AWAY.topology.source} node3"
     assert report(AWAY) == [
-        "triangle is degraded: no host may fail",
+        "triangle is degraded",
         "  node3 is down: port 22 of 172.31.0.13 does not answer",
         f"    fix: Switch the host on, or check its management network. If it is permanently lost: `{replace_it}`",
-        "  node1 may not fail:",
-        "    OVN's northbound database: 1 of 3 voters would be left, 2 are needed",
-        "  node2 may not fail:",
-        "    late replies: fault tolerance is unknown, because node1 answered too slowly",
-        "  cable node1:eth1 <-> node2:eth2 may not fail:",
-        "    the mesh: it would be partitioned: node1 | node2",
         "",
         "flag-left-behind on node1",
         "  seen:     noout is set",
         "  shown by: ceph osd dump",
         "  fix:      `ceph osd unset noout`",
         "",
-        "ovn on node2: northd is down",
+        "OVN on node2: northd is down",
         "  expected: active",
         "  seen:     failed",
         "  command:  systemctl status ovn-northd",
         "  advice:   Start it.",
         "",
-        "time on node1: the state of time is unknown on node1",
+        "Clocks on node1: the state of the role time is unknown on node1",
         "  seen:     no answer in time",
+        "",
+        "The cluster has no host to spare.",
+        "  node1 is needed:",
+        "    OVN's northbound database: 1 of 3 voters would be left, 2 are needed",
+        "  node2 is needed:",
+        "    late replies: fault tolerance is unknown, because node1 answered too slowly",
+        "  the cable node1:eth1 <-> node2:eth2 is needed:",
+        "    the mesh: it would be partitioned: node1 | node2",
     ]
 
 
@@ -113,14 +115,14 @@ def test_doctor_tells_effects_in_short() -> None:
         layer: Condition(State.DEGRADED, "", problems=(Problem("node2", what, "health", "none"),))
         for layer, what in (("frr", "no route"), ("ovn", "no leader"), ("smoke", "no instance"))
     }
-    assert report(Examination(TRIANGLE, ill))[-7:] == [
-        "frr on node2: no route",
+    assert report(Examination(TRIANGLE, ill))[2:9] == [
+        "Routing on node2: no route",
         "  expected: health",
         "  seen:     none",
         "",
         EFFECTS,
-        "  ovn on node2: no leader",
-        "  smoke on node2: no instance",
+        "  OVN on node2: no leader",
+        "  Incus on node2: no instance",
     ]
 
 
@@ -152,8 +154,11 @@ def test_late_answers_are_unknown_and_not_broken():
     late = dict.fromkeys(sorted(THREE), Part(State.BROKEN, TOO_SLOW))
     found = Examination(TRIANGLE, {"ovn": OVN, "frr": no_answer(late)})
     assert screen(found)[0] == "the state of triangle is unknown  3 of 3 hosts answer"
-    assert "  frr  unknown   no answer in time" in screen(found)
-    assert report(found)[0].startswith("the state of triangle is unknown: ")
+    assert "  Routing  unknown   no answer in time" in screen(found)
+    assert report(found)[0] == "the state of triangle is unknown"
+    assert "    Routing: fault tolerance is unknown: no answer in time" in report(
+        replace(found, conditions={"frr": BLIND})
+    )
     told = check(json.dumps({"schema": "meshctl/status/1", **status.as_json(found)}), "meshctl/status/1")
     assert (told["state"], told["timed_out"]) == ("broken", ["frr"])
 
@@ -161,7 +166,7 @@ def test_late_answers_are_unknown_and_not_broken():
 def test_late_answers_beside_a_lost_host_are_unknown_too():
     parts = {"node1": Part(State.BROKEN, TOO_SLOW), "node3": Part(State.BROKEN, "host unreachable")}
     lines = report(Examination(TRIANGLE, {"links": no_answer(parts)}, AWAY.unreachable))
-    assert lines[0].startswith("the state of triangle is unknown: ")
+    assert lines[0] == "the state of triangle is unknown"
     assert not any("broken" in line for line in lines)
 
 
@@ -181,4 +186,32 @@ def test_the_headings_of_doctor_wrap_between_words():
 def test_doctor_omits_the_command_of_a_finding_that_has_none() -> None:
     layer = Condition(State.HEALTHY, "", findings=(Finding("instance-restart", "node1", "waits", "Restart it."),))
     lines = report(replace(AWAY, conditions={"incus_instances": layer}))
-    assert lines[-2:] == ["  seen:     waits", "  fix:      Restart it."]
+    assert lines[lines.index("  seen:     waits") + 1] == "  fix:      Restart it."
+
+
+def test_the_five_layers_come_first_and_each_shows_its_worst_role_first() -> None:
+    found = Examination(
+        TRIANGLE,
+        {
+            "links": Condition(State.HEALTHY, "3 cables"),
+            "time": Condition(State.HEALTHY, "the clocks agree"),
+            "ceph_mon": Condition(State.HEALTHY, "3 monitors"),
+            "ceph_health": Condition(State.DEGRADED, "HEALTH_WARN"),
+        },
+    )
+    assert screen(found)[1:5] == [
+        "  Links   healthy   3 cables",
+        "  Ceph    degraded  HEALTH_WARN",
+        "                    3 monitors",
+        "  Clocks  healthy   the clocks agree",
+    ]
+
+
+def test_doctor_tells_a_needed_cable_from_the_others_and_ends_with_the_notes() -> None:
+    note = Finding("worn-disk", "node1", "worn", "Watch it.", advisory=True)
+    links = Condition(State.DEGRADED, "", findings=(note,), dead_cables=frozenset({0}))
+    lines = report(Examination(TRIANGLE, {"ovn": OVN, "links": links}))
+    assert "The cluster survives the loss of node1 or node2, but needs node3." in lines
+    assert sum(line.startswith("  the cable ") for line in lines) == 2
+    assert not any(line.startswith("It survives") for line in lines)
+    assert lines[-3] == "note: worn-disk on node1"

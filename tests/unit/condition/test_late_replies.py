@@ -87,7 +87,9 @@ def test_the_late_ovn_servers_of_a_survivor_may_be_the_whole_quorum():
 
 def test_followers_prove_that_a_late_ovn_leader_exists():
     looks = {name: look for name, look in healthy().items() if name != "node1"}
-    assert ovn.derive_condition(MESH, looks, {"node1": LATE}).detail.startswith("nb 2/3 voters, the leader does not")
+    assert ovn.derive_condition(MESH, looks, {"node1": LATE}).detail.startswith(
+        "2 of 3 northbound servers, the leader does not"
+    )
 
 
 @MAJORITIES

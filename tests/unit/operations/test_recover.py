@@ -117,7 +117,7 @@ async def test_what_is_lost_is_told_by_layer(roles: list[Role]) -> None:
     told = "\n".join(show(TRIANGLE, ground))
     assert f"permanently removed: node2 ({NODE2.management}), node3 ({NODE3.management})." in told
     assert "must never start again" in told
-    assert "\n  ceph_mon: probing" in told.partition("State of node1, by layer:\n")[2]
+    assert "\n  ceph_mon: probing" in told.partition("State of node1, by role:\n")[2]
     assert verdicts(TRIANGLE, ground) == (
         "triangle now runs on node1 alone",
         "triangle does not run on node1 alone yet",

@@ -1,0 +1,46 @@
+"""Group the roles' health reports into the rows of `status`: the five layers first, and then the other subjects."""
+
+from dataclasses import dataclass
+
+from meshctl.condition.gather import UNKNOWN, Examination
+from meshctl.contract.condition import State
+from meshctl.contract.layers import LAYERS, title_of
+
+_WORST_FIRST = (State.BROKEN, UNKNOWN, State.DEGRADED, State.HEALTHY)
+
+
+@dataclass(frozen=True, slots=True)
+class StatusRow:
+    """The health of a layer, or of a subject such as the clocks."""
+
+    title: str
+    verdict: str
+    """The worst verdict of the row's roles."""
+    details: tuple[str, ...]
+    """The summary of each role, beginning with the least healthy one."""
+
+
+def status_rows(found: Examination) -> list[StatusRow]:
+    """Return a row for each layer and each other subject that has something to report."""
+    roles: dict[str, list[str]] = {layer: [] for layer in LAYERS}
+    for role, condition in found.conditions.items():
+        if condition.detail or condition.state is not State.HEALTHY:
+            roles.setdefault(title_of(role), []).append(role)
+    return [_row(found, title, names) for title, names in roles.items() if names]
+
+
+def _row(found: Examination, title: str, roles: list[str]) -> StatusRow:
+    worst_first = sorted(roles, key=lambda role: _WORST_FIRST.index(found.verdict(role)))
+    details = dict.fromkeys(_detail(found, role) for role in worst_first)
+    return StatusRow(title, found.verdict(worst_first[0]), tuple(filter(None, details)))
+
+
+def _detail(found: Examination, role: str) -> str:
+    """Return a role's summary. It names the role's known issues, because the figures alone may look healthy."""
+    condition = found.conditions[role]
+    remarks = []
+    if unseen := [name for name in found.unreachable if name in condition.nodes]:
+        remarks.append(f"{', '.join(unseen)} not seen")
+    if issues := dict.fromkeys(finding.issue for finding in found.findings if finding in condition.findings):
+        remarks.append(f"see {', '.join(issues)} below")
+    return f"{condition.detail} ({'; '.join(remarks)})".strip() if remarks else condition.detail
