@@ -1,0 +1,91 @@
+"""A package is removed from one host, or an OSD may not open its disk. `doctor` names the cause, and its advice works.
+
+The hosts are bare, because only that image has a repository from which a package can be installed again.
+"""
+
+import os
+import re
+import shlex
+
+import pytest
+
+from tests.lab.advice import doctor, follow, issue, refusal
+from tests.lab.bootstrap.settling import wait_until_healthy
+from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import instances, launch_containers, runs, wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+APT = "DEBIAN_FRONTEND=noninteractive apt-get -y"
+BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
+OSDS = "ceph osd dump | grep -o '[0-9a-f-]\\{36\\}$' | sort"
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    topology = tmp_path_factory.mktemp("removed") / "my.yaml"
+    topology.write_text((ROOT / TRIANGLE).read_text() + "incus: {virtual_machines: false}\n")
+    for lab in running_lab(f"rm{os.getpid()}", "--image", "bare", topology=str(topology)):
+        lab.ok("bootstrap", lab.topology, "--yes", timeout=1500)
+        yield lab
+
+
+def test_a_removed_chrony_is_named_and_installed_again(lab):
+    lab.ssh("node2", f"{APT} remove chrony </dev/null")
+
+    def problem():
+        return next((one for one in doctor(lab)["problems"] if one["what"] == "chronyd does not answer"), None)
+
+    found = wait_for("the silent chronyd", problem, 120)
+    assert (found["host"], found["seen"]) == ("node2", "the package chrony is not installed")
+    planned = lab.call("plan", lab.topology)
+    print(planned.stdout)
+    assert planned.returncode == 2, planned.stdout + planned.stderr
+    assert re.search(r"System on node2\n(  .*\n)*  install chrony\n", planned.stdout)
+    assert "sh -s" not in planned.stdout
+    follow(lab, "node2", found["advice"], "--yes")
+    wait_until_healthy(lab, 120)
+
+
+def test_an_osd_that_may_not_open_its_disk_is_quoted_and_repaired(lab):
+    osd = lab.ssh("node2", "ls /var/lib/ceph/osd").strip().removeprefix("ceph-")
+    unit = f"ceph-osd@{osd}.service"
+    lab.ssh("node2", f"systemctl stop {unit} && systemctl reset-failed")
+    lab.ssh("node2", f"chown root:disk /var/lib/ceph/osd/ceph-{osd}/block && systemctl start {unit}")
+    wait_for("the unit's failure", lambda: lab.there("node2", f"systemctl is-failed {unit}").returncode == 0, 120)
+
+    verified = lab.call("verify", lab.topology, "--wait", "30")
+    assert verified.returncode == 4
+    assert f"{unit} has failed" in verified.stdout, verified.stdout
+    found = issue(lab, "stopped-osd")
+    assert "Permission denied" in found["evidence"], found
+    follow(lab, "node2", found["fix"].partition(" If it stops again")[0], "--yes")
+    wait_until_healthy(lab, 120)
+
+
+def test_a_host_whose_incus_was_purged_returns_in_one_step_with_all_guests(lab):
+    launch_containers(lab, moves="-s remote --target node2", stays="-s remote --target node1")
+    for name in ("moves", "stays"):
+        lab.ssh("node1", f"incus exec -T {name} -- sh -c 'echo {name} >/root/kept && busybox sync' </dev/null")
+    process, osds, boot = "incus info stays | grep ^PID", lab.ssh("node1", OSDS), lab.ssh("node2", BOOT_ID)
+    untouched = lab.ssh("node1", process)
+
+    lab.ssh("node2", f"{APT} purge incus incus-base </dev/null")
+    assert runs(lab, "node2", "moves")
+    found = issue(lab, "half-joined-incus-member")
+    assert found["host"] == "node2"
+    (command,) = found["fix"].split("`")[1::2]
+    assert command == f"meshctl replace {lab.topology} node2"
+    assert command in refusal(lab)["advice"]
+
+    print(lab.ok(*shlex.split(command)[1:], "--yes", "node2", timeout=1200))
+    wait_until_healthy(lab, 180)
+    placed = instances(lab, "node2")
+    assert {name: status for name, (_, status) in placed.items()} == {"moves": "RUNNING", "stays": "RUNNING"}
+    assert placed["moves"][0] != "node2"
+    assert not runs(lab, "node2", "moves")
+    for name in placed:
+        assert lab.ssh("node2", f"incus exec -T {name} -- busybox cat /root/kept </dev/null") == f"{name}\n"
+    assert (lab.ssh("node1", process), lab.ssh("node1", OSDS), lab.ssh("node2", BOOT_ID)) == (untouched, osds, boot)
+    launch_containers(lab, again="-s remote --target node2")
+    assert instances(lab)["again"] == ("node2", "RUNNING")
