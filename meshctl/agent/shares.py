@@ -9,7 +9,8 @@ import logging
 from collections.abc import Mapping, Sequence
 
 from . import database, mount_table
-from .instances import expected, marks, mobility, moving
+from .instances import expected, marks, mobility, moving, permission
+from .instances.inventory import Instance
 from .instances.mobility import SHARES
 from .system import ANSWER, System
 
@@ -69,9 +70,8 @@ class Shares:
         if missing and system.monotonic() >= self._next_attempt:
             self._next_attempt = system.monotonic() + _RETRY
             system.run("systemctl", "start", "--no-block", *map(mount_unit, sorted(missing)))
-        if self._returned and self._may_start():
+        if self._returned and self._incus_has_started():
             self._start_instances()
-            self._returned.clear()
 
     def _set_link_flag(self, name: str, flags: Sequence[str]) -> bool:
         """Set or clear `nosymfollow` as configured, and return whether the mount now has the right flag."""
@@ -88,24 +88,38 @@ class Shares:
             return False
         return True
 
-    def _may_start(self) -> bool:
-        """Return whether Incus has finished its own starts, and no run of meshctl changes this host."""
-        state = self._system.run("systemctl", "is-active", "incus.service", check=False)
-        return state.strip() == "active" and not self._system.host_reserved(self._host)
+    def _incus_has_started(self) -> bool:
+        """Return whether Incus has finished its own starts."""
+        return self._system.run("systemctl", "is-active", "incus.service", check=False).strip() == "active"
 
     def _start_instances(self) -> None:
+        """Start the instances whose shares have returned. A share is remembered while one of them may not start yet."""
+        postponed: set[str] = set()
+        for one in self._stopped_instances():
+            shares = self._returned.intersection(mobility.share_of(device.settings) for device in one.devices.values())
+            if not shares:
+                continue
+            if permission.may_start(self._system, one):
+                self._start(one)
+            else:
+                postponed |= shares
+        self._returned = postponed
+
+    def _stopped_instances(self) -> list[Instance]:
+        """Return the instances of this host that should run, but have failed to start."""
         system, found = self._system, moving.read_inventory(self._system)
         running = system.run("sh", "-c", expected.PROCESSES).split()
         failed = [row[0] for row in system.sql(database.FAILED_AT_BOOT)[0]]
         own = found.on(self._host) if found.members[self._host].serves else []
         marked = [one for one in own if one.config.get(marks.START) == marks.FAILED]
-        for one in (*marked, *expected.missing(found, [self._host], running, failed)):
-            if any(mobility.share_of(device.settings) in self._returned for device in one.devices.values()):
-                _log.warning("starting %s, because its share is mounted", one)
-                try:
-                    moving.start(system, one)
-                except OSError as error:
-                    _log.warning("%s does not start: %s", one, error)
+        return [*marked, *expected.missing(found, [self._host], running, failed)]
+
+    def _start(self, instance: Instance) -> None:
+        _log.warning("starting %s, because its share is mounted", instance)
+        try:
+            moving.start(self._system, instance)
+        except OSError as error:
+            _log.warning("%s does not start: %s", instance, error)
 
 
 def main(system: System, host: str, *names: str) -> None:

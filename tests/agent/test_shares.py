@@ -1,8 +1,10 @@
-"""A share becomes visible only after its mount has the configured flag for symbolic links."""
+"""A share becomes visible only with the configured flag for symbolic links, and its instances then start."""
 
 import pytest
 
+from meshctl.agent import reserved
 from meshctl.agent.shares import LINKS, MOUNTS, Shares, mount_point
+from tests.fakes.incus_daemons import IncusDaemons
 from tests.fakes.system import SimulatedSystem
 
 PLAIN, PROTECTED = "ro,nosuid,nodev,relatime", "ro,nosuid,nodev,relatime,nosymfollow"
@@ -65,3 +67,58 @@ def test_a_share_that_is_in_use_stays_visible_if_its_remount_fails(tmp_path):
     host.silent = {"films"}
     Shares(host, "node1", {"films": False}).check()
     assert host.visible() == ["films"]
+
+
+class HostWithPlayer(IncusDaemons):
+    """node3, on which the container `player` has failed to start without the share `films`."""
+
+    def __init__(self, root):
+        super().__init__(root)
+        self.systemd, self.operations = "running", []
+        self.add("player", "node3", devices={"films": {"type": "disk", "source": "/mnt/meshctl/films"}})
+        self.running.remove("player")
+        self.database.execute(
+            "CREATE TABLE warnings (entity_id, uuid, last_message, type_code, status, last_seen_date)"
+        )
+        self.path(LINKS).mkdir(parents=True)
+        self.path(MOUNTS).parent.mkdir(parents=True)
+        self.path(MOUNTS).write_text(f"9 1 0:9 / {mount_point('films')} {PROTECTED} - nfs4 nas:/a rw\n")
+
+    def run(self, *argv, **_options):
+        answers = {"is-active": "active", "is-system-running": self.systemd, "-c": " ".join(self.running)}
+        return answers[argv[1]]
+
+    def incus(self, method, path, body=None, seconds=0):
+        if path.startswith("/1.0/operations"):
+            return {"running": self.operations}
+        return super().incus(method, path, body, seconds)
+
+
+RESTORE = {
+    "status": "Running",
+    "description": "Restoring snapshot",
+    "resources": {"instances": ["/1.0/instances/player"]},
+}
+
+
+@pytest.mark.parametrize(
+    ("attribute", "obstacle"),
+    [
+        ("reserving", [reserved.instance("player")]),
+        ("reserving", [reserved.host("node3")]),
+        ("systemd", "stopping"),
+        ("operations", [RESTORE]),
+    ],
+)
+def test_an_instance_starts_with_its_share_once_nothing_else_changes_it(tmp_path, attribute, obstacle):
+    host = HostWithPlayer(tmp_path)
+    shares, usual = Shares(host, "node3", {"films": False}), getattr(host, attribute)
+    setattr(host, attribute, obstacle)
+    shares.check()
+    assert host.done == []
+    setattr(host, attribute, usual)
+    shares.check()
+    assert host.done == ["start player"]
+    host.running.remove("player")
+    shares.check()
+    assert host.done == ["start player"], "one return of the share causes one start"

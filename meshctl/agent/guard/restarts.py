@@ -11,7 +11,7 @@ from dataclasses import replace
 from queue import SimpleQueue
 
 from meshctl.agent import database
-from meshctl.agent.instances import crashes, marks, moving
+from meshctl.agent.instances import crashes, marks, moving, permission
 from meshctl.agent.instances.crashes import CLOSED, GIVEN_UP, WAITING, Record
 from meshctl.agent.instances.inventory import Instance, Member
 from meshctl.agent.system import System
@@ -25,8 +25,6 @@ RECORDS = 10
 SETTLE = 2
 """The seconds that Incus gets to log a stop, and to record that it will start the instance again by itself."""
 _MOST_STARTS = 64
-_HARMLESS = frozenset({"Backing up instance", "Executing command", "Showing console"})
-"""The operations that can last for hours, and during which an instance may start."""
 
 _log = logging.getLogger(__name__)
 
@@ -115,18 +113,12 @@ class Restarts:
             self._store(instance, None)
         elif record.state != CLOSED and (record.last_start != last_start or not self._covers(instance)):
             self._store(instance, replace(record, state=CLOSED) if record.state == WAITING else None)
-        elif record.state == WAITING and now >= record.restart_time and member.serves and self._may_start(instance):
-            self._starts[instance.id] = self._starter.submit(self._start, instance)
+        elif record.state == WAITING and now >= record.restart_time and member.serves:
+            self._start_if_permitted(instance)
 
-    def _may_start(self, instance: Instance) -> bool:
-        """Return whether meshctl, Incus and systemd leave an instance and its host alone at present."""
-        operations = moving.concerning(instance, moving.operations(self._system))
-        return not (
-            any(one["status"] == "Running" and one["description"] not in _HARMLESS for one in operations)
-            or self._system.run("systemctl", "is-system-running", check=False).strip() == "stopping"
-            or self._system.host_reserved(self._name)
-            or self._system.reserved(instance.project, instance.name)
-        )
+    def _start_if_permitted(self, instance: Instance) -> None:
+        if permission.may_start(self._system, instance):
+            self._starts[instance.id] = self._starter.submit(self._start, instance)
 
     def _start(self, instance: Instance) -> str:
         """Start an instance, and return the error or "". Each start has a thread, so that it delays no other."""
