@@ -8,7 +8,7 @@ from pydantic import ValidationError
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.existing import NO_KEY, SECRET, Existing, Inventory, Omission, Path, together
-from meshctl.services.incus import importable
+from meshctl.services.incus import BOOT_PRIORITY, importable
 from meshctl.services.incus.resources import Declared
 from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology import Topology
@@ -98,7 +98,7 @@ def _own_profiles(topology: Topology, there: Tenants) -> Iterator[Inventory]:
     incus = topology.incus
     root = {"type": "disk", "path": "/", "pool": incus.remote_pool}
     nic = {"type": "nic", "name": wanted.NIC, "network": incus.network}
-    defaults = {"config": {STATEFUL: "true"}, "devices": {wanted.ROOT: root, wanted.NIC: nic}}
+    defaults = {"config": {STATEFUL: "true", BOOT_PRIORITY: "0"}, "devices": {wanted.ROOT: root, wanted.NIC: nic}}
     for (project, name), one in there.profiles.items():
         if project == wanted.DEFAULT and name not in incus.profiles:
             found = _profile(("incus", "profiles", name), one, defaults if name == wanted.DEFAULT else _EMPTY)

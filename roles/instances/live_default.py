@@ -13,18 +13,16 @@ from urllib.parse import urlencode
 
 from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import CommandError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import execute, read_inventory
 from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.services.parsing import parser
 
+from . import default_profile
+
 DONE = "user.meshctl.live-migration"
 """The Incus configuration key that records that `migration.stateful` was added to the default profiles."""
-
-_SECONDS = 600.0
-"""The timeout in seconds for changing a profile. It is long because Incus updates every instance with that profile."""
 
 
 async def enable_live_migration(host: Host, cluster: Cluster) -> None:
@@ -38,7 +36,8 @@ async def enable_live_migration(host: Host, cluster: Cluster) -> None:
         configured, users = await incusapi.read(host, path, profile)
         if not configured:
             await _keep_existing(host, cluster, users)
-            await _set_in_profile(host, cluster, project)
+            reason = "enable live migration for new virtual machines"
+            await default_profile.set_key(host, cluster, project, f"{STATEFUL}=true", reason=reason)
     await incusapi.change(
         host, "PATCH", "/1.0", {"config": {DONE: "true"}}, reason="record that live migration was made the default"
     )
@@ -57,19 +56,6 @@ async def _keep_existing(host: Host, cluster: Cluster, users: frozenset[str]) ->
         cluster.note(
             f"live migration is enabled for new virtual machines; these existing ones keep {STATEFUL}=false: "
             f"{', '.join(map(str, unset))}. `meshctl doctor` shows how to enable it for each of them"
-        )
-
-
-async def _set_in_profile(host: Host, cluster: Cluster, project: str) -> None:
-    argv = ["incus", "profile", "set", "--project", project, "default", f"{STATEFUL}=true"]
-    try:
-        await host.run(argv, reason="enable live migration for new virtual machines", timeout=_SECONDS)
-    except CommandError as error:
-        # Incus reports this if an instance is busy or broken. That is harmless, because the key changes no instance.
-        if "profile change still saved" not in error.stderr:
-            raise
-        cluster.note(
-            f"{STATEFUL} was set in the default profile of {project}, but Incus reported: {error.stderr.strip()}"
         )
 
 

@@ -23,7 +23,7 @@ from meshctl.services.systemd.units import Unit, units
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
-from . import cpu_model, live_default, membership, presence, service
+from . import cpu_model, default_profile, live_default, membership, presence, service
 from .host_needs import unmet_needs
 
 SCRIPTLET = "instances.placement.scriptlet"
@@ -89,6 +89,7 @@ class InstancesRole(Role):
             )
         if self.topology.instance_hosts != self.topology.nodes and _has_own_scriptlet(self.topology, config):
             cluster.note(f"with a custom {SCRIPTLET}, `--target` can put an instance on a host that should run none")
+        await default_profile.ensure_boot_priority(host, cluster)
         migrates = self.topology.incus.virtual_machines and not self.topology.is_single_host
         if migrates and live_default.DONE not in config:
             await live_default.enable_live_migration(host, cluster)

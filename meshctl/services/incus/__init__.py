@@ -42,6 +42,7 @@ MEMBERS = "/1.0/cluster/members?recursion=1"
 POOLS = "/1.0/storage-pools?recursion=1"
 NETWORKS = "/1.0/networks?recursion=1"
 DEFAULT_PROFILE = "/1.0/profiles/default"
+BOOT_PRIORITY = "boot.autostart.priority"
 
 CREATED = "Created"
 """The status of a storage pool or network that is completely created."""
