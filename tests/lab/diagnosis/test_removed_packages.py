@@ -11,7 +11,7 @@ import pytest
 
 from tests.lab.advice import doctor, follow, issue, refusal
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.guests import instances, launch_containers, runs, wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -22,10 +22,8 @@ OSDS = "ceph osd dump | grep -o '[0-9a-f-]\\{36\\}$' | sort"
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory):
-    topology = tmp_path_factory.mktemp("removed") / "my.yaml"
-    topology.write_text((ROOT / TRIANGLE).read_text() + "incus: {virtual_machines: false}\n")
-    for lab in running_lab(f"rm{os.getpid()}", "--image", "bare", topology=str(topology)):
+def lab():
+    for lab in running_lab(f"rm{os.getpid()}", "--image", "bare"):
         lab.ok("bootstrap", lab.topology, "--yes", timeout=1500)
         yield lab
 
