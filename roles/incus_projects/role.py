@@ -13,11 +13,10 @@ from meshctl.services import incus as incusapi
 from meshctl.services.incus import resources
 from meshctl.services.incus.resources import Declared, Seen
 from meshctl.services.incus.secret_keys import display_value
-from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology import Node, Topology
 from meshctl.topology.projects import ProjectSection
 
-from . import addresses, authorization, deleted, project_networks, restarts, wanted
+from . import addresses, authorization, deleted, project_networks, restarts, stateful, wanted
 from .tenants import Tenants, read_tenants
 
 Json = Any
@@ -119,8 +118,8 @@ async def _converge(host: Host, project: Declared, cluster: Cluster, there: Tena
     present, section = there.projects.get(project.name), topology.incus.projects[project.name]
     profile = there.profiles.get((project.name, wanted.DEFAULT)) or {"config": {}, "devices": {}}
     after = wanted.default_profile(section, deleted.without_earlier(cluster, project.name, profile))
-    if present is None and topology.incus.virtual_machines and not topology.is_single_host:
-        after["config"] = {STATEFUL: "true", **after["config"]}
+    if stateful.must_leave_profile(section, after):
+        after = await stateful.move_to_machines(host, cluster, project.name, after)
     if present is None or section.uplinks:
         await resources.converge(host, [project], seen)
         await project_networks.converge(host, topology, project.name, new=present is None)

@@ -1,4 +1,4 @@
-"""Add settings to a project's default profile."""
+"""Add settings to the default profile of the project `default`."""
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError
@@ -10,19 +10,15 @@ _SECONDS = 600.0
 """The timeout in seconds for changing a profile. It is long because Incus updates every instance with that profile."""
 
 
-async def set_key(host: Host, cluster: Cluster, project: str, setting: str, *, reason: str) -> None:
+async def set_key(host: Host, cluster: Cluster, setting: str, *, reason: str) -> None:
     """Add a `setting` of the form KEY=VALUE that changes no running instance."""
     try:
-        await host.run(
-            ["incus", "profile", "set", "--project", project, "default", setting], reason=reason, timeout=_SECONDS
-        )
+        await host.run(["incus", "profile", "set", "default", setting], reason=reason, timeout=_SECONDS)
     except CommandError as error:
         # Incus reports this if an instance is busy or broken. That is harmless, because the key changes no instance.
         if "profile change still saved" not in error.stderr:
             raise
-        cluster.note(
-            f"{setting} was set in the default profile of {project}, but Incus reported: {error.stderr.strip()}"
-        )
+        cluster.note(f"{setting} was set in the default profile, but Incus reported: {error.stderr.strip()}")
 
 
 async def ensure_boot_priority(host: Host, cluster: Cluster) -> None:
@@ -33,4 +29,4 @@ async def ensure_boot_priority(host: Host, cluster: Cluster) -> None:
     """
     if BOOT_PRIORITY not in await incusapi.read(host, incusapi.DEFAULT_PROFILE, incusapi.config):
         reason = "Incus 7 would start instances without a priority before all others"
-        await set_key(host, cluster, "default", f"{BOOT_PRIORITY}=0", reason=reason)
+        await set_key(host, cluster, f"{BOOT_PRIORITY}=0", reason=reason)

@@ -1,6 +1,6 @@
 """Enable live migration for new virtual machines, without changing existing virtual machines.
 
-meshctl adds `migration.stateful=true` to the default profiles only once, and does not add it again if an administrator
+meshctl adds `migration.stateful=true` to the default profile only once, and does not add it again if an administrator
 removes it. The setting changes the guest's CPU and restricts its devices. To keep existing virtual machines from
 inheriting it, meshctl first sets `migration.stateful=false` on each of them.
 
@@ -9,7 +9,6 @@ A single host does not get the setting. Before version 6.0.5, Incus gives such a
 """
 
 from typing import Any
-from urllib.parse import urlencode
 
 from meshctl.agent import database
 from meshctl.contract.cluster import Cluster
@@ -22,22 +21,19 @@ from meshctl.services.parsing import parser
 from . import default_profile
 
 DONE = "user.meshctl.live-migration"
-"""The Incus configuration key that records that `migration.stateful` was added to the default profiles."""
+"""The Incus configuration key that records that `migration.stateful` was added to the default profile."""
 
 
 async def enable_live_migration(host: Host, cluster: Cluster) -> None:
-    """Enable live migration in the default profiles of the `default` project and the topology's projects.
+    """Enable live migration in the default profile of the project `default`.
 
-    Projects that are added later get the setting when they are created.
+    A tenant's profile must not have the key, because Incus 7 forbids it for the containers of a restricted project.
     """
-    existing = await incusapi.read(host, "/1.0/projects", project_names)
-    for project in (name for name in ("default", *cluster.topology.incus.projects) if name in existing):
-        path = f"{incusapi.DEFAULT_PROFILE}?{urlencode({'project': project})}"
-        configured, users = await incusapi.read(host, path, profile)
-        if not configured:
-            await _keep_existing(host, cluster, users)
-            reason = "enable live migration for new virtual machines"
-            await default_profile.set_key(host, cluster, project, f"{STATEFUL}=true", reason=reason)
+    configured, users = await incusapi.read(host, incusapi.DEFAULT_PROFILE, profile)
+    if not configured:
+        await _keep_existing(host, cluster, users)
+        reason = "enable live migration for new virtual machines"
+        await default_profile.set_key(host, cluster, f"{STATEFUL}=true", reason=reason)
     await incusapi.change(
         host, "PATCH", "/1.0", {"config": {DONE: "true"}}, reason="record that live migration was made the default"
     )
@@ -57,12 +53,6 @@ async def _keep_existing(host: Host, cluster: Cluster, users: frozenset[str]) ->
             f"live migration is enabled for new virtual machines; these existing ones keep {STATEFUL}=false: "
             f"{', '.join(map(str, unset))}. `meshctl doctor` shows how to enable it for each of them"
         )
-
-
-@parser
-def project_names(data: Any) -> frozenset[str]:
-    """Parse `/1.0/projects`."""
-    return frozenset(str(path).rpartition("/")[2] for path in data)
 
 
 @parser

@@ -21,7 +21,7 @@ from meshctl.services.incus.database import execute_secretly
 from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology.instances import entries
 
-from . import snapshots
+from . import snapshots, stateful
 from .catalog import Item
 from .dependencies import attached_volumes
 from .drafts import REMOVE, REMOVING, Disk, write_drafts
@@ -137,7 +137,8 @@ async def _create_object(cluster: Cluster, item: Item, disks: Sequence[Disk], *,
     """Create or update one object, and return Incus' error message, or "" on success."""
     host, reason = cluster.leader, f"the cluster lacks the {item}"
     if not (begun and disks):
-        request = _update(item) if begun else _request(item, cluster.hosts, with_data=bool(disks))
+        accepted = await stateful.without_inheritance(host, item)
+        request = _update(accepted) if begun else _request(accepted, cluster.hosts, with_data=bool(disks))
         result = await incusapi.change(host, *request, reason=reason, timeout=SECONDS, ok=(0, 1))
         if not result.ok:
             # the network would remain in the state Errored

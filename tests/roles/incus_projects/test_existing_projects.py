@@ -39,9 +39,7 @@ incus:
       limits: {memory: 8GiB}
       instance: {memory: 64MiB, disk: 1GiB}
       allow: [snapshots]
-      profiles:
-        default: {config: {migration.stateful: true}}
-        gpu: {config: {limits.cpu: 2}, devices: {gpu: {type: gpu}}}
+      profiles: {gpu: {config: {limits.cpu: 2}, devices: {gpu: {type: gpu}}}}
   profiles:
     small: {config: {limits.memory: 1GiB}}
   certificates:

@@ -59,7 +59,7 @@ async def test_an_instance_without_options_fits() -> None:
     host = Tenancy()
     await apply(topology(), host)
     profile = host.profiles["shop", "default"]
-    assert profile["config"] == {"limits.memory": "1GiB", "migration.stateful": "true"}
+    assert profile["config"] == {"limits.memory": "1GiB"}
     assert profile["devices"] == {
         "root": {"type": "disk", "path": "/", "pool": "local", "size": "10GiB"},
         "eth0": {"type": "nic", "name": "eth0", "network": "overlay"},

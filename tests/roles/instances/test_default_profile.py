@@ -10,7 +10,7 @@ from meshctl.roles.instances.default_profile import ensure_boot_priority
 from tests.fakes import incus as incusworld
 from tests.roles import golden
 
-SET = "incus profile set --project default default boot.autostart.priority=0"
+SET = "incus profile set default boot.autostart.priority=0"
 
 
 async def ensure(config, error=""):
@@ -33,7 +33,7 @@ async def test_an_existing_priority_is_kept(priority):
 
 async def test_a_busy_instance_is_only_a_note():
     _, (note,) = await ensure({}, "Error: The following instances failed to update (profile change still saved)")
-    assert note.startswith("boot.autostart.priority=0 was set in the default profile of default")
+    assert note.startswith("boot.autostart.priority=0 was set in the default profile, but")
 
 
 async def test_another_error_fails_the_step():
