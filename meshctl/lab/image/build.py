@@ -3,18 +3,18 @@
 
 import asyncio
 import shutil
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from meshctl.lab.errors import LabError
-from meshctl.lab.image import mirror
+from meshctl.lab.image import mirror, suites
 from meshctl.lab.image.recipe import LOCALES, RELEASE, Recipe, recipe
 from meshctl.lab.image.rootfiles import RootFiles
 from meshctl.lab.locks import locked
 from meshctl.lab.names import IMAGES
 from meshctl.lab.proc import run
-from meshctl.lab.releases import RELEASES, Release, preference
+from meshctl.lab.releases import BACKPORTS, RELEASES, Release, preference
 
 BUILD_SECONDS = 1800
 
@@ -26,6 +26,12 @@ _BACKPORTS = """lines=$(grep -rhs ' CODENAME main$' "$1/etc/apt")
 echo "$lines" | sed 's/ CODENAME main$/ SUITE main/' >"$1/etc/apt/sources.list.d/backports.list"
 cp PREFERENCE "$1/etc/apt/preferences.d/backports"
 """
+
+# The arguments that make apt ignore the pins, so that it chooses the packages of the release itself.
+_WITHOUT_PINS = "-o Dir::Etc::PreferencesParts=/dev/null"
+
+# With these fields, which Debian's backports have too, apt takes a package from the suite only if it is pinned.
+_NOT_AUTOMATIC = {"NotAutomatic": "yes", "ButAutomaticUpgrades": "yes"}
 
 _DIVERT = 'chroot "$1" dpkg-divert --local --rename --divert FILE.real --add FILE'
 
@@ -62,7 +68,7 @@ async def _build(wanted: Recipe, final: Path) -> None:
     try:
         await _bootstrap(wanted, root)
         if wanted.offered:
-            await _repository(root, building / "repo")
+            await _repository(wanted, root, building / "repo")
         await asyncio.to_thread(_finish, wanted, root)
         if LOCALES in wanted.files:
             await run(["chroot", str(root), "/usr/sbin/locale-gen"], seconds=BUILD_SECONDS)
@@ -87,12 +93,14 @@ def _remove(building: Path) -> None:
 
 
 async def _bootstrap(wanted: Recipe, root: Path) -> None:
-    release = RELEASES[wanted.release]
+    release = RELEASES[BACKPORTS if wanted.offers_backports else wanted.release]
     with TemporaryDirectory(prefix="meshctl-image-") as scratch:
         argv = ["--variant=apt", f"--include={','.join(wanted.packages)}"]
         argv += [_backports(release, Path(scratch, "preference"))] if release.second_suite else []
         for together in (" ".join(wanted.offered), *wanted.alternatives):
             argv += [f"--customize-hook={_DOWNLOAD}{together}"] if together else []
+        if wanted.offers_backports:
+            argv.append(f"--customize-hook={_DOWNLOAD}{_WITHOUT_PINS} {' '.join(wanted.offered)}")
         argv += ["--skip=cleanup/apt/cache"] if wanted.offered else []
         argv += ['--customize-hook=chroot "$1" systemctl enable ' + " ".join(wanted.enabled)]
         argv += [f"--customize-hook={_DIVERT.replace('FILE', f'/{name}')}" for name in wanted.diverted]
@@ -116,16 +124,27 @@ def _backports(release: Release, file: Path) -> str:
     return f"--setup-hook={hook.replace('PREFERENCE', str(file))}"
 
 
-async def _repository(root: Path, repo: Path) -> None:
+async def _repository(wanted: Recipe, root: Path, repo: Path) -> None:
     """Move the downloaded packages into a local apt repository."""
     repo.mkdir()
     repo.chmod(0o755)  # apt reads the directory as an unprivileged user.
-    for package in (root / "var/cache/apt/archives").glob("*.deb"):
+    downloaded = set((root / "var/cache/apt/archives").glob("*.deb"))
+    backported = {package for package in downloaded if wanted.offers_backports and "~bpo" in package.name}
+    for package in downloaded - backported:
         shutil.move(package, repo / package.name)
-    index = await run(["env", f"--chdir={repo}", "apt-ftparchive", "packages", "."], seconds=120)
+    index = await suites.package_index(repo, ".")
     if not index:
         raise LabError("the image's package repository is empty", advice="Check that your apt mirror is reachable.")
     (repo / "Packages").write_text(index)
+    if wanted.offers_backports:
+        await _add_backports_suite(repo, backported)
+
+
+async def _add_backports_suite(repo: Path, packages: Iterable[Path]) -> None:
+    (repo / "pool").mkdir()
+    for package in packages:
+        shutil.move(package, repo / "pool" / package.name)
+    await suites.write_suite(repo, BACKPORTS, await suites.package_index(repo, "pool"), _NOT_AUTOMATIC)
 
 
 def _finish(wanted: Recipe, root: Path) -> None:
@@ -138,6 +157,8 @@ def _finish(wanted: Recipe, root: Path) -> None:
     files = RootFiles(root)
     files.write("etc/machine-id", "")
     listed = "deb [trusted=yes] file:/srv/repo ./\n" if wanted.offered else "# no network, no packages\n"
+    if wanted.offers_backports:
+        listed += f"deb [trusted=yes] file:/srv/repo {BACKPORTS} main\n"
     files.write("etc/apt/sources.list", listed)
     files.folder("srv/repo")
     for extra in (root / "etc/apt/sources.list.d").iterdir():

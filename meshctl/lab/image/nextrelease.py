@@ -6,7 +6,6 @@ packages are copied to the host's disk as a repository with "Origin: Debian". Ho
 share one cached mirror.
 """
 
-import asyncio
 import hashlib
 import shutil
 from collections.abc import Callable, Iterable, Mapping
@@ -15,7 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from meshctl.lab.hosts.machines import leader
-from meshctl.lab.image import mirror
+from meshctl.lab.image import mirror, suites
 from meshctl.lab.locks import locked
 from meshctl.lab.plan import LabPlan
 from meshctl.lab.proc import run
@@ -25,6 +24,8 @@ from meshctl.services.apt.distributions import Distribution
 
 MIRRORS = Path("/var/cache/meshctl/mirrors")
 _PLACE = "srv/debian"
+_OF_IMAGE = "srv/repo"
+"""The local repository of the host's image, which may already have the backports."""
 _LISTED = "etc/apt/sources.list.d/debian.list"
 _SECONDS = 3600
 
@@ -87,7 +88,7 @@ async def offer(
         values = distributions.os_release((root / "etc/os-release").read_text())
         release = distributions.find(values.get("ID", ""), distributions.version_of(values))
         wanted = supply(release) if release else None
-        if wanted and not (root / _PLACE / "dists" / wanted.suite).is_dir():
+        if wanted and not any((root / place / "dists" / wanted.suite).is_dir() for place in (_PLACE, _OF_IMAGE)):
             cached = await ensure(root / "var/lib/dpkg", wanted, progress, cache)
             progress(f"copying the {wanted.suite} packages to {host.name}")
             await run(["cp", "-rT", str(cached), str(root / _PLACE)], seconds=_SECONDS)
@@ -120,9 +121,9 @@ async def _build_mirror(directory: Path, dpkg: Path, wanted: Supply) -> None:
             await run([*apt, "--download-only", *command], seconds=_SECONDS)
         for package in Path(scratch, "archives").glob("*.deb"):
             shutil.move(package, directory / "pool" / package.name)
-    packages = await run(["env", f"--chdir={directory}", "apt-ftparchive", "packages", "pool"], seconds=_SECONDS)
+    packages = await suites.package_index(directory, "pool")
     for codename, index in {wanted.old.codename: _EMPTY, wanted.suite: packages or _EMPTY}.items():
-        await _write_release(directory / "dists" / codename, codename, index)
+        await suites.write_suite(directory, codename, index, {"Origin": "Debian"})
 
 
 async def _apt(scratch: Path, status: Path, wanted: Supply) -> list[str]:
@@ -154,15 +155,3 @@ async def _sources(wanted: Supply) -> str:
     lines = await mirror.sources(codename)
     main = [line for line in lines.splitlines() if line.endswith(f" {codename} main")]
     return lines + "".join(f"{line.replace(f' {codename} ', f' {wanted.suite} ')}\n" for line in main if pocket)
-
-
-async def _write_release(directory: Path, codename: str, packages: str) -> None:
-    """Write the Packages index and the Release file of one suite."""
-    architecture = (await run(["dpkg", "--print-architecture"])).strip()
-    place = directory / f"main/binary-{architecture}"
-    place.mkdir(parents=True)
-    (place / "Packages").write_text(packages)
-    fields = {"Origin": "Debian", "Codename": codename, "Components": "main", "Architectures": architecture}
-    options = [f"-oAPT::FTPArchive::Release::{name}={value}" for name, value in fields.items()]
-    text = await run(["env", f"--chdir={directory}", "apt-ftparchive", *options, "release", "."])
-    await asyncio.to_thread((directory / "Release").write_text, text)

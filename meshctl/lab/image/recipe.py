@@ -146,6 +146,9 @@ _KERNEL_FILES = {name: _FILES[name] for name in _SHARED_FILES} | {
 PC = "pc"
 """The name of the image for hosts as Debian's installer leaves them."""
 
+WITHOUT_INCUS = frozenset({"bare", PC})
+"""The names of the images on which the first bootstrap installs the cluster's packages."""
+
 # The packages of a default installation that configure the network or the clock, run timers, or conflict with the
 # cluster's packages. The installer omits sudo if root has a password.
 _PC_PACKAGES = (
@@ -194,6 +197,11 @@ class Recipe:
     format: int = 1
 
     @property
+    def offers_backports(self) -> bool:
+        """Whether the local repository also has the suite with the newer Incus, which apt ignores without a pin."""
+        return self.release == NEWEST and "incus" in self.offered
+
+    @property
     def hash(self) -> str:
         """The hash that identifies the image in the cache."""
         return hashlib.sha256(json.dumps(asdict(self), sort_keys=True).encode()).hexdigest()[:16]
@@ -205,13 +213,15 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     `full` has all cluster packages installed. `bare` has only sshd, and offers the cluster packages in a local
     repository. `monitored` is `full` plus a local repository for `monitoring`, `ups` and `floating`. `kernel` has
     the packages of `full`, Debian's kernel and AppArmor, and replaces no program. `pc` is like `bare`, but has
-    ifupdown instead of systemd-networkd, a German locale and Debian's timers.
+    ifupdown instead of systemd-networkd, a German locale and Debian's timers. On Debian 13, `bare` and `pc` offer both
+    series of Incus.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
     files = _FILES | (_VM_FILES if RUNS_VMS else {})
     if release == "forky":  # Its unit has Type=notify, so chronyd must not fork.
         files[_CHRONY] = files[_CHRONY].replace(" -x ", " -x -n ")
-    if RELEASES[release].incus != "6.0" and RUNS_VMS:  # With the baseline `host`, Incus expects a wide address bus.
+    may_run_incus_7 = RELEASES[release].incus != "6.0" or (release == NEWEST and name in WITHOUT_INCUS)
+    if may_run_incus_7 and RUNS_VMS:  # With the baseline `host`, Incus expects a wide address bus.
         files[_QEMU] = files[_QEMU].replace("+popcnt", "+popcnt,+pdpe1gb,phys-bits=46")
     if name in {"full", "monitored"}:
         offered = (*MONITORING, *ZABBIX, NUT_CLIENT, NUT_SERVER, KEEPALIVED) if name == "monitored" else ()
@@ -221,8 +231,8 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
         return Recipe(KERNEL, packages, files=_KERNEL_FILES, diverted=(), release=release)
     if name == PC:
         enabled = ("networking.service", "ssh.service")
-        return Recipe(PC, _PC_PACKAGES, stack, (), enabled, _PC_MASKED, files | _PC_FILES, release=release)
+        return Recipe(PC, _PC_PACKAGES, stack, (), enabled, _PC_MASKED, files | _PC_FILES, release=release, format=2)
     if name == "bare":
         alternatives = (*NETWORKS, *(LIKE_UBUNTU if RELEASES[release].from_sid else ()))
-        return Recipe("bare", _HOST, offered=stack, alternatives=alternatives, files=files, release=release)
+        return Recipe("bare", _HOST, stack, alternatives, files=files, release=release, format=2)
     raise LabError(f"there is no lab image called {name!r}", advice="Use --image full or --image bare.")
