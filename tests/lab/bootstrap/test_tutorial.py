@@ -103,6 +103,7 @@ class Reader:
 
     def _type_in_guest(self, command):
         """Type a command on the console until it succeeds, and return the guest's boot ID."""
+        lease(self.lab, "vm1", 480)  # Keys that reach the boot loader can send the guest into the firmware's menu.
         line = shlex.quote(f"{command.strip()} && echo boot=$({BOOT_ID})")
         keys = f"sleep 2; echo; echo {line}; sleep 6; printf '\\001q'; sleep 1"
         console = f"({keys}) | timeout 60 script -qc 'incus console vm1' /dev/null"
