@@ -9,6 +9,7 @@
 #
 # If the PCs have only one NIC in the LAN, see three-ports.yaml. If that NIC is already in a bridge, see small-pcs.yaml.
 cluster: home-lan
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   node1: {address: 172.31.13.11, disks: [/dev/sdb]}

@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=topology.schema.json
 # The usual guests of a home or an office. docs/how-to/guests.md explains them.
 cluster: home
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   node1: {address: 172.31.0.11, disks: [/dev/sdb]}

@@ -2,6 +2,7 @@
 # One host at home that can grow to three. To add node2, connect it, uncomment its entry and its cable to node1,
 # and run `meshctl add node2`. Repeat this for node3 and its cables. Instances keep running.
 cluster: homelab-single
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:                                     # create bond0 yourself; use balance-alb if the switch has no LACP
   node1: {address: 172.31.12.11, management_nic: bond0, disks: [/dev/sdb, /dev/sdc]}

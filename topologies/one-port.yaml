@@ -7,6 +7,7 @@
 #
 # The cluster survives the loss of any PC, but not of the switch. See docs/how-to/links.md.
 cluster: one-port
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   node1: {address: 172.31.21.11, disks: [/dev/sdb]}

@@ -2,6 +2,7 @@
 # Three rented servers, each with one NIC and one address. The provider connects them through a private VLAN.
 # See docs/how-to/links.md.
 cluster: rented
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   node1: {address: 172.31.23.11, disks: [/dev/sdb]}

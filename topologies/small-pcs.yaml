@@ -8,6 +8,7 @@
 #      pc2 ---- pc3
 #    port 0    port 1
 cluster: small-pcs
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   pc1: {address: 172.31.11.11, management_nic: lan, disks: [/dev/nvme0n1]}

@@ -2,6 +2,7 @@
 # The three PCs of the tutorial. They are cabled as in three-ports.yaml, but their mainboards differ, so Debian has
 # given each LAN port a different name. Each PC has a dual-port card for the mesh.
 cluster: three-pcs
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   node1: {address: 172.31.14.11, management_nic: eno1, disks: [/dev/sdb]}

@@ -8,6 +8,7 @@
 # meshctl creates the bridge `lan` and adds eth0 to it, one host at a time. The configuration of eth0, including its
 # address or DHCP, moves to the bridge. A host that becomes unreachable reverts the change automatically.
 cluster: three-ports
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   node1: {address: 172.31.14.11, disks: [/dev/sdb]}

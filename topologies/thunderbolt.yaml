@@ -2,6 +2,7 @@
 # Three mini PCs in a Thunderbolt or USB4 ring. The cables have no addresses, and each port is named after its PCI
 # path. Each PC already has its LAN address on the bridge vmbr0, which the instances share.
 cluster: thunderbolt
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   node1:

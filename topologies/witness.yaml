@@ -7,6 +7,7 @@
 #
 # Each server keeps two copies of all data, so a quarter of the disk space is usable. See docs/how-to/witness.md.
 cluster: witness
+incus_series: 7.0    # docs/reference/versions.md compares the series
 
 nodes:
   node1: {address: 172.31.24.11, disks: [/dev/sdb, /dev/sdc]}

@@ -55,14 +55,18 @@ def example_file(name: str) -> Path:
 
 
 def example_text(example: Path, *, embed_certificates: bool) -> str:
-    """Return the text of an example topology without its `yaml-language-server` comment.
+    """Return the text of an example topology for a new cluster, which gets the newest series of Incus.
 
-    That comment refers to a schema file that is not copied with the example.
+    The `yaml-language-server` comment is removed, because its schema file is not copied with the example.
     """
+    from meshctl.discover.sheet import series_line
     from meshctl.topology import read
+    from meshctl.topology.site import INCUS_SERIES
     from meshctl.topology.standalone import standalone
 
     text = standalone(example) if embed_certificates else read(example)
+    if "\nincus_series:" not in text:
+        text = re.sub(r"(?m)^cluster: .*\n", lambda line: f"{line[0]}{series_line(INCUS_SERIES[-1])}\n", text, count=1)
     return re.sub(r"\A# yaml-language-server:.*\n", "", text)
 
 

@@ -10,6 +10,7 @@ from typing import Any
 from meshctl.topology import Finding, Topology, TopologyError, loads
 from meshctl.topology.addresses import node_ids
 from meshctl.topology.settings import Ssh
+from meshctl.topology.site import INCUS_SERIES
 from meshctl.topology.values import HARDWARE
 
 from .prefixes import free_links, free_loopbacks, free_range, networks
@@ -84,6 +85,7 @@ class Answers:
         loopbacks, links = self.prefixes()
         content: dict[str, Any] = {
             "cluster": self.cluster,
+            "incus_series": INCUS_SERIES[-1],
             "ssh": dict(self.login),
             "nodes": {name: self._node(name, address) for name, address in nodes.items()},
             "cables": list(self.wired()),
@@ -183,6 +185,7 @@ def topology_text(answers: Answers, today: str = "") -> str:
         cables=content["cables"],
         sections="\n".join(sections),
         no_cables="a single host needs no cables",
+        incus_series=content["incus_series"],
     ).text()
 
 

@@ -4,6 +4,7 @@
 facts() {
     section hostname; cat /proc/sys/kernel/hostname
     section os; cat /etc/os-release
+    section incus; dpkg-query -W -f '${db:Status-Status} ${Version}\n' incus incus-base
     section kernel; uname -r
     section architecture; uname -m
     section memory; grep MemTotal: /proc/meminfo

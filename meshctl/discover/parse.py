@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from meshctl.services.apt.distributions import os_release
+from meshctl.services.apt import distributions
+from meshctl.services.apt.incus_series import series_in_listing
 from meshctl.services.disks import DiskFacts, Speed
 from meshctl.services.disks.facts import of_sections, sections
 from meshctl.services.parsing import parser
@@ -71,6 +72,10 @@ class HostFacts:
     """The gateway of the host's default route."""
     wireless: frozenset[str] = frozenset()
     """The names of the Wi-Fi NICs."""
+    incus: str = ""
+    """The series of the installed Incus, or "" if the host has none."""
+    installable_incus: tuple[str, ...] = ()
+    """The series of Incus that meshctl can install on the host's release."""
 
 
 @parser
@@ -79,9 +84,11 @@ def host_facts(output: str, ports: Collection[str] = ()) -> HostFacts:
     found = sections(output)
     links = json.loads(found["addresses", ""])
     devices = {name: rest for name, *rest in (line.split() for line in found["devices", ""].splitlines())}
+    system = distributions.os_release(found["os", ""])
+    release = distributions.find(system.get("ID", ""), distributions.version_of(system))
     return HostFacts(
         hostname=found["hostname", ""],
-        os=os_release(found["os", ""]).get("PRETTY_NAME", "an unknown system"),
+        os=system.get("PRETTY_NAME", "an unknown system"),
         kernel=found["kernel", ""],
         architecture=found["architecture", ""],
         cpus=int(found["cpus", ""]),
@@ -95,6 +102,8 @@ def host_facts(output: str, ports: Collection[str] = ()) -> HostFacts:
         reached=found.get(("reached", ""), ""),
         gateway=_gateway(found.get(("routes", ""), "")),
         wireless=frozenset(found.get(("wireless", ""), "").split()),
+        incus=series_in_listing(found.get(("incus", ""), "")),
+        installable_incus=release.incus_series if release else (),
     )
 
 

@@ -39,6 +39,7 @@ class Sheet:
     cables: Sequence[str]
     sections: str
     no_cables: str = "no cables were found"
+    incus_series: str = ""
 
     def text(self) -> str:
         """Return the text of the file.
@@ -50,6 +51,8 @@ class Sheet:
 
     def _body(self) -> Iterator[str]:
         yield f"cluster: {word(self.cluster)}"
+        if self.incus_series:
+            yield series_line(self.incus_series)
         if login := self.ssh.model_dump(mode="json", exclude_unset=True, exclude_none=True):
             yield f"ssh: {{{', '.join(f'{key}: {scalar(value)}' for key, value in login.items())}}}"
         yield ""
@@ -59,6 +62,11 @@ class Sheet:
         yield ""
         yield "cables:" if self.cables else f"cables: []    # {self.no_cables}"
         yield from (f"  - {word(cable)}" for cable in self.cables)
+
+
+def series_line(series: str) -> str:
+    """Return the line that selects the series of Incus."""
+    return f"incus_series: {series}    # docs/reference/versions.md compares the series"
 
 
 def _node(entry: Entry) -> Iterator[str]:

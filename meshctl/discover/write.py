@@ -19,6 +19,7 @@ from . import lan
 from .disks import SMALL
 from .parse import FoundDisk, Nic
 from .prefixes import free_links, free_loopbacks, networks
+from .series import proposed_series
 from .sheet import Entry, Sheet, lan_network, mesh, scalar, shared_lan, unknown_uplink, word
 from .survey import Found, Survey
 
@@ -75,6 +76,7 @@ def topology_text(survey: Survey, frame: Frame) -> str:
         nodes=[_node(survey, host, frame) for host in survey.hosts],
         cables=[cable_text(cable) for cable in survey.cables()],
         sections=frame.sections or "\n".join(_mesh(survey)),
+        incus_series="" if frame.sections else proposed_series([host.facts for host in survey.hosts]),
     ).text()
 
 

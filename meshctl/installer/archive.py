@@ -9,6 +9,7 @@ from pathlib import Path
 
 from meshctl.errors import MeshctlError
 from meshctl.installer.programs import KEYRING, run
+from meshctl.roles.system import packages as system_packages
 from meshctl.services.apt import distributions
 from meshctl.topology.site import Packages
 
@@ -43,6 +44,11 @@ def debian_sources(packages: Packages, *, enabled: bool = True) -> str:
         (packages.security_mirror or f"{DEBIAN}-security", f"{name}-security"),
     )
     return "\n".join(source(uri, suites, "main non-free-firmware", enabled=enabled) for uri, suites in archives)
+
+
+def backports_source(packages: Packages) -> str:
+    """Return apt's source for the release's backports."""
+    return source(packages.mirror or DEBIAN, f"{RELEASE.codename}-backports", "main")
 
 
 def cache_directory() -> Path:
@@ -83,6 +89,11 @@ class Archive:
         inherited = "".join(_INHERITED.findall(run("apt-config", "dump")))
         self.config.write_text(inherited + "".join(f'{key} "{value}";\n' for key, value in settings.items()))
         self._apt("apt-get", "update", "--error-on=any")
+
+    def prefer_newer_incus(self) -> None:
+        """Pin the packages that `bootstrap` takes from the backports. Without their source, this has no effect."""
+        for path, file in system_packages.sources(RELEASE.with_newer_incus(), needed=()).items():
+            (self.directory / path.lstrip("/")).write_bytes(file.content)
 
     def available(self) -> list[Stanza]:
         """Return all packages of the archive."""

@@ -7,7 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from meshctl.installer import components, cpio, repository
-from meshctl.installer.archive import Archive, cache_directory, debian_sources
+from meshctl.installer.archive import Archive, cache_directory
 from meshctl.installer.programs import run
 from meshctl.topology import Topology
 
@@ -51,7 +51,7 @@ def build(
     with TemporaryDirectory(dir=out) as name:
         work = Path(name)
         report("Downloading the Debian installer")
-        archive.update(debian_sources(topology.packages), topology.packages.proxy)
+        repository.prepare_archive(archive, topology, offline=offline)
         names = repository.package_names(archive, topology, offline=offline)
         installer = components.unpack_installer(archive, work / "installer")
         present = components.built_in(installer)

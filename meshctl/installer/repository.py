@@ -5,7 +5,7 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from meshctl.installer.archive import RELEASE, Archive, Stanza, checksum
+from meshctl.installer.archive import RELEASE, Archive, Stanza, backports_source, checksum, debian_sources
 from meshctl.services.apt import distributions, software
 from meshctl.topology import Topology
 
@@ -38,6 +38,15 @@ def cluster_packages(topology: Topology) -> set[str]:
         (topology.repositories, distributions.RESTIC),
     )
     return {*software.wanted(topology, RELEASE), *(name for used, names in sections if used for name in names)}
+
+
+def prepare_archive(archive: Archive, topology: Topology, *, offline: bool) -> None:
+    """Download the package lists. An offline image must have the series of Incus that the topology selects."""
+    sources = [debian_sources(topology.packages)]
+    if offline and topology.incus_series == distributions.BACKPORTED_INCUS:
+        sources.append(backports_source(topology.packages))
+    archive.update("\n".join(sources), topology.packages.proxy)
+    archive.prefer_newer_incus()
 
 
 def package_names(archive: Archive, topology: Topology, *, offline: bool) -> list[str]:

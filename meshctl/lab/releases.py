@@ -29,7 +29,7 @@ class Release:
 
 NEWEST = "trixie"
 BACKPORTS = "trixie-backports"
-"""The release that replaces Debian 13 when `--backports` is given."""
+"""The release that replaces Debian 13 when `--backports` is given, or `incus_series` is 7.0."""
 
 RELEASES = {
     NEWEST: Release("trixie", "Debian 13", "6.0"),
@@ -51,13 +51,19 @@ def preference(release: Release) -> str:
 
 
 def choose_releases(
-    hosts: Iterable[str], asked: Sequence[str], *, backports: bool = False, now: Mapping[str, str] | None = None
+    hosts: Iterable[str],
+    asked: Sequence[str],
+    *,
+    backports: bool = False,
+    now: Mapping[str, str] | None = None,
+    incus_series: str | None = None,
 ) -> dict[str, str]:
     """Return the release of each host, as a key of RELEASES.
 
     `asked` lists the requested releases. An entry is either `RELEASE` for all hosts, or `HOST=RELEASE`, which takes
-    precedence. `now` maps hosts to their current releases, which apply if no entry covers a host. Raise LabError for an
-    unknown host or release, or if the releases cannot form one cluster.
+    precedence. `now` maps hosts to their current releases, which apply if no entry covers a host. In a new lab,
+    `incus_series` selects the backports if they have that series, and an existing lab keeps its choice. Raise LabError
+    for an unknown host or release, or if the releases cannot form one cluster.
     """
     names = list(hosts)
     for_all = [word for word in asked if "=" not in word]
@@ -76,7 +82,8 @@ def choose_releases(
             )
     default = {} if for_all or backports else now or {}
     found = {host: for_one.get(host) or default.get(host) or (*for_all, NEWEST)[0] for host in names}
-    if backports:
+    needs_backports = BACKPORTS in now.values() if now else incus_series == RELEASES[BACKPORTS].incus
+    if backports or needs_backports:
         found = {host: BACKPORTS if release == NEWEST else release for host, release in found.items()}
     _check(found)
     return found
@@ -89,5 +96,5 @@ def _check(found: Mapping[str, str]) -> None:
         raise LabError(
             f"{' and '.join(f'{kind.title} (Incus {kind.incus})' for kind in kinds)} cannot form one cluster: "
             "Incus requires the same version on all members",
-            advice="Omit --backports, or use --release trixie for all hosts.",
+            advice="Omit --backports and `incus_series`, or use --release trixie for all hosts.",
         )

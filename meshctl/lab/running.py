@@ -10,7 +10,7 @@ from meshctl.lab import capabilities, kernel_features, kernels, pcs, plan, relea
 from meshctl.lab.errors import LabError
 from meshctl.lab.hosts import cgroups, disks, machines, qemu, seed
 from meshctl.lab.image import build, guest
-from meshctl.lab.image.recipe import KERNEL, PC
+from meshctl.lab.image.recipe import KERNEL, PC, WITHOUT_INCUS
 from meshctl.lab.locks import locked
 from meshctl.lab.names import NETNS, LabPaths, check_lab_name, host_namespace, lab_lock, namespaces_of, paths
 from meshctl.lab.network import wiring
@@ -72,8 +72,9 @@ async def up(
     await asyncio.to_thread(kernel_features.check)
     stored = plan.load(paths(lab_name).plan)
     now = {host.name: host.release for host in stored.hosts} if stored else {}
+    series = None if image_name in WITHOUT_INCUS else topology.incus_series  # Those images offer both series.
     chosen = now | releases.choose_releases(
-        [node.name for node in topology.nodes], release, backports=backports, now=now
+        [node.name for node in topology.nodes], release, backports=backports, now=now, incus_series=series
     )
     if pc:
         pcs.check(topology, chosen)

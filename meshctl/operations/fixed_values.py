@@ -5,19 +5,20 @@ addresses and thereby disconnect the hosts from each other.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import answer_or_error
+from meshctl.contract.condition import answer_or_error, split
 from meshctl.contract.edits import Edits
 from meshctl.engine.abilities import layers
 from meshctl.engine.discovery import roles_of
 from meshctl.errors import CommandError, HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.apt import incus_series
 from meshctl.services.parsing import parser
 from meshctl.services.systemd.units import units
 from meshctl.topology import Node, Topology, bracketed
@@ -56,12 +57,19 @@ async def refuse_changes(cluster: Cluster) -> None:
     reached = [node for node in cluster.topology.nodes if node.name in cluster.hosts]
     answers = await cluster.each(lambda _node, host: answer_or_error(_read_identity(host)), reached)
     found = {name: one for name, one in answers.items() if isinstance(one, Identity)}
-    if refused := [*_cluster_name_refusals(cluster), *refusals(cluster.topology, found)] or await _layer_refusals(
-        cluster
-    ):
+    refused = [*_cluster_name_refusals(cluster), *refusals(cluster.topology, found)]
+    if refused := refused or await _series_refusals(cluster, reached) or await _layer_refusals(cluster):
         raise (
             refused[0] if len(refused) == 1 else HostsError(refused, "nothing was changed, because of these problems:")
         )
+
+
+async def _series_refusals(cluster: Cluster, reached: Sequence[Node]) -> list[RefusedError]:
+    """Return the errors for hosts that contradict `incus_series`. Preflight reports the hosts that cannot be read."""
+    if cluster.topology.incus_series is None:
+        return []
+    answers = await cluster.each(lambda _node, host: answer_or_error(incus_series.read_installation(host)), reached)
+    return list(incus_series.refusals(cluster.topology, split(answers)[0]))
 
 
 async def _layer_refusals(cluster: Cluster) -> list[RefusedError]:

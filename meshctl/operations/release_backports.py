@@ -11,17 +11,19 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.contract.upgrade import Upgrade
 from meshctl.engine.abilities import layers
-from meshctl.engine.events import Step
+from meshctl.engine.events import Report, Step
 from meshctl.engine.steps import host_step
 from meshctl.errors import RefusedError
 from meshctl.host.base import Files, Host
+from meshctl.operations.operation import Session
 from meshctl.operations.upgrade import UpgradeCluster, refuse, survey
 from meshctl.operations.versions import Offers, blockers, package_names
 from meshctl.roles.system import packages
 from meshctl.services.apt import UPDATE, mirrors, software
 from meshctl.services.apt import release as apt
+from meshctl.services.apt.distributions import BACKPORTED_INCUS
 from meshctl.services.apt.sources import Switched
-from meshctl.topology import Node
+from meshctl.topology import Node, Topology
 from meshctl.topology.site import Packages
 
 _SIMULATE = ("--simulate", "--no-install-recommends", "install", "--only-upgrade")
@@ -33,6 +35,15 @@ class UpgradeFromBackports(UpgradeCluster):
 
     lacking: Mapping[str, Files] = field(default_factory=dict)
     """The apt configuration files that each host still lacks."""
+
+    async def run(self, session: Session) -> Report:
+        """Upgrade the cluster, and add a note if the topology still selects the former series."""
+        report = await super().run(session)
+        return (
+            replace(report, notes=(*report.notes, *outdated_key_notes(session.cluster.topology)))
+            if report.ok
+            else report
+        )
 
     async def find_offers(self, roles: Sequence[Role], cluster: Cluster) -> Offers:
         """Return the upgrades that backports would offer, without adding the repository to any host."""
@@ -62,13 +73,20 @@ class UpgradeFromBackports(UpgradeCluster):
         await host.run(["apt-get", "-q", "update"], reason="the backports repository was added", timeout=UPDATE)
 
 
+def outdated_key_notes(topology: Topology) -> list[str]:
+    """Return a note if `incus_series` contradicts a cluster that has been upgraded from backports."""
+    if topology.incus_series in {None, BACKPORTED_INCUS}:
+        return []
+    return [f"set `incus_series` in {topology.source} to {BACKPORTED_INCUS}, and run bootstrap"]
+
+
 async def missing_sources(node: Node, host: Host, section: Packages) -> Files:
     """Return the apt files that a host still needs for backports. Raises RefusedError if there is no newer Incus."""
     release = software.distribution(host, await host.read("/etc/os-release") or "")
     if release.newer is None:
         advice = "A newer Incus requires Debian 13. Upgrade the hosts with `meshctl upgrade --release trixie` first."
         raise RefusedError(node.name, f"{release.title} has no newer Incus in its backports", advice=advice)
-    known = replace(release, repositories=(*release.repositories, release.newer))
+    known = release.with_newer_incus()
     files = packages.sources(known, await packages.repositories(host, known))
     if section.mirrors:
         files = await mirrors.source_files(host, section, release, files)

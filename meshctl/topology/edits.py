@@ -78,6 +78,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("cables mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups shares")
     | _applied("reboot backup backups renewal smoke secrets packages certify timeouts floating ntp")
     | _applied("install", _INSTALL)
+    | {"incus_series": Edit(Effect.REFUSED, remark="Run `upgrade --backports` to move from 6.0 to 7.0.")}
     | _applied("voters", "Each run must keep one current voter, and cannot reduce the voters to fewer than three.")
     | {"uplink": Edit(deleted=Effect.REFUSED, remark=_ISOLATED)},
     "AclSection": _applied("ingress egress"),

@@ -101,7 +101,7 @@ def _member_text(value: Schema) -> str:
 
 def _scalar_text(value: Schema) -> str:
     if "enum" in value:
-        return ", ".join(f"`{choice}`" for choice in value["enum"])
+        return ", ".join(dict.fromkeys(f"`{choice}`" for choice in value["enum"]))
     if "const" in value:
         return f"`{value['const']}`"
     if "format" in value:

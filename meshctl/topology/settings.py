@@ -15,7 +15,7 @@ from meshctl.topology.pools import PoolSection
 from meshctl.topology.projects import CertificateSection, OidcSection, ProfileSection, ProjectSection, UserSection
 from meshctl.topology.section import Section
 from meshctl.topology.shares import Shares
-from meshctl.topology.site import FloatingAddress, Packages, TimeServers
+from meshctl.topology.site import FloatingAddress, IncusSeries, Packages, TimeServers
 from meshctl.topology.storage import Ceph
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
 from meshctl.topology.ups import Ups
@@ -415,6 +415,7 @@ class Settings:
     shares: Shares = None
     floating: FloatingAddress | None = None
     ntp: TimeServers = ()
+    incus_series: IncusSeries = None
     reboot: RebootTimer | None = None
     backup: BackupTimer | None = None
     backups: Annotated[

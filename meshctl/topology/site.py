@@ -2,9 +2,9 @@
 
 import re
 from ipaddress import IPv4Address, IPv6Address
-from typing import Annotated
+from typing import Annotated, Literal, get_args
 
-from pydantic import Field
+from pydantic import BeforeValidator, Field, WithJsonSchema
 
 from meshctl.topology.section import Section, short_form
 from meshctl.topology.values import (
@@ -24,6 +24,17 @@ VRRP_GROUPS = {4: "224.0.0.254", 6: "ff02::114"}
 These are the link-local groups for experiments (RFC 4727). In VRRP's standard group, the election would disturb any
 router or keepalived that uses the same router id.
 """
+
+_Series = Literal["6.0", "7.0"]
+INCUS_SERIES: tuple[str, ...] = get_args(_Series)
+"""The release series of Incus that a topology can select, from the oldest to the newest."""
+_SERIES_SCHEMA = WithJsonSchema({"enum": [*INCUS_SERIES, *map(float, INCUS_SERIES)]})
+
+
+def _series_as_text(value: object) -> object:
+    """Convert a series that is written without quotes, which YAML reads as a number."""
+    is_number = isinstance(value, int | float)
+    return next((series for series in INCUS_SERIES if is_number and value == float(series)), value)
 
 
 def server_of(url: str) -> str:
@@ -89,6 +100,14 @@ class Floating(Section):
 
 
 FloatingAddress = Annotated[Floating, short_form("address", str | Floating)]
+IncusSeries = Annotated[
+    Annotated[_Series, BeforeValidator(_series_as_text), _SERIES_SCHEMA] | None,
+    Field(
+        description="The release series of Incus that the first `bootstrap` installs. Debian 13 takes 7.0 from its "
+        "backports. Default: the series that the hosts already have, or else that of their distribution. "
+        "See docs/reference/versions.md."
+    ),
+]
 TimeServers = Annotated[
     tuple[AddressOrName, ...],
     Field(max_length=MOST_ENTRIES, description="The time servers, which take precedence over the hosts' own."),

@@ -30,17 +30,23 @@ async def read_images(host: Host) -> Seen:
 
 
 async def require_oci(cluster: Cluster, name: str) -> None:
-    """Raise RefusedError unless the installed Incus, or else the one that apt offers, can run OCI images."""
+    """Raise RefusedError unless the installed Incus, or else the one that will be installed, can run OCI images."""
+    topology = cluster.topology
     found = await cluster.each(lambda _node, host: host.query(["apt-cache", "policy", "incus"]))
     text = "".join(result.stdout for result in found.values())
-    versions = re.findall(r"Installed: (?:\d:)?(\d\S*)", text) or re.findall(r"Candidate: (?:\d:)?(\d\S*)", text)
-    if min(map(release, versions), default=()) < _OCI:
-        raise RefusedError(
-            cluster.leader.name,
-            f"the OCI image {name} needs Incus 7, and the hosts have {min(versions, default='none')}",
-            advice="Comment out that image and its instances until the cluster is built. Then run "
-            f"`meshctl upgrade {cluster.topology.source} --backports`, and bootstrap with them.",
+    installed = re.findall(r"Installed: (?:\d:)?(\d\S*)", text)
+    coming = [topology.incus_series] if topology.incus_series else re.findall(r"Candidate: (?:\d:)?(\d\S*)", text)
+    versions = installed or coming
+    if min(map(release, versions), default=()) >= _OCI:
+        return
+    advice = f"Set `incus_series` in {topology.source} to 7.0, which needs Debian 13."
+    if installed:
+        advice = (
+            f"Run `meshctl upgrade {topology.source} --backports` first. If the cluster is not built yet, build it "
+            "without that image and its instances."
         )
+    what = f"the OCI image {name} needs Incus 7, and the hosts have {min(versions, default='none')}"
+    raise RefusedError(cluster.leader.name, what, advice=advice)
 
 
 async def fetch(host: Host, one: Wanted, there: Seen) -> None:

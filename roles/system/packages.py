@@ -30,16 +30,6 @@ def sources(release: Distribution, needed: Sequence[Repository]) -> Files:
     return files | {path: text(_preference(repo, release)) for path, repo in preferred.items()}
 
 
-def pin_check_command(repository: Repository, release: Distribution) -> list[str]:
-    """Return a command that succeeds if the host's apt preferences pin packages to the repository."""
-    return [
-        "grep",
-        "-qsF",
-        f"n={release.codename}{repository.pocket}",
-        f"/etc/apt/preferences.d/{repository.name}.pref",
-    ]
-
-
 _SOURCES = ("/etc/apt/sources.list", "/etc/apt/sources.list.d")
 
 

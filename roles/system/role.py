@@ -15,7 +15,19 @@ from meshctl.services.templates import environment
 from meshctl.services.together import together
 from meshctl.topology import Node
 
-from . import auto_reboot, clock, cloud_init, conflicts, hosts, journal, packages, reboot_due, sysctls, unit_locale
+from . import (
+    auto_reboot,
+    clock,
+    cloud_init,
+    conflicts,
+    hosts,
+    incus_source,
+    journal,
+    packages,
+    reboot_due,
+    sysctls,
+    unit_locale,
+)
 from .parse import addresses, domain
 
 SYSCTL = "/etc/sysctl.d/90-meshctl.conf"
@@ -65,6 +77,8 @@ class SystemState:
     """The packages that any role needs and that are not installed yet."""
     sysctls: dict[str, int]
     writable: frozenset[str]
+    from_backports: bool = False
+    """Whether the host has no Incus yet, and must take it from backports."""
 
 
 class System(Role):
@@ -100,10 +114,10 @@ class System(Role):
             auto_reboot.read_settings(host),
             host.read(ceph_source.SOURCE),
         )
-        if "incus" in seen.missing and self.topology.packages.install:
-            seen = await self._match_incus_source(host, cluster, seen)
         if seen.missing and self.topology.packages.install:
             await conflicts.refuse_removals(host, seen.missing)
+        if "incus" in seen.missing and self.topology.packages.install:
+            seen = await self._select_incus_source(host, cluster, seen)
         await ceph_source.configure(host, self.topology, seen.release, exists=bool(ceph))
         await self._configure_apt(host, seen, redirected=redirected)
         written = await host.put(self._files(node, seen))
@@ -147,20 +161,14 @@ class System(Role):
             writable=frozenset(writable.stdout.split()),
         )
 
-    async def _match_incus_source(self, host: Host, cluster: Cluster, seen: SystemState) -> SystemState:
-        """Add the apt repository with the newer Incus version to this host if any other host uses that repository.
-
-        All Incus cluster members must run the same version. The other hosts have the repository if the operator has run
-        `meshctl upgrade --backports`.
-        """
-        if (newer := seen.release.newer) is None:
+    async def _select_incus_source(self, host: Host, cluster: Cluster, seen: SystemState) -> SystemState:
+        """Return the state with the repositories from which a host without Incus gets the cluster's series."""
+        if not await incus_source.needs_backports(cluster, seen.release):
+            await incus_source.remove_backports(host, seen.release)
             return seen
-        argv = packages.pin_check_command(newer, seen.release)
-        results = await cluster.each(lambda _node, other: other.query(argv, ok=(0, 1, 2)))
-        if not any(answer.ok for answer in results.values()):
-            return seen
-        release = replace(seen.release, repositories=(*seen.release.repositories, newer))
-        return replace(seen, release=release, repositories=await packages.repositories(host, release))
+        release = seen.release.with_newer_incus()
+        repositories = await packages.repositories(host, release)
+        return replace(seen, release=release, repositories=repositories, from_backports=True)
 
     def _files(self, node: Node, seen: SystemState) -> Files:
         names = {other.name: other.loopback for other in self.topology.nodes}
@@ -224,12 +232,15 @@ class System(Role):
             time = await clock.read_clock(host)
         elif "chrony" in lacking:
             return  # The gate reports the missing package.
+        elif seen.from_backports:  # An installation would have updated the lists.
+            await incus_source.update_lists(host)
         await clock.start(host, time, written)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every host resolves the node names to their loopbacks, has its packages, and forwards packets."""
         found, unconfined = await asyncio.gather(
-            cluster.each(self._check), cluster.each(lambda _node, host: host.query(UNCONFINED, ok=(0, 1)))
+            cluster.each(lambda node, host: self._check(node, host, cluster)),
+            cluster.each(lambda _node, host: host.query(UNCONFINED, ok=(0, 1))),
         )
         if names := ", ".join(name for name, result in unconfined.items() if result.ok):
             cluster.note(
@@ -241,7 +252,7 @@ class System(Role):
             cluster.note(f"{names}: some sysctls are too low and cannot be changed: {values}")
         return [problem for problems, _ in found.values() for problem in problems]
 
-    async def _check(self, node: Node, host: Host) -> tuple[list[Problem], str]:
+    async def _check(self, node: Node, host: Host, cluster: Cluster) -> tuple[list[Problem], str]:
         """Return a host's problems, and a summary of the host-wide sysctls that are too low."""
         names = {other.name: str(other.loopback) for other in self.topology.nodes}
         argv = ["getent", f"ahostsv{node.loopback.version}", *names]
@@ -252,7 +263,8 @@ class System(Role):
             host.query(software.query(self.topology), ok=(0, 1)),
             host.query(sysctls.read_command(self._settings(node)), ok=(0, 2)),
         )
-        wanted = software.wanted(self.topology, software.distribution(host, release.stdout))
+        distribution = software.distribution(host, release.stdout)
+        wanted = software.wanted(self.topology, distribution)
         lacking = software.missing(software.of_layer(self.name, wanted, self.topology), installed.stdout)
         seen = sysctls.parse(kernel.stdout)
         too_low = [s for s in sysctls.wrong_settings(seen, self._settings(node)) if not s.of_network and s.path in seen]
@@ -262,6 +274,8 @@ class System(Role):
             *software.problems(node, lacking),
             *(_setting(node, s, seen) for s in sysctls.wrong_settings(seen, self._settings(node)) if s.of_network),
         ]
+        if self.topology.packages.install and software.missing(["incus"], installed.stdout):
+            problems += await incus_source.problems(host, cluster, distribution)
         more = [f"and {len(low) - 2} more"] if len(low) > 2 else []  # noqa: PLR2004  (two fit on a line)
         return problems, ", ".join([*low[:2], *more])
 

@@ -32,7 +32,7 @@ class Original:
 
 def from_file(topology: Topology, releases: Sequence[str]) -> Original:
     """Describe the cluster without contacting it. `releases` has the format of `lab up --release`."""
-    chosen = choose_releases([node.name for node in topology.nodes], releases)
+    chosen = choose_releases([node.name for node in topology.nodes], releases, incus_series=topology.incus_series)
     note = f"the hosts were not contacted, so the twin was built from {topology.source}"
     return _on_one_release(Original(standalone(topology.source), topology, chosen, differences=[note]))
 

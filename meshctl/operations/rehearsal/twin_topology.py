@@ -32,6 +32,7 @@ _OMITTED = {
         "mesh/renderer",
         "nodes/*/renderer",
     ),
+    "the twin's hosts come with Incus installed": ("incus_series",),
     "the lab lacks the hardware": ("ups", "nodes/*/paths", "nodes/*/disks/*/vm"),
     "the twin gets none of your keys and secrets": (
         "secrets",

@@ -5,12 +5,14 @@ lists the versions.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 SIGNED_OSPF = (9, 1)
 """The first version of FRR that supports `ip ospf authentication key-chain`."""
 
+BACKPORTED_INCUS = "7.0"
+"""The series of Incus in the repository `Distribution.newer`."""
 
 MACHINES = (
     "gdisk",  # moves the partition table of an image to the end of a larger disk
@@ -70,11 +72,22 @@ class Distribution:
     packages: tuple[str, ...]
     repositories: tuple[Repository, ...] = ()
     newer: Repository | None = None
-    """The repository from which `upgrade --backports` installs a newer Incus."""
+    """The repository from which `incus_series` and `upgrade --backports` install a newer Incus."""
     machines: tuple[str, ...] = MACHINES
     """The packages for virtual machines. They are not installed if `incus.virtual_machines` is false."""
     caveat: str = ""
     """The reason why owners should not rely on this release. `bootstrap` states it before its first change."""
+    incus: str = "6.0"
+    """The series of Incus that this release and its `repositories` have."""
+
+    @property
+    def incus_series(self) -> tuple[str, ...]:
+        """The series of Incus that meshctl can install on this release."""
+        return (self.incus, BACKPORTED_INCUS) if self.newer else (self.incus,)
+
+    def with_newer_incus(self) -> "Distribution":
+        """Return this release with `newer` among the repositories that its hosts need."""
+        return replace(self, repositories=(*self.repositories, self.newer)) if self.newer else self
 
 
 _HOST = ("chrony", "ethtool", "iproute2", "iputils-ping", "nftables", "openssl", "procps", "python3")
@@ -156,7 +169,7 @@ _ubuntu = partial(Distribution, "ubuntu", packages=_ALL, caveat="has never been 
 SUPPORTED = (
     Distribution("debian", "13", "trixie", "Debian 13", (10, 3), _ALL, newer=_BACKPORTS),
     Distribution("debian", "12", "bookworm", "Debian 12", (8, 4), _OLD_CEPH, (_BACKPORTS,)),
-    Distribution("debian", "14", "forky", "Debian testing (forky)", (10, 7), _ALL, caveat=_PREVIEW),
+    Distribution("debian", "14", "forky", "Debian testing (forky)", (10, 7), _ALL, caveat=_PREVIEW, incus="7.0"),
     _ubuntu("26.04", "resolute", "Ubuntu 26.04 LTS", (10, 5)),
     _ubuntu("24.04", "noble", "Ubuntu 24.04 LTS", (8, 4), repositories=(ZABBLY,), machines=_BESIDE_ZABBLY),
     _ubuntu("22.04", "jammy", "Ubuntu 22.04 LTS", (8, 1), repositories=(ZABBLY,), machines=_BESIDE_ZABBLY),

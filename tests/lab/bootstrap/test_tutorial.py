@@ -146,6 +146,9 @@ def installed_networks(reader):
 def test_the_first_bootstrap_gives_a_healthy_cluster_with_a_virtual_machine_in_the_lan(reader):
     reader.follow(steps(4, 7))
     assert "cannot resolve names" not in reader.shown
+    assert "apt skipped" not in reader.shown
+    for node in NODES:  # The hosts' repository also has Incus 6.0, which apt prefers without meshctl's pin.
+        assert "Server version: 7.0." in reader.lab.ssh(node, "incus version")
     assert "timeouts" not in (reader.user.home / "meshctl.yaml").read_text()
     assert len(re.findall(r"node\d: /dev/\S+ \([^)]* GB\) will be overwritten for Ceph", reader.shown)) == 3
     assert reader.shown.count("The virtual machine vm1 will be created from guest") == 1

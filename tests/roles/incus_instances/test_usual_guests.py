@@ -118,6 +118,16 @@ async def test_an_oci_image_needs_an_installed_incus_7():
         await require_oci(cluster("6.0.4-2"), "web")
 
 
+async def test_an_oci_image_is_accepted_before_the_first_bootstrap_if_that_installs_incus_7():
+    mesh = load(TOPOLOGIES / "triangle.yaml")
+    policy = "incus:\n  Installed: (none)\n  Candidate: 6.0.4-2\n"
+    hosts = [FakeHost(node.name).on("apt-cache policy incus", policy) for node in mesh.nodes]
+    await require_oci(cluster_of(load(TOPOLOGIES / "three-pcs.yaml"), hosts), "web")
+    with pytest.raises(RefusedError) as refusal:
+        await require_oci(cluster_of(mesh, hosts), "web")
+    assert refusal.value.advice.startswith("Set `incus_series`")
+
+
 def test_the_cpu_baseline_follows_the_hosts_unless_the_owner_has_chosen():
     ours = cpu_model.changes({}, identical=True)
     assert ours[cpu_model.BASELINE] == "host"

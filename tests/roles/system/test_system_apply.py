@@ -17,7 +17,10 @@ from meshctl.roles.system import sysctls
 from meshctl.roles.system.clock import CHRONY, TIMER
 from meshctl.roles.system.role import System
 from meshctl.services.apt import distributions, software
+from meshctl.services.apt.redirect import MIRRORS
+from meshctl.services.apt.sources import entries
 from meshctl.topology import Topology
+from meshctl.topology.site import Packages
 from tests.clusters import cluster_of
 from tests.roles import golden
 
@@ -294,16 +297,58 @@ async def test_packages_that_would_take_others_away_are_refused(mesh: Topology) 
     assert (host.ran, host.written) == ([], [])
 
 
-async def test_a_new_host_gets_the_newer_incus_that_the_others_have(mesh: Topology) -> None:
-    """Members of different versions would wait for each other."""
-    host = stock()
-    host.on("dpkg-query *", listing(without=("incus",)), status=1).on("grep -rqsE *", status=1)
-    host.on("sh -s -- -- incus", then=_then(host, "dpkg-query *", listing()))
-    host.on("grep -qsF n=trixie-backports *", status=1)
-    await apply(mesh, host)
-    assert not [path for path in host.files if "backports" in path]
-    host.on("dpkg-query *", listing(without=("incus",)), status=1).on("grep -qsF n=trixie-backports *")
-    await apply(mesh, host)
-    assert (
-        "Suites: trixie-backports\n" in host.files["/etc/apt/sources.list.d/meshctl-backports.sources"].content.decode()
-    )
+BACKPORTS_SOURCE = "/etc/apt/sources.list.d/meshctl-backports.sources"
+BACKPORTS_PIN = "/etc/apt/preferences.d/meshctl-backports.pref"
+SERIES = "dpkg-query * incus incus-base"
+
+
+def without_incus() -> FakeHost:
+    host = stock().on("dpkg-query *", listing(without=("incus",)), status=1).on(SERIES, status=1)
+    return host.on("grep -rqsE *", status=1).on("sh -c for path; *").on("sh -s")
+
+
+def beside_members(mesh: Topology, host: FakeHost, version: str) -> Cluster:
+    """Return a cluster whose other hosts have this version of Incus, or none if it is empty."""
+    others = [FakeHost(node.name).on(SERIES, version and f"installed {version}\n") for node in mesh.nodes[1:]]
+    return cluster_of(mesh, [host, *others])
+
+
+@pytest.mark.parametrize(
+    ("key", "members", "backports"),
+    [
+        (None, "", False),
+        ("6.0", "", False),
+        ("7.0", "", True),
+        (None, "6.0.4-2", False),
+        (None, "7.0.2-4~bpo13+1", True),
+        ("7.0", "6.0.4-2", False),
+    ],
+)
+async def test_a_new_host_follows_the_members_and_else_the_key(mesh: Topology, key, members, backports) -> None:
+    mesh, host = replace(mesh, incus_series=key), without_incus()
+    await System(mesh).apply(mesh.nodes[0], host, beside_members(mesh, host, members))
+    assert (BACKPORTS_SOURCE in host.files, BACKPORTS_PIN in host.files, "sh -s" in host.ran) == (backports,) * 3
+
+
+async def test_the_backports_come_from_the_mirror_of_the_site(mesh: Topology) -> None:
+    mesh = replace(mesh, incus_series="7.0", packages=Packages(mirror="http://mirror.example/debian"))
+    host = without_incus().on("sh -s -- sources").on("sh -s -- check")
+    await System(mesh).apply(mesh.nodes[0], host, beside_members(mesh, host, ""))
+    files = {path: host.files[path].content.decode() for path in (BACKPORTS_SOURCE, MIRRORS)}
+    found = [(one.uris, one.suites) for path, content in files.items() for one in entries(path, content) if one.uris]
+    assert found == [(["http://mirror.example/debian"], ["trixie", "trixie-backports"])]
+
+
+async def test_the_pin_of_an_earlier_attempt_does_not_override_the_key(mesh: Topology) -> None:
+    mesh = replace(mesh, incus_series="6.0")
+    host = without_incus().on("sh -c for path; *", f"{BACKPORTS_SOURCE}\n{BACKPORTS_PIN}\n").on("rm *")
+    await System(mesh).apply(mesh.nodes[0], host, beside_members(mesh, host, ""))
+    assert f"rm -rf --one-file-system -- {BACKPORTS_SOURCE} {BACKPORTS_PIN}" in host.ran
+
+
+@pytest.mark.parametrize(("candidate", "problems"), [("7.0.2-4~bpo13+1", 0), ("6.0.4-2", 3), ("(none)", 3)])
+async def test_the_gate_stops_a_host_that_would_get_another_series(mesh: Topology, candidate, problems) -> None:
+    mesh, host = replace(mesh, incus_series="7.0"), without_incus()
+    host.on("apt-cache policy incus", f"incus:\n  Installed: (none)\n  Candidate: {candidate}\n")
+    found = await System(mesh).verify(thrice(mesh, host))
+    assert [(one.seen, one.final) for one in found if "Incus 7.0" in one.what] == [(candidate, True)] * problems

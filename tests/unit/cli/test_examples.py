@@ -29,6 +29,7 @@ def test_a_written_example_is_valid_and_complete(name):
     assert run(["validate", "site/t.yaml"]) == 0
     Path("site/windows.iso").touch()  # The owner must bring it, as the example `home` says.
     assert all(file.path.exists() for file in named_files(load(Path("site/t.yaml"))))
+    assert load(Path("site/t.yaml")).incus_series == "7.0"
     assert "topology.schema.json" not in Path("site/t.yaml").read_text()
 
 
@@ -38,6 +39,7 @@ def test_a_printed_example_needs_no_other_file(name, capsys):
     assert not list(Path().iterdir())
     Path("t.yaml").write_text(capsys.readouterr().out)
     assert run(["validate", "t.yaml"]) == 0
+    assert load(Path("t.yaml")).incus_series == "7.0"
 
 
 def test_an_existing_topology_is_kept_and_nothing_is_written():

@@ -27,6 +27,7 @@ from tests.unit.cli.terminal import on_terminal
 
 ROOT = Path(__file__).parents[3]
 TRIANGLE = ROOT / "topologies/triangle.yaml"
+NEW_TRIANGLE = f"incus_series: 7.0\n{TRIANGLE.read_text()}"
 PROGRAM = ("-m", "meshctl")
 NODES = [word for i in (1, 2, 3) for word in ("--node", f"node{i}=172.31.0.1{i}")]
 DISKS = [word for i in (1, 2, 3) for word in ("--disk", f"node{i}:/dev/sdb")]
@@ -66,7 +67,7 @@ def test_all_options_are_the_triangle_without_a_terminal(tmp_path: Path, capsys:
     file = tmp_path / "new.yaml"
     words = ["init", "--name=triangle", *NODES, *DISKS, *UPLINK, "--out", str(file)]
     assert run(words) == 0
-    wanted, made = loads(TRIANGLE.read_text(), file), load(file)
+    wanted, made = loads(NEW_TRIANGLE, file), load(file)
     assert made == wanted
     captured = capsys.readouterr()
     assert captured.out == ""
@@ -146,7 +147,7 @@ def test_a_few_questions_with_their_defaults() -> None:
     operator = script("", "", "172.31.0.11", "", "", "", "", "", "", "y", "-", "n", "", "")
     answers = interview(Given(), operator)
     assert loads(topology_text(answers), TRIANGLE) == loads(
-        TRIANGLE.read_text().replace("cluster: triangle", "cluster: mesh").partition("uplink:")[0], TRIANGLE
+        NEW_TRIANGLE.replace("cluster: triangle", "cluster: mesh").partition("uplink:")[0], TRIANGLE
     )
     assert operator.asked[3] == "Host 2, ADDRESS or NAME=ADDRESS [node2=172.31.0.12]"
     [told] = operator.told
@@ -249,7 +250,7 @@ def test_on_a_terminal(tmp_path: Path) -> None:
     assert "Write the topology to [triangle.yaml]: " in shown
     assert "Next:\r\n  meshctl validate triangle.yaml\r\n  meshctl bootstrap triangle.yaml\r\n" in shown
     file = tmp_path / "triangle.yaml"
-    assert load(file) == loads(TRIANGLE.read_text(), file)
+    assert load(file) == loads(NEW_TRIANGLE, file)
     assert (tmp_path / "there.yaml").read_text() == "mine"
 
 

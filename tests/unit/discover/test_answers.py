@@ -38,7 +38,7 @@ HERE = Path("the answers")
 def test_three_hosts_are_the_triangle() -> None:
     file = TOPOLOGIES / "triangle.yaml"
     assert faults(THREE) == []
-    assert loads(topology_text(THREE), file) == load(file)
+    assert loads(topology_text(THREE), file) == replace(load(file), incus_series="7.0")
 
 
 def test_five_hosts_are_wired_as_the_example() -> None:
@@ -53,7 +53,7 @@ def test_the_file_for_people() -> None:
     assert text.startswith("# Written by `meshctl init` on 2026-11-20. Review this file, then run:\n")
     assert "  node2:\n    address: 172.31.0.12\n    disks:\n      - /dev/sdb\n" in text
     assert "# uplink:\n#   nic: eth3\n" in text
-    assert len(text.splitlines()) < 40
+    assert len(text.splitlines()) <= 40
     assert max(map(len, text.splitlines())) <= 110
 
 

@@ -1,6 +1,7 @@
 """From what hosts say to the file: three hosts of a lab (bare image), with other addresses each."""
 
 import json
+import re
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -412,3 +413,36 @@ def test_a_nic_whose_name_yaml_would_misread_is_quoted(found: Survey, name: str)
 def test_a_host_whose_name_yaml_would_misread_is_quoted(found: Survey) -> None:
     alone = Survey((replace(found.hosts[0], name="null"),), {}, ())
     assert loads(topology_text(alone, Frame("c", Ssh())), Path("x")).nodes[0].name == "null"
+
+
+DEBIAN_13, DEBIAN_12, UBUNTU = "ID=debian\nVERSION_ID=13", "ID=debian\nVERSION_ID=12", "ID=ubuntu\nVERSION_ID=24.04"
+
+
+@pytest.mark.parametrize(
+    ("systems", "versions", "series"),
+    [
+        ([DEBIAN_13] * 3, ["", "", ""], "7.0"),
+        ([DEBIAN_13] * 3, ["6.0.4-2", "", ""], "6.0"),
+        ([DEBIAN_13] * 3, ["7.0.2-4~bpo13+1"] * 3, "7.0"),
+        ([DEBIAN_13] * 3, ["6.0.4-2", "7.0.2-4~bpo13+1", ""], None),
+        ([DEBIAN_13] * 3, ["1:6.20-debian13", "", ""], None),
+        ([DEBIAN_13, DEBIAN_13, DEBIAN_12], ["", "", ""], "6.0"),
+        ([UBUNTU] * 3, ["", "", ""], "6.0"),
+        (["ID=fedora"] * 3, ["", "", ""], None),
+    ],
+)
+def test_the_series_of_incus_is_one_that_all_hosts_have_or_can_get(found: Survey, systems, versions, series) -> None:
+    hosts = []
+    for number, (system, version) in enumerate(zip(systems, versions, strict=True), 1):
+        listing = f"installed {version}" if version else ""
+        sections = f"\n@@ incus\n{listing}\n@@ os\n{system}\n@@ kernel\n"
+        output = re.sub(r"(?s)\n@@ os\n.*?\n@@ kernel\n", sections, (DATA / "lab.txt").read_text())
+        hosts.append(_host(host_facts(output), number))
+    text = topology_text(replace(found, hosts=tuple(hosts)), Frame("triangle", Ssh()))
+    assert loads(text, Path("x")).incus_series == series
+
+
+@pytest.mark.parametrize(("line", "series"), [("", None), ("incus_series: 6.0\n", "6.0")])
+def test_an_existing_topology_keeps_its_series_or_the_lack_of_one(found: Survey, line, series) -> None:
+    frame = Frame("triangle", Ssh(), sections=preserved_sections(TRIANGLE.read_text() + line))
+    assert loads(topology_text(found, frame), Path("x")).incus_series == series

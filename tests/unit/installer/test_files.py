@@ -194,6 +194,21 @@ def test_apt_reads_the_repository_and_a_damaged_download_is_replaced(cdrom, tmp_
     assert file.read_bytes() == b"package"
 
 
+@pytest.mark.needs("apt-config")
+@pytest.mark.parametrize(
+    ("example", "offline", "backports"),
+    [("three-pcs", True, True), ("three-pcs", False, False), ("triangle", True, False)],
+)
+def test_an_offline_image_takes_incus_7_from_the_backports(example, offline, backports, tmp_path):
+    class Unconnected(Archive):
+        def _apt(self, *_argv):
+            return ""
+
+    repository.prepare_archive(Unconnected(tmp_path), load(EXAMPLES / f"{example}.yaml"), offline=offline)
+    assert ("trixie-backports" in (tmp_path / "etc/apt/sources.list.d/debian.sources").read_text()) == backports
+    assert "src:incus" in (tmp_path / "etc/apt/preferences.d/meshctl-backports.pref").read_text()
+
+
 def test_the_image_has_the_firmware_for_qlogic_and_intel_e810_nics():
     class Flat(Archive):
         def with_dependencies(self, names):

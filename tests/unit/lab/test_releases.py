@@ -30,6 +30,14 @@ def test_a_lab_that_exists_keeps_what_nobody_asks_for():
     assert choose_releases(HOSTS, ["trixie"], now=now) == dict.fromkeys(HOSTS, "trixie")
 
 
+def test_the_series_of_incus_selects_the_image_of_a_new_lab_only():
+    plain, backports = dict.fromkeys(HOSTS, "trixie"), dict.fromkeys(HOSTS, BACKPORTS)
+    assert choose_releases(HOSTS, [], incus_series="7.0") == backports
+    assert choose_releases(HOSTS, [], incus_series="6.0") == plain
+    assert choose_releases(HOSTS, [], incus_series="7.0", now=plain) == plain
+    assert choose_releases(HOSTS, ["node2=trixie"], now=backports) == backports
+
+
 def test_backports_are_debian_13s():
     assert set(choose_releases(HOSTS, [], backports=True).values()) == {BACKPORTS}
     assert set(choose_releases(HOSTS, ["bookworm"], backports=True).values()) == {"bookworm"}, (
