@@ -22,6 +22,7 @@ from meshctl.contract.condition import (
 from meshctl.host.base import Host
 from meshctl.services.disks.smart import SMART_ISSUES, read_system_smart, smart_findings
 from meshctl.services.parsing import parse_output, parser
+from meshctl.topology import Topology
 
 SCRIPT = Path(__file__).with_name("status.sh").read_bytes()
 _ARGV = ("sh", "-s")
@@ -33,6 +34,11 @@ DNS_STALLS = KnownIssue(
 NIC_HANGS = KnownIssue(
     "nic-hangs", "An Intel NIC has hung under load and was reset, which interrupts its traffic.", advisory=True
 )
+
+INCUS_LACKS_FIXES = KnownIssue(
+    "incus-lacks-fixes", "Debian's Incus 6.0.4 lacks security fixes that its backport of Incus 7.0 has.", advisory=True
+)
+_INCUS_WITHOUT_FIXES = "6.0.4"
 
 _TOO_LATE = "124"
 _NAMES = {"frr": "FRR", "ovn-central": "OVN", "openvswitch-switch": "OVS", "ceph-mon": "Ceph", "incus": "Incus"}
@@ -79,7 +85,7 @@ async def condition(cluster: Cluster) -> Condition:
     )
     reports, silent = split(results)
     found = condition_from_reports(reports, silent) if reports else no_answer(silent)
-    return replace(found, findings=(*found.findings, *disk_findings))
+    return replace(found, findings=(*found.findings, *disk_findings, *incus_notes(cluster.topology, reports)))
 
 
 async def _system_disk_warnings(cluster: Cluster) -> list[Finding]:
@@ -211,4 +217,18 @@ def _hangs(reports: Mapping[str, HostReport]) -> Iterator[Finding]:
             yield NIC_HANGS.on(host, f"the kernel reports a hardware unit hang of {nic}", fix, "dmesg | grep Hang")
 
 
-STATUS = Status(condition=condition, known_issues=(DNS_STALLS, NIC_HANGS, *SMART_ISSUES))
+def incus_notes(topology: Topology, reports: Mapping[str, HostReport]) -> Iterator[Finding]:
+    """Yield a note for each host whose Incus lacks published security fixes."""
+    evidence = f"Incus {_INCUS_WITHOUT_FIXES} lacks security fixes against hostile images and tenants"
+    upgrade = f"meshctl upgrade {topology.source}"
+    fix = (
+        f"Move to Incus 7.0, which cannot be undone: set `incus_series: 7.0` in the topology, and run "
+        f"`{upgrade} --backports`. On Debian 12, run `{upgrade} --release trixie` first. Until then, use only images "
+        "and tenants that you would trust with root on the hosts. See docs/reference/versions.md."
+    )
+    for host, report in reports.items():
+        if _short(report.versions.get("incus", "")) == _INCUS_WITHOUT_FIXES:
+            yield INCUS_LACKS_FIXES.on(host, evidence, fix, "dpkg-query -W incus")
+
+
+STATUS = Status(condition=condition, known_issues=(DNS_STALLS, NIC_HANGS, INCUS_LACKS_FIXES, *SMART_ISSUES))

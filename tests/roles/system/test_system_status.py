@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from meshctl.contract.condition import State
-from meshctl.roles.system.status import SCRIPT, answers, condition_from_reports
+from meshctl.roles.system.status import SCRIPT, answers, condition_from_reports, incus_notes
+from tests.roles import golden
 
 CAPTURED = answers((Path(__file__).parent / "data" / "status.txt").read_text())
 
@@ -78,3 +79,11 @@ def test_a_nic_that_has_hung_is_a_note(tmp_path):
     found = condition_from_reports({"node1": replace(CAPTURED, hung_nics=answers(output).hung_nics)}, {})
     (note,) = found.findings
     assert (found.state, note.issue, "ethtool -K eno1" in note.fix) == (State.HEALTHY, "nic-hangs", True)
+
+
+def test_debians_incus_6_gets_a_note_with_the_way_to_incus_7() -> None:
+    upgraded = replace(CAPTURED, versions={"incus": "7.0.2-4~bpo13+1"})
+    reports = {"node1": CAPTURED, "node2": upgraded, "node3": replace(CAPTURED, versions={})}
+    (note,) = incus_notes(golden.topology("triangle"), reports)
+    assert (note.host, note.advisory) == ("node1", True)
+    assert "triangle.yaml --backports`" in note.fix
