@@ -109,7 +109,7 @@ def _member_refusal(topology: Topology, wanted: str, name: str, members: Mapping
 
 def _upgrade_advice(topology: Topology, member: Installation, *, is_begun: bool) -> str:
     upgrade = f"meshctl upgrade {topology.source}"
-    keep = f"{_key_edit(topology, member.series)} to keep this series."
+    keep = f"{_key_edit(topology, member.series)} if you want to stay with the installed Incus instead."
     if member.release.id != "debian" or member.series != member.release.incus:
         return f"meshctl cannot make this upgrade on {member.release.title}. {keep}"
     if is_begun:
