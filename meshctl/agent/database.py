@@ -114,7 +114,7 @@ UNION ALL SELECT instance_id, key, value, 1000000 FROM instances_config)
 WHERE key LIKE 'boot.%' OR key LIKE '%cluster.%' OR key LIKE 'user.meshctl%' OR key LIKE 'volatile.%.host_name'
 OR key LIKE 'volatile.%last_state.%' OR key LIKE 'volatile.%.hwaddr'
 OR key IN ('volatile.evacuate.origin', 'volatile.uuid', 'limits.memory', 'limits.cpu', 'migration.stateful')
-OR key = '{marks.BOOT_STATE}' ORDER BY apply_order"""
+OR key IN ('security.secureboot', '{marks.BOOT_STATE}') ORDER BY apply_order"""
 _SETTINGS_OF_DEVICES = """(key IN ('pool', 'network', 'source', 'path', 'ipv4.address', 'ipv6.address', 'hwaddr')
 OR key = 'readonly' OR key LIKE 'security.acls%')"""
 _DEVICES = f"""SELECT instance_id, name, type, apply_order, COALESCE(key, ''), COALESCE(value, '') FROM (

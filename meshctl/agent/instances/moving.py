@@ -30,6 +30,7 @@ MIGRATING = "Migrating instance"
 """The description that Incus gives to a migration operation on the source member."""
 _OPERATIONS = "/1.0/operations?recursion=1&all-projects=true"
 _WAIT = 20
+_SECURE_BOOT = "security.secureboot"
 
 _RBD_DEVICES = "/sys/devices/rbd/"
 """Incus 6.0 fails to read this directory if another volume is unmapped at that moment (fixed by 49cae0a756)."""
@@ -137,10 +138,22 @@ def move(system: System, one: Instance, target: str, *, live: bool) -> None:
     if one.origin in {"", one.member}:
         system.sql(database.note_origin(one.id, one.member))
     origin = one.origin or one.member
-    operation = system.begin("POST", one.path(target=target), {"migration": True, "live": live}, START)
+    operation = system.begin("POST", one.path(target=target), _move_request(one, live=live), START)
     _follow(system, one, operation, LIVE if live else STALLED)
     one.member, one.config[marks.INCUS_ORIGIN] = target, origin
     forget_origin_at_home(system, one)
+
+
+def _move_request(one: Instance, *, live: bool) -> dict[str, object]:
+    """Return the body of the request that moves an instance.
+
+    Incus 7.0 takes a request without `security.secureboot` for one that switches Secure Boot on. It then adds a
+    volatile key, which a restricted project forbids. A move within the cluster does not store the request's keys.
+    """
+    request: dict[str, object] = {"migration": True, "live": live}
+    if one.is_vm and _SECURE_BOOT in one.config:
+        request["config"] = {_SECURE_BOOT: one.config[_SECURE_BOOT]}
+    return request
 
 
 def forget_origin_at_home(system: System, one: Instance) -> None:

@@ -30,7 +30,7 @@ def lab(tmp_path_factory):
     for lab in running_lab(f"seven{os.getpid()}", "--backports", topology=str(topology)):
         lab.bootstrap()
         lab.ssh("node1", "sh -s default box box", given=IMAGE)
-        lab.ssh("node1", f"{SHOP} launch -q box first --target node2 </dev/null")
+        lab.ssh("node1", f"{SHOP} launch -q box first -c boot.host_shutdown_timeout=1 --target node2 </dev/null")
         lab.ssh("node1", f"{SHOP} create -q machine {MACHINE} </dev/null")
         yield lab
 
@@ -56,3 +56,11 @@ def test_maintenance_moves_the_tenants_container_and_migrates_its_machine_live(l
     lab.ok("restore", lab.topology, "node2", "--yes")
     assert runs(lab, "node2", "shop_first")
     assert " -incoming " in lab.ssh("node2", QEMU)
+
+
+def test_the_manuals_option_lets_the_owner_move_a_machine_without_secure_boot(lab):
+    lab.ssh("node1", f"{SHOP} stop --force machine")
+    move = f"{SHOP} move -q machine --target node3"
+    assert "volatile.apply_nvram" in lab.there("node1", move).stderr
+    lab.ssh("node1", f"{move} -c security.secureboot=false")
+    assert lab.ssh("node1", f"{SHOP} list machine -f csv -c L") == "node3\n"
