@@ -76,7 +76,7 @@ incus:
     shared: {cephfs: shared}                       # volumes that several instances mount
   acls:
     web: {ingress: [{action: allow, protocol: tcp, destination_port: "80,443"}], egress: [{action: allow}]}
-    inside: {ingress: [{action: allow, source: "@internal"}], egress: [{action: allow}]}
+    inside: {ingress: [{action: allow, source: "10.20.0.0/16,fd00:20::/32"}], egress: [{action: allow}]}
   networks:
     public:                                        # instances get public addresses, which BGP announces
       address: 198.51.100.1/25

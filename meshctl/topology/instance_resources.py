@@ -18,10 +18,22 @@ def is_local_pool(topology: Topology, pool: str) -> bool:
     return not (section.ceph or section.cephfs) if section else pool == topology.incus.local_pool
 
 
+def has_own_networks(topology: Topology, entry: Entry) -> bool:
+    """Return whether an instance's project has networks of its own, instead of those of the project `default`."""
+    project = topology.incus.projects.get(entry.project)
+    return bool(project and project.uplinks)
+
+
+def network_type(topology: Topology, entry: Entry, network: str) -> str:
+    """Return the type of an instance's network. The networks outside `incus.networks` are OVN networks."""
+    section = topology.incus.networks.get(network)
+    return section.type if section and not has_own_networks(topology, entry) else "ovn"
+
+
 def is_lan(topology: Topology, entry: Entry, network: str) -> bool:
     """Return whether a network is part of the LAN, where Incus does not assign addresses."""
-    project, section = topology.incus.projects.get(entry.project), topology.incus.networks.get(network)
-    return bool(section and section.in_lan) and not (project and project.uplinks)
+    section = topology.incus.networks.get(network)
+    return bool(section and section.in_lan) and not has_own_networks(topology, entry)
 
 
 def has_fixed_lan_address(topology: Topology, entry: Entry) -> bool:

@@ -63,6 +63,12 @@ class InstanceNic(Section):
     address: Address | None = Field(None, description="A fixed IPv4 address. In the LAN, it requires cloud-init.")
     address6: Address6 | None = Field(None, description="A fixed IPv6 address.")
     mac: Mac | None = Field(None, description="A fixed MAC address.")
+    acls: list[Name] = Field(
+        default_factory=list,
+        max_length=MOST_ENTRIES,
+        description="The ACLs of `incus.acls` that filter this interface, in addition to those of its network. They "
+        "replace the ACLs that a profile gives the interface.",
+    )
 
     @property
     def addresses(self) -> tuple[IPv4Address | IPv6Address, ...]:

@@ -78,8 +78,8 @@ class RuleSection(Section):
     )
     source: SettingValue | None = Field(
         None,
-        description="A comma-separated list of sources: prefixes, address ranges, ACL names, `@internal` or "
-        "`@external`.",
+        description="A comma-separated list of sources: prefixes, address ranges or, on an OVN network, `@external`. "
+        "ACL names and `@internal` match only instances on the same host.",
     )
     destination: SettingValue | None = Field(
         None, description="A comma-separated list of destinations, in the same format as `source`."
@@ -200,7 +200,8 @@ class NetworkSection(Section):
     acls: list[Name] = Field(
         default_factory=list,
         max_length=MOST_ENTRIES,
-        description="The ACLs that apply to all instances on the network.",
+        description="The ACLs that apply to all instances on an OVN or bridge network. In the LAN, set `acls` on each "
+        "instance's interface.",
     )
     zone: ZoneName | None = Field(None, description="The DNS zone that lists the instances on the network.")
     forwards: Forwards = Field(

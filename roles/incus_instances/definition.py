@@ -10,6 +10,7 @@ from typing import Any
 from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology import Topology
 from meshctl.topology import instance_resources as resources
+from meshctl.topology.acls import acls_of_nic
 from meshctl.topology.instances import ISO, NETWORK_CONFIG, ROOT, USER_DATA, Entry, InstanceDisk, InstanceNic
 from meshctl.topology.named_files import read_user_data
 from meshctl.topology.networks import NetworkSection
@@ -21,6 +22,7 @@ Settings = dict[str, str]
 """An instance's options, its device options as `DEVICE:OPTION`, and its profiles as the single value PROFILES."""
 
 PROFILES = "profiles"
+ACLS = "security.acls"
 _WINDOWS = {"image.os": "Windows", "tpm:type": "tpm"}
 WINDOWS_SIZES = {"limits.cpu": "2", "limits.memory": "4GiB", f"{ROOT}:size": "64GiB"}
 """The minimum of Windows 11, which a new machine gets unless its entry has other values."""
@@ -94,6 +96,7 @@ def _disks(topology: Topology, entry: Entry) -> Json:
 def _nic(topology: Topology, entry: Entry, name: str) -> Json:
     nic = entry.section.networks[name]
     device: Json = {"type": "nic", "network": nic.network, "hwaddr": nic.mac}
+    device[ACLS] = ",".join(acls_of_nic(topology, entry, nic))
     if not resources.is_lan(topology, entry, nic.network):
         device |= {"ipv4.address": nic.address, "ipv6.address": nic.address6}
     if resources.has_fixed_lan_address(topology, entry):  # cloud-init needs each name or MAC address.

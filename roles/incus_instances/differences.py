@@ -12,7 +12,7 @@ from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology import Topology
 from meshctl.topology.instances import NETWORK_CONFIG, ROOT, USER_DATA, Entry, entries
 
-from .definition import PROFILES, Settings, Volume, flatten, volumes, wanted_settings
+from .definition import ACLS, PROFILES, Settings, Volume, flatten, volumes, wanted_settings
 from .survey import KEYS, Survey, current_settings
 
 Json = Any
@@ -103,8 +103,11 @@ def _applies_live(key: str, entry: Entry, current: Settings) -> bool:
     """Return whether a setting takes effect in a running instance without interrupting it.
 
     Incus changes a device by unplugging it. Hot-plugging into a virtual machine depends on the guest's cooperation.
+    The ACLs of an interface are an exception, unless the interface itself waits for a restart to get its network.
     """
     device, _, option = key.partition(":")
+    if option == ACLS and (nic := entry.section.networks.get(device)):
+        return current.get(f"{device}:network") == nic.network
     is_new_disk = bool(option) and device in entry.section.disks and f"{device}:type" not in current
     in_containers = key.startswith(_LIVE_IN_CONTAINERS) or is_new_disk
     return key.startswith(_ALWAYS_LIVE) or (in_containers and not entry.section.is_vm)

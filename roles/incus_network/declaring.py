@@ -12,7 +12,7 @@ from meshctl.services.incus.creation import undeclared
 from meshctl.services.incus.resources import Declared, Seen
 from meshctl.topology import Topology
 
-from . import checks, definitions, nb, objects
+from . import acl_reload, checks, definitions, nb, objects
 from .creation import ensure_network
 
 
@@ -21,7 +21,9 @@ async def converge(host: Host, cluster: Cluster, networks: Mapping[str, Resource
     topology = cluster.topology
     named, inner = definitions.zones_and_acls(topology), definitions.child_entries(topology)
     seen = await _read_resources(host, named, inner, networks)
+    named = acl_reload.with_pending_members(host, topology, named, seen)
     await resources.converge(host, named, seen)
+    await acl_reload.reload_on_members(cluster, named, seen)
     for network in definitions.networks(topology):
         await ensure_network(host, topology, network, networks.get(network.name))
     await resources.converge(host, inner, seen)
@@ -70,6 +72,7 @@ async def problems(host: Host, topology: Topology, networks: Mapping[str, Resour
     )
     return [
         *resources.problems(host.name, [*named, *inner], seen),
+        *acl_reload.problems(topology, named, seen),
         *(problem for one in wanted for problem in checks.network(host.name, one, networks.get(one.name))),
         *objects.problems(topology, host.name, networks, routers, listing),
     ]

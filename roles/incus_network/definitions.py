@@ -9,6 +9,7 @@ from meshctl.services.incus.network_members import member_settings
 from meshctl.services.incus.overlay import mtu
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Topology
+from meshctl.topology.acls import all_acls, split_list
 from meshctl.topology.networks import (
     AclSection,
     BalancerSection,
@@ -19,6 +20,8 @@ from meshctl.topology.networks import (
 )
 
 from .uplink_config import ISOLATED, bridge_ranges, ingress, physical_settings, uplink_of
+
+ACLS = "/1.0/network-acls"
 
 
 def networks(topology: Topology) -> list[Wanted]:
@@ -34,7 +37,7 @@ def zones_and_acls(topology: Topology) -> list[Declared]:
         Declared(word="DNS zone", collection="/1.0/network-zones", name=name, fields={"config": zone.config})
         for name, zone in topology.incus.zones.items()
     ]
-    return [*zones, *_acls(topology.incus.acls)]
+    return [*zones, *_acls(all_acls(topology))]
 
 
 def child_entries(topology: Topology) -> list[Declared]:
@@ -124,13 +127,13 @@ def _acls(acls: Mapping[str, AclSection]) -> Iterable[Declared]:
 
 def _rule_subjects(acl: AclSection) -> frozenset[str]:
     subjects = (subject for rule in (*acl.ingress, *acl.egress) for subject in (rule.source, rule.destination))
-    return frozenset(word.strip() for subject in subjects for word in (subject or "").split(","))
+    return frozenset(word for subject in subjects for word in split_list(subject))
 
 
 def acl(name: str, section: AclSection) -> Declared:
     """Return the Incus definition of an ACL with all its rules."""
     fields = {"config": {}, "ingress": _rules(section.ingress), "egress": _rules(section.egress)}
-    return Declared(word="network ACL", collection="/1.0/network-acls", name=name, fields=fields)
+    return Declared(word="network ACL", collection=ACLS, name=name, fields=fields)
 
 
 def _rules(rules: Iterable[RuleSection]) -> list[dict[str, str]]:

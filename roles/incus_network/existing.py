@@ -12,6 +12,7 @@ from meshctl.services import incus as incusapi
 from meshctl.services.incus import Resource, importable
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Topology, endpoint
+from meshctl.topology.acls import DHCP_ACL
 from meshctl.topology.networks import AclSection, ZoneSection
 
 from . import definitions, describing, dns, existing_entries, wanted
@@ -33,7 +34,7 @@ async def importable_networks(cluster: Cluster) -> Inventory:
     return together(
         [
             _transfers(topology, config.get("core.dns_address", "")),
-            *(_acl(one) for one in acls if one["name"] not in topology.incus.acls),
+            *(_acl(one) for one in acls if one["name"] not in {*topology.incus.acls, DHCP_ACL}),
             *await asyncio.gather(*(_zone(host, topology, one) for one in zones)),
             *await asyncio.gather(*(_network(host, topology, one) for one in networks.values())),
             await existing_entries.importable_entries(host, topology, networks.values()),

@@ -67,7 +67,7 @@ def network_notes(nics: Iterable[Nic], firewall: bytes) -> Iterator[str]:
     if re.search(rb"^\s*enable:\s*1", firewall, re.MULTILINE | re.IGNORECASE):
         yield (
             "the guest's firewall rules are not imported, so its traffic is unfiltered; before it starts, "
-            "add `acls` to its OVN network, or set up a firewall in the guest"
+            "add `acls` to its interfaces, or set up a firewall in the guest"
         )
 
 

@@ -5,6 +5,7 @@ refused, while warnings are only reported. The rules are grouped into modules by
 """
 
 from meshctl.topology.lint import (
+    acls,
     addresses,
     bonds,
     cabling,
@@ -38,6 +39,7 @@ __all__ = [
     "RULES",
     "Rule",
     "Severity",
+    "acls",
     "addresses",
     "bonds",
     "cabling",

@@ -37,6 +37,8 @@ def network_keys(topology: Topology) -> Iterator[Hit]:
         for key in sorted(configured - _KEYS[network.type]):
             types = " or ".join(_fitting_types(network, configured))
             advice = f"delete the key, or use the type {types}" if types else "delete the key"
+            if key == "acls" and network.type == "lan":
+                advice = "delete the key, and set `acls` on the instances' interfaces"
             yield (*NETWORKS, name, key), f"a network of type {network.type} does not support {key}; {advice}"
         if network.type == "bridge":
             yield from _bridge_keys((*NETWORKS, name), network)

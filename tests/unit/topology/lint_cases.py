@@ -79,7 +79,24 @@ def with_image(image: str, instance: str = "web", shop: str = "") -> str:
 
 
 AGE = "age1jysr4nsa8x6u38yzfs97dul0kmrc98ud9keu8gtv0s0x4j82rp7q9l4dr6"
+
+
+def filtered(acl: str, network: str = "type: lan", names: str = "web") -> str:
+    """Return a topology with the ACL `web`, and an instance whose interface in the network `home` has ACLs."""
+    nic = f"eth0: {{network: home, acls: [{names}]}}"
+    sections = f"acls: {{web: {{{acl}}}}}, networks: {{home: {{{network}}}}}, instances: {{a: {{networks: {{{nic}}}}}}}"
+    return f"{TRIANGLE}incus: {{{sections}}}\n"
+
+
 CASES = {
+    "instance-acls": filtered("", names="wbe"),
+    "acl-on-bridge": filtered("ingress: [{action: allow, source: '@external'}]"),
+    "acl-source": filtered("ingress: [{action: allow, source: '@internal'}]", "address: 10.20.1.1/24"),
+    "acl-egress": filtered("egress: [{action: allow}]", "type: ovn"),
+    "acl-option": filtered("").replace(
+        "networks: {eth0: {network: home, acls: [web]}}",
+        "devices: {eth0: {type: nic, network: home, security.acls: web}}",
+    ),
     "ceph-source": TRIANGLE
     + "packages: {security_mirror: 'http://a.example/b', ceph: {url: 'http://a.example:81/c', key: /etc/passwd}}\n",
     "incus-option-names": TRIANGLE + "incus: {instances: {a: {config: {limit.cpu: 2}}}}\n",

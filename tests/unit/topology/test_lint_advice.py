@@ -7,7 +7,7 @@ import pytest
 
 from meshctl.topology.lint import RULES
 from tests.unit.topology.certificates import PEM
-from tests.unit.topology.lint_cases import AGE, CASES, TRIANGLE, findings
+from tests.unit.topology.lint_cases import AGE, CASES, TRIANGLE, filtered, findings
 
 END = ""
 """The key of an edit that appends its text to the file."""
@@ -41,6 +41,47 @@ VM_ROUTES = {END: "ospf: {redistribute: [10.50.1.8/29]}\n"}
 NVME = "'/dev/disk/by-path/pci-0000:03:00.0-nvme-1'"
 
 FIXES = [
+    Fix("acl-egress", 'add `destination: "@external"`', {"allow}": 'allow, destination: "@external"}'}),
+    Fix("acl-on-bridge", "write addresses or prefixes", {"@external": "192.0.2.0/24,fd00::1,192.0.2.5-192.0.2.9"}),
+    Fix("acl-on-bridge", "write `action: allow`", {"-stateless": ""}, filtered("egress: [{action: allow-stateless}]")),
+    Fix(
+        "acl-option",
+        "write `networks: {eth0: {network: home, acls: [web]}}`",
+        {"devices: {eth0: {type: nic, ": "networks: {eth0: {", "security.acls: web": "acls: [web]"},
+    ),
+    Fix(
+        "acl-option",
+        "no ACL wbe; known: web",
+        {"wbe": "web"},
+        f"{TRIANGLE}incus: {{acls: {{web: {{}}}}, profiles: {{p: {{devices: {{e: {{security.acls: wbe}}}}}}}}}}\n",
+    ),
+    Fix(
+        "acl-option",
+        "filters nothing in the LAN; delete it",
+        {", config: {security.acls: web}": ""},
+        filtered("", "type: lan, config: {security.acls: web}"),
+    ),
+    Fix("acl-source", 'write `source: "10.20.1.0/24"`', {"@internal": "10.20.1.0/24"}),
+    Fix(
+        "acl-source",
+        "write the fixed addresses",
+        {"source: web": "source: 10.20.1.9"},
+        filtered("ingress: [{action: allow, source: web}]", "type: ovn"),
+    ),
+    Fix("instance-acls", "no ACL wbe; known: web", {"wbe": "web"}),
+    Fix("instance-acls", "give home the type lan", {"macvlan": "lan"}, filtered("", "type: macvlan")),
+    Fix(
+        "instance-acls",
+        "only instances of the project default",
+        {", acls: [web]": ""},
+        filtered("").replace("instances: {a:", "projects: {p: {pools: [remote], networks: [home]}}, instances: {p/a:"),
+    ),
+    Fix(
+        "network-keys",
+        "set `acls` on the instances'",
+        {"lan, acls: [web]": "lan"},
+        filtered("", "type: lan, acls: [web]"),
+    ),
     Fix("affinity-twice", "either the disk or its device class", {", primary_affinity: 0.5": ""}),
     Fix("age-recipient", "not a valid age recipient", {f"age1{'q' * 58}": AGE}),
     Fix("announced-prefixes", "overlaps mesh.loopbacks", {"10.50.9.0/25": "198.51.100.0/24"}),
@@ -281,7 +322,7 @@ def test_the_advice_leads_to_a_file_that_passes(fix, directory):
     assert {one.rule for one in left} == ({fix.remains} if fix.remains else set()), left
 
 
-@pytest.mark.parametrize("key", ["range: 172.31.0.200-172.31.0.239", "routes: [198.51.100.0/24]", "acls: []"])
+@pytest.mark.parametrize("key", ["range: 172.31.0.200-172.31.0.239", "routes: [198.51.100.0/24]", "peers: []"])
 def test_a_network_in_the_lan_is_not_sent_to_a_type_that_sends_it_back(key, directory):
     (finding,) = findings(with_network(f"type: lan, nic: eth0, {key}"), directory)
     assert finding.message.endswith("; delete the key")
