@@ -149,7 +149,9 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _refused("pool", "Move the instance or volume with Incus first.")
     | _applied("config", "A deleted option is unset. Existing snapshots are kept.")
     | _restart("path", _INSTANCE),
-    "InstanceNic": _restart("network address address6 mac", _INSTANCE) | _applied("acls"),
+    "InstanceNic": _restart("network address address6 mac", _INSTANCE)
+    | _applied("acls")
+    | _applied("router", _FIXED_IN_LAN),
     "InstanceSection": _applied(
         "cpu memory processes", "If the tenant has changed a value, meshctl keeps the tenant's value."
     )

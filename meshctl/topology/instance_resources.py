@@ -61,8 +61,8 @@ def may_route(entry: Entry) -> bool:
 
 
 def has_guest_as_router(topology: Topology, network: str) -> bool:
-    """Return whether an instance has the gateway address of a `lan` network."""
+    """Return whether an instance has the gateway address of a `lan` network, alone or shared with others."""
     section = topology.incus.networks[network]
     gateways = {one.ip for one in (section.gateway, section.gateway6) if one}
     nics = (nic for one in topology.incus.instances.values() for nic in one.networks.values())
-    return any(nic.network == network and gateways.intersection(nic.addresses) for nic in nics)
+    return any(nic.network == network and (nic.router or gateways.intersection(nic.addresses)) for nic in nics)

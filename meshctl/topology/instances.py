@@ -69,6 +69,11 @@ class InstanceNic(Section):
         description="The ACLs of `incus.acls` that filter this interface, in addition to those of its network. They "
         "replace the ACLs that a profile gives the interface.",
     )
+    router: bool = Field(
+        False,
+        description="Whether the instance holds the `gateway` of this `lan` network by itself, or shares it with "
+        "another instance through CARP or VRRP. Configure that address inside the instance.",
+    )
 
     @property
     def addresses(self) -> tuple[IPv4Address | IPv6Address, ...]:

@@ -119,6 +119,8 @@ def _ethernet(topology: Topology, entry: Entry, name: str, mac: str) -> Json:
     routers = resources.routers(topology, entry, nic.network)
     lengths = {4: 24, 6: 64} | {version: router.network.prefixlen for version, router in routers.items()}
     used = [routers[one.version] for one in nic.addresses if one.version in routers and routers[one.version].ip != one]
+    if nic.router:  # The instance must not route through an address that it may hold itself.
+        used = []
     return ethernet | {
         "dhcp4": not nic.address,
         "addresses": [f"{address}/{lengths[address.version]}" for address in nic.addresses],

@@ -136,9 +136,18 @@ def instance_addresses(topology: Topology) -> Iterator[Hit]:
             yield from (((*where, "networks", name), fault) for fault in _address_faults(topology, entry, nic))
             for address in filter(None, (*nic.addresses, nic.mac)):
                 if (other := users.setdefault((scope, nic.network, str(address)), entry)) is not entry:
-                    yield (*where, "networks", name), f"{other} has the address {address}, too"
+                    advice = _sharing_advice(topology, entry, nic, address)
+                    yield (*where, "networks", name), f"{other} has the address {address}, too{advice}"
         if resources.has_fixed_lan_address(topology, entry) and "eth0" not in entry.section.networks:
             yield (*where, "networks"), "with a fixed address in the LAN, list all interfaces, including eth0"
+
+
+def _sharing_advice(topology: Topology, entry: Entry, nic: InstanceNic, address: object) -> str:
+    """Return how two instances can share an address if it is the gateway of a `lan` network, or else ""."""
+    gateways = {one.ip for one in resources.routers(topology, entry, nic.network).values()}
+    if address in gateways and resources.network_type(topology, entry, nic.network) == "lan":
+        return "; to share it through CARP or VRRP, write `router: true` in place of the address in both entries"
+    return ""
 
 
 def _address_faults(topology: Topology, entry: Entry, nic: InstanceNic) -> Iterator[str]:

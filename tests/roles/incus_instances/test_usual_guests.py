@@ -14,6 +14,7 @@ from meshctl.roles.instances import cpu_model
 from meshctl.topology import load, loads
 from meshctl.topology.errors import TopologyError
 from meshctl.topology.instances import entries
+from meshctl.topology.lans import known_neighbours, lan_attachments
 from tests.clusters import cluster_of
 from tests.roles.golden import TOPOLOGIES
 from tests.roles.incus_instances.instance_server import Incus, instance, topology
@@ -135,3 +136,31 @@ def test_the_cpu_baseline_follows_the_hosts_unless_the_owner_has_chosen():
     assert cpu_model.changes(ours, identical=False) == dict.fromkeys(ours, "")
     assert cpu_model.changes({cpu_model.BASELINE: "kvm64"}, identical=True) == {}
     assert cpu_model.changes({cpu_model.BASELINE: "host"}, identical=False) == {}
+
+
+PAIR = """
+incus:
+  networks:
+    home: {type: lan, gateway: 172.31.0.1/24}
+    inside: {type: lan, vlan: 2, gateway: 192.168.2.1/24, dns: [192.168.2.53]}
+  instances:
+    fw1:
+      networks:
+        eth0: {network: home, address: 172.31.0.50}
+        eth1: {network: inside, address: 192.168.2.2, router: true}
+"""
+
+
+def test_a_router_of_a_pair_gets_only_its_own_address_and_no_route_through_the_shared_one():
+    pair = loads((TOPOLOGIES / "triangle.yaml").read_text() + PAIR, Path("t"))
+    config = json.loads(wanted_settings(pair, entries(pair.incus.instances)[0])["cloud-init.network-config"])
+    outside, inside = config["ethernets"].values()
+    assert (inside["addresses"], inside["routes"]) == (["192.168.2.2/24"], [])
+    assert [route["via"] for route in outside["routes"]] == ["172.31.0.1"]
+
+
+def test_the_hosts_probe_each_other_instead_of_a_shared_gateway():
+    pair = loads((TOPOLOGIES / "triangle.yaml").read_text() + PAIR, Path("t"))
+    node, *others = pair.nodes
+    probed = {one.network: known_neighbours(pair, node, one) for one in lan_attachments(pair, node)}
+    assert probed == {"home": ["172.31.0.1"], "inside": [str(other.loopback) for other in others]}

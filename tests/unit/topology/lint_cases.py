@@ -88,7 +88,16 @@ def filtered(acl: str, network: str = "type: lan", names: str = "web") -> str:
     return f"{TRIANGLE}incus: {{{sections}}}\n"
 
 
+def router_pair(nic: str, network: str = "type: lan, gateway: 192.168.2.1/24", apart: str = "[[a, b]]") -> str:
+    """Return a topology with two instances that have the same second interface in the network `home`."""
+    entry = f"{{networks: {{eth0: overlay, eth1: {{network: home, {nic}}}}}}}"
+    sections = f"networks: {{home: {{{network}}}}}, keep_apart: {apart}, instances: {{a: {entry}, b: {entry}}}"
+    return f"{TRIANGLE}incus: {{{sections}}}\n"
+
+
 CASES = {
+    "instance-router": router_pair("router: true", "type: lan"),
+    "routers-apart": router_pair("router: true", apart="[]"),
     "instance-acls": filtered("", names="wbe"),
     "acl-on-bridge": filtered("ingress: [{action: allow, source: '@external'}]"),
     "acl-source": filtered("ingress: [{action: allow, source: '@internal'}]", "address: 10.20.1.1/24"),

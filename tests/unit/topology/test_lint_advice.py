@@ -7,7 +7,7 @@ import pytest
 
 from meshctl.topology.lint import RULES
 from tests.unit.topology.certificates import PEM
-from tests.unit.topology.lint_cases import AGE, CASES, TRIANGLE, filtered, findings
+from tests.unit.topology.lint_cases import AGE, CASES, TRIANGLE, filtered, findings, router_pair
 
 END = ""
 """The key of an edit that appends its text to the file."""
@@ -158,6 +158,21 @@ FIXES = [
         {"macvlan": "macvlan, gateway: 192.168.1.1/24"},
         with_network("type: macvlan", FIXED),
     ),
+    Fix(
+        "instance-addresses",
+        "write `router: true` in place of the address",
+        {"address: 192.168.2.1}": "router: true}"},
+        router_pair("address: 192.168.2.1"),
+    ),
+    Fix("instance-router", "set incus.networks.home.gateway", {"type: lan": "type: lan, gateway: 192.168.2.1/24"}),
+    Fix("instance-router", "delete this key", {", router: true": ""}, router_pair("router: true", "type: macvlan")),
+    Fix(
+        "instance-router",
+        "an address of its own, or none",
+        {", address: 192.168.2.1}": "}"},
+        router_pair("router: true, address: 192.168.2.1"),
+    ),
+    Fix("routers-apart", "add `[a, b]` to incus.keep_apart", {"keep_apart: []": "keep_apart: [[a, b]]"}),
     Fix("instance-image", "did you mean debian?", {"debain": "debian"}),
     Fix("instance-names", "delete one of them", {", default/web: {}": ""}),
     Fix("instance-uses", "known: overlay", {"overlya": "overlay"}),
