@@ -19,6 +19,7 @@ PROGRAMS = {
     "watch-strays": "strays.main",
     "watch-drained": "drained.main",
     "keep-shares": "shares.main",
+    "publish-names": "names.main",
     "move": "mover.main",
     "poweroff": "poweroff.main",
     "fence": "fencing.fence_for_good",

@@ -132,6 +132,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("web_ui", _NIC)
     | _kept("networks", "The network's forwards, load balancers and peerings are deleted.", noted=False)
     | _kept("acls", "To delete the ACL, run `incus network acl delete NAME`.")
+    | _applied("domain", "The name servers stop serving the old domain, and its zone is kept.")
     | _kept("zones", "To delete the zone, run `incus network zone delete NAME`.")
     | _kept("groups", "Instances and projects may still refer to the group.")
     | _kept("profiles", "Instances may still use the profile."),

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Literal
 
+from meshctl.topology.domain import TRANSFER_PORT
 from meshctl.topology.model import Topology
 from meshctl.topology.monitoring import EXPORTER, GOSSIP
 from meshctl.topology.site import VRRP_GROUPS
@@ -84,6 +85,13 @@ SERVED = Direction(
             protocol="TCP",
             key="incus.zone_transfers",
             purpose="DNS zone transfers to your name servers, on the loopback address",
+        ),
+        Use(
+            protocol="UDP, TCP",
+            port="53",
+            purpose="DNS for the names of instances, on the management and `floating` addresses, if `incus.domain` is "
+            "set",
+            only_with="incus.domain",
         ),
     ),
 )
@@ -316,7 +324,7 @@ DIRECTIONS = (
     Direction(
         "Only on the host itself",
         before="The BGP server of Incus listens for FRR on 127.0.0.2, TCP port 1790. The FRR daemons listen on "
-        "127.0.0.1.",
+        f"127.0.0.1. With `incus.domain`, Incus offers zone transfers there on port {TRANSFER_PORT}.",
     ),
 )
 

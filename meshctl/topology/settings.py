@@ -25,6 +25,7 @@ from meshctl.topology.values import (
     SIZED,
     Address,
     AgeRecipient,
+    Domain,
     EitherNetwork,
     ImageAlias,
     ImageName,
@@ -226,6 +227,11 @@ class Incus(Section):
     )
     zones: dict[ZoneName, ZoneSection] = Field(
         default_factory=dict, max_length=MOST_ENTRIES, description="DNS zones by name."
+    )
+    domain: Domain | None = Field(
+        None,
+        description="A domain such as `guests.example.net`, in which the hosts answer DNS queries for the names of "
+        "instances. See docs/how-to/networks.md. Default: no name server.",
     )
     zone_transfers: Port | None = Field(
         None,

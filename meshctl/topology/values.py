@@ -161,6 +161,12 @@ ZoneName = Annotated[
     StringConstraints(pattern=r"^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$"),
     _like("a DNS zone like example.net"),
 ]
+_DNS_LABEL = "[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
+Domain = Annotated[
+    str,
+    StringConstraints(pattern=rf"^{_DNS_LABEL}(\.{_DNS_LABEL})*$", max_length=189),  # An instance's name adds 64.
+    _like("a domain like guests.example.net"),
+]
 
 
 def _as_text(value: Any) -> Any:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from meshctl.agent.names import PUBLISHED
 from meshctl.services.incus import MARK
 from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.network_members import member_settings
@@ -10,6 +11,7 @@ from meshctl.services.incus.overlay import mtu
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Topology
 from meshctl.topology.acls import all_acls, split_list
+from meshctl.topology.domain import all_zones
 from meshctl.topology.networks import (
     AclSection,
     BalancerSection,
@@ -35,7 +37,7 @@ def zones_and_acls(topology: Topology) -> list[Declared]:
     """Return the DNS zones and ACLs, which must exist before the networks that refer to them."""
     zones = [
         Declared(word="DNS zone", collection="/1.0/network-zones", name=name, fields={"config": zone.config})
-        for name, zone in topology.incus.zones.items()
+        for name, zone in all_zones(topology).items()
     ]
     return [*zones, *_acls(all_acls(topology))]
 
@@ -94,6 +96,7 @@ def _ovn(topology: Topology, _name: str, section: NetworkSection) -> dict[str, s
         "network": uplink,
         **_addresses(section, out=uplink != ISOLATED),
         "bridge.mtu": str(mtu(topology)),
+        "dns.zone.forward": section.zone or topology.incus.domain or "",
     }
 
 
@@ -149,8 +152,9 @@ def record(zone: str, name: str, entries: Iterable[str]) -> Declared:
     """Return the Incus definition of a DNS record.
 
     Updates always replace the whole record, because in Incus 6.0 a PATCH copies the zone's settings into the record.
+    If the agent has written a record of this name for an instance, its mark is removed, so that it leaves it alone.
     """
-    fields = {"config": {}, "entries": [_entry(one) for one in entries]}
+    fields = {"config": {PUBLISHED: ""}, "entries": [_entry(one) for one in entries]}
     collection = f"/1.0/network-zones/{zone}/records"
     return Declared(word=f"DNS record of {zone}", collection=collection, name=name, fields=fields, whole=True)
 

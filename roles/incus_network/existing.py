@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any
 from urllib.parse import quote
 
+from meshctl.agent.names import is_published
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.existing import Existing, Inventory, Omission, together
 from meshctl.host.base import Host
@@ -13,6 +14,7 @@ from meshctl.services.incus import Resource, importable
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Topology, endpoint
 from meshctl.topology.acls import DHCP_ACL
+from meshctl.topology.domain import all_zones, transfer_listener
 from meshctl.topology.networks import AclSection, ZoneSection
 
 from . import definitions, describing, dns, existing_entries, wanted
@@ -47,7 +49,7 @@ def _transfers(topology: Topology, served: str) -> Inventory:
 
     The conversion is possible only if Incus serves DNS on the host's loopback address.
     """
-    if not served or topology.incus.zone_transfers is not None:
+    if not served or transfer_listener(topology, topology.nodes[0]):
         return Inventory()
     port = served.rpartition(":")[2]
     if port.isdigit() and served == endpoint(topology.nodes[0].loopback, int(port)):
@@ -65,7 +67,7 @@ def _acl(entry: Json) -> Inventory:
 async def _zone(host: Host, topology: Topology, entry: Json) -> Inventory:
     """Return the topology entries for a DNS zone and its manually added records."""
     name, found = entry["name"], []
-    path, thing, configured = ("incus", "zones", name), f"the DNS zone {name}", topology.incus.zones.get(name)
+    path, thing, configured = ("incus", "zones", name), f"the DNS zone {name}", all_zones(topology).get(name)
     if configured is None:
         config = importable.user_settings(entry["config"])
         shown = importable.settings(importable.open_settings(config))
@@ -76,7 +78,7 @@ async def _zone(host: Host, topology: Topology, entry: Json) -> Inventory:
         found.append(Inventory({path: {"config": shown} if shown else {}}, omitted))
     known = (configured or ZoneSection()).records
     for one in await existing_entries.read_collection(host, f"/1.0/network-zones/{quote(name)}/records"):
-        if one["name"] not in known:
+        if one["name"] not in known and not is_published(one):
             where, declare = (*path, "records", one["name"]), partial(definitions.record, name, one["name"])
             found.append(importable.unchanged(where, describing.record(one), one, declare))
     return together(found)

@@ -92,11 +92,12 @@ class IncusNetworkRole(Role):
         if uplink := wanted.uplink(self.topology):
             await ensure_network(host, self.topology, uplink, seen.networks.get(uplink.name))
         overlay = wanted.overlay(self.topology)
-        listed_uplink = self.topology.incus.uplink in self.topology.incus.networks
-        if listed_uplink:
+        incus = self.topology.incus
+        overlay_needs_declared = incus.uplink in incus.networks or incus.domain  # It needs its uplink and its zone.
+        if overlay_needs_declared:
             await declaring.converge(host, cluster, seen.networks, gone)
         await ensure_network(host, self.topology, overlay, seen.networks.get(overlay.name))
-        if not listed_uplink:
+        if not overlay_needs_declared:
             await declaring.converge(host, cluster, seen.networks, gone)
         await default_nic.converge(host, cluster, seen.devices)
         await deleted.unset_settings(host, cluster)

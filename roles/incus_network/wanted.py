@@ -5,6 +5,7 @@ from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.network_members import uplink_settings
 from meshctl.services.incus.overlay import mtu
 from meshctl.topology import Topology, endpoint
+from meshctl.topology.domain import transfer_listener
 
 from . import bgp, definitions
 from .nb import connection
@@ -26,9 +27,8 @@ def settings(topology: Topology, ca: str, certificate: str, key: str) -> dict[st
 
 def name_servers(topology: Topology) -> dict[str, dict[str, str]]:
     """Return each member's `core.dns_address`, the address from which other DNS servers can transfer the zones."""
-    port = topology.incus.zone_transfers
-    nodes = topology.nodes if port else ()
-    return {node.name: {"core.dns_address": endpoint(node.loopback, port or 0)} for node in nodes}
+    listeners = {node.name: transfer_listener(topology, node) for node in topology.nodes}
+    return {name: {"core.dns_address": endpoint(one.address, one.port)} for name, one in listeners.items() if one}
 
 
 def uplink(topology: Topology) -> Wanted | None:
@@ -53,6 +53,8 @@ def overlay(topology: Topology) -> Wanted:
     } | addresses
     if "ipv6.address" in addresses:
         config["ipv6.nat"] = "true" if topology.uplink_network and topology.incus.network_nat6 else "false"
+    if topology.incus.domain:
+        config["dns.zone.forward"] = topology.incus.domain
     return Wanted("networks", topology.incus.network, "ovn", config, {node.name: {} for node in topology.nodes})
 
 

@@ -17,7 +17,10 @@ from . import files
 DROP_IN = "/etc/systemd/system/incus.service.d/meshctl-ui.conf"
 _FETCH = Path(__file__).with_name("fetch.py").read_bytes()
 _RESTART = 180.0
-_INCUS_CLIENTS = ("ceph_vm", "floating", "healing", "incus_images", "lan", "monitoring", "smoke", "timers", "ups")
+_INCUS_CLIENTS = (
+    *("ceph_vm", "floating", "healing", "incus_images", "lan"),
+    *("monitoring", "names", "smoke", "timers", "ups"),
+)
 
 
 class IncusUiRole(Role):

@@ -26,6 +26,7 @@ UNITS = (
     *(f"ceph-{kind}@*" for kind in ("mon", "mgr", "osd", "mds", "radosgw")),
     *(f"meshctl-{name}" for name in ("healing", "instances", "strays", "ceph-failover", "gateway-watch", "frr-routes")),
     *(f"meshctl-{name}" for name in ("lan", "floating", "exporter", "node", "prometheus", "alertmanager")),
+    *(f"meshctl-{name}" for name in ("nsd", "names")),
 )
 """The services whose failure is reported."""
 

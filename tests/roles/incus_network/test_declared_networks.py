@@ -1,5 +1,7 @@
 """Networks, ACLs and DNS zones that the topology declares."""
 
+from dataclasses import replace
+
 import pytest
 
 from meshctl.roles.incus_network import definitions
@@ -90,3 +92,11 @@ async def test_the_sequence_number_of_ovn_is_started(topology, hosts, number, ch
     hosts["node1"].on("ovn-nbctl * get NB_Global . nb_cfg", f"{number}\n")
     await apply(topology, hosts)
     assert sum(line.endswith("nb_cfg=1") for line in hosts["node1"].ran) == changes
+
+
+async def test_the_zone_of_the_domain_is_created_before_the_overlay_that_names_it(topology, hosts):
+    await apply(replace(topology, incus=topology.incus.model_copy(update={"domain": "guests.example.net"})), hosts)
+    zone, overlay, *_ = (
+        line for line in hosts["node1"].ran if '"name": "guests.' in line or '"name": "overlay"' in line
+    )
+    assert (zone.split()[-1], '"dns.zone.forward": "guests.example.net"' in overlay) == ("/1.0/network-zones", True)

@@ -1,0 +1,1 @@
+"""The name server for the names of instances."""
