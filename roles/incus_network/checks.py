@@ -65,7 +65,7 @@ def router(topology: Topology, host: str, listing: Result) -> list[Problem]:
     if found is None:
         seen = (listing.stderr or listing.stdout).strip()[:200] or f"exit status {listing.status}"
         advice = (
-            "Check the ovn and pki layers first. If both are healthy, the hosts' loopbacks cannot reach each other."
+            "Check OVN and the certificates first. If both are healthy, the hosts' loopbacks cannot reach each other."
         )
         return [Problem(host, "OVN's northbound database does not answer over TLS", "a listing", seen, command, advice)]
     network = Routed(topology.incus.network, str(topology.overlay[0]), outside=bool(topology.uplink_network))
