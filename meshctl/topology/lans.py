@@ -32,7 +32,8 @@ def patch_port(network: str) -> str:
 def known_neighbours(topology: Topology, node: Node, attachment: Attachment) -> list[str]:
     """Return addresses that answer ARP probes in a `lan` network: its router, or else the other hosts.
 
-    Linux answers such a probe for any of its IPv4 addresses on any interface, including the network's bridge.
+    Linux answers such a probe for any of its IPv4 addresses on any interface, including the network's bridge. A DHCP
+    client can take that answer for an address conflict, so the loopbacks are preferred to the management addresses.
     """
     network, uplink = topology.incus.networks[attachment.network], topology.uplink
     is_guest = has_guest_as_router(topology, attachment.network)  # It starts only after this check.
@@ -42,6 +43,7 @@ def known_neighbours(topology: Topology, node: Node, attachment: Attachment) -> 
     if uplink and untagged == node.uplink_nic and not is_guest:
         return [str(one.ip) for one in uplink.gateways]
     others = [other for other in topology.nodes if other.name != node.name]
-    if untagged == node.management_device and all(other.management_address for other in others):
+    loopbacks = [str(other.loopback) for other in others if topology.has_ipv4 and not other.witness]
+    if not loopbacks and untagged == node.management_device and all(other.management_address for other in others):
         return [other.management for other in others]
-    return [str(other.loopback) for other in others if topology.has_ipv4 and not other.witness]
+    return loopbacks
