@@ -34,6 +34,7 @@ def cluster_packages(topology: Topology) -> set[str]:
         (topology.shares, tuple(distributions.SHARE_CLIENTS.values())),
         (topology.ups, (distributions.NUT_CLIENT, distributions.NUT_SERVER)),
         (topology.floating, (distributions.KEEPALIVED,)),
+        (topology.incus.domain, (distributions.NSD,)),
         (topology.backup_timers, (distributions.RCLONE,)),
         (topology.repositories, distributions.RESTIC),
     )

@@ -7,7 +7,7 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host
-from meshctl.services.apt import software
+from meshctl.services.apt import distributions, software
 from meshctl.services.network.management import located
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd import agent, resident
@@ -56,7 +56,7 @@ class NamesRole(Role):
         if not self._serves(node):
             await removal.remove(node, host, cluster)
             return
-        await software.install_for_section(host, cluster, "incus.domain", ["nsd"], first=files.preset())
+        await software.install_for_section(host, cluster, "incus.domain", [distributions.NSD], first=files.preset())
         await host.put(files.preset())
         await resident.keep_running(host, SERVER, files.server_files(self.topology, node))
         await agent.run_service(host, PUBLISHER, files.publisher_files(self.topology, node))

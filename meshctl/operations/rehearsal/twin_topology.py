@@ -27,6 +27,7 @@ _OMITTED = {
     "the twin runs no scheduled jobs": ("backup", "backups", "reboot", "renewal"),
     "the twin's hosts use the lab's image": (
         "packages/*",
+        "incus/domain",
         "install",
         "nodes/*/install",
         "mesh/renderer",

@@ -119,6 +119,8 @@ MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager
 """The packages for clusters with built-in monitoring."""
 KEEPALIVED = "keepalived"
 """The package for clusters with a floating address."""
+NSD = "nsd"
+"""The name server for clusters with `incus.domain`."""
 SHARE_CLIENTS = {"nfs": "nfs-common", "cifs": "cifs-utils"}
 ZABBIX = ("zabbix-agent2",)
 NUT_CLIENT, NUT_SERVER = "nut-client", "nut-server"
