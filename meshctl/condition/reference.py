@@ -14,7 +14,7 @@ _PAGE = """# Known issues
 {}
 ## Notes
 
-These findings are only notes (`notes` in JSON). Except for `instance-crashed`, they send no alert.
+These findings are only notes (`notes` in JSON). Only `instance-crashed` and `instance-disk-full` send an alert.
 
 | Note | Meaning |
 |---|---|

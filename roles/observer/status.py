@@ -9,7 +9,7 @@ from meshctl.contract.condition import TOO_SLOW, Condition, Part, State, Status,
 from meshctl.services.observations import Observation, read_observation
 from meshctl.topology import Topology
 
-from . import issues
+from . import guest_disks, issues
 from .role import gaps
 
 
@@ -30,7 +30,7 @@ def derive_condition(topology: Topology, seen: Mapping[str, Observation]) -> Con
         State.BROKEN if effect or old else State.DEGRADED if faulty else State.HEALTHY,
         effect or (TOO_SLOW if old else "; ".join([*_write_time(records), *(one.what for one in problems[:1])])),
         {name: Part(State.DEGRADED if name in faulty else State.HEALTHY) for name in records} | old,
-        findings=(*findings, *issues.notes(records)),
+        findings=(*findings, *issues.notes(records), *guest_disks.notes(topology, records)),
         problems=problems,
         effect=effect,
         unreliable=dict(_unreliable_hosts(records)),
@@ -72,4 +72,4 @@ def _unreliable_hosts(records: Mapping[str, Record]) -> Iterator[tuple[str, str]
         yield from ((name, one.part) for one in record.faults if one.issue in {osds.STALLING, system_disk.FAILED})
 
 
-STATUS = Status(condition=condition, known_issues=issues.KNOWN)
+STATUS = Status(condition=condition, known_issues=(*issues.KNOWN, guest_disks.DISK_FULL))

@@ -9,7 +9,7 @@ from meshctl.agent import database, reserved
 from meshctl.agent.healing import states
 from meshctl.agent.instances import conflicts, crashes, expected, marks, moving, mtu, placement, readiness
 from meshctl.agent.instances.inventory import Instance
-from meshctl.agent.observer import guests, record
+from meshctl.agent.observer import guest_disks, guests, record
 from meshctl.agent.system import System
 
 from .sample import Settings, sample
@@ -73,6 +73,8 @@ def observations(_settings: Settings, system: System) -> Iterator[str]:
         yield sample("fault", 1, issue=fault.issue, part=fault.part)
         if fault.issue == guests.DISCONNECTED:
             yield sample("instance_disconnected", 1, name=fault.part)
+    for usage in found.figures.get(guest_disks.FIGURE, ()):
+        yield sample("instance_disk_full", 1, name=usage["instance"])
     if "write_seconds" in found.figures:
         yield sample("write_seconds", found.figures["write_seconds"])
     for osd, seconds in found.figures.get("osd_seconds", {}).items():

@@ -11,7 +11,7 @@ from typing import Any
 
 from meshctl.agent.system import System
 
-from . import daemons, files, guests, networks, probation
+from . import daemons, files, guest_disks, guests, networks, probation
 from .osds import OsdProbe
 from .peers import Peers
 from .record import Fault, Reading, Record
@@ -37,6 +37,8 @@ class Probe:
     lasting: float = 0
     gap: float = 0
     """The seconds for which a fault may vanish and still count, as a service does while it starts and fails again."""
+    optional: bool = False
+    """Whether the record counts as complete without a current reading. The last reading then stays in it."""
     reading: Reading = field(default_factory=Reading)
     expires: float = -math.inf
     error: str = "it has no result yet"
@@ -74,7 +76,8 @@ class Observer:
         """Write the record, and log each fault that has begun or ended. `meshctl why` reads those lines."""
         with self._lock:
             now = self._system.monotonic()
-            unknown = {subject: probe.error for subject, probe in self._probes.items() if probe.expires < now}
+            required = {subject: probe for subject, probe in self._probes.items() if not probe.optional}
+            unknown = {subject: probe.error for subject, probe in required.items() if probe.expires < now}
             readings = [probe.reading for subject, probe in self._probes.items() if subject not in unknown]
             figures = {name: value for one in readings for name, value in one.figures.items()}
             faults = [fault for one in readings for fault in one.faults]
@@ -114,6 +117,9 @@ def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Prob
         probes["writes"] = Probe(WriteProbe(system, name, settings["pool"]).read, 2)
         probes["the networks"] = Probe(partial(networks.read, system, settings), 30, lasting=5)
         probes["the instances"] = Probe(partial(guests.read, system, name, settings["lans"]), 30, lasting=15)
+        probes["the instances' disks"] = Probe(
+            guest_disks.GuestDiskProbe(system).read, guest_disks.EVERY, optional=True
+        )
     return probes
 
 
