@@ -110,6 +110,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _kept("device_class", _VALUE)
     | _applied("primary_affinity"),
     "Endpoint": _applied("url url_file secret"),
+    "Heartbeat": _applied("url url_file secret"),
     "FilesystemPoolSection": _POOL | _refused("pool", "Add a file system, and copy the files."),
     "FilesystemSection": _applied("metadata data snapshots"),
     "Firewall": _applied("enabled clients nas_clients"),
@@ -167,7 +168,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("loopbacks6", "The edit is refused in an IPv6-only mesh.")
     | _applied("links renderer")
     | _restart("mtu", _MTU),
-    "Monitoring": _applied("mail ntfy matrix webhook prometheus zabbix"),
+    "Monitoring": _applied("mail ntfy matrix webhook heartbeat prometheus zabbix"),
     "NetworkSection": _refused("type", "Add a network with a different name.")
     | {"address": _CHOSEN}
     | _refused("address6 nat nat6", _SUBNET)

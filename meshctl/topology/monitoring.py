@@ -52,6 +52,12 @@ class Endpoint(Section):
         return self
 
 
+class Heartbeat(Endpoint):
+    """A monitor outside the cluster that raises an alarm when its URL is not requested. Set `url` or `url_file`."""
+
+    url: Url | None = Field(None, description="The URL that the hosts request with GET about once a minute.")
+
+
 class Matrix(Section):
     """Alert delivery to an unencrypted Matrix room."""
 
@@ -84,6 +90,9 @@ class Monitoring(Section):
     webhook: Endpoint | None = Field(
         None, description="Posts alerts in Alertmanager's JSON format, with an additional `text` field."
     )
+    heartbeat: Heartbeat | None = Field(
+        None, description="Sends a sign of life to an outside monitor, which can then report that all hosts are down."
+    )
     prometheus: Url | None = Field(
         None,
         description="The remote-write URL of an external Prometheus that also receives all metrics, such as "
@@ -95,5 +104,5 @@ class Monitoring(Section):
 
     @property
     def channels(self) -> dict[str, Mail | Endpoint | Matrix]:
-        """The configured alert channels, by topology key."""
+        """The configured alert channels and the heartbeat, by topology key."""
         return {name: one for name, one in self if isinstance(one, Mail | Endpoint | Matrix)}

@@ -8,6 +8,7 @@ from pathlib import Path
 from meshctl import textfile
 from meshctl.topology.instances import Entry
 from meshctl.topology.model import Topology
+from meshctl.topology.monitoring import Endpoint
 
 _PUBLIC_BACKUP_KEYS = frozenset({"ca_certificate", "known_hosts"})
 
@@ -54,8 +55,9 @@ def _backup_files(topology: Topology) -> Iterator[tuple[tuple[str, ...], str]]:
 def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]:
     if monitoring := topology.monitoring:
         yield from ((("monitoring", name, "secret"), one.secret) for name, one in monitoring.channels.items())
-        for name, endpoint in (("ntfy", monitoring.ntfy), ("webhook", monitoring.webhook)):
-            yield ("monitoring", name, "url_file"), endpoint.url_file if endpoint else None
+        for name, channel in monitoring.channels.items():
+            if isinstance(channel, Endpoint):
+                yield ("monitoring", name, "url_file"), channel.url_file
         yield ("monitoring", "zabbix", "secret"), monitoring.zabbix.secret if monitoring.zabbix else None
     yield from ((("nodes", node.name, "bmc", "secret"), node.bmc.secret) for node in topology.nodes if node.bmc)
     yield from (one for one in _backup_files(topology) if one[0][-1] not in _PUBLIC_BACKUP_KEYS)

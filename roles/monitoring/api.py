@@ -36,8 +36,10 @@ def unscraped_hosts(targets: str) -> list[str]:
 @parser
 def failing_rules(rules: str) -> list[str]:
     """Parse the Prometheus response for /api/v1/rules and describe each rule that fails to evaluate."""
-    (group,) = json.loads(rules)["data"]["groups"]
-    return [f"{rule['name']}: {rule['lastError']}" for rule in group["rules"] if rule["health"] == "err"]
+    loaded = [rule for group in json.loads(rules)["data"]["groups"] for rule in group["rules"]]
+    if not loaded:
+        return ["Prometheus has no rules"]
+    return [f"{rule['name']}: {rule['lastError']}" for rule in loaded if rule["health"] == "err"]
 
 
 @parser

@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from meshctl.agent.exporter.messages import HEARTBEAT
 from meshctl.backup.repository.access import key_of
 from meshctl.host.base import File, Files, text
 from meshctl.host.managed import HEADER
@@ -137,13 +138,25 @@ def _node_exporter(node: Node) -> Files:
     return _unit("node", "Metrics of the host", command)
 
 
-def _alertmanager(topology: Topology, section: Monitoring, node: Node) -> Files:
-    hooks = [{"url": f"http://{endpoint(node.loopback, EXPORTER)}/send/{name}"} for name in section.channels]
+def _routing(section: Monitoring, node: Node) -> dict[str, object]:
+    """Return the configuration of Alertmanager, which hands each notification to the exporter of its host."""
+    hooks = {name: {"url": f"http://{endpoint(node.loopback, EXPORTER)}/send/{name}"} for name in section.channels}
+    heartbeat = hooks.pop(HEARTBEAT, None)
     times = {"group_wait": "2s", "group_interval": "20s", "repeat_interval": "12h"}
-    config = {
-        "route": {"receiver": "owner", "group_by": ["alertname", "trial"], **times},
-        "receivers": [{"name": "owner", "webhook_configs": hooks}],
-    }
+    route: dict[str, object] = {"receiver": "owner", "group_by": ["alertname", "trial"], **times}
+    receivers = [{"name": "owner", "webhook_configs": list(hooks.values())}]
+    if heartbeat:
+        receivers.append({"name": HEARTBEAT, "webhook_configs": [{**heartbeat, "send_resolved": False}]})
+        route["routes"] = [
+            # Alertmanager repeats a notification at the first multiple of `group_interval` after this time.
+            {"matchers": [f'alertname="{HEARTBEAT}"'], "receiver": HEARTBEAT, "repeat_interval": "50s"},
+            {"matchers": ['trial!=""'], "receiver": HEARTBEAT, "continue": True},
+            {"receiver": "owner"},
+        ]
+    return {"route": route, "receivers": receivers}
+
+
+def _alertmanager(topology: Topology, section: Monitoring, node: Node) -> Files:
     path, own = f"{FOLDER}/alertmanager/config.yaml", endpoint(node.loopback, GOSSIP)
     command = [
         f"/usr/bin/prometheus-alertmanager --web.listen-address={endpoint(node.loopback, ALERTMANAGER)}",
@@ -155,7 +168,7 @@ def _alertmanager(topology: Topology, section: Monitoring, node: Node) -> Files:
         "--cluster.gossip-interval=1s --cluster.probe-interval=2s",
         *(f"--cluster.peer={endpoint(one.loopback, GOSSIP)}" for one in rules.watchers(topology) if one != node),
     ]
-    return {**_unit("alertmanager", "Sends each alert once", command), path: _yaml(config)}
+    return {**_unit("alertmanager", "Sends each alert once", command), path: _yaml(_routing(section, node))}
 
 
 def _prometheus(topology: Topology, section: Monitoring, node: Node) -> Files:
@@ -180,7 +193,7 @@ def _prometheus(topology: Topology, section: Monitoring, node: Node) -> Files:
     return {
         **_unit("prometheus", "Judges the cluster's metrics", command),
         f"{directory}/config.yaml": _yaml(config),
-        f"{directory}/rules.yaml": _yaml(rules.rules(rules.alerts(topology), node)),
+        f"{directory}/rules.yaml": _yaml(rules.rules(rules.alerts(topology), node, heartbeat=bool(section.heartbeat))),
     }
 
 

@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from meshctl.agent.exporter.messages import HEARTBEAT
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.duties import full_hosts, has_non_voters
@@ -81,13 +82,14 @@ def alerts(topology: Topology) -> dict[str, dict[str, Any]]:
     return definitions
 
 
-def rules(definitions: Mapping[str, Mapping[str, Any]], node: Node) -> dict[str, Any]:
+def rules(definitions: Mapping[str, Mapping[str, Any]], node: Node, *, heartbeat: bool = False) -> dict[str, Any]:
     """Return the content of the Prometheus rules file for a node."""
     checks = "|".join(check for one in definitions.values() for check in one.get("checks", ()))
     recorded = [{"record": name, "expr": expr.replace("HOST", node.name)} for name, expr in _RECORDED.items()]
-    return {
-        "groups": [{"name": "meshctl", "rules": [*recorded, *(_rule(*one, checks) for one in definitions.items())]}]
-    }
+    groups = [{"name": "meshctl", "rules": [*recorded, *(_rule(*one, checks) for one in definitions.items())]}]
+    if heartbeat:  # The Zabbix template makes a problem of each alert in the first group.
+        groups.append({"name": "meshctl-heartbeat", "rules": [{"alert": HEARTBEAT, "expr": "vector(1)"}]})
+    return {"groups": groups}
 
 
 def _rule(name: str, alert: Mapping[str, Any], checks: str) -> dict[str, Any]:

@@ -27,6 +27,12 @@ class _Web(BaseHTTPRequestHandler):
         self.send_response_only(401 if token == "wrong" else 200)  # noqa: S105  (no secret)
         self.end_headers()
 
+    def do_GET(self):
+        token = self.headers.get("Authorization", "").removeprefix("Bearer ")
+        self.server.received.append(Received(monotonic(), self.path, token, None))
+        self.send_response_only(200)
+        self.end_headers()
+
     def do_PUT(self):
         self.do_POST()
 

@@ -18,6 +18,8 @@ from .sample import Settings
 
 SECONDS = 8
 """The timeout in seconds for sending a notification. It is shorter than Alertmanager's own timeout."""
+HEARTBEAT = "heartbeat"
+"""The name of the channel to an outside monitor, and of the alert that always fires for it."""
 NTFY = 3900
 """The maximum text size in bytes for ntfy, which rejects a message of 4096 bytes or turns it into an attachment."""
 
@@ -42,6 +44,9 @@ def truncate_text(text: str) -> str:
 
 def send(kind: str, channel: Settings, secret: str, notification: Mapping[str, Any]) -> None:
     """Send a notification through one channel. Raises OSError if the server does not accept it."""
+    if kind == HEARTBEAT:
+        _http("GET", channel["url"], secret)
+        return
     title, text = format_notification(notification)
     whole = f"{title.partition(':')[0]}: {text}"
     if kind == "mail":
@@ -62,13 +67,14 @@ def send(kind: str, channel: Settings, secret: str, notification: Mapping[str, A
         _http("POST", channel["url"], secret, {**notification, "text": whole})
 
 
-def _http(method: str, url: str, token: str, body: object) -> None:
+def _http(method: str, url: str, token: str, body: object = None) -> None:
     headers = {"Content-Type": "application/json", "User-Agent": "meshctl"}
-    request = urllib.request.Request(url, json.dumps(body).encode(), headers, method=method)  # noqa: S310  (a `Url`)
+    content = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(url, content, headers, method=method)  # noqa: S310  (a `Url`)
     if token:
         request.add_unredirected_header("Authorization", f"Bearer {token}")
     with urllib.request.urlopen(request, timeout=SECONDS) as answer:  # noqa: S310  (the same)
-        if answer.url != url:  # urllib followed a redirect and dropped the request body.
+        if answer.url != url:  # urllib followed a redirect, without the body and the token.
             raise OSError(f"the server redirects to a different address on {urlsplit(answer.url).netloc}")
 
 

@@ -38,6 +38,8 @@ EVERY: dict[Subject, int] = {
 """The interval in seconds at which each collector runs."""
 AGAIN = 5
 """The delay in seconds before a failed collector runs again."""
+HEARTBEAT_FAILURE = 120
+"""The seconds for which a failed heartbeat counts. Once a peer has succeeded, this host makes no further attempt."""
 _POLL = 30
 
 _log = logging.getLogger(__name__)
@@ -54,6 +56,7 @@ class Exporter(ThreadingTCPServer):
         self.settings, self._secrets, self.system = settings, secrets, system
         self._seen = {"start": sample("start_timestamp_seconds", system.date())}
         self._failures: dict[str, str] = {}
+        self._last_heartbeat = system.monotonic()
         self.trials: dict[str, tuple[str, str]] = {}
 
     def collect(self, subject: Subject) -> bool:
@@ -80,6 +83,8 @@ class Exporter(ThreadingTCPServer):
     def metrics(self) -> str:
         """Return the latest metrics of all collectors."""
         self.collect(host.own)
+        if self.system.monotonic() - self._last_heartbeat > HEARTBEAT_FAILURE:
+            self._seen.pop(messages.HEARTBEAT, None)
         return "".join(self._seen.copy().values())
 
     def send(self, kind: str, notification: dict[str, Any]) -> str:
@@ -90,6 +95,8 @@ class Exporter(ThreadingTCPServer):
             failure = ""
         except (OSError, HTTPException) as error:
             _log.warning("could not send a notification through %s: %s", kind, failure := str(error) or repr(error))
+        if kind == messages.HEARTBEAT:
+            self._last_heartbeat = self.system.monotonic()
         self._seen[kind] = sample("message_failed", bool(failure), channel=kind)
         if trial := notification["commonLabels"].get("trial"):
             self.trials[kind] = (trial, failure)

@@ -6,10 +6,11 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import yaml
 
 from meshctl.agent.exporter.messages import truncate_text
 from meshctl.agent.exporter.network import adjacent_nics
-from meshctl.agent.exporter.server import Exporter
+from meshctl.agent.exporter.server import HEARTBEAT_FAILURE, Exporter
 from meshctl.agent.exporter.storage import ceph_clients
 from meshctl.agent.system import System
 from meshctl.condition.gather import known_issues
@@ -98,6 +99,33 @@ def test_each_channel_gets_the_message_in_its_own_form():
     assert (ntfy.path, ntfy.body) == ("/", {"topic": "topic", "title": "c: S", "message": TEXT, "priority": 4})
     assert matrix.path.startswith("/_matrix/client/v3/rooms/%21r%3Aexample.net/send/m.room.message/")
     assert matrix.body["body"] == hook.body["text"] == f"c: {TEXT}"
+
+
+def test_a_heartbeat_is_a_request_without_a_body():
+    with Inbox("127.0.0.1") as inbox, serving({"heartbeat": {"url": f"{inbox.url}/push/7?status=up"}}, "s") as server:
+        assert server.send("heartbeat", {"status": "firing", "commonLabels": {}, "alerts": []}) == ""
+    assert [one[1:] for one in inbox.received] == [("/push/7?status=up", "s", None)]
+
+
+def test_a_failed_heartbeat_is_forgotten_when_other_hosts_send_it():
+    system = SimulatedSystem()
+    settings = {"address": "127.0.0.1", "port": 0, "channels": {"heartbeat": {}}}
+    with Inbox("127.0.0.1") as inbox:
+        closed = inbox.url
+    with Exporter(system, settings, {"heartbeat.url": closed}) as server:
+        assert server.send("heartbeat", {"commonLabels": {}})
+        assert 'meshctl_message_failed{channel="heartbeat"} 1.0' in server.metrics()
+        system.sleep(HEARTBEAT_FAILURE + 1)
+        assert "meshctl_message_failed" not in server.metrics()
+
+
+def test_the_heartbeat_is_not_in_the_group_of_rules_that_zabbix_reads():
+    topology = monitored("triangle", heartbeat={"url": "https://a.example/T0KEN"})
+    rendered = MonitoringRole(topology).render(topology.nodes[0])
+    first, second = yaml.safe_load(rendered[f"{files.FOLDER}/prometheus/rules.yaml"].content)["groups"]
+    assert "heartbeat" not in [rule.get("alert") for rule in first["rules"]]
+    assert (second["rules"][0]["alert"], first["name"] < second["name"]) == ("heartbeat", True)
+    assert not [path for path, file in rendered.items() if b"T0KEN" in file.content]
 
 
 @pytest.mark.parametrize(
