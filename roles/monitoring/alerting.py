@@ -16,10 +16,10 @@ from meshctl.topology.monitoring import ALERTMANAGER, EXPORTER
 from .api import query_service, request, trials
 from .rules import watchers
 
-SENDING = 45.0
+SENDING = 75.0
 """The timeout in seconds for a test notification.
 
-The Alertmanagers take turns to avoid duplicate notifications, so the last one waits 20 s before it sends.
+The Alertmanagers take turns to avoid duplicate notifications, so the last one waits 50 s before it sends.
 """
 
 

@@ -96,6 +96,7 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "host": node.name,
         "address": str(node.loopback),
         "port": EXPORTER,
+        "alertmanager": ALERTMANAGER,
         "heals": topology.heals,
         "watches": node in rules.watchers(topology),
         **({} if node.voter else {"voter": False}),
@@ -142,17 +143,19 @@ def _routing(section: Monitoring, node: Node) -> dict[str, object]:
     """Return the configuration of Alertmanager, which hands each notification to the exporter of its host."""
     hooks = {name: {"url": f"http://{endpoint(node.loopback, EXPORTER)}/send/{name}"} for name in section.channels}
     heartbeat = hooks.pop(HEARTBEAT, None)
-    times = {"group_wait": "2s", "group_interval": "20s", "repeat_interval": "12h"}
-    route: dict[str, object] = {"receiver": "owner", "group_by": ["alertname", "trial"], **times}
+    times = {"group_wait": "2s", "group_interval": "15s", "repeat_interval": "12h"}
+    # Prometheus repeats a resolution for 15 minutes. In one group, it would be reported with the next host's outage.
+    routes: list[dict[str, object]] = [{"matchers": ['alertname="host-down"'], "group_by": ["alertname", "host"]}]
     receivers = [{"name": "owner", "webhook_configs": list(hooks.values())}]
     if heartbeat:
         receivers.append({"name": HEARTBEAT, "webhook_configs": [{**heartbeat, "send_resolved": False}]})
-        route["routes"] = [
+        routes += [
             # Alertmanager repeats a notification at the first multiple of `group_interval` after this time.
             {"matchers": [f'alertname="{HEARTBEAT}"'], "receiver": HEARTBEAT, "repeat_interval": "50s"},
             {"matchers": ['trial!=""'], "receiver": HEARTBEAT, "continue": True},
             {"receiver": "owner"},
         ]
+    route = {"receiver": "owner", "group_by": ["alertname", "trial"], **times, "routes": routes}
     return {"route": route, "receivers": receivers}
 
 
@@ -162,8 +165,9 @@ def _alertmanager(topology: Topology, section: Monitoring, node: Node) -> Files:
         f"/usr/bin/prometheus-alertmanager --web.listen-address={endpoint(node.loopback, ALERTMANAGER)}",
         f"--config.file={path} --storage.path={data('alertmanager')}",
         f"--cluster.listen-address={own} --cluster.advertise-address={own}",
-        # Each peer waits this much longer than the previous one, which may need 8 s to send and 1 s to report that.
-        "--cluster.peer-timeout=10s --cluster.settle-timeout=5s",
+        # Each peer waits this much longer than the previous one, which may need one `group_interval` to begin, 8 s to
+        # send and 1 s to report that. The intervals of the peers are out of step after one of them has restarted.
+        "--cluster.peer-timeout=25s --cluster.settle-timeout=5s",
         # The peers must have dropped a lost one before its alert fires, or two of them may wait equally long.
         "--cluster.gossip-interval=1s --cluster.probe-interval=2s",
         *(f"--cluster.peer={endpoint(one.loopback, GOSSIP)}" for one in rules.watchers(topology) if one != node),

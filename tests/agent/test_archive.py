@@ -22,6 +22,7 @@ OWN_EFFECTS = {
     "watchdog.py": {"socket", "time", "Path"},
     "exporter/server.py": {"http", "socket", "socketserver"},
     "exporter/messages.py": {"smtplib"},
+    "exporter/outdated.py": {"http"},
     "exporter/host.py": {"os"},
     "guard/exits.py": {"os"},
     "ceph_keys.py": {"os", "Path"},

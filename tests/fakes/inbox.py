@@ -32,6 +32,7 @@ class _Web(BaseHTTPRequestHandler):
         self.server.received.append(Received(monotonic(), self.path, token, None))
         self.send_response_only(200)
         self.end_headers()
+        self.wfile.write(self.server.pages.get(self.path, "").encode())
 
     def do_PUT(self):
         self.do_POST()
@@ -57,9 +58,12 @@ class _Mail(StreamRequestHandler):
 class Inbox(AbstractContextManager):
     def __init__(self, address, ports=(0, 0), greeting_delay=0):
         self.received = []
+        self.pages = {}
+        """The answers to GET requests, by path."""
         self._servers = [ThreadingTCPServer((address, p), kind) for p, kind in zip(ports, (_Web, _Mail), strict=True)]
         self.url, self.smtp = f"http://{address}:{self._servers[0].server_address[1]}", self._servers[1].server_address
         for server in self._servers:
+            server.pages = self.pages
             server.received, server.greeting_delay, server.daemon_threads = self.received, greeting_delay, True
             threading.Thread(target=server.serve_forever, args=(0.1,), daemon=True).start()
 

@@ -20,6 +20,7 @@ from typing import Any
 from meshctl.agent.system import System
 
 from . import host, messages, network, storage
+from .outdated import is_outdated
 from .sample import Settings, sample
 
 Subject = Callable[[Settings, System], Iterator[str]]
@@ -126,6 +127,10 @@ class _Request(BaseHTTPRequestHandler):
             self.send_error(HTTPStatus.NOT_FOUND)
             return
         notification = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if is_outdated(notification, self.server.settings["address"], self.server.settings["alertmanager"]):
+            # After this status, Alertmanager records nothing, and composes a new notification at its next turn.
+            self._answer(HTTPStatus.CONFLICT, "an alert of this notification has changed")
+            return
         trial = "trial" in notification["commonLabels"]
         failure = "" if trial and notification["status"] == "resolved" else self.server.send(kind, notification)
         self._answer(HTTPStatus.BAD_GATEWAY if failure and not trial else HTTPStatus.OK, failure)

@@ -28,7 +28,7 @@ class IdleExporter(Exporter):
     """An exporter that delivers notifications, but has no daemons to report on."""
 
     def metrics(self):
-        return ""
+        return "# no metrics\n"
 
 
 class Watcher:

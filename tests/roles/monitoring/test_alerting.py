@@ -2,8 +2,11 @@
 
 import json
 import re
+from contextlib import closing
 from dataclasses import replace
+from http.client import HTTPConnection
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 import yaml
@@ -105,6 +108,31 @@ def test_a_heartbeat_is_a_request_without_a_body():
     with Inbox("127.0.0.1") as inbox, serving({"heartbeat": {"url": f"{inbox.url}/push/7?status=up"}}, "s") as server:
         assert server.send("heartbeat", {"status": "firing", "commonLabels": {}, "alerts": []}) == ""
     assert [one[1:] for one in inbox.received] == [("/push/7?status=up", "s", None)]
+
+
+@pytest.mark.parametrize(
+    ("status", "active", "answer"),
+    [
+        ("firing", ["a", "b"], 200),
+        ("firing", ["b"], 409),
+        ("resolved", [], 200),
+        ("resolved", ["a"], 409),
+        ("firing", None, 200),
+    ],
+)
+def test_an_alert_that_has_ended_or_returned_meanwhile_is_not_sent(status, active, answer):
+    notification = {"status": status, "commonLabels": {}, "alerts": [{**ALERT, "status": status, "fingerprint": "a"}]}
+    with Inbox("127.0.0.1") as inbox, Inbox("127.0.0.1") as alertmanager:
+        if active is not None:
+            alertmanager.pages["/api/v2/alerts"] = json.dumps([{"fingerprint": name} for name in active])
+        with serving({"webhook": {"url": inbox.url}}, "") as server:
+            server.settings["alertmanager"] = urlsplit(alertmanager.url).port
+            with closing(HTTPConnection(*server.server_address)) as connection:
+                connection.request("POST", "/send/webhook", json.dumps(notification))
+                server.handle_request()
+                with connection.getresponse() as response:
+                    assert response.status == answer
+    assert len(inbox.received) == (answer == 200)
 
 
 def test_a_failed_heartbeat_is_forgotten_when_other_hosts_send_it():
