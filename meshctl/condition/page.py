@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from meshctl.condition.gather import UNKNOWN, Examination
-from meshctl.condition.prognosis import problems_by_cause, prognosis
+from meshctl.condition.prognosis import Prognosis, problems_by_cause, prognosis
 from meshctl.condition.timeline.model import Timeline
 from meshctl.contract.activity import RECENT, Event, Instance, Traffic
 from meshctl.contract.condition import State, worst
@@ -17,15 +17,18 @@ BUSY = 0.8
 """The link utilisation at or above which a cable is drawn in the warning colour."""
 
 
-def page(found: Examination, now: datetime, timeline: Timeline | None = None) -> str:
-    """Render the status page. The page reloads every 30 seconds and warns when its data is stale."""
+def page(found: Examination, now: datetime, timeline: Timeline | None = None, margin: Prognosis | None = None) -> str:
+    """Render the status page. The page reloads every 30 seconds and warns when its data is stale.
+
+    `margin` is needed for an examination that was read from a file, from which it cannot be calculated.
+    """
     hosts = {node.name: _state(found, node.name) for node in found.topology.nodes}
     instances = sorted((one for one in found.activity if isinstance(one, Instance)), key=lambda i: (i.project, i.name))
     return environment(__package__).get_template("page.html.j2").render(
         found=found,
         now=now,
         verdicts=VERDICTS,
-        prognosis=prognosis(found),
+        prognosis=margin or prognosis(found),
         # A host that is down causes problems in every layer, so these are not listed.
         problems=[] if found.unreachable else problems_by_cause(found)[0],
         picture=picture(found.topology, dict(cables(found)), {name: VERDICTS[state] for name, state in hosts.items()}),

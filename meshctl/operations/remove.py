@@ -72,7 +72,7 @@ class RemoveHost(Operation):
         report = run.end()
         name = self.node.name
         advice = f"delete {name} and its cables from the topology file, or bootstrap will add the host again"
-        advice += "; then run bootstrap to update the hosts' systemd timers" if cluster.topology.timers else ""
+        advice += "; then run bootstrap to update the hosts' copy of it" if cluster.topology.hosts_run_meshctl else ""
         if self.node.voter and has_non_voters(cluster.topology):
             advice += f"; replace {name} in `voters` with another host, and run bootstrap"
         return replace(report, notes=(*report.notes, *([advice] if report.ok else [])))

@@ -2,10 +2,18 @@
 
 from meshctl.topology.model import Node, Topology
 
+WATCHERS = 3
+"""The number of hosts that run Prometheus and Alertmanager. One surviving host is enough to send alerts."""
+
 
 def full_hosts(topology: Topology) -> tuple[Node, ...]:
     """Return all hosts except witnesses."""
     return tuple(node for node in topology.nodes if not node.witness)
+
+
+def watchers(topology: Topology) -> tuple[Node, ...]:
+    """Return the hosts that run Prometheus, Alertmanager and the examiner if the topology has `monitoring`."""
+    return full_hosts(topology)[:WATCHERS]
 
 
 def has_witness(topology: Topology) -> bool:

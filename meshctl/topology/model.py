@@ -310,6 +310,11 @@ class Topology(Settings):
         return {name: timer for name, timer in timers.items() if timer}
 
     @property
+    def hosts_run_meshctl(self) -> bool:
+        """Whether the hosts have a copy of meshctl and log in to each other, for scheduled jobs or examinations."""
+        return bool(self.timers or self.monitoring)
+
+    @property
     def backup_timers(self) -> dict[str, BackupTimer]:
         named = {f"backups.{name}": one for name, one in (self.backups or {}).items()}
         return {"backup": self.backup, **named} if self.backup else named

@@ -11,10 +11,10 @@ from meshctl.contract.alerting import Alerting, Delivery
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, WaitError
 from meshctl.topology import Node
+from meshctl.topology.duties import watchers
 from meshctl.topology.monitoring import ALERTMANAGER, EXPORTER
 
 from .api import query_service, request, trials
-from .rules import watchers
 
 SENDING = 75.0
 """The timeout in seconds for a test notification.

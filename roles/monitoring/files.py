@@ -20,6 +20,7 @@ from meshctl.services.systemd import agent, resident
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology, endpoint
 from meshctl.topology.cabling import Port
+from meshctl.topology.duties import watchers
 from meshctl.topology.monitoring import ALERTMANAGER, EXPORTER, GOSSIP, NODE_EXPORTER, PROMETHEUS, Monitoring, Zabbix
 
 from . import rules
@@ -62,7 +63,7 @@ def data(service: str) -> str:
 def names(topology: Topology, node: Node) -> tuple[str, ...]:
     """Return the names of the services that a node runs if monitoring is enabled."""
     zabbix = SERVICES[4:] if topology.monitoring and topology.monitoring.zabbix else ()
-    return SERVICES[: 4 if node in rules.watchers(topology) else 2] + zabbix
+    return SERVICES[: 4 if node in watchers(topology) else 2] + zabbix
 
 
 def services(topology: Topology, node: Node) -> dict[str, Files]:
@@ -70,7 +71,7 @@ def services(topology: Topology, node: Node) -> dict[str, Files]:
     if (section := topology.monitoring) is None:
         return {}
     found = {"exporter": _exporter(topology, section, node), "node": _node_exporter(node)}
-    if node in rules.watchers(topology):
+    if node in watchers(topology):
         found["alertmanager"] = _alertmanager(topology, section, node)
         found["prometheus"] = _prometheus(topology, section, node)
     if section.zabbix:
@@ -98,7 +99,7 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "port": EXPORTER,
         "alertmanager": ALERTMANAGER,
         "heals": topology.heals,
-        "watches": node in rules.watchers(topology),
+        "watches": node in watchers(topology),
         **({} if node.voter else {"voter": False}),
         "ports": [_port(node, port) for port in node.ports],
         "routers": sorted({daemon for family, daemon in routers.items() if family in topology.families}),
@@ -170,14 +171,14 @@ def _alertmanager(topology: Topology, section: Monitoring, node: Node) -> Files:
         "--cluster.peer-timeout=25s --cluster.settle-timeout=5s",
         # The peers must have dropped a lost one before its alert fires, or two of them may wait equally long.
         "--cluster.gossip-interval=1s --cluster.probe-interval=2s",
-        *(f"--cluster.peer={endpoint(one.loopback, GOSSIP)}" for one in rules.watchers(topology) if one != node),
+        *(f"--cluster.peer={endpoint(one.loopback, GOSSIP)}" for one in watchers(topology) if one != node),
     ]
     return {**_unit("alertmanager", "Sends each alert once", command), path: _yaml(_routing(section, node))}
 
 
 def _prometheus(topology: Topology, section: Monitoring, node: Node) -> Files:
     directory, labels = f"{FOLDER}/prometheus", {"cluster": topology.cluster, "replica": node.name}
-    managers = [endpoint(one.loopback, ALERTMANAGER) for one in rules.watchers(topology)]
+    managers = [endpoint(one.loopback, ALERTMANAGER) for one in watchers(topology)]
     config = {
         "global": {"scrape_interval": "1m", "evaluation_interval": "10s", "external_labels": labels},
         "rule_files": ["rules.yaml"],
@@ -206,7 +207,7 @@ def _zabbix(topology: Topology, section: Zabbix, node: Node) -> Files:
         f"{FOLDER}/zabbix/agent.conf",
         f"[{section.server}]" if ":" in str(section.server) else section.server,
     )
-    alerts = request(node, PROMETHEUS, "/api/v1/rules") if node in rules.watchers(topology) else []
+    alerts = request(node, PROMETHEUS, "/api/v1/rules") if node in watchers(topology) else []
     template = environment(__package__).get_template("zabbix.conf.j2")
     config = template.render(node=node, cluster=topology.cluster, server=server, zabbix=section, alerts=alerts, psk=PSK)
     lines = ("User=zabbix", "RuntimeDirectory=meshctl-zabbix", "Environment=GOMAXPROCS=1")
@@ -223,6 +224,6 @@ def _jobs(topology: Topology) -> list[dict[str, object]]:
         job("meshctl", topology.nodes, EXPORTER, scrape_interval="10s", scrape_timeout="5s", honor_labels=True),
         job("incus", topology.nodes, EXPORTER, "incus_(cpu|memory_Mem|disk|network_.*_bytes).*", metrics_path="/incus"),
         job("node", topology.nodes, NODE_EXPORTER),
-        job("prometheus", rules.watchers(topology), PROMETHEUS, "process_.*"),
-        job("alertmanager", rules.watchers(topology), ALERTMANAGER, "process_.*"),
+        job("prometheus", watchers(topology), PROMETHEUS, "process_.*"),
+        job("alertmanager", watchers(topology), ALERTMANAGER, "process_.*"),
     ]

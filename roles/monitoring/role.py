@@ -17,12 +17,12 @@ from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.systemd.units import units
 from meshctl.topology import Node
+from meshctl.topology.duties import watchers
 from meshctl.topology.monitoring import ALERTMANAGER, PROMETHEUS, Endpoint, Mail, Matrix
 
 from . import files
 from .api import failing_rules, peers, query_service, request, unscraped_hosts
 from .removal import keep_only
-from .rules import watchers
 
 _PRESET = text(f"# {HEADER}\n" + "".join(f"disable {package}.service\n" for package in (*MONITORING, *ZABBIX)))
 """A systemd preset that disables the packaged units, which would listen on all addresses.

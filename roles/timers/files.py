@@ -25,14 +25,16 @@ KEY = "/etc/ssh/ssh_host_ed25519_key"
 TIMER, SERVICE = "meshctl-timers.timer", "meshctl-timers.service"
 SOCKET, LOGIN = "meshctl-ssh.socket", "meshctl-ssh@.service"
 UNITS = (TIMER, SERVICE, SOCKET, LOGIN)
-RUNNER = ("/usr/bin/env", "-C", PROGRAM, "/usr/bin/python3", "-S", "-m", "meshctl.operations.scheduled.runner")
+PYTHON = ("/usr/bin/env", "-C", PROGRAM, "/usr/bin/python3", "-S", "-m")
+RUNNER = (*PYTHON, "meshctl.operations.scheduled.runner")
 
 
 def render_files(topology: Topology, node: Node) -> Files:
     """Return a node's units and SSH configuration files, which depend only on the topology."""
     places = {"folder": DIRECTORY, "state": STATE, "key": KEY, "port": SSH, "runner": " ".join(RUNNER)}
     values = {"node": node, "nodes": topology.nodes, "hours": _hours(topology), **places}
-    paths = (*map(unit_file, UNITS), SSH_CONFIG, f"{DIRECTORY}/sshd_config")
+    units = UNITS if topology.timers else (SOCKET, LOGIN)
+    paths = (*map(unit_file, units), SSH_CONFIG, f"{DIRECTORY}/sshd_config")
     templates = environment(__package__)
     return {path: text(templates.get_template(f"{path.rpartition('/')[2]}.j2").render(values)) for path in paths}
 

@@ -50,6 +50,9 @@ mv "$1.new" "$1"
 echo "$2" >"$1/version"
 """
 
+_failed_downloads: dict[Path, OSError | subprocess.TimeoutExpired] = {}
+"""The errors of this process by cache directory. A bootstrap asks three times, and pip may take minutes to give up."""
+
 
 @dataclass(frozen=True, slots=True)
 class Platform:
@@ -80,7 +83,7 @@ async def read_installation(host: Host) -> tuple[Platform | None, str]:
     result, mark = await asyncio.gather(host.query(argv, ok=(0, 127)), host.read(MARK))
     found = parse_output(host.name, argv, _platform, result.stdout) if result.ok else None
     if found and found.python < _OLDEST:
-        advice = "Remove `reboot`, `backup` and `renewal` from the topology, and run these tasks from another machine."
+        advice = "Remove any `reboot`, `backup` and `renewal` from the topology, and run them from another machine."
         raise RefusedError(
             host.name, f"timers need Python 3.{_OLDEST}, but the host has 3.{found.python}", advice=advice
         )
@@ -112,6 +115,8 @@ def wheels(platform: Platform) -> list[Path]:
     base = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "meshctl/wheels")
     directory = base / f"{platform}-{platform.glibc}-{_digest(_libraries())}"
     try:
+        if directory in _failed_downloads:
+            raise _failed_downloads[directory]
         base.mkdir(parents=True, exist_ok=True)
         with (base / "lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)  # Other threads and the runs of other clusters share the cache.
@@ -119,8 +124,9 @@ def wheels(platform: Platform) -> list[Path]:
                 with TemporaryDirectory(dir=base) as scratch:
                     _download(platform, Path(scratch)).rename(directory)
     except (OSError, subprocess.TimeoutExpired) as error:
+        _failed_downloads[directory] = error
         raise MeshctlError(
-            f"cannot download the Python libraries for the hosts' timers ({platform}): {error}",
+            f"cannot download the Python libraries for the hosts' copy of meshctl ({platform}): {error}",
             advice=f"Check that `{sys.executable} -m pip download` works on this machine, "
             "using a package index or $PIP_FIND_LINKS.",
         ) from error

@@ -7,14 +7,16 @@ from meshctl.services.systemd.removal import erase, give_back, present, stop
 from meshctl.services.systemd.resident import unit_file
 from meshctl.topology import Node
 
+from . import examiner
 from .files import DIRECTORY, SERVICE, SOCKET, STATE, TIMER, UNITS
 
 
 async def retire(host: Host, *, reason: str) -> None:
-    """Stop the timers and remove their files.
+    """Stop the timers and the examiner, and remove their files.
 
     The program directory is removed last, because the next run uses it to detect an interrupted removal.
     """
+    await examiner.retire(host, reason=reason)
     await stop(host, TIMER, SERVICE, SOCKET, reason=reason)
     await give_back(host, map(unit_file, UNITS), reason=reason)
     await erase(host, STATE, DIRECTORY, reason=reason)

@@ -1,4 +1,4 @@
-"""Run meshctl from a systemd timer on every host if the topology has `reboot`, `backup` or `renewal`."""
+"""Give every host a copy of meshctl, for the jobs of `reboot`, `backup` and `renewal`, and for `monitoring`."""
 
 import asyncio
 from collections.abc import Collection
@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
-from meshctl.errors import RefusedError
+from meshctl.errors import HostError, MeshctlError, RefusedError, single
 from meshctl.host.base import Files, Host, text
 from meshctl.services import ceph
 from meshctl.services.systemd import resident
@@ -15,8 +15,8 @@ from meshctl.services.systemd.units import units
 from meshctl.topology import Node, Topology
 from meshctl.topology.standalone import standalone
 
-from . import authority, files, program, remote, repositories
-from .files import DIRECTORY, KEY, RUNNER, SOCKET, SSH_CONFIG, STATE, TIMER
+from . import authority, examiner, files, program, remote, repositories
+from .files import DIRECTORY, KEY, RUNNER, SERVICE, SOCKET, SSH_CONFIG, STATE, TIMER
 from .record import DUMP, Record, records, remove_command
 from .removal import retire
 
@@ -24,10 +24,10 @@ _KEYS = ("sh", "-c", f"cat {KEY}.pub && cat /etc/ssh/ssh_host_*_key.pub")
 
 
 class TimersRole(Role):
-    """The role that installs the scheduled jobs, or removes them if the topology no longer has any."""
+    """The role that installs the scheduled jobs and the examiner, or removes those that the topology no longer has."""
 
     name: ClassVar[str] = "timers"
-    summary: ClassVar[str] = "scheduled reboots, backups and certificate renewals"
+    summary: ClassVar[str] = "scheduled reboots, backups, certificate renewals and examinations"
     needs: ClassVar[frozenset[str]] = frozenset({"incus", "ceph_mon", "pki"})
     of_release: ClassVar[bool] = True
     poll: ClassVar[float] = 1.0
@@ -35,10 +35,12 @@ class TimersRole(Role):
     def __init__(self, topology: Topology) -> None:
         super().__init__(topology)
         self._keys: dict[str, list[str]] = {}
+        self._obstacle: MeshctlError | None = None
+        """The reason why the hosts cannot get a copy of meshctl, if only `monitoring` wants one."""
 
     def is_in_topology(self) -> bool:
-        """Return whether the topology has scheduled jobs."""
-        return bool(self.topology.timers)
+        """Return whether the topology has scheduled jobs or `monitoring`."""
+        return self.topology.hosts_run_meshctl
 
     async def has_other_work(self, cluster: Cluster) -> bool:
         """Return whether a host still has the program for scheduled jobs."""
@@ -46,35 +48,62 @@ class TimersRole(Role):
 
     def render(self, node: Node) -> Files:
         """Return the systemd units and the configuration of the SSH client and server."""
-        return files.render_files(self.topology, node) if self.topology.timers else {}
+        if not self.topology.hosts_run_meshctl:
+            return {}
+        return {**files.render_files(self.topology, node), **examiner.render_files(self.topology, node)}
 
     async def foresee(self, cluster: Cluster) -> None:
         """Check that the rclone configuration, the CA key and the Python libraries are available where needed."""
+        if not self.topology.timers:
+            return
         remote.configuration(self.topology, cluster.leader.name)
         repositories.credentials(self.topology, cluster.leader.name)
         await self.prepare(cluster)
         for name, keys in self._keys.items():
             await authority.wanted_ca_file(cluster.hosts[name], cluster, keys[0])
-            if platform := await program.outdated_platform(cluster.hosts[name]):
-                await asyncio.to_thread(program.wheels, platform)
+        await _fetch_libraries(cluster)
 
     async def prepare(self, cluster: Cluster) -> None:
-        """Read the public SSH keys of every host."""
-        self._keys = await cluster.each(_public_keys) if self.topology.timers else {}
+        """Read the hosts' public SSH keys. Without scheduled jobs, a lack of keys or libraries is only a note."""
+        self._keys, self._obstacle = {}, None
+        if self.topology.timers:
+            self._keys = await cluster.each(_public_keys)
+        elif self.topology.monitoring:
+            try:
+                self._keys = await cluster.each(_public_keys)
+                await _fetch_libraries(cluster)
+            except MeshctlError as error:
+                if not all(map(_is_lack, single(error))):
+                    raise
+                self._obstacle = next(iter(single(error)))
+                cluster.note(_lack_note(self._obstacle))
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Install meshctl and its configuration on the host, and start `meshctl-timers.timer`.
+        """Install meshctl and its configuration on the host, and start the timer and the examiner that it needs.
 
-        If the topology has no scheduled jobs, remove the timer and the installed files instead.
+        If it needs neither, remove the installed files instead. An examiner that cannot be updated is removed too,
+        because it would judge the cluster by an outdated topology.
         """
-        if not self.topology.timers:
+        if self._obstacle or not self.topology.hosts_run_meshctl:
             if await present(host, DIRECTORY):
                 await self._remove_stale_records(node, host)
-                await retire(host, reason="the topology has no timers any more")
+                await retire(host, reason="the hosts no longer run meshctl by themselves")
             return
-        rendered, ca = dict(self.render(node)), await authority.wanted_ca_file(host, cluster, self._keys[node.name][0])
-        timer = {path: rendered.pop(path) for path in map(resident.unit_file, (TIMER, files.SERVICE))}
-        await resident.keep_running(host, SOCKET, rendered)
+        rendered = files.render_files(self.topology, node)
+        timer = {path: file for path, file in rendered.items() if path in map(resident.unit_file, (TIMER, SERVICE))}
+        await self._install(node, host, cluster, {path: file for path, file in rendered.items() if path not in timer})
+        if timer:
+            await self._arm(node, host)
+            await resident.keep_running(host, TIMER, timer)
+        else:
+            for unit in (TIMER, SERVICE):
+                await resident.retire(host, unit, reason="the topology has no timers any more")
+        await examiner.converge(self.topology, node, host)
+
+    async def _install(self, node: Node, host: Host, cluster: Cluster, ssh_files: Files) -> None:
+        """Install the SSH server, meshctl, the topology, and the credentials that the scheduled jobs need."""
+        ca = await authority.wanted_ca_file(host, cluster, self._keys[node.name][0])
+        await resident.keep_running(host, SOCKET, ssh_files)
         if not await present(host, STATE):
             await host.run(["mkdir", "-m", "700", STATE], reason="scheduled runs need a state directory")
         copy = text(standalone(self.topology.source), mode=0o600, secret=True)
@@ -88,8 +117,6 @@ class TimersRole(Role):
             await remote.remote_problems(host, self.topology) if await present(host, files.RCLONE_CONFIG) else ()
         ):
             cluster.note(f"{problem.host}: {problem.what}, so its backups will fail: {problem.seen}. {problem.advice}")
-        await self._arm(node, host)
-        await resident.keep_running(host, TIMER, timer)
 
     async def _remove_stale_records(self, node: Node, host: Host) -> None:
         if node == self.topology.nodes[0] and (
@@ -111,7 +138,7 @@ class TimersRole(Role):
         """Check that every host can run the scheduled jobs.
 
         The results of past jobs are not checked, because a failed backup would then block reboots. `meshctl status`
-        reports those results.
+        reports those results. For the same reason, the examiner is not checked here.
         """
         found = await cluster.each(self.problems) if self.topology.timers else {}
         return [problem for problems in found.values() for problem in problems]
@@ -134,6 +161,25 @@ class TimersRole(Role):
         advice = "Run bootstrap. If a login is refused, check `journalctl -t sshd` on the host that refuses it."
         expected = "active units, an installed meshctl, and SSH access to the other hosts"
         return [Problem(node.name, what, expected, "; ".join(faults), " ".join(login), advice)] if faults else []
+
+
+async def _fetch_libraries(cluster: Cluster) -> None:
+    """Download the libraries for each host that lacks this version of meshctl, unless they are in the cache."""
+    platforms = await cluster.each(lambda _node, host: program.outdated_platform(host))
+    for platform in dict.fromkeys(filter(None, platforms.values())):
+        await asyncio.to_thread(program.wheels, platform)
+
+
+def _is_lack(error: MeshctlError) -> bool:
+    """Return whether the error says that something is missing, and not that a host has failed to answer."""
+    return isinstance(error, RefusedError) or not isinstance(error, HostError)
+
+
+def _lack_note(error: MeshctlError) -> str:
+    return (
+        f"the hosts will not examine the cluster, so some faults that `doctor` finds will send no alert: {error}. "
+        f"{error.advice}"
+    )
 
 
 async def store_ca(node: Node, host: Host, cluster: Cluster) -> None:

@@ -101,6 +101,7 @@ def test_above_the_hosts_nobody_sleeps() -> None:
                 "meshctl/agent/",
                 "meshctl/backup/worker/",
                 "meshctl/operations/scheduled/runner.py",
+                "meshctl/operations/scheduled/examiner/",
             )
         )
         and not nothing(call.args[0])

@@ -3,6 +3,7 @@
 GET  /metrics       the most recently collected metrics
 GET  /incus         the metrics that Incus reports for this host's instances
 POST /send/CHANNEL  delivers a notification from Alertmanager
+GET  /signals       what makes the examiner pause, or examine the cluster early
 GET  /trials        the result of the last test notification on each channel
 """
 
@@ -19,7 +20,7 @@ from typing import Any
 
 from meshctl.agent.system import System
 
-from . import host, messages, network, storage
+from . import findings, host, messages, network, storage
 from .outdated import is_outdated
 from .sample import Settings, sample
 
@@ -30,6 +31,7 @@ EVERY: dict[Subject, int] = {
     host.instances: 20,
     host.start_needs: 60,
     host.observations: 5,
+    findings.examined: 5,
     host.ups: 10,
     host.names: 60,
     host.certificates: 600,
@@ -111,6 +113,8 @@ class _Request(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if self.path == "/metrics":
             self._answer(HTTPStatus.OK, self.server.metrics())
+        elif self.path == "/signals":
+            self._answer(HTTPStatus.OK, json.dumps(findings.signals(self.server.system)))
         elif self.path == "/trials":
             self._answer(HTTPStatus.OK, json.dumps(self.server.trials))
         elif self.path == "/incus":

@@ -32,7 +32,7 @@ RUNS = 3
 _SOURCES = (
     *PATTERNS,
     *("incus", "ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "networking", "NetworkManager"),
-    *("meshctl-timers", "meshctl-shutdown", "meshctl-exporter"),
+    *("meshctl-timers", "meshctl-shutdown", "meshctl-exporter", "meshctl-examiner"),
     *("ovn/ovn-controller.log", "ovn/ovn-northd.log", "openvswitch/ovs-vswitchd.log"),
 )
 _VERSIONS = (

@@ -1,0 +1,67 @@
+"""The published result of an examination gives the same status page, and the metrics for the alerts."""
+
+import os
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from meshctl.agent import examination
+from meshctl.agent.exporter.findings import examined
+from meshctl.condition.page import page
+from meshctl.condition.published import Published
+from meshctl.contract.activity import Event, Instance, Traffic
+from meshctl.contract.condition import Condition, Finding, State
+from meshctl.contract.role import Problem
+from meshctl.errors import ConnectError
+from tests.fakes.system import SimulatedSystem
+from tests.unit.cli.conditions import AWAY, HEALTHY, LOCKED
+
+NOW = datetime(2030, 1, 2, 12, tzinfo=UTC)
+ACTIVITY = (Traffic("node1", "eth1", 0, 2e3, None), Instance("node1", "shop", "web", "running"), Event(NOW, "", "up"))
+FROM_A_PACKAGE = Finding("fan-loud", "node2", 'it "hums"\nloudly', "Oil it.")
+FAULTY = replace(
+    HEALTHY,
+    conditions={
+        "links": Condition(
+            State.DEGRADED,
+            "",
+            findings=(FROM_A_PACKAGE, FROM_A_PACKAGE, replace(FROM_A_PACKAGE, issue="a-note", advisory=True)),
+            problems=(Problem("node1", "the cable loses packets", "", "9 %", advice="Replace it."),),
+            dead_cables=frozenset({1}),
+            lacks=lambda _lost: "1 GiB is missing",
+        )
+    },
+)
+
+
+@pytest.mark.parametrize("found", [HEALTHY, AWAY, LOCKED, FAULTY])
+def test_the_page_of_the_file_is_the_page_of_the_examination(found):
+    found = replace(found, activity=ACTIVITY, unread={"events": "no answer in time"})
+    stored = Published.of(found, "node1", NOW).model_dump_json()
+    assert Published.model_validate_json(stored).page(found.topology) == page(found, NOW)
+
+
+def metrics(found, directory):
+    system = SimulatedSystem(directory)
+    system.path(examination.DIRECTORY).mkdir(parents=True)
+    system.path(examination.FILE).write_text(Published.of(found, "node1", NOW).model_dump_json())
+    os.utime(system.path(examination.FILE), (system.now - 7, system.now - 7))
+    return "".join(examined({}, system)).splitlines()
+
+
+def test_each_fault_is_one_series_and_a_note_is_none(tmp_path):
+    age, _, *faults = metrics(FAULTY, tmp_path)
+    assert age == "meshctl_examination_age_seconds{} 7.0"
+    assert faults == [
+        r'meshctl_examination_issue{issue="fan-loud",host="node2",evidence="it \"hums\" loudly",fix="Oil it."} 1.0',
+        (
+            'meshctl_examination_failed_check{layer="links",host="node1",evidence="the cable loses packets: 9 %",'
+            'fix="Replace it."} 1.0'
+        ),
+    ]
+
+
+def test_the_view_of_an_isolated_host_is_no_result(tmp_path):
+    others = {name: ConnectError(name, "no route") for name in ("node2", "node3")}
+    assert metrics(replace(FAULTY, unreachable=others), tmp_path) == []
