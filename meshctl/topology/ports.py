@@ -212,9 +212,9 @@ DIRECTIONS = (
             Use(
                 protocol="TCP",
                 port=str(SSH),
-                purpose="SSH for scheduled jobs, if `reboot`, `backup` or `renewal` is set",
+                purpose="SSH between the hosts, if `reboot`, `backup`, `renewal` or `monitoring` is set",
                 closed="mesh",
-                only_with="timers",
+                only_with="hosts_run_meshctl",
             ),
             Use(
                 protocol="TCP",
