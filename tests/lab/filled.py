@@ -126,7 +126,8 @@ CONTENTS = """set -e; exec </dev/null
 sums() { incus exec -T "$1" -- sh -c "sha256sum $2; stat -c '%u %a %Y' $2"; }
 sums web '/root/* /data/?'; sums scratch '/root/* /cache/?'
 for snapshot in first second third; do
-    incus copy -q web/$snapshot copy --target node1; incus file pull -qr copy/root /var/tmp/copy -p; incus delete copy
+    incus copy -q web/$snapshot copy --target node1
+    mkdir /var/tmp/copy; incus file pull -qr copy/root /var/tmp/copy/; incus delete copy
     sha256sum /var/tmp/copy/root/*; rm -r /var/tmp/copy
 done
 for image in custom_default_raw.block custom_default_data@snapshot_first container_web@snapshot_second; do
