@@ -142,12 +142,7 @@ class Movers:
     async def _handle(self, member: str, instance: Instance, reason: str, verb: str, *target: str) -> str:
         outcome = await self._run(self.cluster.hosts[member], reason, verb, instance.id, *target)
         if outcome.killed:
-            seconds = moving.shutdown_seconds(instance)
-            longer = instance.command("config set", f"boot.host_shutdown_timeout={max(600, 2 * seconds)}")
-            self.cluster.note(
-                f"{instance} did not shut down within {seconds} s and was killed. "
-                f"To increase the timeout, run `{longer}`"
-            )
+            self.cluster.note(_killed_note(instance))
         return outcome.error
 
     async def _run(self, host: Host, reason: str, verb: str, number: int, *target: str) -> Outcome:
@@ -174,3 +169,14 @@ def outcome(output: str) -> Outcome:
     """Parse the JSON result file that `mover.py` writes after it has migrated, stopped or started an instance."""
     data = json.loads(output)
     return Outcome(str(data["error"]), bool(data["killed"]))
+
+
+def _killed_note(instance: Instance) -> str:
+    """Return the note about an instance that did not shut down in time, with the way to give it longer."""
+    seconds = moving.shutdown_seconds(instance)
+    longer = instance.command("config set", f"boot.host_shutdown_timeout={max(600, 2 * seconds)}")
+    note = f"{instance} did not shut down within {seconds} s and was killed. To increase the timeout, run `{longer}`"
+    if instance.restricted:
+        allowance = "virtual-machines.lowlevel" if instance.is_vm else "containers.lowlevel"
+        note += f". Incus accepts that key only if the project allows `{allowance}`, which lets the tenant become root"
+    return note

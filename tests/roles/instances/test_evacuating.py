@@ -289,6 +289,15 @@ async def test_a_guest_that_had_to_be_killed_is_named(world):
     assert world.running == {"web", "db"}
 
 
+async def test_the_note_about_a_tenants_killed_guest_names_what_the_longer_timeout_needs(world):
+    world.add_project("shop")
+    world.add("till", "node3", project="shop")
+    world.failing = {"stop till"}
+    await world.drain()
+    (note,) = world.notes
+    assert "only if the project allows `containers.lowlevel`" in note
+
+
 async def test_an_instance_with_a_backup_record_waits_and_blocks_nothing(world):
     world.sql("INSERT INTO instances_backups VALUES (1, 'db/backup0')")
     await world.drain()
