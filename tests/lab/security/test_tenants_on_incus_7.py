@@ -1,6 +1,7 @@
 """On Incus 7, a tenant's project that 0.4.0 has set up is repaired, and its guests move during maintenance."""
 
 import os
+import re
 
 import pytest
 
@@ -20,9 +21,8 @@ MACHINE = "--empty --vm -c limits.memory=256MiB -c security.secureboot=false --t
 EARLIER_PROFILE = """INSERT INTO profiles_config (profile_id, key, value)
 SELECT profiles.id, 'migration.stateful', 'true' FROM profiles JOIN projects ON projects.id = project_id
 WHERE projects.name = 'shop' AND profiles.name = 'default'"""
-# The container ignores the request to shut down, and a restricted project forbids this key.
-SHORT_SHUTDOWN = """INSERT INTO instances_config (instance_id, key, value)
-SELECT id, 'boot.host_shutdown_timeout', '1' FROM instances WHERE name = 'first'"""
+# A tenant cannot shorten the timeout for a shutdown, so the container's init must obey SIGPWR.
+OBEDIENT_IMAGE = re.sub("exec /bin/busybox udhcpc.*", "trap exit 30; while :; do sleep 1; done", IMAGE)
 QEMU = "pgrep -af '^[^ ]*qemu-system.*/shop_machine/'"
 
 
@@ -32,10 +32,9 @@ def lab(tmp_path_factory):
     topology.write_text((ROOT / TRIANGLE).read_text() + TENANT)
     for lab in running_lab(f"seven{os.getpid()}", "--backports", topology=str(topology)):
         lab.bootstrap()
-        lab.ssh("node1", "sh -s default box box", given=IMAGE)
+        lab.ssh("node1", "sh -s default box box", given=OBEDIENT_IMAGE)
         lab.ssh("node1", f"{SHOP} launch -q box first --target node2 </dev/null")
         lab.ssh("node1", f"{SHOP} create -q machine {MACHINE} </dev/null")
-        lab.ssh("node1", "incus admin sql global -", given=SHORT_SHUTDOWN)
         yield lab
 
 
