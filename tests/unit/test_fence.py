@@ -17,6 +17,11 @@ TRIANGLE = golden.topology("triangle")
 NODE = TRIANGLE.nodes[2]
 
 
+def new_machine():
+    """Return a host that has no open disks and no Ceph daemons."""
+    return FakeHost("node3").on("* open-disks *").on("systemctl show *")
+
+
 def failing_once(number):
     first, later = (
         json.dumps([{"status": -status, "output": '{"filesystems": []}', "error": ""}]) for status in (number, 0)
@@ -27,13 +32,13 @@ def failing_once(number):
 
 async def test_a_change_that_an_election_drops_is_made_again():
     other = failing_once(errno.ETIMEDOUT)
-    await fencing.unfence(TRIANGLE, NODE, FakeHost("node3").on("* open-disks *"), other)
+    await fencing.unfence(TRIANGLE, NODE, new_machine(), other)
     assert len(other.ran) == 2
 
 
 async def test_one_that_is_refused_is_not():
     with pytest.raises(CommandError):
-        await fencing.unfence(TRIANGLE, NODE, FakeHost("node3").on("* open-disks *"), failing_once(errno.EACCES))
+        await fencing.unfence(TRIANGLE, NODE, new_machine(), failing_once(errno.EACCES))
 
 
 def test_a_host_that_is_removed_loses_its_record_before_it_is_fenced_despite_an_election():

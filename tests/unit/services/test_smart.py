@@ -118,7 +118,8 @@ async def test_the_advice_for_a_failing_disk_depends_on_what_it_holds() -> None:
     failing = json.dumps(ata(passed=False))
     cluster.hosts["node2"].on("sh -c *smartctl* smart", f"@@ smart /dev/sda\n{failing}\n")
     cluster.hosts["node3"].on("sh -c *smartctl* smart /dev/sdb", f"@@ smart /dev/sdb\n{failing}\n")
-    (system_disk,), (osd_disk,) = (await status.condition(cluster)).findings, await smart_warnings(cluster)
+    (system_disk,) = (one for one in (await status.condition(cluster)).findings if not one.advisory)
+    (osd_disk,) = await smart_warnings(cluster)
     assert (system_disk.issue, system_disk.host, system_disk.advisory) == ("failing-disk", "node2", False)
     assert "meshctl replace" in system_disk.fix
     assert (osd_disk.issue, osd_disk.host, osd_disk.advisory) == ("failing-disk", "node3", False)
