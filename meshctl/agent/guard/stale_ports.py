@@ -17,7 +17,7 @@ EVERY = 10
 """Seconds between two checks. A port must be stale in two checks, because it is also down while its instance starts."""
 
 _NBCTL = ("ovn-nbctl", "--no-leader-only")
-_LIST = ("--format=json", "--columns=name,up,addresses,dynamic_addresses", "list", "Logical_Switch_Port")
+LIST = ("--format=json", "--columns=name,up,addresses,dynamic_addresses", "list", "Logical_Switch_Port")
 _NAME = re.compile(r"(incus-net\d+)-instance-([0-9a-f-]{36})-.+")
 
 _log = logging.getLogger(__name__)
@@ -60,7 +60,7 @@ def delete_confirmed(system: System, suspects: set[str]) -> set[str]:
 
 def _stale(system: System) -> set[str]:
     """Return the ports that are down, and whose instance is deleted or whose address belongs to a port that is up."""
-    ports = _ports(system.run(*_NBCTL, *_LIST))
+    ports = parse_ports(system.run(*_NBCTL, *LIST))
     if not (down := [port for port in ports if not port.up]):
         return set()
     in_use = {address for port in ports if port.up for address in port.addresses}
@@ -68,7 +68,8 @@ def _stale(system: System) -> set[str]:
     return {port.name for port in down if port.instance not in instances or port.addresses & in_use}
 
 
-def _ports(listing: str) -> list[Port]:
+def parse_ports(listing: str) -> list[Port]:
+    """Parse the output of `ovn-nbctl` for LIST, and return the ports of instances."""
     ports = []
     for name, up, fixed, dynamic in json.loads(listing)["data"]:
         if match := _NAME.fullmatch(name):

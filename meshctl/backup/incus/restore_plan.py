@@ -19,7 +19,8 @@ from .catalog import Item
 from .dependencies import attached_volumes, with_dependencies
 from .drafts import Disk
 from .layers import Image
-from .restoring import ADDRESSES, UNFINISHED, Work, restore
+from .ovn_ports import ADDRESSES
+from .restoring import UNFINISHED, Work, restore
 from .volumes import OSD_POOL
 
 Pools = Mapping[str, Mapping[str, str]]

@@ -27,12 +27,11 @@ from .dependencies import attached_volumes
 from .drafts import REMOVE, REMOVING, Disk, write_drafts
 from .exports import importer
 from .layers import SECONDS
+from .ovn_ports import ADDRESSES, free_addresses
 
 UNFINISHED = "user.meshctl.restoring"
 """The key that marks an instance or volume whose data has not been restored yet."""
 
-ADDRESSES = ".last_state.ip_addresses"
-"""The suffix of the key that stores a NIC's last IP addresses. Incus reuses them at startup if they are still free."""
 ADDRESS_KEYS = (f"volatile.%{ADDRESSES}", "volatile.%.hwaddr")
 """The SQL patterns of the keys with the IP and MAC addresses of an instance."""
 
@@ -76,6 +75,7 @@ async def restore(chain: Sequence[Saved], work: Work, cluster: Cluster) -> None:
     refused = await _import_all(cluster, chain, work.imports)
     left = await _create_objects(cluster, work, [*left, *later]) | refused | unread
     if restored := [one for one in (*disks, *work.imports) if one.kind == "instance" and one not in left]:
+        await free_addresses(cluster, restored)
         _note_stopped(cluster, restored)
     for disk in (disk for one in left for disk in disks.get(one, ())):
         await host.run(
