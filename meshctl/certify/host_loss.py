@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from meshctl.agent import fencing, reserved
-from meshctl.agent.healing.facts import Record
+from meshctl.agent.healing.facts import HealingRecord
 from meshctl.condition.gather import examine
 from meshctl.condition.margin import may_fail
 from meshctl.contract.cluster import Cluster
@@ -138,9 +138,9 @@ class _Watch:
         return ""
 
 
-async def _healing_record(host: Host, node: Node) -> Record:
+async def _healing_record(host: Host, node: Node) -> HealingRecord:
     (answer,) = await ask(host, {"prefix": "config-key dump", "key": fencing.KEYS})
-    return Record.of(node.name, answer.read(json.loads))
+    return HealingRecord.of(node.name, answer.read(json.loads))
 
 
 async def _await_return(host: Host, other: Host, node: Node) -> None:

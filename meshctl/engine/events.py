@@ -22,7 +22,7 @@ class Kind(StrEnum):
     """The step is a role's health check, which must pass before dependent roles start."""
 
 
-class State(StrEnum):
+class StepState(StrEnum):
     """The progress or outcome of a step."""
 
     WAITING = "waiting"
@@ -38,7 +38,7 @@ class State(StrEnum):
     @property
     def good(self) -> bool:
         """Whether dependent steps may start."""
-        return self in {State.OK, State.CHANGED}
+        return self in {StepState.OK, StepState.CHANGED}
 
 
 Do = Callable[[Cluster], Awaitable[Sequence[Problem] | None]]
@@ -114,7 +114,7 @@ class StepResult:
     """The outcome of a step. `started` and `ended` are seconds since the start of the run."""
 
     step: Step
-    state: State
+    state: StepState
     started: float
     ended: float
     changes: tuple[Change, ...] = ()

@@ -26,11 +26,11 @@ from meshctl.engine.events import (
     Report,
     RunFinished,
     RunStarted,
-    State,
     Step,
     StepFinished,
     StepResult,
     StepStarted,
+    StepState,
 )
 from meshctl.engine.plan import Plan
 from meshctl.engine.silent_daemons import SilentDaemons, with_causes
@@ -102,7 +102,7 @@ class Executor:
         self._publish_withheld()
         for step in order:
             if step.id not in self._results:
-                self._finish(step, State.INTERRUPTED, self._now())
+                self._finish(step, StepState.INTERRUPTED, self._now())
         report = self._report()
         self._emit(RunFinished(report))
         return report
@@ -120,8 +120,8 @@ class Executor:
             result = event.result
             if not self._cluster.reconnection.restored:
                 self._emit(event)
-            elif result.state is State.FAILED:
-                self._results[result.step.id] = replace(result, state=State.INTERRUPTED, problems=())
+            elif result.state is StepState.FAILED:
+                self._results[result.step.id] = replace(result, state=StepState.INTERRUPTED, problems=())
                 self._emit(StepFinished(self._results[result.step.id]))
 
     async def _when_ready(self, step: Step) -> None:
@@ -130,7 +130,7 @@ class Executor:
         if all(self._results[need].state.good for need in step.needs):
             await self._run_step(step)
         else:
-            self._finish(step, State.BLOCKED, self._now())
+            self._finish(step, StepState.BLOCKED, self._now())
         self._ended[step.id].set()
 
     async def _run_step(self, step: Step) -> None:
@@ -140,10 +140,10 @@ class Executor:
             with waiting_for(step.id):
                 problems = await self._do(step)
         except asyncio.CancelledError:
-            self._finish(step, State.INTERRUPTED, started)
+            self._finish(step, StepState.INTERRUPTED, started)
             raise
         except _Blocked:
-            self._finish(step, State.BLOCKED, started)
+            self._finish(step, StepState.BLOCKED, started)
         except MeshctlError as error:
             detailed = await with_versions(error, self._cluster.hosts)
             found = (_with_node_names(problem, self._cluster.topology) for problem in _problems(detailed, step))
@@ -151,22 +151,22 @@ class Executor:
             await self._fail(step, started, await self._with_overload(found) if late else tuple(found), error)
         except Exception as error:  # noqa: BLE001  (a defect of one role must not take the others' steps down)
             crash = _bug(error, step)
-            self._finish(step, State.FAILED, started, (crash,), trace=traceback.format_exc())
+            self._finish(step, StepState.FAILED, started, (crash,), trace=traceback.format_exc())
         else:
             if problems:
                 await self._fail(step, started, problems)
             else:
-                self._finish(step, State.CHANGED if self._changes[step.id] else State.OK, started)
+                self._finish(step, StepState.CHANGED if self._changes[step.id] else StepState.OK, started)
 
     async def _fail(
         self, step: Step, started: float, problems: tuple[Problem, ...], error: MeshctlError | None = None
     ) -> None:
         reconnection = self._cluster.reconnection
         if not await reconnection.explains(step.id, error):
-            self._finish(step, State.FAILED, started, problems)
+            self._finish(step, StepState.FAILED, started, problems)
             return
         self._emit(Progressed(step, f"lost the connection to {', '.join(reconnection.lost_hosts)}", self._now()))
-        self._withheld.append(StepFinished(self._store(step, State.FAILED, started, problems)))
+        self._withheld.append(StepFinished(self._store(step, StepState.FAILED, started, problems)))
 
     async def _do(self, step: Step) -> tuple[Problem, ...]:
         if step.kind is Kind.VERIFY:
@@ -254,15 +254,15 @@ class Executor:
         return time.monotonic() - self._began
 
     def _finish(
-        self, step: Step, state: State, started: float, problems: tuple[Problem, ...] = (), *, trace: str = ""
+        self, step: Step, state: StepState, started: float, problems: tuple[Problem, ...] = (), *, trace: str = ""
     ) -> None:
         event = StepFinished(self._store(step, state, started, problems), trace)
-        if state is State.BLOCKED and self._withheld:
+        if state is StepState.BLOCKED and self._withheld:
             self._withheld.append(event)
         else:
             self._emit(event)
 
-    def _store(self, step: Step, state: State, started: float, problems: tuple[Problem, ...]) -> StepResult:
+    def _store(self, step: Step, state: StepState, started: float, problems: tuple[Problem, ...]) -> StepResult:
         self._results[step.id] = StepResult(step, state, started, self._now(), tuple(self._changes[step.id]), problems)
         return self._results[step.id]
 

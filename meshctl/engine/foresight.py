@@ -7,7 +7,7 @@ from dataclasses import replace
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope, problem_of
 from meshctl.engine.discovery import roles_of
-from meshctl.engine.events import Event, Kind, Report, RunFinished, RunStarted, State, StepFinished, StepResult
+from meshctl.engine.events import Event, Kind, Report, RunFinished, RunStarted, StepFinished, StepResult, StepState
 from meshctl.engine.executor import report_of
 from meshctl.engine.plan import Plan
 from meshctl.engine.preview import Preview, Previewer
@@ -28,7 +28,9 @@ def refusal_report(plan: Plan, preview: Preview, cluster: str, emit: Callable[[E
         if problem.refused or problem.final:
             found[step] = (*found.get(step, ()), problem)
     results = [
-        StepResult(step, State.FAILED if step.id in found else State.BLOCKED, 0, 0, problems=found.get(step.id, ()))
+        StepResult(
+            step, StepState.FAILED if step.id in found else StepState.BLOCKED, 0, 0, problems=found.get(step.id, ())
+        )
         for step in plan.order()
     ]
     report = report_of(cluster, results, wall_s=0, path=(), notes=("the run stopped before its first change",))

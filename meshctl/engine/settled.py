@@ -13,7 +13,17 @@ from dataclasses import dataclass, field, replace
 from typing import NoReturn
 
 from meshctl.contract.cluster import Cluster
-from meshctl.engine.events import Event, Kind, Report, RunFinished, RunStarted, State, Step, StepFinished, StepResult
+from meshctl.engine.events import (
+    Event,
+    Kind,
+    Report,
+    RunFinished,
+    RunStarted,
+    Step,
+    StepFinished,
+    StepResult,
+    StepState,
+)
 from meshctl.engine.executor import report_of
 from meshctl.engine.plan import Plan
 from meshctl.host.base import Host, HostChange
@@ -76,7 +86,7 @@ class _NoChangeCheck:
         started = self._now()
         if await step.do(self._view):
             raise _Unsettled(step.id)
-        self._results[step.id] = StepResult(step, State.OK, started, self._now())
+        self._results[step.id] = StepResult(step, StepState.OK, started, self._now())
 
     def _note(self, text: str) -> None:
         self._notes[text] = None

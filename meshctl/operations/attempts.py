@@ -3,7 +3,7 @@
 import time
 from dataclasses import replace
 
-from meshctl.engine.events import Event, Noted, Report, State, StepFinished, StepResult
+from meshctl.engine.events import Event, Noted, Report, StepFinished, StepResult, StepState
 from meshctl.engine.executor import report_of
 from meshctl.errors import MeshctlError
 from meshctl.host.reconnection import Reconnection
@@ -60,10 +60,10 @@ class Attempts:
         earlier = self._earlier.get(result.step.id)
         if earlier is None or not earlier.changes:
             return result
-        state = State.CHANGED if result.state is State.OK else result.state
+        state = StepState.CHANGED if result.state is StepState.OK else result.state
         return replace(result, state=state, changes=(*earlier.changes, *result.changes))
 
 
 def _as_completed(result: StepResult) -> StepResult:
     """Return the result of a step that the last attempt did not need, so that only its changes count."""
-    return result if result.state.good else replace(result, state=State.CHANGED, problems=())
+    return result if result.state.good else replace(result, state=StepState.CHANGED, problems=())

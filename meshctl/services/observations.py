@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from meshctl.agent.observer.record import FILE, OLD, UNIT, Record
+from meshctl.agent.observer.record import FILE, OLD, UNIT, ObserverRecord
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output, parser
 from meshctl.services.systemd.resident import unit_file
@@ -16,7 +16,7 @@ class Observation:
     """`record` is None if it is missing or old. Releases up to 0.3.0 have not `installed` the observer."""
 
     installed: bool
-    record: Record | None = None
+    record: ObserverRecord | None = None
 
 
 async def read_observation(topology: Topology, host: Host) -> Observation:
@@ -29,6 +29,6 @@ async def read_observation(topology: Topology, host: Host) -> Observation:
 
 
 @parser
-def _dated_record(output: str) -> tuple[int, Record | None]:
+def _dated_record(output: str) -> tuple[int, ObserverRecord | None]:
     now, _, text = output.partition("\n")
-    return int(now), Record.parse(text) if text else None
+    return int(now), ObserverRecord.parse(text) if text else None

@@ -68,7 +68,9 @@ async def stop_osds(node: Node, host: Host, found: DiskOsds) -> None:
     """Stop the OSDs, remove their units and databases from the host, and wait until the monitors mark them down."""
     records = [one for one in await purge.records(host) if one.osd in found.numbers] if not found.here else []
     labels = [label for label in found.disk.osds if label.osd in found.numbers]
-    records += [purge.Record("lvm" if one.lvm else "raw", one.osd, one.uuid) for one in labels if one.osd is not None]
+    records += [
+        purge.ConfiguredOsd("lvm" if one.lvm else "raw", one.osd, one.uuid) for one in labels if one.osd is not None
+    ]
     await free_databases(node, host, records)
     await purge.clear_records(host, records, ())
     await wait_down(host, found.numbers)

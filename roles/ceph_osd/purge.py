@@ -30,7 +30,7 @@ _CAPACITY = re.compile(r"^osd_mclock_max_capacity_iops_")
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class ConfiguredOsd:
     """An OSD that a host is configured to start at boot. `kind` is "raw" or "lvm"."""
 
     kind: str
@@ -38,16 +38,18 @@ class Record:
     uuid: str
 
 
-async def records(host: Host) -> tuple[Record, ...]:
+async def records(host: Host) -> tuple[ConfiguredOsd, ...]:
     """Return the OSDs that a host starts at boot."""
     argv = ["sh", "-c", _RECORDS]
     return parse_output(host.name, argv, parse, (await host.query(argv)).stdout)
 
 
 @parser
-def parse(output: str) -> tuple[Record, ...]:
+def parse(output: str) -> tuple[ConfiguredOsd, ...]:
     """Parse lines that each contain the kind, ID and UUID of an OSD."""
-    return tuple(Record(kind, int(osd), uuid) for kind, osd, uuid in (line.split() for line in output.splitlines()))
+    return tuple(
+        ConfiguredOsd(kind, int(osd), uuid) for kind, osd, uuid in (line.split() for line in output.splitlines())
+    )
 
 
 async def purge(host: Host, osds: Collection[int], *, reason: str, keep: Collection[int] = ()) -> None:
@@ -93,7 +95,7 @@ async def remove_directory(host: Host, osd: int, *, reason: str) -> None:
     await host.run(["sh", "-c", _CLEAR, "sh", directory, file], reason=reason)
 
 
-async def clear_records(host: Host, stale: Sequence[Record], used: Collection[int | None]) -> None:
+async def clear_records(host: Host, stale: Sequence[ConfiguredOsd], used: Collection[int | None]) -> None:
     """Remove the systemd units, directories and environment files of purged OSDs from their host.
 
     `used` holds the IDs of the host's current OSDs. If a current OSD has reused the ID of a purged OSD, the unit and

@@ -55,7 +55,7 @@ class CephOsdRole(Role):
         self._found_on: dict[str, dict[str, str]] = {}
         """For each node, the path on which each OSD was found before any disk was changed, by UUID."""
         self._memory: dict[str, int] = {}
-        self._records: dict[str, tuple[purge.Record, ...]] = {}
+        self._records: dict[str, tuple[purge.ConfiguredOsd, ...]] = {}
         self._lost: dict[str, tuple[int, ...]] = {}
         """The OSDs of each node whose failed disk has been replaced with an empty disk."""
         self._places = parse.Places()
@@ -175,11 +175,11 @@ class CephOsdRole(Role):
         used = {osd.osd for disk in self._disks[node.name].values() for osd in disk.osds}
         await purge.clear_records(host, self._stale_records(node), used)
 
-    def _stale_records(self, node: Node) -> list[purge.Record]:
+    def _stale_records(self, node: Node) -> list[purge.ConfiguredOsd]:
         known = {uuid for uuid, osd in self._known.osds.items() if osd.id not in self._lost[node.name]}
         return [record for record in self._records[node.name] if record.uuid not in known]
 
-    def _replaced_records(self, node: Node) -> list[purge.Record]:
+    def _replaced_records(self, node: Node) -> list[purge.ConfiguredOsd]:
         """Return the OSDs that the host is configured to start at boot but whose disks are being replaced.
 
         All data is available without these OSDs, and their IDs are reserved for the new disks.

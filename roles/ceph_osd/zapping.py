@@ -10,7 +10,7 @@ from meshctl.services.systemd.removal import stop
 from meshctl.topology import Node
 
 from . import scripts
-from .purge import Record
+from .purge import ConfiguredOsd
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +78,7 @@ async def _zap(host: Host, device: DiskFacts, targets: Sequence[str], reason: st
     await host.run(argv, reason=reason, timeout=scripts.SECONDS)
 
 
-async def free_databases(node: Node, host: Host, replaced: Iterable[Record]) -> None:
+async def free_databases(node: Node, host: Host, replaced: Iterable[ConfiguredOsd]) -> None:
     """Erase the BlueStore databases of the replaced OSDs, so that the new OSDs can reuse the database devices.
 
     `replaced` contains the records from which the host starts those OSDs at boot. Call this function before deleting

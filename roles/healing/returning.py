@@ -6,7 +6,7 @@ A host whose instances were taken over returns to service automatically, but not
 import json
 
 from meshctl.agent import fencing
-from meshctl.agent.healing.states import LOCKED, State
+from meshctl.agent.healing.states import LOCKED, HealingState
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError, WaitError
 from meshctl.host.base import Host
@@ -27,7 +27,7 @@ async def wait_for_returning_hosts(cluster: Cluster) -> None:
     checks report any remaining problem.
     """
     states = await cluster.each(lambda _node, host: state(host))
-    healthy = [cluster.hosts[name] for name, (word, _) in states.items() if word is State.WATCHING]
+    healthy = [cluster.hosts[name] for name, (word, _) in states.items() if word is HealingState.WATCHING]
     for name, status in states.items():
         if healthy and _return_progress(*status):
             try:
@@ -48,9 +48,9 @@ async def _wait(cluster: Cluster, host: Host, other: Host) -> None:
     await host.until("the host to return to service", progress, timeout=SECONDS, every=0.5)
 
 
-def _return_progress(word: State, why: str) -> str:
+def _return_progress(word: HealingState, why: str) -> str:
     """Describe the progress of a returning host, or return "" if it is back or is waiting for an operator."""
-    return "" if word in {State.WATCHING, State.FLAPPING} or why == LOCKED else f"{word} {why}"
+    return "" if word in {HealingState.WATCHING, HealingState.FLAPPING} or why == LOCKED else f"{word} {why}"
 
 
 @parser

@@ -2,7 +2,7 @@
 
 from typing import ClassVar
 
-from meshctl.agent.healing.states import State
+from meshctl.agent.healing.states import HealingState
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -17,9 +17,11 @@ from .service import UNIT, state
 
 JOURNAL = f"journalctl -u {UNIT}"
 _ADVICE = {
-    State.STOPPED: "Run bootstrap to start the agent.",
-    State.STARTING: "Check that Incus and the Ceph monitors respond; the agent needs both.",
-    State.SILENT: f"systemd restarts a silent agent by itself. If this lasts, run `systemctl restart {UNIT}` there.",
+    HealingState.STOPPED: "Run bootstrap to start the agent.",
+    HealingState.STARTING: "Check that Incus and the Ceph monitors respond; the agent needs both.",
+    HealingState.SILENT: (
+        f"systemd restarts a silent agent by itself. If this lasts, run `systemctl restart {UNIT}` there."
+    ),
 }
 
 
@@ -79,10 +81,10 @@ class HealingRole(Role):
         return [problem for name, status in states.items() for problem in problems(name, *status)]
 
 
-def problems(host: str, word: State, why: str) -> list[Problem]:
+def problems(host: str, word: HealingState, why: str) -> list[Problem]:
     """Return a problem if the host's agent is not running, is still starting, or hangs."""
     if not (advice := _ADVICE.get(word)):
         return []
     what, seen = "the host cannot take over instances", why or "the agent is not running"
-    unit = UNIT if word is State.STOPPED else ""
+    unit = UNIT if word is HealingState.STOPPED else ""
     return [Problem(host, what, "an active healing agent", seen, JOURNAL, advice, unit=unit)]

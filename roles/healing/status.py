@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from meshctl.agent.healing.states import State as HealingState
+from meshctl.agent.healing.states import HealingState
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     Condition,

@@ -42,7 +42,7 @@ _OWNED = {
 }
 
 
-class State(Enum):
+class MemberState(Enum):
     """The membership state of a host in the Incus cluster."""
 
     MEMBER = "member"
@@ -92,7 +92,7 @@ class Census:
     """
 
     seed: str | None
-    states: Mapping[str, State]
+    states: Mapping[str, MemberState]
     disabled: Mapping[str, tuple[str, ...]]
     """For each host, the Incus units that are stopped or are not enabled at boot."""
     unread: frozenset[str]
@@ -113,10 +113,10 @@ async def take_census(cluster: Cluster) -> Census:
     seed = _seed(cluster, facts_by_host)
     _refuse_versions(facts_by_host, seed)
 
-    async def host_state(node: Node, host: Host) -> State:
+    async def host_state(node: Node, host: Host) -> MemberState:
         facts, first = facts_by_host[node.name], facts_by_host[seed] if seed else None
         state = _state(host, node, facts, first)
-        if state is State.FREE:
+        if state is MemberState.FREE:
             founder = seed is None and node == cluster.topology.nodes[0]
             state = await _standalone_state(cluster, host, facts, founder=founder)
             _refuse_former(cluster.topology, node, first)
@@ -222,15 +222,15 @@ def _check_members(host: Host, topology: Topology, members: Mapping[str, Member]
         )
 
 
-def _state(host: Host, node: Node, look: HostFacts, seed: HostFacts | None) -> State:
+def _state(host: Host, node: Node, look: HostFacts, seed: HostFacts | None) -> MemberState:
     members = (seed and seed.members) or {}
     listed = node.name in members
     server = look.server
     if server is None:
-        return State.ASLEEP if look.asleep else State.MEMBER if listed else State.STRAY
+        return MemberState.ASLEEP if look.asleep else MemberState.MEMBER if listed else MemberState.STRAY
     same_certificate = bool(seed and seed.server and seed.server.fingerprint == server.fingerprint)
     if not server.clustered:
-        return State.UNFINISHED if listed and same_certificate else State.FREE
+        return MemberState.UNFINISHED if listed and same_certificate else MemberState.FREE
     if not same_certificate:
         raise RefusedError(
             host.name,
@@ -244,25 +244,25 @@ def _state(host: Host, node: Node, look: HostFacts, seed: HostFacts | None) -> S
             advice=f"Rename the node to {server.name} in the topology, or correct its address.",
         )
     if not listed:
-        return State.STRAY
+        return MemberState.STRAY
     own = members[node.name]
-    return State.SILENT if own.status == "Offline" and "database-leader" in own.roles else State.MEMBER
+    return MemberState.SILENT if own.status == "Offline" and "database-leader" in own.roles else MemberState.MEMBER
 
 
-async def _standalone_state(cluster: Cluster, host: Host, look: HostFacts, *, founder: bool) -> State:
+async def _standalone_state(cluster: Cluster, host: Host, look: HostFacts, *, founder: bool) -> MemberState:
     """Return the state of a host whose Incus reports that it is standalone.
 
     After a failed join, Incus 6.0.4 also claims to be standalone, but all other requests hang while it waits for the
-    cluster database, even after a restart. A timeout therefore returns `State.STRAY`, and meshctl later inspects the
-    host's disk instead of querying Incus.
+    cluster database, even after a restart. A timeout therefore returns `MemberState.STRAY`, and meshctl later inspects
+    the host's disk instead of querying Incus.
     """
     try:
         return await _state_from_contents(cluster, host, look, founder=founder)
     except CommandTimeout:
-        return State.STRAY
+        return MemberState.STRAY
 
 
-async def _state_from_contents(cluster: Cluster, host: Host, look: HostFacts, *, founder: bool) -> State:
+async def _state_from_contents(cluster: Cluster, host: Host, look: HostFacts, *, founder: bool) -> MemberState:
     """Return FREE, LEFTOVER or IN_USE. Raise RefusedError if the standalone Incus has data that joining would delete.
 
     `founder` is true for the host that will create the cluster, which is the only host that can keep its data.
@@ -285,7 +285,7 @@ async def _state_from_contents(cluster: Cluster, host: Host, look: HostFacts, *,
     if seen := "; ".join(f"{what}: {', '.join(found)}" for what, found in kept.items() if found):
         if founder:
             await adoption.check(cluster, host, seen)
-            return State.IN_USE
+            return MemberState.IN_USE
         raise RefusedError(
             host.name,
             f"Incus on this host is in use and is not part of the cluster ({seen})",
@@ -293,4 +293,4 @@ async def _state_from_contents(cluster: Cluster, host: Host, look: HostFacts, *,
             "or remove the host from the topology. Only the first host of a new cluster can keep them.",
         )
     copies = any(owned[what] for what in copied)
-    return State.LEFTOVER if leftover.ok or copies else State.FREE
+    return MemberState.LEFTOVER if leftover.ok or copies else MemberState.FREE

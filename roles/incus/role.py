@@ -30,7 +30,7 @@ from . import (
     member_config,
     proxy,
 )
-from .census import SERVICE, STARTUP, Census, State
+from .census import SERVICE, STARTUP, Census, MemberState
 from .sockets import Api, closed_address, sockets
 
 DROP_INS = {f"/etc/systemd/system/{unit}.d/meshctl.conf": f"{unit}.conf.j2" for unit in (SERVICE, STARTUP)}
@@ -86,7 +86,7 @@ class IncusRole(Role):
     async def _restart_without_proxy(self, node: Node, host: Host, cluster: Cluster, found: Census) -> None:
         """Restart a daemon that was started before its unit exempted the other members from the host's proxy."""
         reason = "Incus sends requests for other members to the proxy in its environment"
-        if found.seed and found.states[node.name] is State.MEMBER:
+        if found.seed and found.states[node.name] is MemberState.MEMBER:
             await api.restart(node, host, cluster.hosts[found.seed], reason)
         else:
             await daemon.restart(host, reason=f"{reason}; instances keep running")
@@ -104,11 +104,11 @@ class IncusRole(Role):
     async def _converge_member(self, node: Node, host: Host, cluster: Cluster, found: Census) -> None:
         state = found.states[node.name]
         seed, current_api = cluster.hosts[self._seed] if self._seed else None, found.apis.get(node.name)
-        if seed and (current_api is None or node.name in found.without_leader) and state is State.MEMBER:
+        if seed and (current_api is None or node.name in found.without_leader) and state is MemberState.MEMBER:
             await damaged.repair(host, seed, cluster)
         if seed and node.witness:  # Otherwise the witness would become a gateway as soon as it joins.
             await member_duties.assign_gateway_roles(self.topology, seed, extend=False)
-        if state is not State.MEMBER:
+        if state is not MemberState.MEMBER:
             current_api = await self._admit(state, node, host, cluster, seed) or current_api
         if idle := found.disabled[node.name]:
             # Do this after the join: these units wait for the daemon, which never starts while a join is stuck.
@@ -131,26 +131,28 @@ class IncusRole(Role):
         """
         if not self._census.states:
             await self.prepare(cluster)
-        asleep = [name for name, state in self._census.states.items() if state is State.ASLEEP]
+        asleep = [name for name, state in self._census.states.items() if state is MemberState.ASLEEP]
         if asleep:
             await together(*(_enable(cluster.hosts[name], self._census.disabled[name]) for name in asleep))
             await self.prepare(cluster)
         return self._census
 
-    async def _admit(self, state: State, node: Node, host: Host, cluster: Cluster, seed: Host | None) -> Api | None:
+    async def _admit(
+        self, state: MemberState, node: Node, host: Host, cluster: Cluster, seed: Host | None
+    ) -> Api | None:
         """Bring a host into the cluster, and return its API addresses, or None if it was already a member."""
-        if state is State.SILENT:
+        if state is MemberState.SILENT:
             await joining.await_heartbeat(self.topology, node, host, self.patience)
             return None
-        if state is State.UNFINISHED and seed:
+        if state is MemberState.UNFINISHED and seed:
             await joining.finish_join(node, host, seed)
             return None
-        if state is State.STRAY and seed and await joining.await_earlier_join(cluster, node, seed, self.patience):
+        if state is MemberState.STRAY and seed and await joining.await_earlier_join(cluster, node, seed, self.patience):
             return None
-        if state in {State.STRAY, State.LEFTOVER}:
-            await joining.reset(node, host, seed if state is State.STRAY else None)
+        if state in {MemberState.STRAY, MemberState.LEFTOVER}:
+            await joining.reset(node, host, seed if state is MemberState.STRAY else None)
         clients = await api.initial_address(self.topology, node, host)
-        if state is State.IN_USE:
+        if state is MemberState.IN_USE:
             await adoption.record_data(host)
             await adoption.keep_bridge_addresses(host)
             clients = api.kept_address(self.topology, node, self._census.apis[node.name]) or clients

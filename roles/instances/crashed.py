@@ -21,7 +21,7 @@ def findings(topology: Topology, inventory: Inventory) -> Iterator[Finding]:
             yield _finding(topology, instance, record)
 
 
-def _finding(topology: Topology, instance: Instance, record: crashes.Record) -> Finding:
+def _finding(topology: Topology, instance: Instance, record: crashes.CrashRecord) -> Finding:
     shown, fix = f"{JOURNAL} -g '^instance '", f"Run `meshctl why {topology.source}` to see how the instance ended."
     if not crashes.is_down(instance):
         evidence = f"{instance} crashed within the last hour, and is {'running' if instance.running else 'stopped'}"

@@ -3,14 +3,14 @@
 from collections.abc import Iterator, Mapping
 
 from meshctl.agent.observer.guest_disks import FIGURE, FULL, Usage
-from meshctl.agent.observer.record import FILE, Record
+from meshctl.agent.observer.record import FILE, ObserverRecord
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.topology import Topology
 
 DISK_FULL = KnownIssue("instance-disk-full", f"A file system of an instance is {100 * FULL:.0f} % full.", advisory=True)
 
 
-def notes(topology: Topology, records: Mapping[str, Record]) -> Iterator[Finding]:
+def notes(topology: Topology, records: Mapping[str, ObserverRecord]) -> Iterator[Finding]:
     """Yield a note for each instance with a nearly full file system."""
     fix = (
         "Delete files in the instance, or enlarge its disk. For an instance in the topology, raise the size under "

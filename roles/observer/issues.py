@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from meshctl.agent.observer import daemons, files, guests, networks, osds, system_disk, uplink, writes
-from meshctl.agent.observer.record import FILE, UNIT, Fault, Record
+from meshctl.agent.observer.record import FILE, UNIT, Fault, ObserverRecord
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.host.wait import listed
 from meshctl.services.observations import Observation
@@ -108,7 +108,7 @@ def findings(topology: Topology, seen: Mapping[str, Observation]) -> list[Findin
     return sorted(found.values(), key=lambda one: order.get(one.issue, len(order)))
 
 
-def notes(seen: Mapping[str, Record]) -> Iterator[Finding]:
+def notes(seen: Mapping[str, ObserverRecord]) -> Iterator[Finding]:
     """Yield a note for each slow disk whose copy is kept."""
     advice = (
         "The disk stays in service, because its copy protects your data. Desktop SSDs often slow down under synced "
@@ -119,7 +119,7 @@ def notes(seen: Mapping[str, Record]) -> Iterator[Finding]:
             yield LAGGING.on(host, evidence, advice, "ceph osd perf")
 
 
-def _causes(record: Record) -> Iterator[Fault]:
+def _causes(record: ObserverRecord) -> Iterator[Fault]:
     for fault in record.faults:
         if fault.issue == uplink.SILENT and (names := record.figures.get("in_lan")):
             yield replace(

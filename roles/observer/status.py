@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 
 from meshctl.agent.observer import daemons, networks, osds, system_disk, uplink, writes
-from meshctl.agent.observer.record import Record
+from meshctl.agent.observer.record import ObserverRecord
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import TOO_SLOW, Condition, Part, State, Status, answer_or_error, split
 from meshctl.services.observations import Observation, read_observation
@@ -38,18 +38,18 @@ def derive_condition(topology: Topology, seen: Mapping[str, Observation]) -> Con
     )
 
 
-def _with(records: Mapping[str, Record], issue: str) -> list[str]:
+def _with(records: Mapping[str, ObserverRecord], issue: str) -> list[str]:
     return [name for name, record in records.items() if record.has(issue)]
 
 
-def _without_writes(records: Mapping[str, Record]) -> list[str]:
+def _without_writes(records: Mapping[str, ObserverRecord]) -> list[str]:
     """Return the hosts whose instances cannot write. An empty host may merely be fenced, if the others can write."""
     others_write = any("write_seconds" in one.figures for one in records.values())
     stalled = _with(records, writes.STALLED)
     return [name for name in stalled if not others_write or records[name].figures.get("instances") != []]
 
 
-def _effects(records: Mapping[str, Record]) -> Iterator[str]:
+def _effects(records: Mapping[str, ObserverRecord]) -> Iterator[str]:
     if hosts := _without_writes(records):
         yield f"instances on {', '.join(hosts)} cannot write"
     for name, record in records.items():
@@ -62,12 +62,12 @@ def _effects(records: Mapping[str, Record]) -> Iterator[str]:
         yield "some instances cannot be reached from outside"
 
 
-def _write_time(records: Mapping[str, Record]) -> Iterator[str]:
+def _write_time(records: Mapping[str, ObserverRecord]) -> Iterator[str]:
     if seconds := [one.figures["write_seconds"] for one in records.values() if "write_seconds" in one.figures]:
         yield f"a synced write takes {1000 * max(seconds):.0f} ms"
 
 
-def _unreliable_hosts(records: Mapping[str, Record]) -> Iterator[tuple[str, str]]:
+def _unreliable_hosts(records: Mapping[str, ObserverRecord]) -> Iterator[tuple[str, str]]:
     for name, record in records.items():
         yield from ((name, one.part) for one in record.faults if one.issue in {osds.STALLING, system_disk.FAILED})
 

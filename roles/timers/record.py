@@ -11,7 +11,7 @@ DUMP = {"prefix": "config-key dump", "key": TIMERS, "format": "json"}
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class TimerRecord:
     """The schedule and the last result of one timer."""
 
     schedule: str
@@ -41,7 +41,7 @@ def remove_command(name: str) -> dict[str, Any]:
 
 
 @parser
-def records(dump: str) -> dict[str, Record]:
+def records(dump: str) -> dict[str, TimerRecord]:
     """Parse the output of `config-key dump` into records, keyed by timer name."""
     entries = {key.removeprefix(TIMERS): json.loads(value) for key, value in json.loads(dump).items()}
-    return {name: Record(**fields | {"done": tuple(fields["done"])}) for name, fields in entries.items()}
+    return {name: TimerRecord(**fields | {"done": tuple(fields["done"])}) for name, fields in entries.items()}

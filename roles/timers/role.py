@@ -17,7 +17,7 @@ from meshctl.topology.standalone import standalone
 
 from . import authority, examiner, files, program, remote, repositories
 from .files import DIRECTORY, KEY, RUNNER, SERVICE, SOCKET, SSH_CONFIG, STATE, TIMER
-from .record import DUMP, Record, records, remove_command
+from .record import DUMP, TimerRecord, records, remove_command
 from .removal import retire
 
 _KEYS = ("sh", "-c", f"cat {KEY}.pub && cat /etc/ssh/ssh_host_*_key.pub")
@@ -189,12 +189,12 @@ async def store_ca(node: Node, host: Host, cluster: Cluster) -> None:
         await authority.write_ca_file(host, await authority.wanted_ca_file(host, cluster, key))
 
 
-async def read_records(host: Host) -> dict[str, Record]:
+async def read_records(host: Host) -> dict[str, TimerRecord]:
     """Read the record of each timer from Ceph."""
     return (await ceph.ask(host, DUMP))[0].read(records)
 
 
-def unarmed_timers(topology: Topology, kept: dict[str, Record]) -> list[str]:
+def unarmed_timers(topology: Topology, kept: dict[str, TimerRecord]) -> list[str]:
     """Return the names of the timers that are new or whose schedule has changed."""
     return [
         name for name, timer in topology.timers.items() if name not in kept or kept[name].schedule != timer.schedule

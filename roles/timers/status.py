@@ -25,7 +25,7 @@ from meshctl.host.base import Host
 from meshctl.topology import Topology
 
 from .files import SERVICE
-from .record import Record
+from .record import TimerRecord
 from .role import TimersRole, read_records
 
 FAILED = KnownIssue("timer-failed", "A scheduled backup, reboot or certificate renewal failed or was refused.")
@@ -50,7 +50,7 @@ async def condition(cluster: Cluster) -> Condition | None:
     by_host, silent = split(gates)
     if not by_host:
         return no_answer(silent)
-    records, states = next(iter(split(dumps)[0].values()), (dict[str, Record](), dict[str, BackupState]()))
+    records, states = next(iter(split(dumps)[0].values()), (dict[str, TimerRecord](), dict[str, BackupState]()))
     problems = tuple(one for own in by_host.values() for one in own)
     found = tuple(
         one for name in topology.timers if name in records for one in findings(name, records[name], time.time())
@@ -63,7 +63,7 @@ async def condition(cluster: Cluster) -> Condition | None:
     )
 
 
-async def _read_results(topology: Topology, host: Host) -> tuple[dict[str, Record], dict[str, BackupState]]:
+async def _read_results(topology: Topology, host: Host) -> tuple[dict[str, TimerRecord], dict[str, BackupState]]:
     """Return the records and the states of the backups by timer. A backup that is still running has missed nothing."""
     records, stored = await read_records(host), await read_states(host) if topology.repositories else {}
     states = {name: stored.get(key_of(one.to), BackupState()) for name, one in topology.repositories.items()}
@@ -82,7 +82,7 @@ def outdated(topology: Topology, states: dict[str, BackupState], now: float) -> 
             yield OUTDATED.on(topology.nodes[0].name, evidence, fix, f"journalctl -u {SERVICE}")
 
 
-def _detail(topology: Topology, kept: dict[str, Record], states: dict[str, BackupState]) -> str:
+def _detail(topology: Topology, kept: dict[str, TimerRecord], states: dict[str, BackupState]) -> str:
     last = {name: f" (done {one.window[5:10]})" for name, one in kept.items() if one.over and not one.failure}
     last |= {name: f" (running: {one.progress})" for name, one in states.items() if one.running_until > time.time()}
     schedules = [f"{name} {one.schedule}{last.get(name, '')}" for name, one in topology.timers.items()]
@@ -90,7 +90,7 @@ def _detail(topology: Topology, kept: dict[str, Record], states: dict[str, Backu
     return ", ".join(schedules + scrubs)
 
 
-def findings(name: str, record: Record, now: float) -> Iterator[Finding]:
+def findings(name: str, record: TimerRecord, now: float) -> Iterator[Finding]:
     """Report whether the job's last run failed, was missed, or left data out of the backup."""
     again, journal = f"The job runs again {record.schedule}.", f"journalctl -u {SERVICE}"
     if record.failure:

@@ -140,7 +140,7 @@ def test_a_disk_is_not_compared_with_one_that_is_bypassed(cluster, node1):
 
 
 def test_the_disk_of_a_purged_osd_gets_no_verdict(node1):
-    node1.probe._disks = {osd: osd_disks.Disk(queues={"sdb": (0, math.inf)}) for osd in (0, 9)}
+    node1.probe._disks = {osd: osd_disks.DiskHistory(queues={"sdb": (0, math.inf)}) for osd in (0, 9)}
     assert [(osd, verdict) for osd, verdict, _ in node1.probe._verdicts(Storage.read(node1))] == [(0, HUNG)]
 
 

@@ -7,8 +7,8 @@ import pytest
 
 from meshctl.agent import rescue
 from meshctl.agent.fencing import KEYS
-from meshctl.agent.healing.facts import Record
-from meshctl.agent.healing.states import Phase, State
+from meshctl.agent.healing.facts import HealingRecord
+from meshctl.agent.healing.states import HealingState, Phase
 from meshctl.agent.instances import mobility, moving, placement
 from tests.fakes.healing_world import World
 
@@ -237,12 +237,12 @@ def test_so_does_one_that_is_removed_while_it_closes_its_disks(returned):
 
 
 def test_a_host_that_flaps_stays_out_until_it_has_run_for_a_day(returned):
-    returned.ceph(Record(out=True, losses=(1, 2, 3)).store_command("node3"))
+    returned.ceph(HealingRecord(out=True, losses=(1, 2, 3)).store_command("node3"))
     returned.passes(600, own := returned.agent(3))
     assert (own.report.state, returned.done) == ("flapping", ["release", "blocklist rm"])
     returned.now += 86400
     returned.passes(60, own)
-    assert (own.report.state, Record.of("node3", returned.keys)) == ("watching", Record())
+    assert (own.report.state, HealingRecord.of("node3", returned.keys)) == ("watching", HealingRecord())
 
 
 @pytest.mark.parametrize(
@@ -265,4 +265,4 @@ def test_an_oldest_member_whose_agent_does_not_know_the_lease_keeps_its_turn(wor
 def test_the_manual_draws_every_state():
     page = (Path(__file__).parents[2] / "docs/explanation/healing.md").read_text()
     section = page.partition("## States")[2].partition("\n## ")[0]
-    assert [one for one in (*State, *Phase) if one.value not in section] == []
+    assert [one for one in (*HealingState, *Phase) if one.value not in section] == []

@@ -10,7 +10,7 @@ from meshctl.agent import database, fencing, verdict
 from meshctl.agent.database import EVACUATED, NORMAL
 from meshctl.agent.fencing import KEYS
 from meshctl.agent.healing import facts, takeover
-from meshctl.agent.healing.facts import DAY, FLAPS, Member, Record, Storage
+from meshctl.agent.healing.facts import DAY, FLAPS, HealingRecord, Member, Storage
 from meshctl.agent.healing.lease import PRECEDENCE, Lease
 from meshctl.agent.healing.states import Phase
 from meshctl.agent.healing.takeover import BOOTING, BUSY, CONFIRMED, Takeover
@@ -105,8 +105,8 @@ def test_a_member_serves_only_while_it_is_online_and_not_evacuated():
 
 
 def test_a_host_without_a_record_is_not_out_and_flaps_at_its_third_loss():
-    assert (storage_with().record("node3"), storage_with().last_alive("node3")) == (Record(), 0)
-    assert [Record(losses=(1,) * count).flaps for count in (FLAPS - 1, FLAPS)] == [False, True]
+    assert (storage_with().record("node3"), storage_with().last_alive("node3")) == (HealingRecord(), 0)
+    assert [HealingRecord(losses=(1,) * count).flaps for count in (FLAPS - 1, FLAPS)] == [False, True]
 
 
 def test_the_osds_of_a_host_are_known_by_its_address_or_its_bucket():
@@ -167,7 +167,7 @@ def test_the_verdict_of_the_route_watch_lasts_but_counts_only_for_a_member_that_
         ([LAN], BUSY * SILENCE - 1, None, False),
         ([], BUSY * SILENCE - 1, None, True),
         ([ADDRESS], BUSY * SILENCE, None, True),
-        ([ADDRESS], BUSY * SILENCE - 1, Record(out=True), True),
+        ([ADDRESS], BUSY * SILENCE - 1, HealingRecord(out=True), True),
     ],
 )
 def test_a_member_that_answers_pings_gets_more_time_unless_its_takeover_has_begun(
@@ -183,9 +183,9 @@ def test_a_member_that_answers_pings_gets_more_time_unless_its_takeover_has_begu
         (LOST, None, False, Phase.LOST),
         (LOST, None, True, Phase.LOST),
         (OUT, None, True, Phase.ABSENT),
-        (OUT, Record(out=True), False, Phase.LOST),
-        (OUT, Record(out=True), True, Phase.OUT),
-        (replace(OUT, silence=0), Record(out=True), True, Phase.ABSENT),
+        (OUT, HealingRecord(out=True), False, Phase.LOST),
+        (OUT, HealingRecord(out=True), True, Phase.OUT),
+        (replace(OUT, silence=0), HealingRecord(out=True), True, Phase.ABSENT),
     ],
 )
 def test_a_member_is_out_only_when_healing_has_evacuated_and_fenced_it(host, member, record, fenced, phase):
@@ -208,7 +208,7 @@ def test_an_agent_that_has_lost_the_lease_does_not_fence(host):
 
 
 def test_the_lease_is_released_when_nothing_is_left_to_do(host):
-    finished = storage_with(Record(out=True), fenced=True)
+    finished = storage_with(HealingRecord(out=True), fenced=True)
     assert (host.step(OUT, finished), host.done) == (False, ["release"])
     host.web.running = False
     assert (host.step(LOST, storage_with()), host.done) == (False, ["inventory", "release"])
@@ -217,7 +217,7 @@ def test_the_lease_is_released_when_nothing_is_left_to_do(host):
     assert (host.step(OUT, finished), host.done) == (False, [])
 
 
-WAITING = Record(out=True, starting=(1,))
+WAITING = HealingRecord(out=True, starting=(1,))
 
 
 def test_an_instance_of_a_fenced_member_is_started_until_that_has_succeeded(host):
@@ -258,7 +258,7 @@ def test_an_instance_that_healing_has_yet_to_start_is_healed_again(host):
 @pytest.mark.parametrize(("member", "out", "is_new"), [(OUT, True, False), (LOST, True, True), (OUT, False, True)])
 def test_each_loss_counts_once_and_for_a_day(host, member, out, is_new):
     losses = [host.now - age for age in (DAY, DAY - 1, SILENCE + 1, SILENCE)]
-    host.takeover._fence(member, Record(out, tuple(losses)), [])
+    host.takeover._fence(member, HealingRecord(out, tuple(losses)), [])
     assert host.stored[0][1]["losses"] == ([*losses[1:3], host.now] if is_new else losses)
 
 
@@ -274,14 +274,14 @@ def test_each_loss_counts_once_and_for_a_day(host, member, out, is_new):
 )
 def test_a_member_that_has_returned_meanwhile_is_not_fenced(host, monkeypatch, member, out, is_fenced):
     monkeypatch.setattr(facts, "members", lambda _system: {"node3": member} if member else {})
-    monkeypatch.setattr(facts, "storage", lambda _system: storage_with(Record(out=out)))
+    monkeypatch.setattr(facts, "storage", lambda _system: storage_with(HealingRecord(out=out)))
     monkeypatch.setattr(fencing, "_cephfs_clients", lambda _system, _address: [])
     host.ceph = lambda command: host.done.append(command["prefix"])
     if is_fenced:
-        host.takeover._fence(LOST, Record(), [])
+        host.takeover._fence(LOST, HealingRecord(), [])
     else:
         with pytest.raises(OSError, match="has returned or was removed"):
-            host.takeover._fence(LOST, Record(), [])
+            host.takeover._fence(LOST, HealingRecord(), [])
     assert ("osd blocklist" in host.done) is is_fenced
 
 

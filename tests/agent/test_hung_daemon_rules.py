@@ -5,7 +5,7 @@ import pytest
 from meshctl.agent.observer import daemons, record, serving, system_disk
 from meshctl.agent.observer.daemons import PERIOD, REPORT, RESTART, RESTARTS, STARTUP, DaemonProbe
 from meshctl.agent.observer.questions import Daemon
-from meshctl.agent.observer.record import Fault, Record
+from meshctl.agent.observer.record import Fault, ObserverRecord
 from tests.fakes.system import SimulatedSystem
 
 PID_FILE = "/run/frr/ospfd.pid"
@@ -109,7 +109,7 @@ def test_a_routing_daemon_is_judged_by_its_own_process(routing):
 
 
 def test_a_daemon_is_not_killed_while_the_system_disk_is_full(host):
-    Record(host.now, [Fault(system_disk.FULL, "", "")]).publish(host)
+    ObserverRecord(host.now, [Fault(system_disk.FULL, "", "")]).publish(host)
     assert ("without the system disk" in host.evidence_after(RESTART), host.kills) == (True, [])
 
 

@@ -13,7 +13,7 @@ from meshctl.agent.instances.inventory import DISK, NIC, Device, Instance, Inven
 from meshctl.agent.observer import files, guests, neighbours, networks, record
 from meshctl.agent.observer.daemons import DaemonProbe
 from meshctl.agent.observer.loop import Observer, Probe
-from meshctl.agent.observer.record import Fault, Reading, Record
+from meshctl.agent.observer.record import Fault, ObserverRecord, Reading
 from meshctl.agent.observer.system_disk import SystemDiskProbe
 from meshctl.agent.observer.uplink import UplinkProbe
 from meshctl.agent.observer.writes import WriteProbe
@@ -107,7 +107,7 @@ def test_a_daemon_with_a_reason_to_be_silent_is_left_alone(host, reason):
     host.locked, incus.releasing = reason == "a run of meshctl", "7" * (reason == "healing")
     host.write("/sys/fs/cgroup/system.slice/incus.service/io.pressure", f"some avg10={99 * (reason == 'for a disk')}")
     host.write("/proc/77/stat", f"77 (incusd) {'D' if reason == 'in the kernel' else 'S'} 1")
-    Record(host.now + 32, [Fault("system-disk-failed", "", "")] * (reason == "system disk")).publish(host)
+    ObserverRecord(host.now + 32, [Fault("system-disk-failed", "", "")] * (reason == "system disk")).publish(host)
     assert reason in incus.rounds(5)
     assert not incus.kills
 
@@ -167,7 +167,7 @@ def test_a_ceph_daemon_is_restarted_only_if_it_is_known_to_serve_nobody(host, un
 @pytest.mark.parametrize("frozen", [False, True])
 def test_a_bypassed_osd_may_wait_for_its_test_write(host, frozen):
     daemon = SilentCephDaemon(host, "ceph-osd@0", ceph_maps("node1", 1), frozen=frozen)
-    Record(host.now + 24, [Fault("disk-bypassed", "osd.0", "", {"osd": "0"})]).publish(host)
+    ObserverRecord(host.now + 24, [Fault("disk-bypassed", "osd.0", "", {"osd": "0"})]).publish(host)
     assert (bool(daemon.rounds(4)), daemon.kills) == (frozen, frozen)
 
 

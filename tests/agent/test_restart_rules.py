@@ -9,7 +9,7 @@ from meshctl.agent import database
 from meshctl.agent.guard.events import Stop
 from meshctl.agent.guard.restarts import RECORDS, SETTLE, Restarts
 from meshctl.agent.instances import crashes, marks, moving
-from meshctl.agent.instances.crashes import CLOSED, GIVEN_UP, WAITING, WINDOW, Record
+from meshctl.agent.instances.crashes import CLOSED, GIVEN_UP, WAITING, WINDOW, CrashRecord
 from meshctl.agent.instances.inventory import Instance, Inventory, Member
 from tests.fakes.system import SimulatedSystem
 
@@ -64,7 +64,7 @@ class Host(SimulatedSystem):
         self.guard.check()
 
     def record(self, state, *, last_start=STARTED, age=0):
-        self.web.config[marks.CRASHES] = str(Record(state, 1, last_start, (int(self.now) - age,)))
+        self.web.config[marks.CRASHES] = str(CrashRecord(state, 1, last_start, (int(self.now) - age,)))
 
     def crashes(self):
         """Return the state of the record of `web`, and its number of crashes."""
@@ -169,7 +169,7 @@ def test_a_crash_after_a_start_by_hand_is_a_new_one(host):
 
 
 def test_the_last_crash_says_that_the_instance_stays_stopped(host, caplog):
-    host.web.config[marks.CRASHES] = str(Record(CLOSED, 1, STARTED, (int(host.now),) * len(crashes.DELAYS)))
+    host.web.config[marks.CRASHES] = str(CrashRecord(CLOSED, 1, STARTED, (int(host.now),) * len(crashes.DELAYS)))
     host.stop()
     host.check_after(SETTLE)
     assert (caplog.messages[-1], host.starts) == ("instance web stays stopped after 3 restarts", [])

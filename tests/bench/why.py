@@ -19,7 +19,7 @@ from pathlib import Path
 from meshctl.cli.view.timeline import timeline_lines
 from meshctl.condition.timeline import reader
 from meshctl.condition.timeline.build import LIMIT
-from meshctl.condition.timeline.logs import Record, host_log
+from meshctl.condition.timeline.logs import LogMessage, host_log
 from meshctl.condition.timeline.rules import CEPH, PATTERNS
 from tests.unit.timeline.captures import START, captured, explain
 
@@ -39,10 +39,10 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss, Path("/proc/self/s
 
 def records_of_day(incidents, day):
     records = [
-        Record(one.at + day * DAY, one.source, one.message.replace("2026", str(2026 + day))) for one in incidents
+        LogMessage(one.at + day * DAY, one.source, one.message.replace("2026", str(2026 + day))) for one in incidents
     ]
     start = START.timestamp() + day * DAY
-    records += (Record(start + at, source, text) for step, source, text in ROUTINE for at in range(3600, DAY, step))
+    records += (LogMessage(start + at, source, text) for step, source, text in ROUTINE for at in range(3600, DAY, step))
     return sorted(records, key=lambda one: one.at)
 
 

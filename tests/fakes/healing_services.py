@@ -7,7 +7,7 @@ from meshctl.agent import strays
 from meshctl.agent.failover.loop import RouteWatch
 from meshctl.agent.failover.peer import Peer
 from meshctl.agent.healing.loop import EVERY
-from meshctl.agent.healing.states import State
+from meshctl.agent.healing.states import HealingState
 from meshctl.agent.instances import moving
 from tests.fakes.healing_files import is_machine
 from tests.fakes.healing_process import Process
@@ -27,7 +27,7 @@ class HealingAgent(Process):
 
     @property
     def returning(self):
-        return self.agent.report.state is State.RETURNING
+        return self.agent.report.state is HealingState.RETURNING
 
     def iterate(self):
         if self.now < self._due and not self.agent.has_news():

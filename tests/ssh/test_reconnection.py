@@ -10,7 +10,7 @@ import asyncssh
 import pytest
 
 from meshctl.contract.cluster import Cluster
-from meshctl.engine.events import State
+from meshctl.engine.events import StepState
 from meshctl.engine.steps import host_step, in_turn
 from meshctl.errors import HostError, RolledBackError, WaitError
 from meshctl.host.clusterlock import break_lock, look
@@ -95,7 +95,7 @@ async def test_the_run_goes_on_and_reports_the_changes_of_both_attempts(rig, tmp
     report = await rig.run(rig.step("create", create), rig.step("cut", rig.cutting_once()), last)
 
     assert (report.ok, report.interrupted) == (True, False)
-    assert states(report) == dict.fromkeys(("create@node1", "cut@node1", "last@node3"), State.CHANGED)
+    assert states(report) == dict.fromkeys(("create@node1", "cut@node1", "last@node3"), StepState.CHANGED)
     assert report.notes == ("the run lost its connection to node1, node2, node3, connected again and resumed",)
     assert (
         "lost the connection or the lock on node1, node2, node3; connecting again for up to 20 s" in rig.operator.said
@@ -135,7 +135,7 @@ async def test_the_run_stops_if_another_has_held_the_lock_meanwhile(rig):
             pass
 
     report = await rig.run(rig.step("cut", rig.cutting_once(another_run)))
-    assert (report.stopped.exit_code, states(report)) == (5, {"cut@node1": State.INTERRUPTED})
+    assert (report.stopped.exit_code, states(report)) == (5, {"cut@node1": StepState.INTERRUPTED})
     assert "had it while this run was cut off" in report.stopped.message
 
 
@@ -203,7 +203,11 @@ async def test_a_host_that_does_not_return_is_named(rig, server):
     lost = rig.step("cut", rig.cutting_once(refuse_logins, ["node1"]))
     report = await rig.run([lost, other], rig.step("last", lambda host: host.query(["true"])))
 
-    assert states(report) == {"cut@node1": State.FAILED, "other@node2": State.CHANGED, "last@node1": State.BLOCKED}
+    assert states(report) == {
+        "cut@node1": StepState.FAILED,
+        "other@node2": StepState.CHANGED,
+        "last@node1": StepState.BLOCKED,
+    }
     assert not report.interrupted
     assert report.notes[0].startswith("node1 did not return within 0.5 s: ")
     assert any(line.startswith("cut@node1: failed; node1: ") for line in rig.operator.said)
@@ -217,7 +221,7 @@ async def test_a_host_that_returns_with_another_key_is_not_used(rig, server):
         server.commands.clear()
 
     report = await rig.run(rig.step("cut", rig.cutting_once(replace_the_host)))
-    assert (states(report), server.commands) == ({"cut@node1": State.FAILED}, [])
+    assert (states(report), server.commands) == ({"cut@node1": StepState.FAILED}, [])
     assert report.notes[0].startswith("node1 was not trusted again: ")
 
 
@@ -230,7 +234,7 @@ async def test_a_step_that_always_cuts_its_connection_is_given_up(rig):
         await host.query(["true"])
 
     report = await rig.run(rig.step("cut", work))
-    assert (states(report), len(calls)) == ({"cut@node1": State.FAILED}, REPEATS + 1)
+    assert (states(report), len(calls)) == ({"cut@node1": StepState.FAILED}, REPEATS + 1)
     assert "so the run gave up" in report.notes[-1]
 
 
@@ -257,7 +261,7 @@ async def test_a_real_failure_is_not_repeated(rig, error):
         raise error
 
     report = await rig.run(rig.step("fail", work))
-    assert (states(report), len(calls), report.notes) == ({"fail@node1": State.FAILED}, 1, ())
+    assert (states(report), len(calls), report.notes) == ({"fail@node1": StepState.FAILED}, 1, ())
 
 
 async def test_a_rollback_is_repeated_once_if_no_host_was_reachable(rig):
@@ -269,7 +273,7 @@ async def test_a_rollback_is_repeated_once_if_no_host_was_reachable(rig):
         raise RolledBackError(host.name, "cut off", ())
 
     report = await rig.run(rig.step("change", work))
-    assert (states(report), len(calls)) == ({"change@node1": State.FAILED}, 2)
+    assert (states(report), len(calls)) == ({"change@node1": StepState.FAILED}, 2)
 
 
 async def test_an_inspection_without_a_connection_is_repeated_before_any_change(rig):

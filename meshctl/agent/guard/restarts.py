@@ -12,7 +12,7 @@ from queue import SimpleQueue
 
 from meshctl.agent import database
 from meshctl.agent.instances import crashes, marks, moving, permission
-from meshctl.agent.instances.crashes import CLOSED, GIVEN_UP, WAITING, Record
+from meshctl.agent.instances.crashes import CLOSED, GIVEN_UP, WAITING, CrashRecord
 from meshctl.agent.instances.inventory import Instance, Member
 from meshctl.agent.system import System
 
@@ -141,7 +141,7 @@ class Restarts:
             self._record_crash(instance, last_start, f"failed to restart: {error or 'it stopped at once'}")
         del self._starts[instance.id]
 
-    def _store(self, instance: Instance, record: Record | None) -> None:
+    def _store(self, instance: Instance, record: CrashRecord | None) -> None:
         if record:
             self._system.sql(database.set_key(instance.id, marks.CRASHES, str(record)))
             instance.config[marks.CRASHES] = str(record)

@@ -16,8 +16,8 @@ from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.agent.system import System
 
 from . import facts
-from .facts import DAY, Member, Record, Storage
-from .states import Report, State
+from .facts import DAY, HealingRecord, Member, Storage
+from .states import HealingState, Report
 from .watch import Watch
 
 HEALTHY_SECONDS = 30
@@ -79,22 +79,22 @@ class Comeback:
         """
         record = storage.record(member.name)
         if record.flaps and member.state != NORMAL and self._system.monotonic() - self._running_since < DAY:
-            return Report(State.FLAPPING, f"the host was lost {len(record.losses)} times within a day")
+            return Report(HealingState.FLAPPING, f"the host was lost {len(record.losses)} times within a day")
         if self._start_osd_machines(member, storage):
-            return Report(State.RETURNING, "the virtual machines of its OSDs are starting")
+            return Report(HealingState.RETURNING, "the virtual machines of its OSDs are starting")
         if fault := self._fault(member, storage):
-            return Report(State.RETURNING, fault)
+            return Report(HealingState.RETURNING, fault)
         if not self._watch.lasted("well", HEALTHY_SECONDS * 4 ** len(self._failures)):
             healthy = "Incus, Ceph and OVN are healthy; waiting to confirm that they stay healthy"
-            return Report(State.RETURNING, self._failures[-1] if self._failures else healthy)
+            return Report(HealingState.RETURNING, self._failures[-1] if self._failures else healthy)
         if member.state != NORMAL:
             self._resume(member)
         if waiting := self._start_waiting(member.name, record):
-            return Report(State.RETURNING, f"waiting to start {', '.join(map(str, waiting))}")
+            return Report(HealingState.RETURNING, f"waiting to start {', '.join(map(str, waiting))}")
         self._take_back_machines(member.name)
         self._close_record(member.name, record)
         _log.warning("%s is restored; instances that cannot move live stay where they are", member.name)
-        return Report(State.WATCHING)
+        return Report(HealingState.WATCHING)
 
     def _start_osd_machines(self, member: Member, storage: Storage) -> bool:
         """Start the stopped virtual machines that run the host's OSDs, and return whether there were any.
@@ -124,16 +124,16 @@ class Comeback:
             self._failures.append(str(failure))
             raise
 
-    def _close_record(self, name: str, record: Record) -> None:
+    def _close_record(self, name: str, record: HealingRecord) -> None:
         """Record that the host is back in service, unless it was lost again while its instances started or moved."""
         read_at = self._system.monotonic()
         storage, member = facts.storage(self._system), facts.members(self._system).get(name)
         if storage.record(name) != record or storage.fenced(self._address) or not member or member.state != NORMAL:
             raise OSError("the host's state changed while it returned to service")
         self._watch.require_fresh_state(read_at)
-        self._system.ceph(Record(losses=() if record.flaps else record.losses).store_command(name))
+        self._system.ceph(HealingRecord(losses=() if record.flaps else record.losses).store_command(name))
 
-    def _start_waiting(self, name: str, record: Record) -> list[Instance]:
+    def _start_waiting(self, name: str, record: HealingRecord) -> list[Instance]:
         """Start the instances that the takeover left stopped, and return those that need another attempt.
 
         An instance that fails to start is recorded for `meshctl doctor`, and is not tried again. An instance on an
@@ -149,7 +149,7 @@ class Comeback:
             _log.warning("%s failed to restart: %s", instance, error)
         return [one for one in self._pending(name, record) if self._tenant_rounds[one.tenant] < TENANT_ROUNDS]
 
-    def _pending(self, name: str, record: Record) -> list[Instance]:
+    def _pending(self, name: str, record: HealingRecord) -> list[Instance]:
         """Return the instances of this host, here or on another host in service, that are marked to be started."""
         found = moving.read_inventory(self._system)
         own = (

@@ -46,7 +46,7 @@ class Member:
 
 
 @dataclass(frozen=True)
-class Record:
+class HealingRecord:
     """The healing state of a host, as kept in Ceph's config-key store."""
 
     out: bool = False
@@ -57,7 +57,7 @@ class Record:
     """The IDs of the instances that have yet to start on a different host."""
 
     @classmethod
-    def of(cls, name: str, keys: dict[str, str]) -> "Record":
+    def of(cls, name: str, keys: dict[str, str]) -> "HealingRecord":
         """Return a host's record from the entries of the config-key store."""
         kept = json.loads(keys.get(f"{KEYS}{name}", "{}"))
         return cls(kept.get("out", False), tuple(kept.get("losses", ())), tuple(kept.get("starting", ())))
@@ -80,9 +80,9 @@ class Storage:
     keys: dict[str, str]
     tree: dict[str, Any]
 
-    def record(self, name: str) -> Record:
+    def record(self, name: str) -> HealingRecord:
         """Return the healing record of a host, or an empty record if none is stored."""
-        return Record.of(name, self.keys)
+        return HealingRecord.of(name, self.keys)
 
     def last_alive(self, name: str) -> float:
         """Return the time at which a host's agent last recorded in Ceph that the host is alive.

@@ -11,7 +11,7 @@ from .comeback import Comeback
 from .facts import Member, Storage
 from .lease import Lease
 from .ovn_filter import OvnFilter
-from .states import LOCKED, Report, State
+from .states import LOCKED, HealingState, Report
 from .takeover import BUSY, Takeover
 from .watch import Watch
 
@@ -44,7 +44,7 @@ class Agent:
         self._ovn_filter, self._alone = OvnFilter(system, ovn), max(ALONE, delay)
         self._peers: list[str] = []
         self._verdict = ""
-        self.report = Report(State.STARTING)
+        self.report = Report(HealingState.STARTING)
 
     def has_news(self) -> bool:
         """Return whether the route watch or the start of an instance calls for a check before the usual time."""
@@ -62,7 +62,7 @@ class Agent:
         absent = [one for one in members.values() if not one.serves and not self._system.host_reserved(one.name)]
         if all(one.online for one in absent) and (members or self._system.operated()):
             self._avoid([])
-        if self._name in serving and self.report.state is State.WATCHING and not absent:
+        if self._name in serving and self.report.state is HealingState.WATCHING and not absent:
             self._takeover.release_lease()
             return False
         storage = self._storage(members)
@@ -101,8 +101,8 @@ class Agent:
         try:
             members = facts.members(self._system)
         except OSError as error:
-            if self.report.state is State.STARTING:
-                self.report = Report(State.STARTING, str(error))
+            if self.report.state is HealingState.STARTING:
+                self.report = Report(HealingState.STARTING, str(error))
             return {}
         self._peers = [one.address.strip("[]") for one in members.values() if one.name != self._name]
         self._takeover.met |= {one.name for one in members.values() if one.online}
@@ -117,11 +117,11 @@ class Agent:
         if not self._peers[1:] or self._system.operated() or any(map(self._system.reaches, self._peers)):
             return
         is_due, is_overdue = self._watch.lasted("alone", self._alone), self._watch.lasted("alone", self._patience)
-        if not is_due or self.report.state is State.ALONE:
+        if not is_due or self.report.state is HealingState.ALONE:
             return
         if is_overdue or not self._system.reaches_any(*self._lan.values()):
             self.report = Report(
-                State.ALONE, "the host cannot reach any other host, and has stopped its instances on Ceph"
+                HealingState.ALONE, "the host cannot reach any other host, and has stopped its instances on Ceph"
             )
             self._comeback.release()
 
@@ -131,16 +131,16 @@ class Agent:
         if not (member and member.online):
             self._system.ceph({**fencing.record("set", f"{self._name}/alive"), "val": str(self._system.date())})
         if out and storage.fenced(self._address):
-            self.report = Report(State.FENCED, "other hosts have taken over this host's instances")
+            self.report = Report(HealingState.FENCED, "other hosts have taken over this host's instances")
             self._comeback.unfence(self._name)
-            self.report = Report(State.RETURNING, "Incus is starting")
+            self.report = Report(HealingState.RETURNING, "Incus is starting")
         elif self._comeback.releasing:
             if not self._system.operated():  # `recover` may be changing Incus
                 self._comeback.release()
         elif member and not out:
-            self.report = Report(State.WATCHING)
+            self.report = Report(HealingState.WATCHING)
         elif member and self._system.operated():
-            self.report = Report(State.RETURNING, LOCKED)
+            self.report = Report(HealingState.RETURNING, LOCKED)
         elif member:
             self.report = self._comeback.restore(member, storage)
 

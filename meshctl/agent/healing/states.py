@@ -18,7 +18,7 @@ LOCKED = "a run of meshctl holds the lock"
 """The reason that the agent reports while a run of meshctl delays a host's return to service."""
 
 
-class State(str, Enum):  # noqa: UP042  (Python 3.10 has no StrEnum)
+class HealingState(str, Enum):  # noqa: UP042  (Python 3.10 has no StrEnum)
     """The state of a host, as its own agent sees it."""
 
     STARTING = "starting"
@@ -56,7 +56,7 @@ class Phase(Enum):
 class Report(NamedTuple):
     """A host's state and the reason for it."""
 
-    state: State
+    state: HealingState
     reason: str = ""
 
     def __str__(self) -> str:
@@ -67,8 +67,8 @@ class Report(NamedTuple):
         """Return the report in the text of `FILE`, which is empty if no agent runs."""
         word, _, reason = text.strip().partition(" ")
         if word and old:
-            return cls(State.SILENT, f"the agent hangs, and its last state ({word}) is out of date")
+            return cls(HealingState.SILENT, f"the agent hangs, and its last state ({word}) is out of date")
         try:
-            return cls(State(word or State.STOPPED), reason)
+            return cls(HealingState(word or HealingState.STOPPED), reason)
         except ValueError:
-            return cls(State.STARTING, f"this version of meshctl does not know the state {word}")
+            return cls(HealingState.STARTING, f"this version of meshctl does not know the state {word}")

@@ -15,7 +15,7 @@ from meshctl.agent.system import System
 from meshctl.agent.verdict import SILENCE
 
 from . import facts
-from .facts import DAY, Member, Record, Storage
+from .facts import DAY, HealingRecord, Member, Storage
 from .lease import Lease
 from .restarts import Orphan, Restarts
 from .states import Phase
@@ -127,7 +127,7 @@ class Takeover:
     def _is_out(member: Member, storage: Storage) -> bool:
         return member.state == EVACUATED and storage.fenced(member.address)
 
-    def _fence(self, member: Member, record: Record, ran: list[Instance]) -> None:
+    def _fence(self, member: Member, record: HealingRecord, ran: list[Instance]) -> None:
         """Record the member's failure in Ceph, mark the member as evacuated, and add it to Ceph's blocklist.
 
         The blocklist entry is added last. When the agent on the failed host later sees that entry, it can rely on the
@@ -139,7 +139,7 @@ class Takeover:
         losses = record.losses if again else (*(then for then in record.losses if SILENCE < now - then < DAY), now)
         starting = tuple({*record.starting, *(one.id for one in ran)})
         self._watch.require_fresh_state()
-        self._system.ceph(Record(out=True, losses=losses, starting=starting).store_command(member.name))
+        self._system.ceph(HealingRecord(out=True, losses=losses, starting=starting).store_command(member.name))
         self._watch.require_fresh_state()
         self._system.sql(database.mark_evacuated(member.id))
         fencing.fence(self._system, member.address, lambda: self._confirm_loss(member.name))

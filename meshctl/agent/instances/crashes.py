@@ -18,7 +18,7 @@ _FORMAT = re.compile(rf"({WAITING}|{GIVEN_UP}|{CLOSED})( [0-9]{{1,12}}){{3,{len(
 
 
 @dataclass(frozen=True)
-class Record:
+class CrashRecord:
     """The value of the key `marks.CRASHES`."""
 
     state: str
@@ -38,20 +38,22 @@ class Record:
         return self.times[-1] + DELAYS[: len(self.times)][-1]
 
 
-def record_of(instance: Instance) -> Record | None:
+def record_of(instance: Instance) -> CrashRecord | None:
     """Return an instance's record, or None if the key is missing, malformed or copied from another instance."""
     if not _FORMAT.fullmatch(text := instance.config.get(marks.CRASHES, "")):
         return None
     state, number, last_start, *times = text.split()
-    return Record(state, instance.id, int(last_start), tuple(map(int, times))) if int(number) == instance.id else None
+    if int(number) != instance.id:
+        return None
+    return CrashRecord(state, instance.id, int(last_start), tuple(map(int, times)))
 
 
-def record_after_crash(instance: Instance, last_start: int, now: int, *, restart: bool) -> Record:
+def record_after_crash(instance: Instance, last_start: int, now: int, *, restart: bool) -> CrashRecord:
     """Return an instance's record with one more crash."""
     before = record_of(instance)
     recent = [at for at in before.times if now - at < WINDOW] if before and before.state != GIVEN_UP else []
     state = WAITING if len(recent) < len(DELAYS) else GIVEN_UP
-    return Record(state if restart else CLOSED, instance.id, last_start, (*recent[-len(DELAYS) :], now))
+    return CrashRecord(state if restart else CLOSED, instance.id, last_start, (*recent[-len(DELAYS) :], now))
 
 
 def is_down(instance: Instance) -> bool:

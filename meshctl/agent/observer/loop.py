@@ -14,7 +14,7 @@ from meshctl.agent.system import System
 from . import daemons, files, guest_disks, guests, networks, probation
 from .osds import OsdProbe
 from .peers import Peers
-from .record import Fault, Reading, Record
+from .record import Fault, ObserverRecord, Reading
 from .system_disk import SystemDiskProbe
 from .uplink import UplinkProbe
 from .writes import WriteProbe
@@ -81,7 +81,7 @@ class Observer:
             readings = [probe.reading for subject, probe in self._probes.items() if subject not in unknown]
             figures = {name: value for one in readings for name, value in one.figures.items()}
             faults = [fault for one in readings for fault in one.faults]
-            Record(self._system.date(), faults, figures, unknown).publish(self._system)
+            ObserverRecord(self._system.date(), faults, figures, unknown).publish(self._system)
             last_seen = _by_part([fault for probe in self._probes.values() for fault in probe.reading.faults])
             for key in sorted(last_seen.keys() - self._logged.keys()):
                 _log.warning("found %s [%s]: %s", *key, last_seen[key].evidence)

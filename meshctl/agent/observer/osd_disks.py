@@ -30,7 +30,7 @@ _LONGEST_STEP = 2
 
 
 @dataclass
-class Disk:
+class DiskHistory:
     """The recent history of one OSD's disk."""
 
     samples: deque[Sample] = field(default_factory=lambda: deque(maxlen=_WINDOW))
@@ -83,13 +83,13 @@ def _mean_commit(first: Sample, last: Sample) -> float:
     return (last.commit_seconds - first.commit_seconds) / count if count > 0 else 0
 
 
-def measure(system: System, disks: dict[int, Disk]) -> dict[int, Disk]:
+def measure(system: System, disks: dict[int, DiskHistory]) -> dict[int, DiskHistory]:
     """Add a sample for each OSD that answers, and return their disks. A starved OSD says nothing about its disk."""
     measured = {}
     for name in local_osds(system):
         osd = int(name.removeprefix("osd."))
         if sample := read_sample(system, name):
-            disk = measured[osd] = disks.get(osd, Disk())
+            disk = measured[osd] = disks.get(osd, DiskHistory())
             queues = _busy_devices(system, osd) | ({"bluestore": sample.commits} if sample.pending else {})
             disk.add(sample, queues, system.stretched(SLOW_COMMIT))
             if (disk.waiting or disk.slow_commits) and is_starved(system, f"ceph-osd@{osd}.service", "cpu", "memory"):

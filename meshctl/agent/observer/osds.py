@@ -28,7 +28,7 @@ class OsdProbe:
 
     def __init__(self, system: System, settings: Mapping[str, Any], peers: Peers) -> None:
         self._system, self._settings, self._name, self._peers = system, settings, settings["name"], peers
-        self._disks: dict[int, osd_disks.Disk] = {}
+        self._disks: dict[int, osd_disks.DiskHistory] = {}
         self._claims: dict[int, dict[str, Any]] = {}
         self._trials: dict[tuple[int, float], probation.Trial] = {}
         """The trial of each bypassed disk whose delay is nearly over, by its OSD and the time of its bypass."""
@@ -134,7 +134,7 @@ class OsdProbe:
             except OSError as error:
                 obstacle = f"the attempt has failed ({error})"
             else:
-                self._disks[osd] = osd_disks.Disk()
+                self._disks[osd] = osd_disks.DiskHistory()
                 return self._bypassed(osd, claim)
         evidence = f"{claim['part']} {symptom}. It is not bypassed, because {obstacle}"
         return Fault(STALLING, claim["part"], evidence, {"osd": str(osd), "path": claim["path"]})
@@ -167,7 +167,7 @@ class OsdProbe:
         return {"path": path, "part": f"osd.{osd} on {path} ({serials or 'no serial number'})"}
 
 
-def _symptom(disk: osd_disks.Disk, verdict: str, others: list[float]) -> str:
+def _symptom(disk: osd_disks.DiskHistory, verdict: str, others: list[float]) -> str:
     if verdict == HUNG:
         return f"completed no request for {disk.waiting:.0f} s"
     return f"took {disk.latency:.2f} s for a commit, against {min(others):.3f} s on another host"

@@ -32,7 +32,7 @@ class Reading:
 
 
 @dataclass(frozen=True)
-class Record:
+class ObserverRecord:
     """The current readings of all probes. `unknown` has the reason for each probe that has none."""
 
     time: float
@@ -41,7 +41,7 @@ class Record:
     unknown: dict[str, str] = field(default_factory=dict)
 
     @classmethod
-    def parse(cls, text: str) -> "Record":
+    def parse(cls, text: str) -> "ObserverRecord":
         """Ignore the keys that a later version may add."""
         data = json.loads(text)
         faults = [Fault(one["issue"], one["part"], one["evidence"], one["details"]) for one in data["faults"]]
@@ -56,9 +56,9 @@ class Record:
         draft.replace(system.path(FILE))
 
 
-def current(system: System) -> Record | None:
+def current(system: System) -> ObserverRecord | None:
     """Return this host's record, or None if it is missing or old."""
-    found = Record.parse(text) if (text := system.read(FILE)) else None
+    found = ObserverRecord.parse(text) if (text := system.read(FILE)) else None
     return found if found and abs(system.date() - found.time) < system.stretched(OLD) else None
 
 

@@ -23,7 +23,7 @@ _AT_ONCE = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Disk:
+class ImageToRestore:
     """An RBD image to restore."""
 
     image: Image
@@ -44,7 +44,7 @@ class Disk:
 
 
 async def write_drafts(
-    cluster: Cluster, chain: Sequence[Saved], disks: Mapping[Item, Sequence[Disk]]
+    cluster: Cluster, chain: Sequence[Saved], disks: Mapping[Item, Sequence[ImageToRestore]]
 ) -> dict[Item, str]:
     """Write the images, and return the error for each instance or volume whose data cannot be read."""
     if isinstance(chain[-1], Stored):
@@ -53,14 +53,14 @@ async def write_drafts(
     return {}
 
 
-async def _create(host: Host, disk: Disk) -> None:
+async def _create(host: Host, disk: ImageToRestore) -> None:
     options = [f"--image-feature={one.strip()}" for one in disk.pool.get("ceph.rbd.features", "layering").split(",")]
     options += [f"--data-pool={pool}"] if (pool := disk.pool.get("ceph.osd.data_pool_name")) else []
     argv = ["sh", "-c", f'{REMOVE}rbd create "$@"', "sh", disk.draft, "--size=0", *options]
     await host.run(argv, reason="the saved data needs a temporary image", timeout=REMOVING)
 
 
-async def _import_diffs(host: Host, chain: Sequence[Saved], disks: Sequence[Disk]) -> None:
+async def _import_diffs(host: Host, chain: Sequence[Saved], disks: Sequence[ImageToRestore]) -> None:
     for disk in disks:
         await _create(host, disk)
     for number, saved in enumerate(chain):
@@ -71,11 +71,11 @@ async def _import_diffs(host: Host, chain: Sequence[Saved], disks: Sequence[Disk
                     await host.run(argv, stdin=content, reason=name, timeout=SECONDS)
 
 
-async def _download(cluster: Cluster, saved: Stored, disks: Mapping[Item, Sequence[Disk]]) -> dict[Item, str]:
+async def _download(cluster: Cluster, saved: Stored, disks: Mapping[Item, Sequence[ImageToRestore]]) -> dict[Item, str]:
     """Continue each image that an interrupted restore of the same backup has begun."""
     progress, slots, errors = Progress(cluster.progress), asyncio.Semaphore(_AT_ONCE), {}
 
-    async def write(worker: Worker, item: Item, disk: Disk) -> None:
+    async def write(worker: Worker, item: Item, disk: ImageToRestore) -> None:
         names = [*(f"{LAYER}{layer}" for layer in disk.image.snapshots), ""]
         pool, name = disk.draft.split("/")
         image, layers = {"pool": pool, "name": name}, list(zip(saved.snapshots[disk.image.folder], names, strict=True))

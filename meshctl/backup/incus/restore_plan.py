@@ -17,7 +17,7 @@ from meshctl.host.base import Host
 from . import catalog, layers, merging
 from .catalog import Item
 from .dependencies import attached_volumes, with_dependencies
-from .drafts import Disk
+from .drafts import ImageToRestore
 from .layers import Image
 from .ovn_ports import ADDRESSES
 from .restoring import UNFINISHED, Work, restore
@@ -56,7 +56,7 @@ async def plan_restore(cluster: Cluster, chain: Sequence[Saved], only: Sequence[
     exported, newest = streams.directories(chain[-1]), {(one.pool, one.name): one for one in images[-1].values()}
     imports = [_without_duplicate_identity(one, existing) for one in lacking if one.export in exported]
     with_data = {one for one in lacking if one in imports or _has_data(one, newest, [*existing, *imports])}
-    disks: dict[Item, list[Disk]] = {merged[one]: [] for one in wanted if one in merged}
+    disks: dict[Item, list[ImageToRestore]] = {merged[one]: [] for one in wanted if one in merged}
     for item in (one for one in lacking if one not in imports):
         if item.kind == "network" and item.body["type"] != "ovn":
             cluster.note(f"{item} is not restored: add it to the topology, with its settings for each host")
@@ -126,7 +126,7 @@ def can_restore(chain: Sequence[Saved], item: Item, pools: Pools) -> bool:
     return item.export in streams.directories(chain[-1]) or bool(saved_disks(chain, item, pools))
 
 
-def saved_disks(chain: Sequence[Saved], item: Item, pools: Pools) -> list[Disk]:
+def saved_disks(chain: Sequence[Saved], item: Item, pools: Pools) -> list[ImageToRestore]:
     """Return the RBD images of an instance or volume, or none if the backup lacks one."""
     images = [layers.images(one) for one in chain]
     newest = {(one.pool, one.name): one for one in images[-1].values()}
@@ -231,16 +231,16 @@ def _without_duplicate_identity(item: Item, there: Iterable[Item]) -> Item:
     return replace(item, body={**item.body, "config": {key: config[key] for key in config if key not in dropped}})
 
 
-def _disk(item: Item, image: Image, images: Sequence[Mapping[str, Image]], pools: Pools) -> Disk:
+def _disk(item: Item, image: Image, images: Sequence[Mapping[str, Image]], pools: Pools) -> ImageToRestore:
     if image.pool not in pools:
         advice = "Add the pool to the topology and run bootstrap, or select other objects with --only."
         raise UsageError(f"{item} was on the pool {image.pool}, which the cluster lacks", advice=advice)
     if (first := layers.newest_full_backup(images, image)) is None:
         raise UsageError(f"an earlier archive lacks its part of {item}", advice="Select other objects with --only.")
-    return Disk(image, first, pools[image.pool])
+    return ImageToRestore(image, first, pools[image.pool])
 
 
-async def _refuse_unknown(host: Host, disks: Sequence[Disk]) -> None:
+async def _refuse_unknown(host: Host, disks: Sequence[ImageToRestore]) -> None:
     for pool in sorted({one.pool[OSD_POOL] for one in disks}):
         listed = {f"{pool}/{name}" for name in (await host.query(["rbd", "ls", pool])).stdout.splitlines()}
         if taken := [one.final for one in disks if one.final in listed]:

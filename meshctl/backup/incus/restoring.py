@@ -24,7 +24,7 @@ from meshctl.topology.instances import entries
 from . import snapshots, stateful
 from .catalog import Item
 from .dependencies import attached_volumes
-from .drafts import REMOVE, REMOVING, Disk, write_drafts
+from .drafts import REMOVE, REMOVING, ImageToRestore, write_drafts
 from .exports import importer
 from .layers import SECONDS
 from .ovn_ports import ADDRESSES, free_addresses
@@ -54,7 +54,7 @@ _REPLACE = f'rbd unmap "$1" 2>/dev/null; {REMOVE}rbd rename "$2" "$1"'
 class Work:
     """The objects and data that a restore must create."""
 
-    disks: Mapping[Item, Sequence[Disk]]
+    disks: Mapping[Item, Sequence[ImageToRestore]]
     """The objects to create or complete through the API, with their images on Ceph."""
     imports: Sequence[Item]
     """The objects that Incus creates from an export."""
@@ -133,7 +133,7 @@ async def _import_all(cluster: Cluster, chain: Sequence[Saved], items: Sequence[
     return refused
 
 
-async def _create_object(cluster: Cluster, item: Item, disks: Sequence[Disk], *, begun: bool) -> str:
+async def _create_object(cluster: Cluster, item: Item, disks: Sequence[ImageToRestore], *, begun: bool) -> str:
     """Create or update one object, and return Incus' error message, or "" on success."""
     host, reason = cluster.leader, f"the cluster lacks the {item}"
     if not (begun and disks):
@@ -155,7 +155,7 @@ async def _create_object(cluster: Cluster, item: Item, disks: Sequence[Disk], *,
     return ""
 
 
-async def _complete(host: Host, item: Item, disks: Sequence[Disk]) -> None:
+async def _complete(host: Host, item: Item, disks: Sequence[ImageToRestore]) -> None:
     """Restore the snapshots, data and identity of an empty instance or volume, then remove its `UNFINISHED` key."""
     saved = item.body.get("snapshots", ())
     names = [snapshots.name_of(one) for one in saved]

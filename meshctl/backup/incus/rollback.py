@@ -20,7 +20,7 @@ from meshctl.services.incus.database import execute
 from . import restore_plan
 from .catalog import Item
 from .dependencies import attached_volumes
-from .drafts import Disk, write_drafts
+from .drafts import ImageToRestore, write_drafts
 from .restoring import ADDRESS_KEYS, object_id
 
 SUFFIX = "-old"
@@ -66,7 +66,7 @@ async def plan_rollback(cluster: Cluster, chain: Sequence[Saved], only: Sequence
     return Lost(what, partial(_set_aside_all, plans, chain[-1], disks))
 
 
-async def _fetch_first(cluster: Cluster, saved: Stored, disks: Mapping[Item, Sequence[Disk]]) -> None:
+async def _fetch_first(cluster: Cluster, saved: Stored, disks: Mapping[Item, Sequence[ImageToRestore]]) -> None:
     """Download the disks while the instances still run, so that damage or a slow line does not keep them stopped."""
     if unread := await write_drafts(cluster, [saved], disks):
         raise HostsError([HostError(cluster.leader.name, f"{one} is unchanged: {why}") for one, why in unread.items()])
@@ -136,7 +136,7 @@ def _deletion(items: Sequence[Item]) -> str:
 
 
 async def _set_aside_all(
-    plans: Sequence[_Rollback], saved: Saved, disks: Mapping[Item, Sequence[Disk]], cluster: Cluster
+    plans: Sequence[_Rollback], saved: Saved, disks: Mapping[Item, Sequence[ImageToRestore]], cluster: Cluster
 ) -> None:
     if isinstance(saved, Stored):
         await _fetch_first(cluster, saved, disks)

@@ -12,10 +12,10 @@ from meshctl.engine.events import (
     Progressed,
     RunFinished,
     RunStarted,
-    State,
     Step,
     StepFinished,
     StepStarted,
+    StepState,
 )
 
 
@@ -24,13 +24,13 @@ class Cell:
     """The state, start time and duration of one step."""
 
     step: Step
-    state: State = State.WAITING
+    state: StepState = StepState.WAITING
     started: float = 0.0
     seconds: float = 0.0
 
     def elapsed(self, now: float) -> float:
         """Return how many seconds the step has been running, or its duration if it has finished."""
-        return max(0.0, now - self.started) if self.state is State.RUNNING else self.seconds
+        return max(0.0, now - self.started) if self.state is StepState.RUNNING else self.seconds
 
 
 @dataclass
@@ -48,15 +48,15 @@ class Layer:
         return [cell for cell in (self.prepare, *self.hosts.values(), self.gate) if cell]
 
     @property
-    def state(self) -> State:
+    def state(self) -> StepState:
         """The combined state of the row's steps. A failed step takes precedence over a running step."""
         states = {cell.state for cell in self.cells}
-        for state in (State.FAILED, State.INTERRUPTED, State.BLOCKED, State.RUNNING):
+        for state in (StepState.FAILED, StepState.INTERRUPTED, StepState.BLOCKED, StepState.RUNNING):
             if state in states:
                 return state
-        if State.WAITING in states:
-            return State.WAITING if states == {State.WAITING} else State.RUNNING
-        return State.CHANGED if State.CHANGED in states else State.OK
+        if StepState.WAITING in states:
+            return StepState.WAITING if states == {StepState.WAITING} else StepState.RUNNING
+        return StepState.CHANGED if StepState.CHANGED in states else StepState.OK
 
 
 class Board:
@@ -89,7 +89,7 @@ class Board:
                 self._begin(cluster, steps)
             case StepStarted(step, at):
                 cell = self._cells[step.id]
-                cell.state, cell.started = State.RUNNING, at
+                cell.state, cell.started = StepState.RUNNING, at
             case GateWaits(step, problems):
                 first = problems[0]
                 more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""

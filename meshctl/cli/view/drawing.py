@@ -9,7 +9,7 @@ from rich.text import Text
 from meshctl.cli.view.board import Board, Cell, Layer
 from meshctl.cli.view.notes import merge_notes
 from meshctl.cli.view.wrapping import hanging, shorten
-from meshctl.engine.events import State
+from meshctl.engine.events import StepState
 
 NARROWEST, WIDEST = 20, 200
 _NOTES = 4
@@ -20,13 +20,13 @@ _CELL = 7
 """The minimum width of a cell: an icon, four characters for the seconds, and two spaces."""
 
 _STYLES = {
-    State.WAITING: "dim",
-    State.RUNNING: "cyan",
-    State.OK: "green",
-    State.CHANGED: "yellow",
-    State.FAILED: "bold red",
-    State.BLOCKED: "dim",
-    State.INTERRUPTED: "magenta",
+    StepState.WAITING: "dim",
+    StepState.RUNNING: "cyan",
+    StepState.OK: "green",
+    StepState.CHANGED: "yellow",
+    StepState.FAILED: "bold red",
+    StepState.BLOCKED: "dim",
+    StepState.INTERRUPTED: "magenta",
 }
 
 
@@ -34,16 +34,23 @@ _STYLES = {
 class Icons:
     """The icon of each step state, and the frames of the spinner for running steps."""
 
-    states: dict[State, str]
+    states: dict[StepState, str]
     spinner: str
 
-    def of(self, state: State, tick: int) -> str:
+    def of(self, state: StepState, tick: int) -> str:
         """Return the icon of a state. `tick` selects the frame of the spinner."""
-        return self.spinner[tick % len(self.spinner)] if state is State.RUNNING else self.states[state]
+        return self.spinner[tick % len(self.spinner)] if state is StepState.RUNNING else self.states[state]
 
 
 def _icons(characters: str, spinner: str) -> Icons:
-    order = (State.WAITING, State.OK, State.CHANGED, State.FAILED, State.BLOCKED, State.INTERRUPTED)
+    order = (
+        StepState.WAITING,
+        StepState.OK,
+        StepState.CHANGED,
+        StepState.FAILED,
+        StepState.BLOCKED,
+        StepState.INTERRUPTED,
+    )
     return Icons(dict(zip(order, characters, strict=True)), spinner)
 
 
@@ -72,7 +79,7 @@ def draw(board: Board, width: int, tick: int, icons: Icons, height: int | None =
 
 def _title(board: Board) -> Text:
     cells = [cell for layer in board.layers.values() for cell in layer.cells]
-    done = sum(1 for cell in cells if cell.state not in {State.WAITING, State.RUNNING})
+    done = sum(1 for cell in cells if cell.state not in {StepState.WAITING, StepState.RUNNING})
     changes = f"{board.changes} change{'' if board.changes == 1 else 's'}"
     return Text.assemble((board.cluster, "bold"), f"  {board.now:.1f} s  {done} of {len(cells)} steps  {changes}")
 
@@ -108,7 +115,7 @@ def _visible_layers(layers: list[Layer], rows: int | None) -> tuple[list[Layer],
         return layers, 0, 0
     spare = len(layers) - rows + 2  # Two lines are needed to report the hidden layers.
     done = [layer.name for layer in layers if layer.state.good][:spare]
-    ahead = [layer.name for layer in reversed(layers) if layer.state is State.WAITING][: spare - len(done)]
+    ahead = [layer.name for layer in reversed(layers) if layer.state is StepState.WAITING][: spare - len(done)]
     left_out = {*done, *ahead}
     return [layer for layer in layers if layer.name not in left_out], len(done), len(ahead)
 
@@ -144,7 +151,9 @@ def _counts(layer: Layer) -> Text:
 def _cell(cell: Cell, now: float, tick: int, icons: Icons) -> str:
     icon = icons.of(cell.state, tick)
     seconds = cell.elapsed(now)
-    if cell.state in {State.WAITING, State.BLOCKED} or (cell.state is State.INTERRUPTED and not cell.started):
+    if cell.state in {StepState.WAITING, StepState.BLOCKED} or (
+        cell.state is StepState.INTERRUPTED and not cell.started
+    ):
         return icon
     return f"{icon} {seconds:.1f}" if seconds < 99.95 else f"{icon} {seconds:.0f}"  # noqa: PLR2004  (four characters)
 
@@ -176,5 +185,5 @@ def _legend(board: Board, icons: Icons) -> list[Text]:
     """Return the legend of the icons, which is shown only while the run is in progress."""
     if board.over:
         return []
-    known = ((icon, state) for state, icon in icons.states.items() if state is not State.INTERRUPTED)
+    known = ((icon, state) for state, icon in icons.states.items() if state is not StepState.INTERRUPTED)
     return [Text("  ".join(f"{icon} {state}" for icon, state in known), "dim")]

@@ -4,7 +4,17 @@ from collections.abc import Callable
 
 from meshctl.cli.view.notes import split_note
 from meshctl.cli.view.output import one_line
-from meshctl.engine.events import Changed, Event, GateWaits, Kind, Noted, Progressed, RunStarted, State, StepFinished
+from meshctl.engine.events import (
+    Changed,
+    Event,
+    GateWaits,
+    Kind,
+    Noted,
+    Progressed,
+    RunStarted,
+    StepFinished,
+    StepState,
+)
 
 
 class PlainLines:
@@ -47,5 +57,5 @@ class PlainLines:
             self._write(f"{at:6.1f}s  {step:<22}  {one_line(text)}".rstrip())
 
 
-def _seconds(state: State, seconds: float) -> str:
-    return "" if state is State.BLOCKED else f"{seconds:.1f}s"
+def _seconds(state: StepState, seconds: float) -> str:
+    return "" if state is StepState.BLOCKED else f"{seconds:.1f}s"

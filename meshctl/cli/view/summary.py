@@ -8,7 +8,7 @@ from meshctl.cli.view.output import Style, counted, one_line
 from meshctl.cli.view.wrapping import field_line, wrap_lines
 from meshctl.contract.role import Problem
 from meshctl.engine.discovery import discover, roots
-from meshctl.engine.events import Kind, Report, State
+from meshctl.engine.events import Kind, Report, StepState
 
 EFFECTS = "These problems may be caused by the problems above:"
 
@@ -58,7 +58,7 @@ def _headline(report: Report, style: Style, verdicts: tuple[str, str]) -> Iterat
         yield style(verdicts[0], "green") + f", {_what_changed(report)}, {report.wall_s:.1f} s"
     else:
         yield style(verdicts[1], "red") + f", {_what_changed(report)}, {report.wall_s:.1f} s"
-    counts = [(state, sum(1 for result in report.results if result.state is state)) for state in State]
+    counts = [(state, sum(1 for result in report.results if result.state is state)) for state in StepState]
     steps = ", ".join(f"{number} {state}" for state, number in counts if number)
     yield f"  steps: {steps or 'none'}; controller: {report.cpu_s:.1f} s CPU, {report.max_rss_mb:.0f} MB"
     yield from (f"  note: {one_line(note)}" for note in merge_notes(report.notes))
@@ -142,7 +142,7 @@ def _next_steps(report: Report, again: str) -> Iterator[str]:
         return
     works = [r.step.role for r in report.results if r.step.kind is Kind.VERIFY and r.state.good]
     broken = dict.fromkeys(
-        r.step.role for r in report.results if r.state in {State.FAILED, State.BLOCKED, State.INTERRUPTED}
+        r.step.role for r in report.results if r.state in {StepState.FAILED, StepState.BLOCKED, StepState.INTERRUPTED}
     )
     yield f"Healthy roles: {', '.join(works) or 'none yet'}"
     yield f"Failed or not reached: {', '.join(broken)}"

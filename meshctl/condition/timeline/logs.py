@@ -19,7 +19,7 @@ _NEGLIGIBLE = 0.25
 
 
 @dataclass(frozen=True, slots=True)
-class Record:
+class LogMessage:
     """A log message. `at` is in seconds since the epoch, by the clock of the host that wrote it."""
 
     at: float
@@ -31,7 +31,7 @@ class Record:
 class HostLog:
     """The selected records of one host, oldest first."""
 
-    records: tuple[Record, ...] = ()
+    records: tuple[LogMessage, ...] = ()
     gaps: tuple[str, ...] = ()
     """The reasons why records may be missing."""
     readable: bool = True
@@ -74,7 +74,7 @@ async def _measure_clock(host: Host) -> tuple[float, float]:
 def host_log(output: str) -> HostLog:
     """Parse the output of reader.py."""
     found = json.loads(output)
-    return HostLog(tuple(Record(*one) for one in found["records"]), tuple(found["gaps"]))
+    return HostLog(tuple(LogMessage(*one) for one in found["records"]), tuple(found["gaps"]))
 
 
 def align_clocks(logs: Mapping[str, HostLog]) -> dict[str, HostLog]:

@@ -19,7 +19,7 @@ _CHECK_PASSED = (0, 3, 63)
 
 
 @dataclass(frozen=True)
-class Disk:
+class CheckedImage:
     """A disk image that has passed all checks. `filename` is the argument for QEMU's tools."""
 
     region: Region
@@ -28,14 +28,14 @@ class Disk:
     ranges: Sequence[tuple[int, int]]
 
 
-def open_disk(region: Region, stack: ExitStack) -> Disk:
+def open_disk(region: Region, stack: ExitStack) -> CheckedImage:
     """Check a disk image. Without `qemu-img check`, the missing end of a truncated image would be read as zeros."""
     filename = qemu_filename(region, stack)
     size = int(json.loads(_qemu_img("info", region, filename))["virtual-size"])
     if not size:
         raise SourceError(f"{region.name} is empty")
     _qemu_img("check", region, filename, ok=_CHECK_PASSED)
-    return Disk(region, filename, size, _data_ranges(region, filename))
+    return CheckedImage(region, filename, size, _data_ranges(region, filename))
 
 
 def _qemu_img(command: str, region: Region, filename: str, ok: Sequence[int] = (0,)) -> bytes:
@@ -48,7 +48,7 @@ def _qemu_img(command: str, region: Region, filename: str, ok: Sequence[int] = (
     return done.stdout
 
 
-def detect_firmware(disk: Disk) -> str:
+def detect_firmware(disk: CheckedImage) -> str:
     """Return UEFI if the disk has an EFI system partition, and otherwise BIOS."""
     with nbd.reader(disk.region, disk.filename) as read:
         tables = read(0, min(34 * SECTOR, disk.size))  # the MBR, the GPT header and 128 GPT entries
@@ -56,7 +56,7 @@ def detect_firmware(disk: Disk) -> str:
     return UEFI if in_gpt or _ESP_MBR in tables[450:510:16] else BIOS
 
 
-def disk_blocks(disks: Sequence[Disk | None], progress: Progress) -> Iterator[Block]:
+def disk_blocks(disks: Sequence[CheckedImage | None], progress: Progress) -> Iterator[Block]:
     """Yield the data of the disks, without holes and zeros. None stands for a blank disk."""
     for index, disk in enumerate(disks):
         if disk is None:

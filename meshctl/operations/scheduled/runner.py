@@ -11,7 +11,7 @@ from pathlib import Path
 
 from meshctl.agent.system import System
 from meshctl.roles.timers.files import RCLONE_CONFIG, TOPOLOGY
-from meshctl.roles.timers.record import DUMP, Record, records
+from meshctl.roles.timers.record import DUMP, TimerRecord, records
 from meshctl.topology import load
 
 from .jobs import BusyError, Jobs, Outcome
@@ -23,11 +23,11 @@ _LINE = 300
 _log = logging.getLogger(__name__)
 
 
-def arm(jobs: Jobs, name: str, now: datetime) -> Record:
+def arm(jobs: Jobs, name: str, now: datetime) -> TimerRecord:
     """Return a timer's record. Create a new record if none exists or the schedule has changed."""
     timer, kept = jobs.topology.timers[name], records(json.dumps(jobs.daemons.ceph(DUMP)[0])).get(name)
     if kept is None or kept.schedule != timer.schedule:
-        kept = Record(timer.schedule, timer.due(now).timestamp(), host=jobs.host)
+        kept = TimerRecord(timer.schedule, timer.due(now).timestamp(), host=jobs.host)
         jobs.daemons.ceph(kept.stored(name))
     return kept
 

@@ -5,7 +5,7 @@ from dataclasses import asdict
 
 import pytest
 
-from meshctl.agent.observer.record import Fault, Record
+from meshctl.agent.observer.record import Fault, ObserverRecord
 from meshctl.condition.gather import Examination
 from meshctl.condition.prognosis import prognosis
 from meshctl.contract.condition import Condition, Finding, PlacementGroup, State
@@ -23,8 +23,10 @@ DETAILS = {"role": "frr", "osd": "1", "path": "/dev/sdb", "unit": "incus.service
 
 def cluster_with(*names, age=0, **figures):
     """Return a cluster in which node2 has faults."""
-    records = dict.fromkeys(NODES, Record(1000, figures={"write_seconds": 0.004}))
-    records["node2"] = Record(1000 - age, [Fault(name, "it", "it is faulty", DETAILS) for name in names], figures)
+    records = dict.fromkeys(NODES, ObserverRecord(1000, figures={"write_seconds": 0.004}))
+    records["node2"] = ObserverRecord(
+        1000 - age, [Fault(name, "it", "it is faulty", DETAILS) for name in names], figures
+    )
     outputs = {name: f"1000\n{json.dumps(asdict(one))}" for name, one in records.items()}
     return cluster_of(TRIANGLE, [FakeHost(name).on("sh -c *observer*", text) for name, text in outputs.items()])
 

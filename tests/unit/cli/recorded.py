@@ -13,11 +13,11 @@ from meshctl.engine.events import (
     Report,
     RunFinished,
     RunStarted,
-    State,
     Step,
     StepFinished,
     StepResult,
     StepStarted,
+    StepState,
 )
 
 LAYERS = {
@@ -103,13 +103,13 @@ def _running(step: Step, at: float, *, changes: bool) -> Iterator[Event]:
 
 def _result(step: Step, at: float, before: dict[str, StepResult], *, fails: str, changes: bool) -> StepResult:
     if not all(before[need].state.good for need in step.needs):
-        return StepResult(step, State.BLOCKED, at, at)
+        return StepResult(step, StepState.BLOCKED, at, at)
     if step.id == fails:
-        return StepResult(step, State.FAILED, at, at + 0.5, (), (BROKEN,))
+        return StepResult(step, StepState.FAILED, at, at + 0.5, (), (BROKEN,))
     if step.kind is Kind.APPLY and changes:
         change = Change(step.id, step.node or "", "file", f"/etc/{step.role}.conf", "content differs")
-        return StepResult(step, State.CHANGED, at, at + 0.5, (change,))
-    return StepResult(step, State.OK, at, at + 0.5)
+        return StepResult(step, StepState.CHANGED, at, at + 0.5, (change,))
+    return StepResult(step, StepState.OK, at, at + 0.5)
 
 
 def same_problem_everywhere(kind: Kind = Kind.APPLY) -> Report:
@@ -117,7 +117,7 @@ def same_problem_everywhere(kind: Kind = Kind.APPLY) -> Report:
     problems = [Problem(node, "disk is full", "", "", "df") for node in nodes(3)]
     if kind is Kind.VERIFY:
         gate = Step("base.verify", "base", kind, None)
-        return report({gate.id: StepResult(gate, State.FAILED, 0, 1, (), tuple(problems))})
+        return report({gate.id: StepResult(gate, StepState.FAILED, 0, 1, (), tuple(problems))})
     steps = [Step(f"base@{problem.host}", "base", kind, problem.host) for problem in problems]
     failed = zip(steps, problems, strict=True)
-    return report({step.id: StepResult(step, State.FAILED, 0, 1, (), (problem,)) for step, problem in failed})
+    return report({step.id: StepResult(step, StepState.FAILED, 0, 1, (), (problem,)) for step, problem in failed})

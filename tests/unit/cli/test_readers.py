@@ -18,7 +18,7 @@ from meshctl.cli.view.plain import PlainLines
 from meshctl.cli.view.summary import EFFECTS, summarize
 from meshctl.cli.view.wrapping import echo
 from meshctl.contract.role import Problem, problem_of
-from meshctl.engine.events import Kind, RunFinished, State, Step, StepFinished, StepResult
+from meshctl.engine.events import Kind, RunFinished, Step, StepFinished, StepResult, StepState
 from meshctl.errors import LostLockError, UsageError, WaitError
 from meshctl.operations.report import as_json
 from meshctl.operations.run_log import RunLog
@@ -96,9 +96,9 @@ def test_states_of_a_layer_after_a_failure() -> None:
     for event in recorded.run(fails="ceph_mon@node2"):
         board.take(event)
     states = {name: layer.state for name, layer in board.layers.items()}
-    assert states["frr"] is State.CHANGED
-    assert states["ceph_mon"] is State.FAILED
-    assert states["incus_storage"] is State.BLOCKED
+    assert states["frr"] is StepState.CHANGED
+    assert states["ceph_mon"] is StepState.FAILED
+    assert states["incus_storage"] is StepState.BLOCKED
     assert "✘ ceph_mon       ● 0.5     ✘ 0.5     ● 0.5     ○" in draw(board, 60, 0, UNICODE).plain
 
 
@@ -206,7 +206,7 @@ def test_one_cause_stands_first_and_what_builds_on_it_in_short() -> None:
     for role, what in (("ovn", "no leader"), ("frr", "no route"), ("pki", "too old"), ("preflight", "too small")):
         step = Step(f"{role}.verify", role, Kind.VERIFY, None)
         problem = Problem("node2", what, "health", "none", "look", "do")
-        results[step.id] = StepResult(step, State.FAILED, 0, 1, (), (problem,))
+        results[step.id] = StepResult(step, StepState.FAILED, 0, 1, (), (problem,))
     said = summarize(recorded.report(results), again="", log="", style=plain)
     assert said.index("frr.verify on node2: no route\n  expected: health\n") < said.index(EFFECTS)
     assert said.index("pki.verify on node2: too old\n  expected: health\n") < said.index(EFFECTS)
@@ -218,7 +218,7 @@ def test_every_refusal_is_told_with_what_solves_it() -> None:
     for role in ("preflight", "frr"):
         step = Step(f"{role}.verify", role, Kind.VERIFY, None)
         problem = Problem("node2", "somebody else's", "", "", advice=f"move {role}", refused=True)
-        results[step.id] = StepResult(step, State.FAILED, 0, 1, (), (problem,))
+        results[step.id] = StepResult(step, StepState.FAILED, 0, 1, (), (problem,))
     said = summarize(recorded.report(results), again="", log="", style=plain)
     assert said.count("advice:") == len(results)
     assert EFFECTS not in said
@@ -230,7 +230,10 @@ def test_what_a_wait_saw_last_is_told_once() -> None:
     step = Step("frr.verify", "frr", Kind.VERIFY, None)
     problem = problem_of(WaitError("rain", 3, "the sun"), "node1")
     said = summarize(
-        recorded.report({step.id: StepResult(step, State.FAILED, 0, 1, (), (problem,))}), again="", log="", style=plain
+        recorded.report({step.id: StepResult(step, StepState.FAILED, 0, 1, (), (problem,))}),
+        again="",
+        log="",
+        style=plain,
     )
     assert "frr.verify on node1: waited 3 s for rain; last seen: the sun\n" in said
     assert said.count("the sun") == 1

@@ -5,7 +5,7 @@ import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
-from meshctl.engine.events import Event, GateWaits, Noted, Report, RunFinished, State, StepFinished
+from meshctl.engine.events import Event, GateWaits, Noted, Report, RunFinished, StepFinished, StepState
 from meshctl.engine.executor import Executor
 from meshctl.engine.limits import Limits
 from meshctl.engine.plan import bootstrap_plan, verify_plan
@@ -21,7 +21,7 @@ async def execute(cluster: Cluster, *classes: type[Role], events: list[Event] | 
     return await Executor(plan, cluster, (events if events is not None else []).append).run()
 
 
-def states(report: Report) -> dict[str, State]:
+def states(report: Report) -> dict[str, StepState]:
     return {result.step.id: result.state for result in report.results}
 
 
@@ -60,10 +60,10 @@ async def test_failure_blocks_only_what_depends_on_it(cluster: Cluster, diary: D
     report = await execute(cluster, make_role("a"), make_role("b", "a"), make_role("c"))
     seen = states(report)
     assert not report.ok
-    assert seen["a@node2"] is State.FAILED
-    assert seen["a@node1"] is seen["a@node3"] is State.CHANGED
-    assert {seen["a.verify"], seen["b@node1"], seen["b.verify"]} == {State.BLOCKED}
-    assert seen["c.verify"] is State.OK
+    assert seen["a@node2"] is StepState.FAILED
+    assert seen["a@node1"] is seen["a@node3"] is StepState.CHANGED
+    assert {seen["a.verify"], seen["b@node1"], seen["b.verify"]} == {StepState.BLOCKED}
+    assert seen["c.verify"] is StepState.OK
 
 
 async def test_failure_says_host_command_and_stderr(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
@@ -102,7 +102,7 @@ async def test_defect_of_a_role_is_reported_and_others_finish(
     diary.crash = {"a@node1"}
     events: list[Event] = []
     report = await execute(cluster, make_role("a"), make_role("c"), events=events)
-    assert states(report)["c.verify"] is State.OK
+    assert states(report)["c.verify"] is StepState.OK
     traces = [e.traceback for e in events if isinstance(e, StepFinished) and e.result.step.id == "a@node1"]
     assert "ZeroDivisionError" in traces[0]
 
@@ -121,7 +121,7 @@ async def test_gate_gives_up_at_its_deadline_with_what_it_saw(
     diary.sick = {"a": 10**9}
     report = await execute(cluster, make_role("a"))
     gate = next(r for r in report.results if r.step.id == "a.verify")
-    assert gate.state is State.FAILED
+    assert gate.state is StepState.FAILED
     assert [p.what for p in gate.problems] == ["a is sick"]
 
 
@@ -130,7 +130,7 @@ async def test_verify_has_a_patience_of_its_own(cluster: Cluster, diary: Diary, 
     role = make_role("a")(cluster.topology)
     events: list[Event] = []
     report = await Executor(verify_plan([role]), cluster, events.append, patience=0).run()
-    assert states(report) == {"a.verify": State.FAILED}
+    assert states(report) == {"a.verify": StepState.FAILED}
     assert diary.lines.count("start a.verify") == 1
 
 
@@ -179,9 +179,9 @@ async def test_a_gate_looks_when_what_it_needs_is_there(cluster: Cluster, diary:
     assert diary.lines.count("look") == 1
 
 
-@pytest.mark.parametrize(("wrong", "state"), [(set(), State.BLOCKED), ({"node3"}, State.FAILED)])
+@pytest.mark.parametrize(("wrong", "state"), [(set(), StepState.BLOCKED), ({"node3"}, StepState.FAILED)])
 async def test_nobody_waits_for_what_a_failed_step_would_have_brought(
-    cluster: Cluster, diary: Diary, make_role: MakeRole, wrong: set[str], state: State
+    cluster: Cluster, diary: Diary, make_role: MakeRole, wrong: set[str], state: StepState
 ) -> None:
     beside = type("_", (Beside,), {"diary": diary, "wrong": wrong})
     diary.fail = {"a@node2"}
@@ -190,7 +190,7 @@ async def test_nobody_waits_for_what_a_failed_step_would_have_brought(
     [gate] = [result for result in report.results if result.step.id == "beside.verify"]
     assert gate.state is state
     assert {problem.host for problem in gate.problems} == wrong
-    assert states(report)["a@node2"] is State.FAILED
+    assert states(report)["a@node2"] is StepState.FAILED
 
 
 async def test_error_while_looking_is_waited_for_like_a_problem(
@@ -232,7 +232,7 @@ async def test_every_change_is_counted_and_a_quiet_run_has_none(
     diary.quiet = {f"a@node{n}" for n in (1, 2, 3)}
     second = await execute(cluster, make_role("a"))
     assert second.changes == ()
-    assert set(states(second).values()) == {State.OK}
+    assert set(states(second).values()) == {StepState.OK}
 
 
 async def test_cancellation_interrupts_and_reports(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
@@ -247,9 +247,9 @@ async def test_cancellation_interrupts_and_reports(cluster: Cluster, diary: Diar
     assert report.interrupted
     assert not report.ok
     seen = states(report)
-    assert seen["a@node1"] is State.INTERRUPTED
-    assert seen["b@node2"] is State.INTERRUPTED
-    assert seen["a@node3"] is State.CHANGED
+    assert seen["a@node1"] is StepState.INTERRUPTED
+    assert seen["b@node2"] is StepState.INTERRUPTED
+    assert seen["a@node3"] is StepState.CHANGED
     assert isinstance(events[-1], RunFinished)
 
 
@@ -282,7 +282,7 @@ async def test_a_gate_cannot_change_anything(cluster: Cluster, make_role: MakeRo
             return []
 
     report = await execute(cluster, Meddler)
-    assert states(report)["a.verify"] is State.FAILED
+    assert states(report)["a.verify"] is StepState.FAILED
 
 
 async def test_a_role_learns_what_changed_before_it(cluster: Cluster, topology: Topology, make_role: MakeRole) -> None:
@@ -299,7 +299,7 @@ async def test_a_role_learns_what_changed_before_it(cluster: Cluster, topology: 
     events: list[Event] = []
     beside = make_role("b")
     report = await execute(cluster, make_role("a"), beside, Last, events=events)
-    assert states(report)["b@node1"] is State.CHANGED
+    assert states(report)["b@node1"] is StepState.CHANGED
     assert report.notes == ("a@node1 a@node2 a@node3",), "what it does not depend on does not count"
     assert [e.text for e in events if isinstance(e, Noted)] == list(report.notes)
 
@@ -322,7 +322,7 @@ async def test_what_nothing_uses_yet_is_no_change_for_others(cluster: Cluster, m
             return []
 
     report = await execute(cluster, Adding, Last)
-    assert states(report)["a@node1"] is State.CHANGED
+    assert states(report)["a@node1"] is StepState.CHANGED
     assert report.notes == ("a@node2",)
 
 

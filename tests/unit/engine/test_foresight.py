@@ -8,7 +8,7 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role, Scope
 from meshctl.engine.discovery import discover
-from meshctl.engine.events import Change, Event, RunFinished, State
+from meshctl.engine.events import Change, Event, RunFinished, StepState
 from meshctl.engine.foresight import check_new_machine, refusal_report, with_foreseen_refusals
 from meshctl.engine.plan import Plan, bootstrap_plan
 from meshctl.engine.preview import Preview, Previewer
@@ -68,8 +68,8 @@ async def test_a_refused_run_is_reported_like_any_other(cluster: Cluster, make_r
     assert report
     assert (report.ok, report.refused, report.changes) == (False, True, ())
     states = {result.step.id: result.state for result in report.results}
-    assert states["b@node2"] is State.FAILED
-    assert set(states.values()) == {State.FAILED, State.BLOCKED}
+    assert states["b@node2"] is StepState.FAILED
+    assert set(states.values()) == {StepState.FAILED, StepState.BLOCKED}
     assert events[-1] == RunFinished(report)
 
 

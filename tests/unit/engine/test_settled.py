@@ -4,7 +4,7 @@ import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
-from meshctl.engine.events import Event, Report, RunFinished, State
+from meshctl.engine.events import Event, Report, RunFinished, StepState
 from meshctl.engine.plan import bootstrap_plan
 from meshctl.engine.settled import settled
 from meshctl.host.fake import FakeHost
@@ -26,7 +26,7 @@ async def test_everything_in_place_is_a_whole_run(cluster: Cluster, diary: Diary
     assert report.ok
     assert report.changes == ()
     assert {result.step.id for result in report.results} == {*QUIET, "a.verify", "b.verify"}
-    assert {result.state for result in report.results} == {State.OK}
+    assert {result.state for result in report.results} == {StepState.OK}
     assert len(report.critical_path) == 1
     assert events[-1] == RunFinished(report)
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from meshctl.engine.events import RunFinished, RunStarted, State, StepFinished
+from meshctl.engine.events import RunFinished, RunStarted, StepFinished, StepState
 from meshctl.engine.steps import host_step, in_turn
 from meshctl.errors import RefusedError
 from meshctl.host.fake import FakeHost
@@ -77,7 +77,7 @@ async def test_after_a_failure_nobody_else_goes(rolling):
     assert list(operation.rebooted) == ["node1"]
     assert operation.remaining == ["node2", "node3"]
     states = {result.step.id: result.state for result in report.results}
-    assert states["restore@node2"] is State.BLOCKED
+    assert states["restore@node2"] is StepState.BLOCKED
     assert "reboot@node3" not in states
 
 

@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from meshctl.condition.timeline.build import Evidence, build_timeline
-from meshctl.condition.timeline.logs import HostLog, Record
+from meshctl.condition.timeline.logs import HostLog, LogMessage
 from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
@@ -18,7 +18,7 @@ def logs_of(text, topology=TRIANGLE):
     records = {node.name: [] for node in topology.nodes}
     for at, hosts, source, message in (line.split(None, 3) for line in text.strip().splitlines()):
         for host in hosts.split(","):
-            records[host].append(Record(START.timestamp() + float(at), source, message))
+            records[host].append(LogMessage(START.timestamp() + float(at), source, message))
     return {host: HostLog(tuple(own)) for host, own in records.items()}
 
 
