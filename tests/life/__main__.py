@@ -32,7 +32,8 @@ def choose_life(arguments):
     names = arguments.events or choose_events(layout, seed, arguments.count)
     chosen = f"--events {' '.join(names)}" if arguments.events else f"--count {len(names)}"
     name = f"life-{layout}-{seed}"
-    life = Life(name, ROOT / "build" / name, layout, seed, [(event, EVENTS[event]) for event in names])
+    events = [(event, EVENTS[event]) for event in names]
+    life = Life(name, ROOT / "build" / name, layout, seed, events, lab_options=("--pc",) if layout == "pcs" else ())
     return life, f"--layout {layout} --seed {seed} {chosen}"
 
 

@@ -41,6 +41,7 @@ _POSSIBLE = {
     "single": (*_ON_ONE_HOST, maintenance.reboot, maintenance.upgrade),
     "witness": _WITH_A_WITNESS,  # With a witness, the LAN takes over from cut cables.
     "triangle": (*_WITH_A_WITNESS, failures.isolation, table.half_dead),
+    "pcs": (*_WITH_A_WITNESS, failures.isolation),  # The table of faults needs a NIC for the uplink alone.
 }
 
 EVENTS = {event.__name__: event for event in _POSSIBLE["triangle"]}

@@ -71,7 +71,7 @@ class Life:
         self.directory.mkdir(parents=True)
         memory = Memory(topologies.create_topology(self.layout, self.directory) | self.sections)
         if self.all_features:
-            topologies.add_slow_features(memory.topology, self.directory)
+            topologies.add_slow_features(memory.topology, self.directory, topologies.own_address(self.layout))
         for image in ("workload.tar", "workload-vm.tar"):
             (self.directory / image).touch()  # The images are built when the lab is up, but `lab up` looks for them.
         memory.write_topology(self.lab)
@@ -86,8 +86,9 @@ class Life:
         with ExitStack() as stack:
             inbox = None
             if self.all_features:
-                stack.enter_context(topologies.serving_nas(self.lab, self.directory))
-                receiver = call_in(lab_namespace(self.name), lambda: Inbox(topologies.ROUTER, (80, 25)))
+                address = topologies.own_address(self.layout)
+                stack.enter_context(topologies.serving_nas(self.lab, self.directory, address))
+                receiver = call_in(lab_namespace(self.name), lambda: Inbox(address, (80, 25)))
                 inbox = stack.enter_context(receiver)
             workload = stack.enter_context(running_workload(self.lab, self.directory, memory.history, memory.guests))
             cluster = Cluster(workload, memory, inbox, self.say)

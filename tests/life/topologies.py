@@ -6,20 +6,29 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 import pyrage
+import yaml
 
 from meshctl.lab.names import lab_namespace
-from tests.lab.conftest import ROOT
+from tests.lab.conftest import ROOT, THREE_PCS
 
 ROUTER = "172.31.40.1"
 """The LAN's router. In the lab, this is the machine that runs the test."""
-LAYOUTS = ("triangle", "witness", "single")
+LAYOUTS = ("triangle", "witness", "single", "pcs")
 _TWO_DISKS = ["/dev/sdb", "/dev/sdc"]
+_UPLINK = {"gateway": f"{ROUTER}/24", "range": "172.31.40.200-172.31.40.239"}
+
+
+def own_address(layout):
+    """Return the address of the machine that runs the test. PCs have a router of their own."""
+    return "172.31.40.254" if layout == "pcs" else ROUTER
 
 
 def _hardware(layout):
     def nodes(*settings):
         return {f"node{number}": {"address": f"172.31.40.1{number}", **own} for number, own in enumerate(settings, 1)}
 
+    if layout == "pcs":
+        return _tutorial_hardware()
     if layout == "single":
         return {"nodes": nodes({"disks": _TWO_DISKS}), "ceph": {"pools": {"incus": {"failure_domain": "osd"}}}}
     if layout == "witness":
@@ -27,6 +36,18 @@ def _hardware(layout):
         return {"nodes": hosts, "cables": ["node1:eth1 <-> node2:eth1"], "segment": {"nic": "eth0"}}
     cables = [f"node{number}:eth1 <-> node{number % 3 + 1}:eth2" for number in (1, 2, 3)]
     return {"nodes": nodes(*({"disks": ["/dev/sdb"]} for _ in range(3))), "cables": cables}
+
+
+def _tutorial_hardware():
+    """Return the three PCs of the tutorial with their series of Incus, in the life's LAN."""
+    tutorial = yaml.safe_load((ROOT / THREE_PCS).read_text())
+    for number, node in enumerate(tutorial["nodes"].values(), 1):
+        node["address"] = f"172.31.40.1{number}"
+    return {
+        **{name: tutorial[name] for name in ("incus_series", "nodes", "cables")},
+        "uplink": {"bridge": "lan", **_UPLINK},
+        "packages": {"extra": ["qemu-utils", "qemu-block-extra"]},  # The lab's `rbd map` needs them.
+    }
 
 
 def _incus(host):
@@ -62,16 +83,16 @@ def create_topology(layout, directory):
     shutil.copy(ROOT / "topologies/anna.crt", directory / "tenant.crt")
     return {
         "cluster": "life",
-        **_hardware(layout),
         "mesh": {"loopbacks": "10.50.40.0/24", "links": "10.50.140.0/24"},
-        "uplink": {"nic": "eth3", "gateway": f"{ROUTER}/24", "range": "172.31.40.200-172.31.40.239"},
+        "uplink": {"nic": "eth3", **_UPLINK},
+        **_hardware(layout),
         "secrets": {"age_recipients": [str(identity.to_public())]},
         "incus": _incus("node1" if layout == "single" else "node2"),
     }
 
 
-def add_slow_features(topology, directory):
-    """Add a virtual machine, alerts and scheduled backups to the topology."""
+def add_slow_features(topology, directory, address):
+    """Add a virtual machine to the topology, and alerts and scheduled backups that go to the address."""
     incus = topology["incus"]
     incus["virtual_machines"] = True
     incus["images"]["workload-vm"] = {"file": "workload-vm.tar"}
@@ -84,17 +105,17 @@ def add_slow_features(topology, directory):
         "networks": {"eth0": "service"},
         "config": {"security.secureboot": False},
     }
-    topology |= _unattended_sections(directory)
+    topology |= _unattended_sections(directory, address)
 
 
-def _unattended_sections(directory):
+def _unattended_sections(directory, address):
     """Return the sections for alerts and scheduled backups, and write the rclone configuration."""
     obscure = ["rclone", "obscure", "nas"]
     password = subprocess.run(obscure, capture_output=True, text=True, check=True, timeout=30).stdout.strip()
     (directory / "rclone.conf").touch(0o600)
-    (directory / "rclone.conf").write_text(f"[nas]\ntype = sftp\nhost = {ROUTER}\nuser = nas\npass = {password}\n")
+    (directory / "rclone.conf").write_text(f"[nas]\ntype = sftp\nhost = {address}\nuser = nas\npass = {password}\n")
     backup = {"to": "rclone:nas:", "rclone_config": "rclone.conf", "volumes": True, "keep": 2, "window": window(12)}
-    return {"backup": backup, "monitoring": {"webhook": {"url": f"http://{ROUTER}/hook"}}}
+    return {"backup": backup, "monitoring": {"webhook": {"url": f"http://{address}/hook"}}}
 
 
 def window(hours):
@@ -104,10 +125,10 @@ def window(hours):
 
 
 @contextmanager
-def serving_nas(lab, directory):
+def serving_nas(lab, directory, address):
     """Serve the subdirectory `nas` by SFTP in the lab's LAN."""
     (directory / "nas").mkdir(exist_ok=True)
-    serve = ["rclone", "serve", "sftp", f"--addr={ROUTER}:22", "--user=nas", "--pass=nas", "--dir-cache-time=0"]
+    serve = ["rclone", "serve", "sftp", f"--addr={address}:22", "--user=nas", "--pass=nas", "--dir-cache-time=0"]
     private = ["--config=/dev/null", "--authorized-keys=", f"--cache-dir={directory}"]
     argv = ["ip", "netns", "exec", lab_namespace(lab.name), *serve, *private, directory / "nas"]
     with (directory / "nas.log").open("a") as log, subprocess.Popen(argv, stderr=log) as server:
