@@ -10,10 +10,12 @@ from meshctl.lab.errors import LabError
 from meshctl.lab.releases import NEWEST, RELEASES
 from meshctl.services.apt.distributions import (
     BOTO,
+    CHARTS,
     FUSE,
     KEEPALIVED,
     MACHINES,
     MONITORING,
+    NGINX,
     NUT_CLIENT,
     NUT_SERVER,
     RCLONE,
@@ -39,6 +41,9 @@ STACK = (
     *("incus", "incus-client", "dnsmasq-base", "btrfs-progs"),
     *MACHINES,  # the lab's own `rbd` (rbd.sh) uses two of them, qemu-utils and qemu-block-extra
 )
+
+# The packages of `monitoring`, `ups` and `floating`.
+_OF_SECTIONS = (*MONITORING, *ZABBIX, NGINX, CHARTS, NUT_CLIENT, NUT_SERVER, KEEPALIVED)
 
 # Alternative tools for network configuration. ifupdown and ifupdown2 conflict with each other.
 NETWORKS = ("netplan.io", "ifupdown", "ifupdown2")
@@ -224,7 +229,7 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     if may_run_incus_7 and RUNS_VMS:  # With the baseline `host`, Incus expects a wide address bus.
         files[_QEMU] = files[_QEMU].replace("+popcnt", "+popcnt,+pdpe1gb,phys-bits=46")
     if name in {"full", "monitored"}:
-        offered = (*MONITORING, *ZABBIX, NUT_CLIENT, NUT_SERVER, KEEPALIVED) if name == "monitored" else ()
+        offered = _OF_SECTIONS if name == "monitored" else ()
         return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, files=files, release=release)
     if name == KERNEL:
         packages = tuple(sorted({*_HOST, *stack, *_KERNEL_PACKAGES}))

@@ -117,6 +117,8 @@ RESTIC = ("fuse2fs", "fuse3", "python3-pyfuse3", "restic")
 """The packages for hosts that write to a restic repository or read from one."""
 MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager")
 """The packages for clusters with built-in monitoring."""
+NGINX, CHARTS = "nginx", "libjs-chart.js"
+"""The web server and the chart library for `monitoring.page`."""
 KEEPALIVED = "keepalived"
 """The package for clusters with a floating address."""
 NSD = "nsd"
