@@ -1,4 +1,4 @@
-"""What the released versions offered still works: commands, options, exit codes, keys of JSON and of topology files."""
+"""What the released versions offered still works. `interface.py` records it."""
 
 import json
 from dataclasses import replace
@@ -10,22 +10,23 @@ from meshctl import errors
 from meshctl.cli.main import root
 from meshctl.engine.discovery import roles_of
 from meshctl.topology import load
-from tests.released import interface
+from tests.released import interface, role_interface
 
 HERE = Path(__file__).parent
 RELEASES = {path.stem: json.loads(path.read_text()) for path in sorted(HERE.glob("*.json"))}
-SCHEMAS = {
-    path.name: json.loads(path.read_text())
-    for path in (*Path("meshctl/cli/view/schemas").glob("*.json"), Path("topologies/topology.schema.json"))
-}
-
-
+SCHEMAS = interface.schemas()
 WRITTEN_BY_PEOPLE = "topology.schema.json"
 
 
 @pytest.fixture(params=RELEASES)
 def released(request):
     return RELEASES[request.param]
+
+
+def recorded(part):
+    """Parametrize a test with a part of each release's interface. The earliest records lack some parts."""
+    parts = {version: one[part] for version, one in RELEASES.items() if part in one}
+    return pytest.mark.parametrize("then", parts.values(), ids=parts)
 
 
 def _missing(then, now):
@@ -51,6 +52,39 @@ def test_topology_files_may_have_the_keys_they_had_and_need_no_others(released) 
     known = {key.removesuffix("!") for key in then}
     assert known <= {key.removesuffix("!") for key in now}
     assert {key for key in now if key.endswith("!") and key.removesuffix("!") in known} <= set(then)
+
+
+@recorded("alerts")
+def test_alerts_keep_their_names(then) -> None:
+    assert set(then) - set(interface.alert_names()) == set()
+
+
+@recorded("issues")
+def test_known_issues_keep_their_names(then) -> None:
+    assert set(then) - set(interface.issue_names()) == set()
+
+
+@recorded("role_interface")
+def test_roles_can_make_the_calls_that_they_made(then) -> None:
+    now = {name: role_interface.parameters(name) for name in then}
+    assert [name for name in then if not role_interface.accepts_calls_of(then[name].split(), now[name])] == []
+
+
+@pytest.mark.parametrize(
+    ("now", "accepted"),
+    [
+        ("host unit= * reason", True),
+        ("host unit= wait= * reason= restart=", True),
+        ("unit host * reason", False),
+        ("host unit * reason", False),
+        ("host wait= unit= * reason", False),
+        ("host * unit= reason", False),
+        ("host unit= * why=", False),
+        ("host unit= * reason restart", False),
+    ],
+)
+def test_changed_parameters_are_noticed(now, accepted) -> None:
+    assert role_interface.accepts_calls_of(["host", "unit=", "*", "reason"], now.split()) == accepted
 
 
 @pytest.mark.parametrize("path", sorted((HERE / "topologies").glob("*.yaml")), ids=lambda path: path.stem)
