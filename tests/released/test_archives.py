@@ -1,4 +1,4 @@
-"""The backup archives that releases wrote still open, with their data. `archive.py` records them."""
+"""The chains of archives that the releases without repositories wrote still open, with their data."""
 
 import json
 import subprocess
