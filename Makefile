@@ -112,7 +112,7 @@ test: lab-packages test-packages $(READY) ## Run the linters and the unit tests,
 	fi
 
 test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" or LONG="healing witness" (root)
-	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev age chromium libnss3-tools"
+	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev age chromium libnss3-tools strace"
 	$(BIN)/python -m tests.long $(LONG)
 
 test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)

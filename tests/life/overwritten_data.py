@@ -4,11 +4,26 @@ The second backup skips the segments of a disk that it takes for unchanged. Thes
 """
 
 import hashlib
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from tests.life import maintenance
 
 _GUEST, _FILE = "files", "/mnt/data/overwritten"
+
+
+@dataclass(frozen=True)
+class FirstState:
+    """The checksum of the file before it is overwritten, and what is known of the backup that holds it."""
+
+    checksum: str
+    bytes_read: int
+    saved_by: datetime
+
+    @property
+    def date_option(self):
+        """The option that selects this backup."""
+        return f"--at={self.saved_by:%Y-%m-%dT%H:%M:%S}"
 
 
 def _run_in_guest(cluster, command):
@@ -26,23 +41,29 @@ def _write_random_data(cluster, first_mebibyte, mebibytes):
     return _checksum(cluster)
 
 
-def back_up_both_states(cluster, random):
-    """Back up before and after the file is overwritten, and extract its first state."""
-    first_checksum = _write_random_data(cluster, first_mebibyte=0, mebibytes=12)
-    first = maintenance.backup(cluster, random)
+def back_up_first_state(cluster, random):
+    """Write the file, and back it up."""
+    checksum = _write_random_data(cluster, first_mebibyte=0, mebibytes=12)
+    report = maintenance.backup(cluster, random)
     # A backup is dated by the second in which it begins, and the next one may begin in this very second.
-    between = datetime.now(UTC) - timedelta(seconds=1)
+    return FirstState(checksum, report["read"], datetime.now(UTC) - timedelta(seconds=1))
 
-    assert _write_random_data(cluster, first_mebibyte=6, mebibytes=1) != first_checksum
+
+def back_up_second_state(cluster, random, first):
+    """Overwrite a part of the file, back it up again, and extract its first state."""
+    assert _write_random_data(cluster, first_mebibyte=6, mebibytes=1) != first.checksum
     second = maintenance.backup(cluster, random)
-    assert 0 < second["read"] < first["read"], "the second backup must read the changes, and skip the rest"
+    assert 0 < second["read"] < first.bytes_read, "the second backup must read the changes, and skip the rest"
 
     extracted = cluster.directory / "first-state"
     extracted.unlink(missing_ok=True)
-    cluster.owner.operate(
-        "extract", second["file"], _GUEST, _FILE, f"--at={between:%Y-%m-%dT%H:%M:%S}", f"--out={extracted}"
-    )
-    assert hashlib.sha256(extracted.read_bytes()).hexdigest() == first_checksum, "the first backup has other data"
+    cluster.owner.operate("extract", second["file"], _GUEST, _FILE, first.date_option, f"--out={extracted}")
+    assert hashlib.sha256(extracted.read_bytes()).hexdigest() == first.checksum, "the first backup has other data"
+
+
+def back_up_both_states(cluster, random):
+    """Back up before and after the file is overwritten, and extract its first state."""
+    back_up_second_state(cluster, random, back_up_first_state(cluster, random))
 
 
 def restore_second_state(cluster, random):
