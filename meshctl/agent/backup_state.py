@@ -1,4 +1,4 @@
-"""The state of the backups to one repository, which `status` and the exporter read from Ceph's config-key store."""
+"""The state of the backups to one repository, which `status` reads from Ceph's config-key store."""
 
 import json
 from collections.abc import Mapping

@@ -10,6 +10,8 @@ DIRECTORY = "/run/meshctl-examination"
 FILE = f"{DIRECTORY}/result.json"
 OVERDUE = 300
 """The age in seconds from which the lack of a newer result is reported."""
+CONFIRMED = 2
+"""The number of examinations in a row that must find a fault before its alert is sent."""
 
 
 def arrival(system: System) -> float | None:

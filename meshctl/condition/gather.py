@@ -21,6 +21,7 @@ from meshctl.contract.condition import (
     State,
     Status,
     answer_or_error,
+    is_majority,
     late_hosts,
     why,
     worst,
@@ -91,6 +92,12 @@ class Examination:
         """The worst state of all layers. An unreachable host or a known issue makes the cluster at least degraded."""
         away = State.DEGRADED if self.unreachable else State.HEALTHY
         return worst(away, *(condition.state for condition in self.conditions.values()), *self._found())
+
+    @property
+    def has_majority(self) -> bool:
+        """Whether a majority of the voters was reached."""
+        voters = [node.name for node in self.topology.voters]
+        return is_majority(set(voters) - self.unreachable.keys(), voters)
 
     @property
     def headline(self) -> str:

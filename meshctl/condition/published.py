@@ -1,22 +1,23 @@
 """The result of an examination as a JSON document, which the hosts publish for the alerts and the status page.
 
-The exporter and the other examiners read its keys `examiner`, `majority`, `seconds` and `faults`, even if they belong
-to another release. The remaining keys follow the classes of this release.
+The exporter and the other examiners read its keys `cluster`, `examiner`, `majority`, `seconds` and `alerts`, even if
+they belong to another release. The remaining keys follow the classes of this release.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Self
 
 from pydantic import AwareDatetime, BaseModel
 
+from meshctl.condition.alerts import LOGIN_ADVICE, ExaminedAlert
 from meshctl.condition.gather import Examination
 from meshctl.condition.page import page
 from meshctl.condition.prognosis import Prognosis, problems_by_cause, prognosis
 from meshctl.condition.timeline.model import Timeline
 from meshctl.contract.activity import Event, Fact, Instance, Traffic
-from meshctl.contract.condition import Condition, is_majority
+from meshctl.contract.condition import Condition
 from meshctl.errors import HostError
 from meshctl.host.clusterlock import Shown
 from meshctl.topology import Topology
@@ -60,16 +61,23 @@ class Published(BaseModel, frozen=True):
     unread: dict[str, str]
     overload: str
     timeline: Timeline | None = None
+    alerts: tuple[ExaminedAlert, ...] = ()
 
     @classmethod
-    def of(cls, found: Examination, examiner: str, now: datetime, timeline: Timeline | None = None) -> Self:
+    def of(
+        cls,
+        found: Examination,
+        examiner: str,
+        now: datetime,
+        timeline: Timeline | None = None,
+        alerts: Sequence[ExaminedAlert] = (),
+    ) -> Self:
         """Return the document for an examination that the host `examiner` has made."""
-        voters = [node.name for node in found.topology.voters]
         return cls(
             cluster=found.topology.cluster,
             time=now,
             examiner=examiner,
-            majority=is_majority(set(voters) - found.unreachable.keys(), voters),
+            majority=found.has_majority,
             seconds=round(found.seconds, 3),
             verdict=found.verdict(),
             faults=tuple(faults(found)),
@@ -85,6 +93,7 @@ class Published(BaseModel, frozen=True):
             unread=dict(found.unread),
             overload=found.overload,
             timeline=timeline,
+            alerts=tuple(alerts),
         )
 
     def examination(self, topology: Topology) -> Examination:
@@ -108,10 +117,7 @@ def _without_margin_inputs(layer: Condition) -> Condition:
 def faults(found: Examination) -> Iterator[Fault]:
     """Yield the unreachable hosts, the known issues, and the failed checks that no lower layer explains."""
     for name, error in found.unreachable.items():
-        fix = (
-            "If the host runs, check `systemctl status meshctl-ssh.socket` on it, and run `meshctl bootstrap TOPOLOGY`."
-        )
-        yield Fault(layer="ssh", host=name, evidence=error.message, fix=fix)
+        yield Fault(layer="ssh", host=name, evidence=error.message, fix=LOGIN_ADVICE)
     for finding in found.findings:
         yield Fault(issue=finding.issue, host=finding.host, evidence=finding.evidence, fix=finding.fix)
     causes, _ = problems_by_cause(found)

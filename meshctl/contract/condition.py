@@ -12,6 +12,7 @@ from enum import StrEnum
 from typing import ClassVar, TypeVar
 
 from meshctl.contract.ability import Ability
+from meshctl.contract.alert import Alert, RaisesAlerts
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.contract.trust import Entrance
@@ -45,7 +46,7 @@ class Part:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(RaisesAlerts):
     """An occurrence of a known issue on a host, with the evidence and the fix."""
 
     issue: str
@@ -153,6 +154,8 @@ class Condition:
     """The hosts whose copies and votes do not count although their daemons are up, each with its faulty part."""
     unit: str = ""
     """The systemd unit of the daemon that each host was asked. meshctl examines it on the hosts that are broken."""
+    alerts: tuple[Alert, ...] = ()
+    """The alerts for faults that only `detail` describes. Findings and problems have their own."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

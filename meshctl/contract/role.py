@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import ClassVar
 
+from meshctl.contract.alert import RaisesAlerts
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import FormerSelfError, HostError, MeshctlError, RefusedError, StandaloneIncusError, shown
 from meshctl.host.base import Files, Host
@@ -32,7 +33,7 @@ class Scope(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Problem:
+class Problem(RaisesAlerts):
     """A fault found by a role's health check, with a command that shows the fault and advice for fixing it.
 
     If `final` is true, waiting will not resolve the problem, so the health check fails without retrying.

@@ -35,6 +35,11 @@ class Cable:
         return f"{self.a} <-> {self.b}"
 
     @property
+    def label(self) -> str:
+        """The name of the cable in metrics and alerts, which does not depend on the order of its ends."""
+        return " - ".join(sorted([str(self.a), str(self.b)]))
+
+    @property
     def strands(self) -> tuple[tuple[End, End], ...]:
         """The pairs of physically connected NICs: one pair for a plain cable, or one for each member link of a bond.
 

@@ -9,6 +9,8 @@ The names and durations are documented at https://docs.ceph.com/en/reef/rados/op
 
 from collections.abc import Mapping
 
+from meshctl.contract.alert import Alert
+
 _HEARTBEATS = (
     "Ceph shows this warning for 15 minutes after it detects slow OSD heartbeats. If it recurs, "
     "run `meshctl certify` to test the links between the hosts."
@@ -89,6 +91,30 @@ BLOCKING: Mapping[str, str] = {
     "OSD_SCRUB_ERRORS": _DAMAGED,
 }
 """Advice for the Ceph health checks that cause a meshctl run to fail."""
+
+_ALERTS = {
+    "MON_DOWN": "monitor-down",
+    "PG_AVAILABILITY": "data-unavailable",
+    "POOL_BACKFILLFULL": "full-osd",
+    "OSDMAP_FLAGS": "flag-left-behind",
+    "OSD_FLAGS": "flag-left-behind",
+}
+_WITHOUT_ALERT = (
+    # The alerts `osd-down` and `system-disk-full` report these.
+    *("OSD_DOWN", "OSD_HOST_DOWN", "PG_DEGRADED", "MON_DISK_LOW"),
+    # Ceph raises these after ordinary reboots.
+    *("OSD_SLOW_PING_", "BLUESTORE_SLOW_OP_ALERT"),
+    # Older kernels need the old type of key.
+    *("AUTH_INSECURE_CLIENT_", "AUTH_INSECURE_KEYS_", "AUTH_INSECURE_ROTATING_"),
+)
+"""The beginnings of the names of the health checks that raise no alert."""
+
+
+def alerts(check: str) -> tuple[Alert, ...]:
+    """Return the alerts of a health check that is not a known issue."""
+    if check in _ALERTS:
+        return (Alert(_ALERTS[check]),)
+    return () if check.startswith(_WITHOUT_ALERT) else (Alert("ceph-warning", {"check": check}),)
 
 
 def advice(check: str) -> str:

@@ -35,7 +35,7 @@ def diagnose(ceph: CephState) -> Iterator[Finding]:
             f"{' and '.join(stops)} set on the cluster",
             "If the pause is not intended, run `ceph osd unpause`",
             "ceph osd dump | grep flags",
-        )
+        ).with_alert(PAUSED.name)
     yield from _flags(ceph)
     yield from _strays(ceph)
     yield from ceph.slow_disks
@@ -47,7 +47,7 @@ def diagnose(ceph: CephState) -> Iterator[Finding]:
             f"{', '.join(waiting[:3])}{' and more' if len(waiting) > 3 else ''}",  # noqa: PLR2004
             f"Run `ceph osd down {osd}`. The OSD comes back up at once, and serves data within half a minute.",
             "ceph pg dump pgs_brief | grep laggy",
-        )
+        ).with_alert("data-unavailable")
     for check in _FULL:
         if summary := ceph.status.checks.get(check):
             yield _full_finding(ceph, check, summary)
@@ -59,7 +59,7 @@ def diagnose(ceph: CephState) -> Iterator[Finding]:
             "Run `chronyc makestep` on the host that `ceph time-sync-status` names, "
             "then check why chronyd is not synchronizing the clock.",
             "ceph time-sync-status; ceph health detail",
-        )
+        ).with_alert("clock-skew")
 
 
 def pause_flags(ceph: CephState) -> list[str]:
@@ -82,7 +82,7 @@ def _flags(ceph: CephState) -> Iterator[Finding]:
             f"If the flag is not intended, run `{unset}`",
             "ceph osd dump | grep -i flags; ceph health detail",
             leftover=True,
-        )
+        ).with_alert(FLAG_LEFT.name)
 
 
 def _held_down(host: str, unset: str) -> Finding:
@@ -94,7 +94,7 @@ def _held_down(host: str, unset: str) -> Finding:
         f"routes have been stable for two minutes. Check the host's cables. If the flag remains, run `{unset}`",
         "ceph health detail",
         leftover=True,
-    )
+    ).with_alert(FLAG_LEFT.name)
 
 
 def _strays(ceph: CephState) -> Iterator[Finding]:
@@ -106,7 +106,7 @@ def _strays(ceph: CephState) -> Iterator[Finding]:
             f"CRUSH lists osd.{osd} under the host {name}, which was the hostname of {home} when the OSD started",
             f"Run `ceph osd crush move osd.{osd} host={home} root=default; ceph osd crush rm {name}`, or run bootstrap",
             "ceph osd tree; ceph osd metadata",
-        )
+        ).with_alert(STRAY.name, osd=f"osd.{osd}", host=name)
 
 
 def stalled_groups(ceph: CephState) -> dict[int, list[str]]:
@@ -130,7 +130,7 @@ def _full_finding(ceph: CephState, check: str, summary: str) -> Finding:
         f"{check}: {summary}" + (f" ({used})" if used else ""),
         _fix_for_full(ceph, check),
         "ceph osd df tree; ceph health detail",
-    )
+    ).with_alert(FULL_OSD.name)
 
 
 def _fix_for_full(ceph: CephState, check: str) -> str:
@@ -170,4 +170,5 @@ def problems(ceph: CephState) -> Iterator[Problem]:
         reported.add("OSD_FLAGS")
     for check, summary in ceph.status.checks.items():
         if check not in {*_FULL, _SKEW, *reported}:
-            yield Problem(ceph.host, summary, "HEALTH_OK", check, "ceph health detail", checks.advice(check))
+            advice, alerts = checks.advice(check), checks.alerts(check)
+            yield Problem(ceph.host, summary, "HEALTH_OK", check, "ceph health detail", advice, alerts=alerts)

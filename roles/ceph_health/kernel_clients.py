@@ -1,6 +1,6 @@
 """Find the kernel's RBD and CephFS clients that Ceph has blocked. They do not connect again by themselves."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -33,15 +33,18 @@ async def blocked_clients(cluster: Cluster, blocklist: frozenset[str]) -> tuple[
     """Return a diagnosis for each host with a blocked client. Healing reports the hosts that are fenced as a whole."""
     found, _ = split(await cluster.each(lambda _node, host: answer_or_error(_read_clients(host))))
     return tuple(
-        BLOCKED_CLIENT.on(
-            name,
-            evidence,
-            f"Run `systemctl reboot` on {name}. This restarts all instances on that host.",
-            "dmesg | grep -E 'rbd|ceph'",
-        )
+        _finding(name, evidence)
         for name, clients in found.items()
         if (evidence := _evidence(clients, blocklist)) and not is_fenced(cluster.topology.node(name), blocklist)
     )
+
+
+def _finding(host: str, evidence: Mapping[str, str]) -> Finding:
+    fix = f"Run `systemctl reboot` on {host}. This restarts all instances on that host."
+    finding = BLOCKED_CLIENT.on(host, "; ".join(evidence.values()), fix, "dmesg | grep -E 'rbd|ceph'")
+    for kind in evidence:
+        finding = finding.with_alert(BLOCKED_CLIENT.name, kind=kind, host=host)
+    return finding
 
 
 async def _read_clients(host: Host) -> Clients:
@@ -58,8 +61,11 @@ def kernel_clients(output: str) -> Clients:
     return Clients(tuple((address, name) for address, _, name in images), evicted)
 
 
-def _evidence(clients: Clients, blocklist: Collection[str]) -> str:
-    images = sorted(name for address, name in clients.images if address in blocklist)
-    parts = [f"the RBD client of {', '.join(images)} is on Ceph's blocklist"] if images else []
-    parts += [f"the CephFS client of {', '.join(clients.evicted)} was evicted"] if clients.evicted else []
-    return "; ".join(parts)
+def _evidence(clients: Clients, blocklist: Collection[str]) -> dict[str, str]:
+    """Return the evidence for each kind of client that is blocked."""
+    evidence = {}
+    if images := sorted(name for address, name in clients.images if address in blocklist):
+        evidence["RBD"] = f"the RBD client of {', '.join(images)} is on Ceph's blocklist"
+    if clients.evicted:
+        evidence["CephFS"] = f"the CephFS client of {', '.join(clients.evicted)} was evicted"
+    return evidence

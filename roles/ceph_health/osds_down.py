@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 
+from meshctl.contract.alert import Alert
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Finding, KnownIssue, answer_or_error, split
 from meshctl.errors import HostError
@@ -39,6 +40,13 @@ async def down_osds(cluster: Cluster, ceph: CephState) -> tuple[Finding, ...]:
         for finding in diagnose_osds(node, down[node.name], found, str(cluster.topology.source))
         if finding.issue != STOPPED_OSD.name or ("noup", node.name) not in ceph.osds.flags
     )
+
+
+def down_alerts(ceph: CephState) -> Iterator[Alert]:
+    """Yield an alert for each OSD that is down, even if it has no diagnosis. The observer reports a bypassed one."""
+    for osd, host in ceph.osds.hosts.items():
+        if osd not in ceph.osds.up and f"osd.{osd}" not in ceph.bypassed:
+            yield Alert("osd-down", {"osd": f"osd.{osd}", "host": host or "no host"})
 
 
 async def smart_warnings(cluster: Cluster) -> tuple[Finding, ...]:
@@ -84,7 +92,7 @@ def diagnose_osds(node: Node, osds: Mapping[int, str], found: Sequence[DiskFacts
                 f"systemctl status ceph-osd@{osd}",
                 leftover=True,
                 unit=f"ceph-osd@{osd}.service",
-            )
+            ).with_alert("osd-down", osd=f"osd.{osd}", host=node.name)
             continue
         states = "; ".join(f"{disk.path} {_state(disk)}" for disk in found) or "the topology lists no disks"
         place = _likely_disk(osd, found)
@@ -95,7 +103,7 @@ def diagnose_osds(node: Node, osds: Mapping[int, str], found: Sequence[DiskFacts
             _fix(osd, node, place, topology),
             "ceph osd tree; lsblk",
             remedy=_command(topology, node.name, place.path) if place else "",
-        )
+        ).with_alert("osd-down", osd=f"osd.{osd}", host=node.name)
 
 
 def _likely_disk(osd: int, found: Sequence[DiskFacts]) -> DiskFacts | None:

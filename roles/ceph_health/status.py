@@ -4,6 +4,7 @@ import asyncio
 import json
 from dataclasses import replace
 
+from meshctl.contract.alert import Alert
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     Condition,
@@ -28,9 +29,11 @@ from meshctl.topology import Node, Topology
 from .checks import OLD_DAEMON_KEYS
 from .diagnosis import FLAG_LEFT, FULL_OSD, PAUSED, STALLED, STRAY, diagnose, pause_flags, problems, stalled_groups
 from .kernel_clients import BLOCKED_CLIENT, blocked_clients
-from .osds_down import DEAD_DISK, OSD_DOWN_CHECKS, STOPPED_OSD, down_osds, smart_warnings
+from .osds_down import DEAD_DISK, OSD_DOWN_CHECKS, STOPPED_OSD, down_alerts, down_osds, smart_warnings
 from .slow_disk import SLOW_DISK
 from .state import CephState, read_state
+
+_SILENT = (Alert("ceph-silent"),)
 
 
 async def condition(cluster: Cluster) -> Condition:
@@ -51,10 +54,10 @@ async def _data_condition(cluster: Cluster) -> Condition:
     in_quorum = [name for name, has in quorums.items() if has]
     voters = [node.name for node in cluster.topology.voters]
     if not quorums or (not in_quorum and is_majority(late_hosts(silent), voters)):
-        return no_answer(silent)
+        return replace(no_answer(silent), alerts=_SILENT)
     if not in_quorum:
         detail = "no reachable monitor has a quorum"
-        return Condition(State.BROKEN, detail, unknown=detail)
+        return Condition(State.BROKEN, detail, unknown=detail, alerts=_SILENT)
     answer = await answer_or_error(read_state(cluster.hosts[in_quorum[0]], cluster.topology.nodes))
     if isinstance(answer, HostError):
         return Condition(State.BROKEN, f"{in_quorum[0]}: {why(answer)}", unknown=why(answer))
@@ -108,6 +111,7 @@ def condition_from_state(topology: Topology, ceph: CephState) -> Condition:
         carries=carries,
         unknown=_why_placement_unknown(ceph),
         problems=tuple(problems(ceph)),
+        alerts=tuple(down_alerts(ceph)),
     )
 
 

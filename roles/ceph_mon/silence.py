@@ -30,7 +30,9 @@ def problem(node: Node, failure: UnitFailure, topology: str) -> Problem:
     command = f"ceph daemon mon.{node.name} mon_status"
     what = "the monitor does not answer"
     advice = _advice(node, failure, topology)
-    return Problem(node.name, what, "an answer", str(failure), command, advice, final=failure.failed, unit=_unit(node))
+    return Problem(
+        node.name, what, "an answer", str(failure), command, advice, final=failure.failed, unit=_unit(node)
+    ).with_alert("monitor-down")
 
 
 def _advice(node: Node, failure: UnitFailure, topology: str) -> str:

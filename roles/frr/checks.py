@@ -70,7 +70,7 @@ def _zebra_problem(node: Node) -> Problem:
         command="vtysh -c 'show daemons'",
         advice="Run bootstrap again to start FRR. `journalctl -u frr` shows why zebra stopped.",
         unit=_UNIT,
-    )
+    ).with_alert("daemon-silent", subject="frr", host=node.name)
 
 
 def unreachable_problem(topology: Topology, node: Node, address: str) -> Problem:
@@ -96,7 +96,7 @@ def _no_answer_problem(node: Node, who: str, command: str) -> Problem:
         command=command,
         advice="Read `systemctl status frr` and `journalctl -u frr`.",
         unit=_UNIT,
-    )
+    ).with_alert("daemon-silent", subject="frr", host=node.name)
 
 
 def _adjacencies(topology: Topology, node: Node, igp: Igp, seen: tuple[Adjacency, ...]) -> Iterator[Problem]:
@@ -160,7 +160,7 @@ def _bad_adjacency(topology: Topology, node: Node, igp: Igp, port: Port, seen: A
         seen=state,
         command=f"vtysh -c '{igp.neighbours.removesuffix(' json')}'",
         advice=f"{advice} `journalctl -u frr` shows the reason.",
-    )
+    ).with_alert("no-adjacency", cable=topology.cables[port.cable].label)
 
 
 def _stray(node: Node, igp: Igp, seen: Adjacency) -> Problem:

@@ -164,11 +164,14 @@ def _behind_filters(
 ) -> list[Problem]:
     """Return a problem for each packet filter that drops mesh traffic, and the `problems` that have other causes.
 
-    Routing problems that involve a host with such a filter are omitted, because the filter is their cause.
+    Routing problems that involve a host with such a filter are omitted, because the filter is their cause. The filter's
+    problem raises their alerts.
     """
     dropping = {name for name, look in looks.items() if any(one.blocks and not one.at_boot for one in look.rulesets)}
     found = [problem for name, look in looks.items() for problem in firewall.problems(nodes[name], look.rulesets)]
-    return found + [one for one in problems if dropping.isdisjoint({one.host, *one.what.split()})]
+    others = [one for one in problems if dropping.isdisjoint({one.host, *one.what.split()})]
+    alerts = tuple(alert for problem in problems if problem not in others for alert in problem.alerts)
+    return [replace(problem, alerts=alerts) if problem.host in dropping else problem for problem in found] + others
 
 
 def _neighbours(count: int) -> str:
@@ -215,7 +218,7 @@ def _mtu_findings(topology: Topology, igp: Igp, node: Node, looks: Mapping[str, 
                 f"Run `meshctl bootstrap {topology.source}` to set the MTU of both ends to {port.mtu}. "
                 f"Check what else changes the MTU on {node.name}.",
                 f"ip link show {port.nic}; vtysh -c '{igp.neighbours.removesuffix(' json')}'",
-            )
+            ).with_alert(UNEQUAL_MTU.name, cable=topology.cables[port.cable].label)
 
 
 def _mtu(looks: Mapping[str, HostStatus], igp: Igp, host: str, nic: str) -> int | None:

@@ -87,4 +87,5 @@ def problems(host: str, word: HealingState, why: str) -> list[Problem]:
         return []
     what, seen = "the host cannot take over instances", why or "the agent is not running"
     unit = UNIT if word is HealingState.STOPPED else ""
-    return [Problem(host, what, "an active healing agent", seen, JOURNAL, advice, unit=unit)]
+    problem = Problem(host, what, "an active healing agent", seen, JOURNAL, advice, unit=unit)
+    return [problem if word is HealingState.STARTING else problem.with_alert("healing-stopped", host=host)]

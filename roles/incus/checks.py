@@ -39,7 +39,8 @@ def _entries(topology: Topology, host: str, view: Mapping[str, Member]) -> list[
 def _entry(topology: Topology, host: str, node: Node, member: Member | None) -> Problem | None:
     wanted = f"https://{address(topology, node)}"
     if member is None:
-        return Problem(host, f"does not list {node.name} as a member", node.name, "missing", LIST, _JOIN)
+        problem = Problem(host, f"does not list {node.name} as a member", node.name, "missing", LIST, _JOIN)
+        return problem.with_alert("half-joined-incus-member", host=node.name)
     if member.url != wanted:
         return Problem(host, f"{node.name} has the wrong address", wanted, member.url, LIST, _MOVED)
     if member.status != "Online":

@@ -116,8 +116,13 @@ async def condition(cluster: Cluster) -> Condition:
         outdated.OUTDATED.on(name, outdated.EVIDENCE, outdated.fix(cluster.topology), outdated.JOURNAL)
         for name in behind
     )
-    findings = (*missed, *found.findings, *_damaged(cluster.topology, reasons, found))
+    damage = _damaged(cluster.topology, reasons, found)
+    findings = (*map(_with_silence_alert, missed), *found.findings, *map(_with_silence_alert, damage))
     return replace(found, findings=findings, unit=SERVICE)
+
+
+def _with_silence_alert(finding: Finding) -> Finding:
+    return finding.with_alert("daemon-silent", subject="incus", host=finding.host)
 
 
 async def _purged_hosts(cluster: Cluster, silent: Mapping[str, Part]) -> frozenset[str]:
@@ -333,7 +338,7 @@ def diagnose(
             f"{NAME} lists {unknown}, which is not a host in the topology",
             f"If that host is permanently gone, run on {reporter}: `incus admin cluster remove-raft-node {unknown}`",
             "incus admin cluster list-database",
-        )
+        ).with_alert("known-issue", issue=HALF_JOINED.name, host=reporter)
 
 
 def _has_lost_database(name: str, daemons: Mapping[str, Daemon], shared: Shared, member: parse.Server) -> bool:

@@ -8,6 +8,7 @@ from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.topology import Topology
 
+from .down_alert import with_down_alert
 from .service import JOURNAL
 
 DOWN = KnownIssue("crashed-instance-down", "An instance has crashed, and its restarts have failed or must wait.")
@@ -18,7 +19,7 @@ def findings(topology: Topology, inventory: Inventory) -> Iterator[Finding]:
     """Yield an issue for each instance that is down after a crash, and a note for each other recent crash."""
     for instance in inventory.instances:
         if record := crashes.record_of(instance):
-            yield _finding(topology, instance, record)
+            yield _finding(topology, instance, record).with_alert(CRASHED.name, name=instance)
 
 
 def _finding(topology: Topology, instance: Instance, record: crashes.CrashRecord) -> Finding:
@@ -30,4 +31,5 @@ def _finding(topology: Topology, instance: Instance, record: crashes.CrashRecord
     fix += f" To leave it stopped, run `{instance.command('config unset', marks.CRASHES)}`."
     waiting = record.state == crashes.WAITING
     outcome = "waits for its restart" if waiting else f"stays stopped after {len(crashes.DELAYS)} restarts"
-    return replace(DOWN.on(instance.member, f"{instance} crashed, and {outcome}", fix, shown), leftover=waiting)
+    finding = replace(DOWN.on(instance.member, f"{instance} crashed, and {outcome}", fix, shown), leftover=waiting)
+    return with_down_alert(finding, instance, DOWN.name)

@@ -13,7 +13,9 @@ async def unmet_needs(topology: Topology, node: Node, host: Host) -> list[Proble
     needs = readiness.needs(topology.ceph.pool, str(topology.source)) if node.runs_instances else ()
     answers = await asyncio.gather(*(host.query(["sh", "-c", need.command], ok=None) for need in needs))
     return [
-        Problem(node.name, need.fault, need.expected, "; ".join(lines), need.shown, need.advice, blocks_starts=True)
+        Problem(
+            node.name, need.fault, need.expected, "; ".join(lines), need.shown, need.advice, blocks_starts=True
+        ).with_alert("host-not-ready", host=node.name, need=need.name)
         for need, answer in zip(needs, answers, strict=True)
         if (lines := answer.stdout.splitlines())
     ]

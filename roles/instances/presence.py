@@ -13,6 +13,8 @@ from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.host.base import Host
 from meshctl.services.incus.database import select
 
+from .down_alert import with_down_alert
+
 NOT_RUNNING = KnownIssue("instance-not-running", "An instance that was running did not start after its host rebooted.")
 
 
@@ -59,7 +61,7 @@ def _finding(instance: Instance, failure: Failure | None) -> Finding:
         f"To leave it stopped, run `{' && '.join(accept)}`."
     )
     evidence = f"{instance} should be running but is not" + (f": {moving.brief(failure.message)}" if failure else "")
-    return Finding(
+    finding = Finding(
         NOT_RUNNING.name,
         instance.member,
         evidence,
@@ -67,3 +69,4 @@ def _finding(instance: Instance, failure: Failure | None) -> Finding:
         f"incus warning show {failure.warning}" if failure else instance.command("info"),
         leftover=not failure,
     )
+    return with_down_alert(finding, instance, NOT_RUNNING.name)

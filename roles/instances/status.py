@@ -20,6 +20,7 @@ from meshctl.services.systemd import agent
 from meshctl.topology import Node, Topology
 
 from . import crashed, presence, role
+from .down_alert import with_down_alert
 from .host_needs import unmet_needs
 from .role import HostFacts
 
@@ -178,16 +179,16 @@ def _not_started_findings(topology: Topology, inventory: Inventory) -> Iterator[
             forget = shlex.join(agent.command(topology, "forget-backups", instance.member))
             first = f"To give up the backups on {instance.member}, run `{forget}` on another host."
             fix = f"{first if instance.backup else 'Fix the cause.'} {fix}"
-            yield Finding(
-                NOT_STARTED.name, instance.member, f"{instance} is down: {reason}", fix, "journalctl -u meshctl-healing"
-            )
+            evidence = f"{instance} is down: {reason}"
+            finding = NOT_STARTED.on(instance.member, evidence, fix, "journalctl -u meshctl-healing")
+            yield with_down_alert(finding, instance, NOT_STARTED.name)
     for instance in inventory.instances:
         if not instance.running and marks.START in instance.config and inventory.members[instance.member].serves:
             failed = instance.config[marks.START] == marks.FAILED
             fix = f"Run `{instance.command('start')}` to start the instance or see the error. "
             fix += f"To leave it stopped, run `{instance.command('config unset', marks.START)}`."
             evidence = f"{instance} {'did not start' if failed else 'was stopped for maintenance'}"
-            yield Finding(
+            finding = Finding(
                 NOT_STARTED.name,
                 instance.member,
                 evidence,
@@ -195,13 +196,16 @@ def _not_started_findings(topology: Topology, inventory: Inventory) -> Iterator[
                 "journalctl -u meshctl-healing" if failed else instance.command("info"),
                 leftover=not failed,
             )
+            # The second alert waits for five minutes, in which a start that is only pending may still happen.
+            yield with_down_alert(finding, instance, NOT_STARTED.name if failed else presence.NOT_RUNNING.name)
 
 
 def _conflict_findings(inventory: Inventory) -> Iterator[Finding]:
     for instance, conflict in conflicts.of_running(inventory):
         evidence = f"{instance} would not start again, because {conflict.reason}"
         fix = f"Run `{conflict.command}` to remove the duplicate."
-        yield Finding(WOULD_NOT_START.name, instance.member, evidence, fix, instance.command("config show", "-e"))
+        finding = WOULD_NOT_START.on(instance.member, evidence, fix, instance.command("config show", "-e"))
+        yield finding.with_alert(WOULD_NOT_START.name, name=instance)
 
 
 def _host_findings(topology: Topology, hosts: Mapping[str, HostFacts]) -> Iterator[Finding]:

@@ -74,7 +74,7 @@ def check(
     for port in bonded_ports(node):
         if bond := bonds.get(port.under):
             yield from _mode(node, port, bond)
-            yield from _strands(node, port, bond)
+            yield from _strands(topology, node, port, bond)
             if port.bond and port.bond.mode == "802.3ad" == bond.mode:
                 yield from _lacp(topology, node, port, bond, links.get(port.peer, {}))
 
@@ -88,14 +88,15 @@ def _mode(node: Node, port: Port, bond: Bond) -> Iterator[Problem]:
         )  # fmt: skip
 
 
-def _strands(node: Node, port: Port, bond: Bond) -> Iterator[Problem]:
+def _strands(topology: Topology, node: Node, port: Port, bond: Bond) -> Iterator[Problem]:
+    cable = topology.cables[port.cable].label
     for plug in port.members:
         if not bond.members.get(plug.nic, False):
             yield Problem(
                 node.name, f"a member of the bond {_cable(node, port)} is down: {node.name}:{plug.nic} <-> {plug.peer}",
                 "link at both ends", f"{port.under} sees no link on {plug.nic}", _show(port),
                 f"Check that the cable is plugged in and that {port.peer} is switched on.",
-            )  # fmt: skip
+            ).with_alert("strand-down", host=node.name, device=plug.nic, cable=cable)  # fmt: skip
 
 
 def _lacp(topology: Topology, node: Node, port: Port, bond: Bond, far: Mapping[str, Link]) -> Iterator[Problem]:

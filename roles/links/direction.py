@@ -66,4 +66,4 @@ def problem(topology: Topology, cable: Cable, end: End) -> Problem:
         seen=f"{other} receives packets from {end}, but {end} receives none from {other}",
         command=f"vtysh -c '{_SHOW[min(topology.families)]}'",
         advice=f"Check the transmitter at {other}, the receiver at {end}, and the fibre or wire pair between them.",
-    )
+    ).with_alert("cable-down", cable=cable.label)

@@ -153,7 +153,7 @@ def _problem(topology: Topology, looks: Mapping[str, HostStatus], index: int, *,
         "Compare the MTUs of both ends (`ip link`)."
         if narrow
         else f"Check that the cable is plugged in and that {port.peer} is switched on.",
-    )
+    ).with_alert("unequal-mtu" if narrow else "cable-down", cable=cable.label)
 
 
 def _names(topology: Topology, cables: set[int], what: str) -> str:

@@ -10,12 +10,8 @@ from typing import Any
 import yaml
 
 from meshctl.agent.exporter.messages import HEARTBEAT
-from meshctl.backup.repository.access import key_of
 from meshctl.host.base import File, Files, text
 from meshctl.host.managed import HEADER
-from meshctl.services import tls
-from meshctl.services.incus import overlay
-from meshctl.services.network import deadman
 from meshctl.services.systemd import agent, resident
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology, endpoint
@@ -98,35 +94,23 @@ def _exporter(topology: Topology, section: Monitoring, node: Node) -> Files:
         "address": str(node.loopback),
         "port": EXPORTER,
         "alertmanager": ALERTMANAGER,
-        "heals": topology.heals,
         "watches": node in watchers(topology),
-        **({} if node.voter else {"voter": False}),
-        "ports": [_port(node, port) for port in node.ports],
+        "ports": [_port(topology, port) for port in node.ports],
         "routers": sorted({daemon for family, daemon in routers.items() if family in topology.families}),
-        "uplink": node.uplink_plug,
-        "mtu": overlay.mtu(topology),
-        "pool": topology.ceph.pool if node.runs_instances else "",
         "ups": topology.ups_address,
-        "pending": deadman.PENDING,
-        "disks": topology.devices(node.name),
-        "certificates": [tls.CA, tls.CERTIFICATE, "/var/lib/incus/cluster.crt"],
         "channels": {name: one.model_dump(mode="json", exclude=_PRIVATE) for name, one in section.channels.items()},
     }
-    if topology.repositories:
-        settings["repositories"] = {name: [key_of(one.to), one.oldest] for name, one in topology.repositories.items()}
     path = f"{FOLDER}/exporter/settings.json"
     command = [" ".join(agent.command(topology, "export", path, SECRETS))]
     lines = ("SyslogIdentifier=meshctl-exporter", resident.watchdog_settings(topology))
     return {
-        **_unit("exporter", "Metrics of links, FRR, OVN, Ceph and Incus", command, *lines),
+        **_unit("exporter", "Metrics of links, FRR, Ceph, Incus and the examinations", command, *lines),
         path: text(f"{json.dumps(settings, indent=1)}\n", mode=0o600),
     }
 
 
-def _port(node: Node, port: Port) -> dict[str, object]:
-    cable = " - ".join(sorted([f"{node.name}:{port.nic}", f"{port.peer}:{port.peer_nic}"]))
-    strands = [plug.nic for plug in port.members]
-    return {"cable": cable, "nic": port.nic, "reach": port.reach, "payload": port.payload, "strands": strands}
+def _port(topology: Topology, port: Port) -> dict[str, object]:
+    return {"cable": topology.cables[port.cable].label, "nic": port.nic, "reach": port.reach}
 
 
 def _node_exporter(node: Node) -> Files:

@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from meshctl.agent.examination import OVERDUE
+from meshctl.agent.examination import CONFIRMED, OVERDUE
 from meshctl.agent.exporter.messages import HEARTBEAT
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
@@ -18,7 +18,18 @@ from meshctl.topology.duties import has_non_voters, watchers
 LASTS = "30s"
 """The default time for which a fault must persist before its alert fires.
 
-This time is longer than the exporter's polling interval.
+This time is longer than the exporter's polling interval. It does not apply to the alerts from examinations, because a
+second examination has already confirmed their faults.
+"""
+
+STALE = OVERDUE - 120
+"""The age in seconds from which a result starts no alert. Two minutes later, `examination-overdue` fires."""
+
+RECENT = "90s"
+"""The time within which the result of an examination is replaced.
+
+Whatever suppresses an alert from examinations does so for this much longer, because the result may still show its
+effects.
 """
 
 LOOKBACK = "75s"
@@ -49,15 +60,18 @@ _RECORDED = {
     " or max_over_time(meshctl:in_maintenance[30s]))",
     # A host that missed a result still has the previous one, so only the newest copies count.
     "meshctl:newest_examination": "meshctl_examination_age_seconds < scalar(min(meshctl_examination_age_seconds)) + 10",
-    "meshctl:issue": "meshctl_examination_issue and on (instance) meshctl:newest_examination",
-    "meshctl:failed_check": "meshctl_examination_failed_check and on (instance) meshctl:newest_examination",
+    # A host that is cut off has only its own result, which starts no alert, but keeps the firing ones.
+    "meshctl:alert": "meshctl_examination_alert and on (instance) meshctl:newest_examination"
+    " or meshctl_examination_alert unless on () meshctl:newest_examination",
+    "meshctl:recent_alert": "max without (evidence, fix) (max_over_time(meshctl:alert[RECENT])) > 0",
     # The layers need some minutes to recover after the cause of an alert has ended.
-    "meshctl:explained": 'count(count_over_time(ALERTS{alertname!~"SELF_CONTAINED", alertstate="firing"}[5m])'
-    ' or count_over_time(ALERTS{alertname!~"SELF_CONTAINED"}[1m]))',
+    "meshctl:explained": 'count(count_over_time(ALERTS{alertname=~"EXPLAINING", alertstate="firing"}[5m])'
+    ' or count_over_time(ALERTS{alertname=~"EXPLAINING"}[1m]) or meshctl:recent_alert{alert=~"EXPLAINING"})',
 }
 _SELF_CONTAINED = re.compile(
     r".*instance.*|address-conflict|duplicate-address|memory-.*|timer-.*|backup-outdated|certificate-expiring"
     r"|worn-battery|too-hot|fan-stopped|raid-degraded|message-failed|examination-overdue|known-issue|check-failed"
+    r"|examiner-missing|ceph-warning|failing-disk"
 )
 """The names of the alerts whose faults make no other check fail, so that they explain nothing that `doctor` finds."""
 
@@ -77,6 +91,7 @@ def alerts(topology: Topology) -> dict[str, dict[str, Any]]:
         source="TOPOLOGY",
         hosts=len(topology.voters),
         overdue=OVERDUE,
+        stale=STALE,
         voters=voters,
         heals=topology.heals,
         watchers=names,
@@ -85,21 +100,30 @@ def alerts(topology: Topology) -> dict[str, dict[str, Any]]:
         f'{{{{ if eq $labels.host "{node.name}" }}}}{node.management}{{{{ end }}}}' for node in topology.nodes
     )
     definitions = dict(yaml.safe_load(rendered))
-    for alert in definitions.values():
+    for name, alert in definitions.items():
         alert["risk"] = alert["risk"].replace("<instances>", _INSTANCES)
-        alert["fix"] = alert["fix"].replace("<address>", address)
-        if "texts" in alert:
-            metric, key = alert["texts"]
-            alert["summary"] = alert["summary"].replace("<evidence>", _label_of_fault(metric, key, "evidence"))
-            alert["fix"] = alert["fix"].replace("<fix>", _label_of_fault(metric, key, "fix"))
+        alert["fix"] = alert.get("fix", "Run `meshctl doctor TOPOLOGY` for details.").replace("<address>", address)
+        if "when" not in alert:
+            alert.setdefault("select", f'alert="{name}"')
+            _add_words_of_doctor(alert)
         alert["fix"] += " Run `meshctl why TOPOLOGY` to see what happened. TOPOLOGY is your topology file."
     return definitions
 
 
-def _label_of_fault(metric: str, key: str, label: str) -> str:
-    """Return a Prometheus template that prints a text of the fault, which changes too often to identify an alert."""
-    selector = f'printf "{metric}{{{key}=%q,host=%q}}" $labels.{key} $labels.host'
-    return f'{{{{ with {selector} | query }}}}{{{{ . | first | label "{label}" }}}}{{{{ end }}}}'
+def _add_words_of_doctor(alert: dict[str, Any]) -> None:
+    """Add the evidence and the advice of the examination to the texts. They change too often to identify an alert."""
+    labels = _LABEL.findall(alert["summary"].replace("<evidence>", ""))
+    matchers = ", ".join([alert["select"], *(f"{label}=%q" for label in labels)])
+    query = " ".join([f"printf `meshctl:alert{{{matchers}}}`", *(f"$labels.{label}" for label in labels), "| query"])
+
+    def text(label: str, form: str) -> str:
+        return f'{{{{ with {query} }}}}{{{{ with . | first | label "{label}" }}}}{form}{{{{ end }}}}{{{{ end }}}}'
+
+    if "<evidence>" in alert["summary"]:
+        alert["summary"] = alert["summary"].replace("<evidence>", text("evidence", "{{ . }}"))
+    else:
+        alert["risk"] += text("evidence", " Evidence: {{ . }}")
+    alert["fix"] = text("fix", "{{ . }}\n") + alert["fix"]
 
 
 def rules(definitions: Mapping[str, Mapping[str, Any]], node: Node, *, heartbeat: bool = False) -> dict[str, Any]:
@@ -114,13 +138,12 @@ def rules(definitions: Mapping[str, Mapping[str, Any]], node: Node, *, heartbeat
 
 
 def _placeholders(definitions: Mapping[str, Mapping[str, Any]], node: Node) -> dict[str, str]:
-    """Return the value of each word in capitals that the expressions use. All but HOST are regular expressions."""
-    covered = [issue for alert in definitions.values() for issue in alert.get("covers", ())]
+    """Return the value of each word in capitals that the expressions use."""
     return {
         "HOST": node.name,
-        "OTHER_CHECKS": "|".join(check for alert in definitions.values() for check in alert.get("checks", ())),
-        "WITH_OWN_ALERT": "|".join([*definitions, *covered]),
-        "SELF_CONTAINED": "|".join([HEARTBEAT, *filter(_SELF_CONTAINED.fullmatch, definitions)]),
+        "RECENT": RECENT,
+        "WITH_OWN_RULE": "|".join(name for name in definitions if name != "known-issue"),
+        "EXPLAINING": "|".join(name for name in definitions if not _SELF_CONTAINED.fullmatch(name)),
     }
 
 
@@ -134,21 +157,36 @@ def _rule(name: str, alert: Mapping[str, Any], values: Mapping[str, str]) -> dic
     A host that meshctl is changing suppresses its own new alerts, and those that a host that is down would suppress. An
     alert that is already firing stays active until its cause is resolved.
     """
-    when = _filled(alert.get("when", ""), values)
-    if "checks" in alert:
-        when = f'meshctl_ceph_check{{check=~"{"|".join(alert["checks"])}"}} == 1 {when}'
-    labels = ", ".join(_LABEL.findall(alert["summary"]))
-    found, firing = f"max by ({labels}) ({when})", f'ALERTS{{alertname="{name}", alertstate="firing"}}'
-    hidden = "(meshctl:quiet or meshctl:operated or meshctl:host_away)"
-    if alert.get("cause"):
-        run = "on () meshctl:operated" if alert.get("after_run") else "on (host) meshctl:reserved"
-        hidden = f"meshctl:quiet unless {run}"
-    if "unless" in alert:
-        hidden += f" unless on ({labels}) ({_filled(alert['unless'], values)})"
+    labels, is_examined = ", ".join(_LABEL.findall(alert["summary"])), "select" in alert
+    if is_examined:
+        persists = f"meshctl:alert{{{alert['select']}}}"
+        begins = f"{persists} == {CONFIRMED} and on () meshctl:newest_examination < {STALE}"
+    else:
+        begins = persists = alert["when"]
+    if "also" in alert:
+        begins, persists = f"{begins} or {alert['also']}", f"{persists} or {alert['also']}"
+    new = f"max by ({labels}) ({begins}) {_suppression(alert, labels)}"
+    firing = f'max by ({labels}) ({persists}) and on ({labels}) ALERTS{{alertname="{name}", alertstate="firing"}}'
+    texts = {key: _LABEL.sub(r"{{ $labels.\1 }}", alert[key]) for key in ("summary", "risk", "fix")}
     return {
         "alert": name,
-        "expr": f"{found} unless on () {hidden} or {found} and on ({labels}) {firing}",
-        "for": alert.get("lasts", LASTS),
+        "expr": _filled(f"{new} or {firing}", values),
+        "for": alert.get("lasts", "0s" if is_examined else LASTS),
         "labels": {"severity": "critical" if alert.get("critical") else "warning"},
-        "annotations": {key: _LABEL.sub(r"{{ $labels.\1 }}", alert[key]) for key in ("summary", "risk", "fix")},
+        "annotations": texts,
     }
+
+
+def _suppression(alert: Mapping[str, Any], labels: str) -> str:
+    """Return the `unless` clauses that keep an alert from beginning."""
+    if not alert.get("cause"):
+        states = {"quiet": "", "operated": "", "host_away": ""}
+    elif alert.get("after_run"):
+        states = {"quiet": "", "operated": ""}
+    else:
+        states = {"quiet": "", "reserved": "host"}
+    form = "max_over_time(meshctl:{}[RECENT])" if "select" in alert else "meshctl:{}"
+    clauses = [f"unless on ({label}) {form.format(state)}" for state, label in states.items()]
+    if "unless" in alert:
+        clauses.append(f"unless on ({labels}) ({alert['unless']})")
+    return " ".join(clauses)

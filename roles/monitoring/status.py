@@ -9,10 +9,10 @@ from meshctl.services.systemd.resident import unit_file
 from meshctl.topology import Topology
 from meshctl.topology.duties import watchers
 
-MISSING = KnownIssue("examiner-missing", "No host has the examiner, so some faults send no alert.", advisory=True)
+MISSING = KnownIssue("examiner-missing", "No host has the examiner, so most faults send no alert.", advisory=True)
 LATE = KnownIssue(
     "examination-overdue",
-    "No host has examined the cluster for five minutes, so some faults send no alert.",
+    "No host has examined the cluster for five minutes, so most faults send no alert.",
     advisory=True,
 )
 
@@ -48,7 +48,7 @@ def _note(topology: Topology, ages: dict[str, int | None]) -> Finding | None:
     if min(known) < OVERDUE:
         return None
     fix = (
-        "Examinations pause while a run of meshctl changes the hosts. If none does, look for an error in the "
+        "Examinations pause while a run of meshctl changes all hosts. If none does, look for an error in the "
         f"examiner's journal, and run `meshctl bootstrap {topology.source}`."
     )
     evidence = f"no host has examined the cluster for {min(known) // 60} minutes"

@@ -97,21 +97,26 @@ def _too_few(topology: Topology, database: Database, servers: Mapping[str, Clust
         seen=_list(here),
         command=" ".join(database.status()),
         advice=f"The database recovers by itself once {database.unit} is reachable on {more} out of {_list(away)}.",
-    )
+    ).with_alert("ovn-disconnected", part=database.letter, host=here[0])
 
 
 def _servers(topology: Topology, database: Database, servers: Mapping[str, ClusterStatus | None]) -> Iterator[Problem]:
     voters = frozenset(database.raft(node) for node in topology.voters)
     for name, server in servers.items():
         if server is None:
-            yield _server_problem(name, database, "a member of the cluster", "no answer")
+            yield _with_silence_alert(_server_problem(name, database, "a member of the cluster", "no answer"))
         elif not server.member:
             seen = f"{server.status}, leader {server.leader}"
-            yield _server_problem(name, database, "cluster member that knows its leader", seen)
+            problem = _server_problem(name, database, "cluster member that knows its leader", seen)
+            yield problem.with_alert("ovn-disconnected", part=database.letter, host=name)
         elif server.servers != voters:
             yield _server_problem(name, database, f"voters {_list(voters)}", _list(server.servers))
         elif server.doubled:
             yield _doubled(name, database, server.doubled)
+
+
+def _with_silence_alert(problem: Problem) -> Problem:
+    return problem.with_alert("daemon-silent", subject="ovn", host=problem.host)
 
 
 def _server_problem(host: str, database: Database, expected: str, seen: str) -> Problem:
@@ -136,7 +141,7 @@ def _doubled(host: str, database: Database, addresses: frozenset[str]) -> Proble
         command=" ".join(database.status()),
         advice=f"Find the id of the member that has sent no recent message, and run this on the Raft leader: "
         f"`ovs-appctl -t {database.control} cluster/kick {database.schema} ID`.",
-    )
+    ).with_alert("stale-raft-member", part=database.letter)
 
 
 def _leaders(topology: Topology, database: Database, servers: Mapping[str, ClusterStatus | None]) -> Iterator[Problem]:
@@ -171,7 +176,11 @@ def _controllers(looks: Mapping[str, DaemonState]) -> Iterator[Problem]:
     for name, look in looks.items():
         if look.controller != "connected":
             problem = _daemon_problem(name, "ovn-controller", "connected", look.controller, "connection-status")
-            yield replace(problem, blocks_starts=True)
+            problem = replace(problem, blocks_starts=True)
+            if look.controller:
+                yield problem.with_alert("ovn-disconnected", part="ovn-controller", host=name)
+            else:
+                yield _with_silence_alert(problem)
         if not look.forwarder:
             yield Problem(
                 name,
@@ -182,7 +191,7 @@ def _controllers(looks: Mapping[str, DaemonState]) -> Iterator[Problem]:
                 advice="Run `systemctl restart ovs-vswitchd`. `journalctl -u ovs-vswitchd` shows its log.",
                 blocks_starts=True,
                 unit="ovs-vswitchd.service",
-            )
+            ).with_alert("daemon-silent", subject="ovn", host=name)
 
 
 def _tunnels_of_working_hosts(looks: Mapping[str, DaemonState]) -> dict[str, Mapping[str, bool]]:

@@ -205,7 +205,8 @@ def diagnose(topology: Topology, looks: Mapping[str, HostStatus]) -> Iterator[Fi
         for member, host in (former := _former_members(database, looks)).items():
             evidence = f"{host} has lost its copy of {_NAMES[database.letter]}, which still counts its old id {member}"
             fix = f"Run `meshctl bootstrap {topology.source}` to remove that voter."
-            yield STALE_RAFT_MEMBER.on(host, evidence, fix, " ".join(database.status()))
+            finding = STALE_RAFT_MEMBER.on(host, evidence, fix, " ".join(database.status()))
+            yield finding.with_alert(STALE_RAFT_MEMBER.name, part=database.letter)
         yield from _stale(database, quorum(topology, database, looks), frozenset({*nodes, *former}), looks)
     for name, look in looks.items():
         yield from _encapsulation(topology, nodes[name], look)
@@ -228,7 +229,7 @@ def _stale(
             f"{seen.name} has {len(seen.voters)} voters, and ssl:{address} is not a host in the topology",
             f"If that server was permanently removed, run this on any member: `{kick}`",
             " ".join(database.status()),
-        )
+        ).with_alert(STALE_RAFT_MEMBER.name, part=database.letter)
 
 
 def _encapsulation(topology: Topology, node: Node, look: HostStatus) -> Iterator[Finding]:
@@ -240,7 +241,7 @@ def _encapsulation(topology: Topology, node: Node, look: HostStatus) -> Iterator
             f"the tunnel address is {seen} instead of the loopback {node.loopback}",
             f"Run `meshctl bootstrap {topology.source}` to correct the address.",
             "ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip",
-        )
+        ).with_alert("wrong-chassis", host=node.name)
 
 
 def _identity(topology: Topology, node: Node, look: HostStatus) -> Iterator[Finding]:
@@ -258,7 +259,7 @@ def _identity(topology: Topology, node: Node, look: HostStatus) -> Iterator[Find
             f"Run `ovs-vsctl set open . external_ids:system-id={node.name}` on that host. "
             f"Then run `meshctl bootstrap {topology.source}` to fix /etc/openvswitch/system-id.conf for the next boot.",
             "ovs-vsctl get open . external_ids:system-id; tail /var/log/ovn/ovn-controller.log",
-        )
+        ).with_alert("wrong-chassis", host=node.name)
 
 
 def _unknown_chassis_findings(topology: Topology, host: str, look: HostStatus) -> Iterator[Finding]:

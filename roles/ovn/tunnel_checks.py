@@ -28,8 +28,9 @@ def tunnel_problems(topology: Topology, tunnels: Mapping[str, Mapping[str, bool]
     }
     counts = Counter(name for pair in dead for name in pair)
     for name in (name for name in tunnels if counts[name] and counts[name] == max(counts.values())):
-        others = ", ".join(sorted(other for pair in dead if name in pair for other in pair - {name}))
-        yield Problem(
+        far_ends = sorted(other for pair in dead if name in pair for other in pair - {name})
+        others = ", ".join(far_ends)
+        problem = Problem(
             name,
             f"instances on this host cannot reach those on {others}",
             expected="BFD is up on each OVN tunnel",
@@ -38,3 +39,6 @@ def tunnel_problems(topology: Topology, tunnels: Mapping[str, Mapping[str, bool]
             advice=_ADVICE,
             blocks_starts=True,
         )
+        for other in far_ends:
+            problem = problem.with_alert("tunnel-down", host=name, remote=topology.node(other).loopback)
+        yield problem

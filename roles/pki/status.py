@@ -103,7 +103,7 @@ def _finding(topology: Topology, host: str, path: str, end: datetime, now: datet
         f"{path} {_describe_expiry(end, now)}, on {end:%Y-%m-%d %H:%M} UTC",
         fix,
         f"meshctl certs list {topology.source}",
-    )
+    ).with_alert(EXPIRING.name, path=path, host=host)
 
 
 STATUS = Status(condition=condition, known_issues=(EXPIRING,))

@@ -177,8 +177,8 @@ def _is_lack(error: MeshctlError) -> bool:
 
 def _lack_note(error: MeshctlError) -> str:
     return (
-        f"the hosts will not examine the cluster, so some faults that `doctor` finds will send no alert: {error}. "
-        f"{error.advice}"
+        "most faults will send no alert, such as a dead cable, a stopped OSD or a crashed instance, because the hosts "
+        f"cannot examine the cluster: {error}. {error.advice}"
     )
 
 

@@ -79,7 +79,8 @@ def outdated(topology: Topology, states: dict[str, BackupState], now: float) -> 
             evidence = f"{timer.to} has no backup from the last {timer.oldest / 86400:g} days of {', '.join(guests)}"
             again = f"Run `meshctl backup {topology.source} --out {shlex.quote(timer.to)}`, which names any obstacle."
             fix = f"Wait for the running backup ({state.progress})." if state.running_until > now else again
-            yield OUTDATED.on(topology.nodes[0].name, evidence, fix, f"journalctl -u {SERVICE}")
+            finding = OUTDATED.on(topology.nodes[0].name, evidence, fix, f"journalctl -u {SERVICE}")
+            yield finding.with_alert(OUTDATED.name, timer=name, guests=", ".join(guests))
 
 
 def _detail(topology: Topology, kept: dict[str, TimerRecord], states: dict[str, BackupState]) -> str:
@@ -94,14 +95,15 @@ def findings(name: str, record: TimerRecord, now: float) -> Iterator[Finding]:
     """Report whether the job's last run failed, was missed, or left data out of the backup."""
     again, journal = f"The job runs again {record.schedule}.", f"journalctl -u {SERVICE}"
     if record.failure:
-        yield Finding(FAILED.name, record.host, f"{name}: {record.failure}", f"Fix the cause. {again}", journal)
+        finding = FAILED.on(record.host, f"{name}: {record.failure}", f"Fix the cause. {again}", journal)
+        yield finding.with_alert(FAILED.name, timer=name, why=record.failure)
     elif now > record.due:
         fix = (
             "Check whether the hosts were powered off, a different meshctl run held the cluster lock, "
             f"or the job's time window is too short. {again}"
         )
         evidence = f"the last scheduled {name} job did not finish within its time window"
-        yield Finding(MISSED.name, record.host, evidence, fix, journal)
+        yield MISSED.on(record.host, evidence, fix, journal).with_alert(MISSED.name, timer=name)
     if record.left_out:
         fix = (
             "For archives of instances and volumes, set `backup.volumes` to true in the topology. To back up data in "

@@ -6,7 +6,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from meshctl.agent.exporter import storage as exporter
 from meshctl.agent.observer import bypass, osd_disks, osds, probation
 from meshctl.agent.observer.bypass import SETTLING, Storage
 from meshctl.agent.observer.osd_disks import HUNG, UNUSABLE
@@ -157,7 +156,3 @@ def test_some_obstacles_keep_a_slow_disk_in_service_but_not_a_hung_one(cluster, 
 def test_a_scrub_that_ended_a_minute_ago_is_no_obstacle(node1):
     node1.probe._busy = node1.now - osd_disks.SLOW_FOR
     assert node1.probe._obstacle(Storage.read(node1), 0, UNUSABLE) == ""
-
-
-def test_a_host_without_smartctl_reports_no_disk_as_healthy(node1):
-    assert list(exporter.smart({"disks": ["/dev/sdb"]}, node1)) == []

@@ -7,17 +7,20 @@ from types import SimpleNamespace
 from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
-from meshctl.agent.exporter import host as exporter
 from meshctl.agent.guard import loop, publishing
 from meshctl.agent.instances import capacity, marks, moving
 from meshctl.agent.instances.capacity import GIB, MIB, Capacity
+from meshctl.roles.instances import crashed, presence, status
+from meshctl.roles.monitoring import rules
 from tests.fakes.healing_cluster import Copy
 from tests.fakes.healing_faults import Faults
 from tests.fakes.healing_outcome import simulation
 from tests.fakes.healing_services import GLANCE
 from tests.fuzz.budget import budget, no_hang
 from tests.fuzz.tenant_input import GUESTS, Guest
+from tests.unit.cli.conditions import TRIANGLE
 
+ALERTS = rules.alerts(TRIANGLE)
 SMALL = 8 * MIB
 """The memory that a container really uses, and the size of a virtual machine that the tenant really runs.
 
@@ -76,18 +79,16 @@ def publish_capacities(cluster):
         cluster.database.execute("REPLACE INTO nodes_config VALUES (?, ?, ?)", row)
 
 
-def critical_metrics(cluster):
-    """Return the exporter's samples that can raise a critical alert about an instance of the tenant."""
-
-    def run(program, *_):
-        return '{"data": []}' if program == "ovs-vsctl" else ""
-
-    def sql(*statements):
-        return [[]] if "FROM warnings" in statements[0] else cluster.sql(*statements)
-
-    samples = exporter.instances({"host": "node1", "mtu": 1500}, SimpleNamespace(sql=sql, run=run))
-    critical = re.compile(r'meshctl_(instance_not_\w+|crashed_instance_down)\{name="shop/[^"]*"\}')
-    return [one for one in samples if critical.match(one)]
+def alerts_about_tenant(cluster):
+    """Return the names of the alerts that `doctor` finds for the instances of the tenant."""
+    inventory = moving.read_inventory(cluster)
+    findings = [
+        *status._not_started_findings(TRIANGLE, inventory),
+        *crashed.findings(TRIANGLE, inventory),
+        *presence.not_running_findings(inventory, [], ["node1", "node2"], {}),
+    ]
+    alerts = [alert for finding in findings for alert in finding.alerts]
+    return {alert.name for alert in alerts if alert.labels["name"].startswith("shop/")}
 
 
 def start_times(guests):
@@ -100,7 +101,7 @@ def start_times(guests):
         cluster.scheduler.run(10)
         faults.power_off(cluster.hosts["node3"], 1e6)
         cluster.scheduler.run(35)
-        assert not critical_metrics(cluster)
+        assert not [name for name in alerts_about_tenant(cluster) if ALERTS[name].get("critical")]
     starts = (re.fullmatch(r" *([\d.]+) s  node\d: start (\S+)", event) for event in cluster.events)
     return {one[2]: float(one[1]) for one in starts if one and one[2] in OTHERS}
 

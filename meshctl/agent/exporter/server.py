@@ -18,6 +18,7 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 from typing import Any
 
+from meshctl.agent.observer import record
 from meshctl.agent.system import System
 
 from . import findings, host, messages, network, storage
@@ -27,18 +28,14 @@ from .sample import Settings, sample
 Subject = Callable[[Settings, System], Iterator[str]]
 
 EVERY: dict[Subject, int] = {
-    **dict.fromkeys((network.links, network.frr, network.ovn, storage.ceph, host.incus), 20),
-    host.instances: 20,
-    host.start_needs: 60,
+    **dict.fromkeys((network.links, network.frr, storage.ceph, host.incus, host.instances), 20),
     host.observations: 5,
     findings.examined: 5,
     host.ups: 10,
-    host.names: 60,
-    host.certificates: 600,
-    storage.ceph_clients: 60,
-    storage.smart: 600,
 }
 """The interval in seconds at which each collector runs."""
+SIGNALS = tuple(f"meshctl_{name}{{" for name in ("link_up", "adjacency_up", "ceph_check", "incus_member", "answers"))
+"""The beginnings of the samples whose change makes the examiner examine the cluster early."""
 AGAIN = 5
 """The delay in seconds before a failed collector runs again."""
 HEARTBEAT_FAILURE = 120
@@ -67,7 +64,7 @@ class Exporter(ThreadingTCPServer):
         name, lines, failure = subject.__name__, "", ""
         try:
             lines = "".join(subject(self.settings, self.system))
-        except Exception as error:  # noqa: BLE001  (any error must raise an alert and not kill the thread)
+        except Exception as error:  # noqa: BLE001  (any error must become a metric and not kill the thread)
             failure = repr(error)
         if failure != self._failures.get(name, ""):
             _log.warning("%s: %s", name, failure or "responding again")
@@ -89,6 +86,14 @@ class Exporter(ThreadingTCPServer):
         if self.system.monotonic() - self._last_heartbeat > HEARTBEAT_FAILURE:
             self._seen.pop(messages.HEARTBEAT, None)
         return "".join(self._seen.copy().values())
+
+    def signals(self) -> dict[str, object]:
+        """Return what a run of meshctl is changing, and the states that change when a part of this host fails."""
+        samples = "".join(self._seen.copy().values()).splitlines()
+        states = [line for line in samples if line.startswith(SIGNALS)]
+        if found := record.current(self.system):
+            states += ["observed", *(f"{fault.issue} {fault.part}" for fault in found.faults)]
+        return {"reservations": list(self.system.reservations()), "states": sorted(states)}
 
     def send(self, kind: str, notification: dict[str, Any]) -> str:
         """Send a notification and return the error text, or "" on success. Alertmanager retries after an error."""
@@ -114,7 +119,7 @@ class _Request(BaseHTTPRequestHandler):
         if self.path == "/metrics":
             self._answer(HTTPStatus.OK, self.server.metrics())
         elif self.path == "/signals":
-            self._answer(HTTPStatus.OK, json.dumps(findings.signals(self.server.system)))
+            self._answer(HTTPStatus.OK, json.dumps(self.server.signals()))
         elif self.path == "/trials":
             self._answer(HTTPStatus.OK, json.dumps(self.server.trials))
         elif self.path == "/incus":

@@ -1,6 +1,6 @@
 """What a host needs to start an instance, beyond the daemons that the layers below check.
 
-The health check of the `instances` role, the exporter and the guard run the same commands. Each prints why the need is
+The health check of the `instances` role and the guard run the same commands. Each prints why the need is
 not met, and nothing if it is.
 """
 

@@ -4,12 +4,12 @@ import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from meshctl.agent.smart import Health, health
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output, parser
 
 from .facts import sections
+from .smart_health import Health, health
 
 FAILING_DISK = KnownIssue("failing-disk", "A disk reports through SMART that it is failing, so it may be lost soon.")
 HOT_DISK = KnownIssue("hot-disk", "A disk reports through SMART that it is too hot, which can slow it.", advisory=True)
@@ -60,7 +60,8 @@ def smart_findings(host: str, path: str, disk: Health, *, replacement: str, reme
     command = f"smartctl -a {path}"
     if disk.faults:
         evidence = f"{path}: {'; '.join((*disk.faults, *disk.wear))}"
-        yield replace(FAILING_DISK.on(host, evidence, replacement, command), remedy=remedy)
+        finding = replace(FAILING_DISK.on(host, evidence, replacement, command), remedy=remedy)
+        yield finding.with_alert(FAILING_DISK.name, disk=path, host=host)
     elif disk.wear:
         fix = "Compare these figures after some weeks. Replace the disk if its defects keep growing."
         yield WORN_DISK.on(host, f"{path}: {'; '.join(disk.wear)}", fix, command)

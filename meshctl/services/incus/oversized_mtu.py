@@ -32,7 +32,8 @@ def findings(topology: Topology, found: Inventory, ports: Mapping[str, int]) -> 
             f"lower `bridge.mtu` of the instance's network to {limit} and restart the instance again."
         )
         evidence = f"{instance} has an MTU of {size}, but the cables allow only {limit}"
-        yield TOO_LARGE.on(instance.member, evidence, fix, " ".join(mtu.command(limit)).replace(">", "\\>"))
+        finding = TOO_LARGE.on(instance.member, evidence, fix, " ".join(mtu.command(limit)).replace(">", "\\>"))
+        yield finding.with_alert(TOO_LARGE.name, name=instance)
 
 
 async def note_restarts(cluster: Cluster) -> None:

@@ -1,8 +1,26 @@
 """Wait for the messages that alerts send."""
 
+import json
 import time
+from urllib.parse import quote
 
-WITHIN = 90
+from meshctl.roles.monitoring.rules import RECENT
+
+WITHIN = 120
+_SUPPRESSED = " or ".join(f"max_over_time(meshctl:{state}[{RECENT}])" for state in ("quiet", "operated", "host_away"))
+
+
+def query(lab, expression, node="node1"):
+    answer = lab.ssh("node1", f"busybox wget -qO- http://{node}:9483/api/v1/query?query={quote(expression)}")
+    return json.loads(answer)["data"]["result"]
+
+
+def wait_for_calm(lab):
+    """Wait until no alert is pending or firing, and nothing would suppress a new one."""
+    began = time.monotonic()
+    while left := query(lab, f"ALERTS or {_SUPPRESSED}"):
+        assert time.monotonic() - began < 420, left
+        time.sleep(5)
 
 
 def told(inbox, since, status="firing"):

@@ -1,10 +1,11 @@
 """Faults that are made on purpose become messages; a healthy cluster is silent. MESHCTL_ROUNDS: rolling reboots."""
 
+import html
 import json
 import os
 import time
 from pathlib import Path
-from urllib.parse import quote
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,11 +13,15 @@ from meshctl.lab.hosts.cgroups import host_cgroup
 from meshctl.lab.names import lab_namespace
 from meshctl.lab.network.netns import call_in
 from meshctl.roles.monitoring.files import SERVICES, unit
+from meshctl.topology import load
 from tests.fakes.inbox import Inbox
+from tests.faults.table import CELLS
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.diagnosis.messages import WITHIN, awaited, told
-from tests.lab.guests import launch_containers
+from tests.lab.diagnosis.messages import WITHIN, awaited, query, told, wait_for_calm
+from tests.lab.diagnosis.named_parts import NAMED_PARTS
+from tests.lab.diagnosis.results import result
+from tests.lab.guests import launch_containers, wait_for
 from tests.lab.healing.outages import NODES, restored, taken_over, without_power
 from tests.lab.maintenance.reboots import reboot
 
@@ -86,18 +91,6 @@ def inbox(lab):
         yield made
 
 
-def query(lab, expression, node="node1"):
-    answer = lab.ssh("node1", f"busybox wget -qO- http://{node}:9483/api/v1/query?query={quote(expression)}")
-    return json.loads(answer)["data"]["result"]
-
-
-def calm(lab):
-    began = time.monotonic()
-    while left := query(lab, "ALERTS or meshctl:quiet or meshctl:operated or meshctl:host_away"):
-        assert time.monotonic() - began < 300, left
-        time.sleep(5)
-
-
 def test_a_test_message_leaves_every_host_by_every_channel(lab, inbox):
     assert lab.bootstrap()["changed"] == 0
     assert len(lab.report("alerts", "test", lab.topology)["messages"]) == 12
@@ -107,7 +100,7 @@ def test_a_test_message_leaves_every_host_by_every_channel(lab, inbox):
 
 def test_a_healthy_cluster_is_watched_cheaply(lab, inbox):
     groups = [host_cgroup(lab.name, "node2") / "payload/system.slice" / unit(name) for name in SERVICES[:4]]
-    calm(lab)
+    wait_for_calm(lab)
     before = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
     time.sleep(60)  # the time that is measured
     after = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
@@ -128,7 +121,7 @@ def test_every_panel_of_the_dashboard_has_data(lab, inbox):
 
 @pytest.mark.parametrize("kind", FAULTS)
 def test_each_fault_is_told_and_so_is_its_end(lab, inbox, kind):
-    calm(lab)
+    wait_for_calm(lab)
     began = time.monotonic()
     try:
         lab.ssh("node3", " && ".join(make for make, _ in FAULTS[kind].values()))
@@ -142,16 +135,75 @@ def test_each_fault_is_told_and_so_is_its_end(lab, inbox, kind):
     wait_until_healthy(lab, 120)
 
 
+def sent_alerts(inbox, since):
+    hooks = [one for one in inbox.received if one.path == "/hook" and one.at > since]
+    return [{**alert, "seconds": hook.at - since} for hook in hooks for alert in hook.body["alerts"]]
+
+
+def words_of_doctor(lab, fault):
+    """Return the beginning of each sentence in which `doctor` names the part and its host."""
+    report = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--timeout=15").stdout)
+    sentences = [(one["host"], one["evidence"]) for one in report["issues"]]
+    sentences += [(one["host"], one["what"]) for one in report["problems"]]
+    return [text.partition(". ")[0][:40] for host, text in sentences if host == fault.host and fault.part in text]
+
+
+@pytest.mark.parametrize("cell", NAMED_PARTS)
+def test_doctor_the_page_and_the_alert_name_the_same_part(lab, inbox, cell):
+    def matching_alerts():
+        firing = [alert for alert in sent_alerts(inbox, began) if alert["status"] == "firing"]
+        named = [alert for alert in firing if alert["labels"]["alertname"] == fault.alert]
+        return [
+            alert for alert in named if fault.host in alert["annotations"]["summary"] + alert["annotations"]["risk"]
+        ]
+
+    def words_on_page():
+        page = html.unescape(result(lab, "node3").page(load(lab.topology)))
+        return [words for words in diagnosis if words in page]
+
+    assert cell in CELLS
+    fault = NAMED_PARTS[cell]
+    with fault.inject(SimpleNamespace(lab=lab, hosts=list(NODES)), fault.host):
+        began = time.monotonic()
+        alert, *_ = wait_for(fault.alert, matching_alerts, 1.5 * WITHIN)
+        texts = alert["annotations"]
+        print(f"{cell}: {fault.alert} after {alert['seconds']:.0f} s: {texts['summary']}. {texts['risk']}")
+        diagnosis = words_of_doctor(lab, fault)
+        assert diagnosis
+        print(f"  doctor and the page: {wait_for(f'{diagnosis} on the page', words_on_page, 60)}")
+    assert fault.part in texts["summary"] + texts["risk"]
+    assert alert["seconds"] <= WITHIN
+
+
+def test_each_fault_so_far_has_sent_one_alert_and_its_resolution(lab, inbox):
+    def changes():
+        """Return the name and the new status for each change. A notification repeats other alerts with its name."""
+        last, found = {}, []
+        for alert in sent_alerts(inbox, 0):
+            if alert["labels"]["alertname"] != "test" and last.get(alert["fingerprint"]) != alert["status"]:
+                found.append((alert["labels"]["alertname"], alert["status"]))
+            last[alert["fingerprint"]] = alert["status"]
+        return found
+
+    def names(wanted):
+        return sorted(name for name, status in changes() if status == wanted)
+
+    wait_for_calm(lab)
+    wait_for("all resolutions", lambda: names("resolved") == names("firing"), 60)
+    expected = [name for faults in FAULTS.values() for name in faults] + [one.alert for one in NAMED_PARTS.values()]
+    assert names("firing") == sorted(expected)
+
+
 def test_a_host_that_is_down_is_one_message(lab, inbox):
     launch_containers(lab, web="--target node1")
-    calm(lab)
+    wait_for_calm(lab)
     time.sleep(30)  # until the exporter has looked, and Prometheus has asked it
     with without_power(lab, "node1"):
         began = time.monotonic()
         print(awaited(inbox, began, ["host-down"]))
         taken_over(lab, "node1")
     restored(lab, "node1")
-    calm(lab)
+    wait_for_calm(lab)
     mails = [one.body["Subject"] for one in inbox.received if one.path == "mail" and one.at > began]
     assert mails == ["triangle: node1 does not answer", "triangle: Resolved: node1 does not answer"]
     text = next(one.body["text"] for one in inbox.received if one.path == "/hook" and one.at > began)
@@ -163,7 +215,7 @@ def test_reboots_are_no_message(lab, inbox):
     for left in reversed(range(int(os.environ.get("MESHCTL_ROUNDS", "1")))):
         assert len(reboot(lab)["rebooted"]) == 3
         if left % 4 == 0:  # which takes two minutes
-            calm(lab)
+            wait_for_calm(lab)
             assert not [node for node in NODES if query(lab, STALE, node)]
         assert not told(inbox, began)
         print(f"{left} rounds left", flush=True)

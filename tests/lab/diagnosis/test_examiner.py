@@ -7,13 +7,14 @@ import time
 import pytest
 
 from meshctl.agent.examination import FILE, UNIT
-from meshctl.condition.published import Published
 from meshctl.lab.hosts.cgroups import host_cgroup
 from meshctl.lab.names import lab_namespace
 from meshctl.lab.network.netns import call_in
 from meshctl.topology import load
 from tests.fakes.inbox import Inbox
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.diagnosis.messages import wait_for_calm
+from tests.lab.diagnosis.results import result
 from tests.lab.guests import launch_containers, wait_for
 from tests.lab.healing.outages import NODES, without_power
 
@@ -43,13 +44,6 @@ def inbox(lab):
     with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25))) as inbox:
         assert lab.bootstrap()["ok"]
         yield inbox
-
-
-def result(lab, node):
-    """Return a host's copy of the result, or None. Reading it costs the host no login, which would be measured."""
-    process = (host_cgroup(lab.name, node) / "payload/init.scope/cgroup.procs").read_text().split()[0]
-    file = ROOT.joinpath(f"/proc/{process}/root{FILE}")
-    return Published.model_validate_json(file.read_bytes()) if file.exists() else None
 
 
 def next_result(lab, node="node2"):
@@ -90,6 +84,7 @@ def test_examining_costs_a_host_at_most_three_percent_of_a_core(lab, inbox):
 
 
 def test_faults_that_only_doctor_knew_become_alerts(lab, inbox):
+    wait_for_calm(lab)
     began = time.monotonic()
     lab.ssh("node1", "nft -f -", given=LOSSY_CABLE)
     lab.ssh("node3", "systemd-run -q sh -c 'sleep 1; ip link set eth0 down'")

@@ -17,24 +17,27 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 STALL = 'meshctl_fault{host="node1", issue="writes-stalled", part="incus"}'
 FAILED_DAEMON = 'meshctl_fault{host="node1", issue="daemon-failed", part="chrony"}'
-OWNERS, TENANTS = '{host="node1", name="web"}', '{host="node1", name="shop/web", tenant="shop"}'
+EXAMINED = {"series": 'meshctl_examination_age_seconds{instance="a"}', "values": "30x20"}
+
+
+def found(alert, labels='name="web", host="triangle"'):
+    return f'meshctl_examination_alert{{instance="a", alert="{alert}", {labels}}}'
+
+
+ABOUT_GUESTS = ("crashed-instance-down", "instance-not-started", "instance-not-running", "tenant-instance-down")
 CASES = [
-    ([STALL, f"meshctl_crashed_instance_down{OWNERS}"], ["writes-stalled", "crashed-instance-down"]),
-    ([STALL, f"meshctl_instance_not_started{OWNERS}"], ["writes-stalled", "instance-not-started"]),
-    ([STALL, f"meshctl_instance_not_running{OWNERS}"], ["writes-stalled", "instance-not-running"]),
-    ([STALL, f"meshctl_crashed_instance_down{TENANTS}"], ["writes-stalled", "tenant-instance-down"]),
-    ([STALL, f"meshctl_instance_not_started{TENANTS}"], ["writes-stalled", "tenant-instance-down"]),
-    ([STALL, f"meshctl_instance_not_running{TENANTS}"], ["writes-stalled", "tenant-instance-down"]),
+    *(([STALL, found(alert)], ["writes-stalled", alert]) for alert in ABOUT_GUESTS),
     ([STALL, 'meshctl_fault{issue="address-conflict", part="192.0.2.9"}'], ["writes-stalled", "address-conflict"]),
-    ([STALL, "meshctl_ceph_paused"], ["paused-ceph"]),
-    ([FAILED_DAEMON, 'meshctl_memory_missing_bytes{host="node1"}'], ["daemon-failed", "memory-shortfall"]),
+    ([STALL, found("paused-ceph", 'host="triangle"')], ["paused-ceph"]),
+    ([FAILED_DAEMON, found("memory-shortfall", 'host="node1"')], ["daemon-failed", "memory-shortfall"]),
+    ([FAILED_DAEMON, found("daemon-silent", 'host="node1", subject="ovn"')], ["daemon-silent"]),
 ]
 
 
 def case(series, alerts):
     """Return the test in which the last series has existed for ten minutes when the first one appears."""
     fault, older = series
-    samples = [{"series": fault, "values": "_x10 1x10"}, {"series": older, "values": "1x20"}]
+    samples = [{"series": fault, "values": "_x10 1x10"}, {"series": older, "values": "2x20"}, EXAMINED]
     query = {
         "expr": 'count by (alertname) (ALERTS{alertstate="firing"})',
         "eval_time": "19m",

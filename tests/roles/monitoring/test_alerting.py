@@ -13,10 +13,9 @@ import yaml
 
 from meshctl.agent.exporter.messages import truncate_text
 from meshctl.agent.exporter.network import adjacent_nics
+from meshctl.agent.exporter.sample import sample
 from meshctl.agent.exporter.server import HEARTBEAT_FAILURE, Exporter
-from meshctl.agent.exporter.storage import ceph_clients
 from meshctl.agent.system import System
-from meshctl.condition.gather import known_issues
 from meshctl.errors import RefusedError
 from meshctl.roles.monitoring import files, rules
 from meshctl.roles.monitoring.role import MonitoringRole
@@ -40,18 +39,15 @@ def serving(channels, token):
     return Exporter(System(), {"address": "127.0.0.1", "port": 0, "channels": channels}, dict.fromkeys(channels, token))
 
 
-def test_every_known_issue_has_an_alert_and_every_alert_its_labels():
-    alerts = rules.alerts(monitored("triangle"))
-    alerting = {name for name, issue in known_issues().items() if not issue.advisory}
-    assert alerting <= {*alerts, *(name for one in alerts.values() for name in one.get("covers", ()))}
-    for one in alerts.values():
+def test_the_texts_of_an_alert_use_only_the_labels_of_its_summary():
+    for one in rules.alerts(monitored("triangle")).values():
         assert all(label in one["summary"] for label in re.findall(r"<\w+>", one["risk"] + one["fix"]))
         assert "`meshctl why TOPOLOGY`" in one["fix"]
 
 
 def test_only_critical_alerts_about_hosts_and_ceph_suppress_the_one_about_stalled_writes():
     alerts = rules.alerts(monitored("triangle"))
-    (causes,) = re.findall(r'ALERTS\{alertname=~"([^"]+)"\}', alerts["writes-stalled"]["when"])
+    (causes,) = re.findall(r'ALERTS\{alertname=~"([^"]+)"\}', alerts["writes-stalled"]["unless"])
     for cause in causes.split("|"):
         assert alerts[cause]["critical"]
         assert "instance" not in alerts[cause]["summary"]
@@ -156,22 +152,16 @@ def test_the_heartbeat_is_not_in_the_group_of_rules_that_zabbix_reads():
     assert not [path for path, file in rendered.items() if b"T0KEN" in file.content]
 
 
-@pytest.mark.parametrize(
-    ("blocked", "answer", "values"),
-    [("10.0.0.1:0/7", "File: /mnt", ["1.0", "0.0"]), ("10.0.0.1:0/8", "stat: Permission denied", ["0.0", "1.0"])],
-)
-def test_a_blocked_kernel_client_is_a_metric(blocked, answer, values, tmp_path):
-    for name, text in {"sys/bus/rbd/devices/0/client_addr": "10.0.0.1:0/7", "proc/self/mounts": "a /mnt ceph"}.items():
-        (tmp_path / name).parent.mkdir(parents=True)
-        (tmp_path / name).write_text(f"{text}\n")
+def test_a_dead_cable_changes_the_signals_but_a_new_figure_does_not():
+    def links(_settings, _system):
+        return [sample("link_up", values["link"], cable="c"), sample("ceph_used_bytes", values["bytes"])]
 
-    def stat(*_argv, seconds):
-        if "denied" in answer:
-            raise OSError(answer)
-
-    system = SimulatedSystem(tmp_path)
-    system.ceph, system.run = lambda _: [{"blocklist": {blocked: "2030-01-01"}}], stat
-    assert [line.split()[1] for line in ceph_clients({}, system)] == values
+    signals = []
+    with Exporter(SimulatedSystem(), {"address": "127.0.0.1", "port": 0}, {}) as server:
+        for values in ({"link": 1, "bytes": 5}, {"link": 1, "bytes": 6}, {"link": 0, "bytes": 6}):  # noqa: B007  (`links` reads them)
+            server.collect(links)
+            signals.append(server.signals())
+    assert signals[0] == signals[1] != signals[2]
 
 
 def test_what_fails_is_a_metric():

@@ -52,7 +52,7 @@ async def test_a_lack_is_a_note_and_changes_nothing(python, lack):
     await role.prepare(cluster)
     await role.apply(MONITORED.nodes[0], cluster.leader, cluster)
     assert (cluster.leader.ran, cluster.leader.written, await role.verify(cluster)) == ([], [], [])
-    assert ["will not examine" in note and lack in note for note in notes] == [True]
+    assert ["most faults will send no alert" in note and lack in note for note in notes] == [True]
 
 
 @pytest.mark.usefixtures("without_index")

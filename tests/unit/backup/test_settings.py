@@ -1,14 +1,11 @@
 """The topology's destinations, their credentials, the choice of guests, and what the owner sees of a backup."""
 
-import json
 from pathlib import Path
-from types import SimpleNamespace
 
 import pyrage
 import pytest
 
 from meshctl.agent.backup_state import BackupState
-from meshctl.agent.exporter import storage
 from meshctl.backup.incus.catalog import Item
 from meshctl.backup.repository.access import access_for
 from meshctl.backup.repository.progress import Progress
@@ -98,16 +95,6 @@ def test_a_backup_is_too_old_a_day_after_the_next_was_due(tmp_path):
     state = BackupState({"web": 9 * 86400, "db": 7 * 86400, "old": 86400})
     found = outdated(loaded, dict.fromkeys(loaded.timers, state), 10 * 86400)
     assert [one.evidence.partition("last ")[2] for one in found] == ["2 days of db, old", "8 days of old"]
-
-
-def test_the_exporter_names_outdated_guests_and_does_not_call_a_running_backup_missed():
-    state = {"meshctl/backups/k": json.dumps({"guests": {"web": 1, "db": 99}, "running_until": 150})}
-    system, timers = (
-        SimpleNamespace(ceph=lambda _: [state], date=lambda: 100),
-        {"meshctl/timers/backup": '{"due": 5, "failure": ""}'},
-    )
-    late, due, _ = map(str.strip, storage._scheduled_jobs({"backup": ["k", 10]}, timers, system))
-    assert ('guests="web"' in late, float(late.split()[-1]), float(due.split()[-1])) == (True, 1, 150)
 
 
 def test_only_the_secret_files_of_a_destination_must_be_private(tmp_path):

@@ -5,6 +5,7 @@ from pathlib import Path
 from meshctl.condition.gather import known_issues
 
 LAB = Path(__file__).parents[2] / "lab"
+WITHOUT_CLUSTER = "test_examination_alerts.py"
 ON_FAKES_ALONE = {
     "failing-disk",  # the lab's disks have no SMART
     "hot-disk",  # the lab's disks have no SMART
@@ -20,7 +21,6 @@ ON_FAKES_ALONE = {
 
 
 def test_every_known_issue_is_looked_for_in_the_lab():
-    tests = "".join(
-        path.read_text() for path in (*LAB.rglob("*.py"), *LAB.glob("../life/*.py"), *LAB.glob("../faults/*.py"))
-    )
+    paths = (*LAB.rglob("*.py"), *LAB.glob("../life/*.py"), *LAB.glob("../faults/*.py"))
+    tests = "".join(path.read_text() for path in paths if path.name != WITHOUT_CLUSTER)
     assert {name for name in known_issues() if f'"{name}"' not in tests} == ON_FAKES_ALONE

@@ -8,6 +8,7 @@ import pytest
 
 from meshctl.agent import examination
 from meshctl.agent.exporter.findings import examined
+from meshctl.condition.alerts import examined_alerts
 from meshctl.condition.page import page
 from meshctl.condition.published import Published
 from meshctl.contract.activity import Event, Instance, Traffic
@@ -45,7 +46,9 @@ def test_the_page_of_the_file_is_the_page_of_the_examination(found):
 def metrics(found, directory):
     system = SimulatedSystem(directory)
     system.path(examination.DIRECTORY).mkdir(parents=True)
-    system.path(examination.FILE).write_text(Published.of(found, "node1", NOW).model_dump_json())
+    system.path(examination.FILE).write_text(
+        Published.of(found, "node1", NOW, None, examined_alerts(found)).model_dump_json()
+    )
     os.utime(system.path(examination.FILE), (system.now - 7, system.now - 7))
     return "".join(examined({}, system)).splitlines()
 
@@ -54,14 +57,28 @@ def test_each_fault_is_one_series_and_a_note_is_none(tmp_path):
     age, _, *faults = metrics(FAULTY, tmp_path)
     assert age == "meshctl_examination_age_seconds{} 7.0"
     assert faults == [
-        r'meshctl_examination_issue{issue="fan-loud",host="node2",evidence="it \"hums\" loudly",fix="Oil it."} 1.0',
         (
-            'meshctl_examination_failed_check{layer="links",host="node1",evidence="the cable loses packets: 9 %",'
-            'fix="Replace it."} 1.0'
+            'meshctl_examination_alert{alert="fan-loud",host="node2",issue="fan-loud",'
+            r'evidence="it \"hums\" loudly",fix="Oil it."} 1.0'
+        ),
+        (
+            'meshctl_examination_alert{alert="check-failed",host="node1",layer="links",'
+            'evidence="the cable loses packets: 9 %",fix="Replace it."} 1.0'
         ),
     ]
 
 
-def test_the_view_of_an_isolated_host_is_no_result(tmp_path):
+def test_many_instances_hide_no_other_fault_and_no_advice_is_cut(tmp_path):
+    crashes = [FROM_A_PACKAGE.with_alert("instance-crashed", name=f"shop/{number}") for number in range(80)]
+    pause = replace(FROM_A_PACKAGE, fix="Run `rm -r /var/lib/old`. " * 50).with_alert("paused-ceph")
+    found = replace(HEALTHY, conditions={"links": Condition(State.DEGRADED, "", findings=(*crashes, pause))})
+    _, _, *faults, last = metrics(found, tmp_path)
+    assert len(faults) == 50
+    assert last.startswith('meshctl_examination_alert{alert="paused-ceph",host="triangle",')
+    assert 'fix=""' in last
+
+
+def test_the_view_of_an_isolated_host_has_no_age(tmp_path):
     others = {name: ConnectError(name, "no route") for name in ("node2", "node3")}
-    assert metrics(replace(FAULTY, unreachable=others), tmp_path) == []
+    names = {line.partition("{")[0] for line in metrics(replace(FAULTY, unreachable=others), tmp_path)}
+    assert names == {"meshctl_examination_alert"}

@@ -10,14 +10,16 @@ from contextlib import asynccontextmanager
 import pytest
 
 from meshctl.agent import examination
+from meshctl.condition.alerts import ExaminedAlert
 from meshctl.condition.published import Published
 from meshctl.errors import ConnectError, ConnectionLost
 from meshctl.host.fake import FakeHost
 from meshctl.operations.scheduled.examiner import turns
-from meshctl.operations.scheduled.examiner.connections import INCUS_IS_STARTED, Connections
+from meshctl.operations.scheduled.examiner.connections import _GUARD, INCUS_IS_STARTED, Connections
 from meshctl.operations.scheduled.examiner.examining import Examiner
 from meshctl.operations.scheduled.examiner.lan_ports import dead_lan_ports
 from meshctl.operations.scheduled.examiner.loop import CALM, Loop, Outcome
+from meshctl.operations.scheduled.examiner.previous import previous_alerts
 from meshctl.operations.scheduled.examiner.settings import Settings
 from meshctl.operations.scheduled.examiner.signals import Signals
 from meshctl.operations.scheduled.examiner.turns import EVERY, SOON, Turns
@@ -37,13 +39,15 @@ class SimulatedExaminer:
         self.name, self.system, self._everyone = name, SimulatedSystem(directory / name), everyone
         self.system.path(examination.DIRECTORY).mkdir(parents=True)
         self.sees, self.signals, self.failure, self.ends = set(NAMES), Signals(), None, []
-        self.turns = Turns(self.system, name, NAMES)
-        self.loop = Loop(self.system, Settings(name, NAMES, [], 1), self.turns, self._examine, self._ask)
+        self.finds_changes, self.reserved_hosts = False, []
+        self.turns = Turns(self.system, name, NAMES, len(NAMES))
+        self.loop = Loop(self.system, Settings(name, NAMES, NAMES, 1), self.turns, self._examine, self._ask)
 
     async def _ask(self, _exporters, _seconds):
         return self.signals
 
-    async def _examine(self):
+    async def _examine(self, reserved_hosts):
+        self.reserved_hosts = reserved_hosts
         end = self.system.now + 3
         while self.system.now < end:
             await asyncio.sleep(0)
@@ -55,7 +59,7 @@ class SimulatedExaminer:
             file.write_text(json.dumps({"examiner": self.name, "majority": majority}))
             os.utime(file, (end, end))
         self.ends.append(end)
-        return Outcome(majority, has_changed=False)
+        return Outcome(majority, has_changed=self.finds_changes)
 
 
 @pytest.fixture
@@ -119,19 +123,35 @@ async def test_a_run_ends_an_examination_and_no_other_host_takes_over(hosts):
     assert await examinations(hosts, EVERY) == [1, 0, 0]
 
 
-async def test_a_run_that_only_other_hosts_know_of_pauses_examinations_but_one_on_instances_does_not(hosts):
-    hosts["node1"].system.reserving = ["instance web"]
+@pytest.mark.parametrize("reservations", [["cluster"], ["cables"], [f"host {name}" for name in NAMES]])
+async def test_a_run_on_all_hosts_pauses_examinations_even_if_only_other_hosts_know_of_it(hosts, reservations):
     assert await examinations(hosts, 30) == [1, 0, 0]
-    hosts["node1"].signals = Signals(operated=True)
+    hosts["node1"].signals = Signals(frozenset(reservations))
     assert await examinations(hosts, 80) == [0, 0, 0]
+
+
+async def test_examinations_go_on_while_a_run_changes_one_host_even_without_that_host(hosts):
+    for host in hosts.values():
+        host.system.reserving = ["host node1", "instance web"]
+    assert await examinations(hosts, 100) == [2, 0, 0]
+    assert await examinations(hosts, 120, off=["node1"]) == [0, 1, 0]
+    assert hosts["node2"].reserved_hosts == ["node1"]
+
+
+async def test_a_change_is_confirmed_soon_but_endless_changes_not_always(hosts):
+    hosts["node1"].finds_changes = True
+    count, *_ = await examinations(hosts, 600)
+    first, second, *_ = hosts["node1"].ends
+    assert second - first < SOON + 5
+    assert count <= turns.MOST_CONFIRMATIONS + 600 // EVERY
 
 
 async def test_a_changed_record_is_examined_soon_but_one_that_flaps_not_always(hosts):
     await examinations(hosts, 30)
     counts = []
     for number in range(30):
-        hosts["node1"].signals = Signals(faults=(number,))
-        counts.append((await examinations(hosts, 2 * SOON))[0])
+        hosts["node1"].signals = Signals(states=(number,))
+        counts.append((await examinations(hosts, 20))[0])
     assert counts[0] == 1
     assert sum(counts) <= turns.MOST_EARLY + 600 // EVERY
 
@@ -188,6 +208,32 @@ async def test_no_query_can_start_an_incus_that_was_stopped():
     for host in (await Connections(logins.connect).read_only_hosts()).values():
         await host.query(["incus", "list"], ok=None)
     assert ["INCUS_SOCKET=" in host.queried[-1] for host in logins.hosts.values()] == [False, True, False]
+
+
+async def test_each_query_to_a_host_that_a_run_changes_checks_whether_incus_is_stopped():
+    logins = Logins()
+    for host in (await Connections(logins.connect).read_only_hosts(["node3"])).values():
+        await host.query(["incus", "list"], ok=None)
+    assert ["INCUS_SOCKET=" in host.queried[-1] for host in logins.hosts.values()] == [False, False, True]
+
+
+@pytest.mark.parametrize("is_started", [True, False])
+def test_that_check_hides_only_the_socket_of_a_stopped_incus(is_started, tmp_path):
+    if is_started:
+        (tmp_path / "invocation:incus.service").symlink_to("id")
+    guard = [word.replace("/run/systemd/units", str(tmp_path)) for word in _GUARD]
+    assert ("INCUS_SOCKET=" in subprocess.check_output([*guard, "env"], text=True)) != is_started
+
+
+async def test_a_host_that_has_just_booted_continues_the_alerts_of_another(tmp_path, caplog):
+    alert = ExaminedAlert(name="paused-ceph", labels={}, layer="ceph_health", evidence="E", fix="F", sightings=2)
+    other = FakeHost("node2").on("cat *", json.dumps({"alerts": [alert.model_dump()]}))
+    system, hosts = SimulatedSystem(tmp_path), [FakeHost("node1").on("cat *", status=1), other]
+    assert await previous_alerts(system, hosts) == (alert,)
+    system.path(examination.DIRECTORY).mkdir(parents=True)
+    system.path(examination.FILE).write_text('{"alerts": "of another release"}')
+    assert await previous_alerts(system, hosts) == ()
+    assert "ignoring the previous result" in caplog.text
 
 
 @pytest.mark.parametrize(

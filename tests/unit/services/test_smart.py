@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from meshctl.agent.smart import health
 from meshctl.host.fake import FakeHost
 from meshctl.roles.ceph_health.osds_down import smart_warnings
 from meshctl.roles.system import status
 from meshctl.services.disks import smart_faults
 from meshctl.services.disks.smart import read_system_smart, smart_findings
+from meshctl.services.disks.smart_health import health
 from tests.clusters import cluster_of
 from tests.roles import golden
 

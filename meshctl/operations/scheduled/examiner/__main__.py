@@ -22,7 +22,7 @@ def main() -> None:
     logging.basicConfig(format="%(message)s")
     settings = Settings.parse(Path(sys.argv[1]).read_text(encoding="utf-8"))
     system = System(settings.timeout_factor)
-    turns = Turns(system, settings.host, settings.examiners)
+    turns = Turns(system, settings.host, settings.examiners, len(settings.exporters))
     while not turns.is_mine():
         system.sleep(_WAIT)
     from .examining import Examiner  # noqa: PLC0415  (a host that only waits does not need the memory for the roles)

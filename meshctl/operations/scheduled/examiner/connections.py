@@ -14,6 +14,8 @@ ANSWER = 10
 LOGIN_VALID = 900
 """The seconds for which a successful test of the login from one host to another is not repeated."""
 INCUS_IS_STARTED = ("test", "-L", "/run/systemd/units/invocation:incus.service")
+_NO_SOCKET = "INCUS_SOCKET=/run/incus.service-is-stopped"
+_GUARD = ("sh", "-c", f'{" ".join(INCUS_IS_STARTED)} || export {_NO_SOCKET}; exec "$@"', "sh")
 
 Connect = Callable[[], AbstractAsyncContextManager[tuple[Mapping[str, Host], Sequence[HostError]]]]
 
@@ -28,6 +30,8 @@ class ExaminedHost(ReadOnlyHost):
     def __init__(self, host: Host) -> None:
         super().__init__(host)
         self.incus_is_started = True
+        self.is_reserved = False
+        """Whether a run is changing the host. It may stop Incus at any moment, so each query checks that again."""
         self._logins: dict[tuple[str, ...], tuple[float, Result]] = {}
 
     async def query(
@@ -41,11 +45,15 @@ class ExaminedHost(ReadOnlyHost):
         """Run the query, unless it is a login that has recently succeeded."""
         if (login := self._logins.get(tuple(argv))) and time.monotonic() - login[0] < LOGIN_VALID:
             return login[1]
-        prefix = [] if self.incus_is_started else ["env", "INCUS_SOCKET=/run/incus.service-is-stopped"]
-        result = await super().query([*prefix, *argv], stdin=stdin, timeout=timeout, ok=ok)
+        result = await super().query([*self._prefix(), *argv], stdin=stdin, timeout=timeout, ok=ok)
         if argv[0] == "ssh" and result.ok:
             self._logins[tuple(argv)] = (time.monotonic(), result)
         return result
+
+    def _prefix(self) -> Sequence[str]:
+        if not self.incus_is_started:
+            return ("env", _NO_SOCKET)
+        return _GUARD if self.is_reserved else ()
 
 
 class Connections:
@@ -57,7 +65,7 @@ class Connections:
         self.errors: dict[str, HostError] = {}
         self._views: dict[str, ExaminedHost] = {}
 
-    async def read_only_hosts(self) -> dict[str, Host]:
+    async def read_only_hosts(self, reserved_hosts: Collection[str] = ()) -> dict[str, Host]:
         """Return the hosts that answer now. All connections are opened again if one is missing or does not answer."""
         await self._check_hosts()
         if self.errors or not self.hosts:
@@ -66,6 +74,8 @@ class Connections:
             self.hosts, self.errors = dict(hosts), {error.host: error for error in errors}
             self._views = {name: ExaminedHost(host) for name, host in hosts.items()}
             await self._check_hosts()
+        for name, view in self._views.items():
+            view.is_reserved = name in reserved_hosts
         return {name: self._views[name] for name in self.hosts}
 
     async def _check_hosts(self) -> None:

@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import math
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -11,6 +11,7 @@ from typing import Self
 
 from meshctl.agent.examination import DIRECTORY, FILE
 from meshctl.agent.system import System
+from meshctl.condition.alerts import ExaminedAlert, examined_alerts
 from meshctl.condition.gather import examine
 from meshctl.condition.published import Published, faults
 from meshctl.condition.timeline.build import fetch_timeline
@@ -28,6 +29,7 @@ from meshctl.topology.loader import loads, read
 from .connections import Connections
 from .lan_ports import dead_lan_ports
 from .loop import Outcome
+from .previous import previous_alerts
 
 KNOCK = 5
 """The seconds that a TCP connection may take."""
@@ -75,9 +77,9 @@ class Examiner:
         connect = partial(probe_hosts, topology, operator, state, knock=stretched(KNOCK), login=stretched(PATIENCE))
         return cls(system, name, topology, state, Connections(connect))
 
-    async def examine_and_publish(self) -> Outcome:
-        """Examine the cluster without a lock, and publish the result."""
-        cluster = Cluster(self._topology, await self._connections.read_only_hosts(), self._state)
+    async def examine_and_publish(self, reserved_hosts: Collection[str] = ()) -> Outcome:
+        """Examine the cluster without a lock, and publish the result. A run is changing the `reserved_hosts`."""
+        cluster = Cluster(self._topology, await self._connections.read_only_hosts(reserved_hosts), self._state)
         away, patience = dict(self._connections.errors), self._system.stretched(PATIENCE)
         detours = await dead_lan_ports(cluster)
         for name, host in cluster.hosts.items():
@@ -89,12 +91,13 @@ class Examiner:
         if has_changed or self._system.monotonic() >= self._timeline_due:
             self._timeline = await fetch_timeline(cluster, found.unreachable, patience, None)
             self._timeline_due = self._system.monotonic() + TIMELINE_EVERY
-        published = Published.of(found, self._name, now, self._timeline)
+        previous = await previous_alerts(self._system, cluster.hosts.values())
+        published = Published.of(found, self._name, now, self._timeline, examined_alerts(found, previous))
         await self._publish(published.model_dump_json().encode())
         if has_changed:
             names = sorted(f"{issue or layer} on {host}" for issue, layer, host in self._faults)
             _log.warning("the cluster is %s: %s", published.verdict, ", ".join(names) or "no faults")
-        return Outcome(published.majority, has_changed)
+        return Outcome(published.majority, _seen(published.alerts) != _seen(previous))
 
     async def _publish(self, content: bytes) -> None:
         """Write the result to all hosts. This host gets it directly, because its own SSH server may have failed."""
@@ -113,3 +116,7 @@ class Examiner:
         for name in errors.keys() - self._unwritten.keys():
             _log.warning("could not write the result to %s: %s", name, errors[name])
         self._unwritten = dict(errors)
+
+
+def _seen(alerts: Sequence[ExaminedAlert]) -> set[object]:
+    return {alert.identity for alert in alerts if alert.sightings}

@@ -1,21 +1,22 @@
-"""Start examinations when they are due, and none while a run of meshctl changes the hosts."""
+"""Start examinations when they are due, and none while a run of meshctl changes all hosts."""
 
 import asyncio
 import logging
 import math
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 
+from meshctl.agent import reserved
 from meshctl.agent.system import System
 
 from .settings import Settings
 from .signals import TIMEOUT, Signals, read_signals
-from .turns import Pace, Turns
+from .turns import Pace, Turns, is_paused
 
 ASK_EVERY = 5
 """The seconds between two requests to the exporters."""
 CALM = 10
-"""The seconds for which no run must have changed a host before an examination starts."""
+"""The seconds from the end of a pause to the start of the next examination."""
 LONGEST = 180
 """The seconds after which an examination is abandoned. Each of its queries has a much shorter timeout."""
 
@@ -28,7 +29,7 @@ class Outcome:
 
     majority: bool
     has_changed: bool
-    """Whether its faults differ from those of the previous one."""
+    """Whether it has found other alerts than the previous one."""
 
 
 class Loop:
@@ -39,12 +40,12 @@ class Loop:
         system: System,
         settings: Settings,
         turns: Turns,
-        examine: Callable[[], Awaitable[Outcome]],
+        examine: Callable[[Collection[str]], Awaitable[Outcome]],
         ask: Callable[[Sequence[str], float], Awaitable[Signals]] = read_signals,
     ) -> None:
         self._system, self._settings, self._turns, self._examine, self._ask = system, settings, turns, examine, ask
         self._pace, self._signals = Pace(), Signals()
-        self._asked = self._operated = -math.inf
+        self._asked = self._paused = -math.inf
         self._running: asyncio.Task[None] | None = None
         self._failure = ""
 
@@ -60,14 +61,15 @@ class Loop:
         """Start or abandon an examination, if it is time for that."""
         await self._update_signals()
         now = self._system.monotonic()
-        if self._signals.operated or self._system.operated():
-            self._operated = now
+        reservations = self._signals.reservations.union(self._system.reservations())
+        if is_paused(reservations, len(self._settings.exporters)):
+            self._paused = now
             self._pace.hurry()
             if self._running:
                 self._running.cancel()
         is_idle = self._running is None or self._running.done()
-        if is_idle and now - self._operated >= CALM and self._pace.start_if_due(now):
-            self._running = asyncio.create_task(self._examine_once())
+        if is_idle and now - self._paused >= CALM and self._pace.start_if_due(now):
+            self._running = asyncio.create_task(self._examine_once(reserved.hosts(reservations)))
 
     async def _update_signals(self) -> None:
         if self._system.monotonic() - self._asked < ASK_EVERY:
@@ -75,13 +77,13 @@ class Loop:
         before = self._signals
         self._signals = await self._ask(self._settings.exporters, self._system.stretched(TIMEOUT))
         self._asked = self._system.monotonic()
-        if self._signals.faults != before.faults:
+        if self._signals.states != before.states:
             self._pace.hurry()
 
-    async def _examine_once(self) -> None:
+    async def _examine_once(self, reserved_hosts: Collection[str]) -> None:
         try:
             async with asyncio.timeout(self._system.stretched(LONGEST)):
-                outcome = await self._examine()
+                outcome = await self._examine(reserved_hosts)
         except Exception as error:  # noqa: BLE001  (any role can fail; the overdue result then alerts)
             if repr(error) != self._failure:
                 _log.exception("the examination failed")
@@ -89,6 +91,6 @@ class Loop:
         else:
             self._failure = ""
             self._turns.note_own_result(majority=outcome.majority)
-            if outcome.has_changed:  # A fault that has already passed must be gone before its alert fires.
-                self._pace.hurry()
+            if outcome.has_changed:
+                self._pace.confirm()
         self._pace.note_end(self._system.monotonic())

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
+from typing import Any
 
 TIMEOUT = 2
 
@@ -14,19 +15,19 @@ TIMEOUT = 2
 class Signals:
     """What the exporters say at one moment."""
 
-    operated: bool = False
-    """Whether a run of meshctl is changing a host. A host that has just booted does not know that by itself."""
-    faults: tuple[object, ...] = ()
-    """For each host, the faults in its observer's record, or None if it did not answer."""
+    reservations: frozenset[str] = frozenset()
+    """What a run of meshctl is changing. A host that has just booted does not know that by itself."""
+    states: tuple[object, ...] = ()
+    """For each host, its observer's faults and the states of its cables and daemons, or None if it did not answer."""
 
 
 async def read_signals(exporters: Sequence[str], seconds: float) -> Signals:
     answers = await asyncio.gather(*(asyncio.to_thread(_ask, exporter, seconds) for exporter in exporters))
-    operated = any(answer["operated"] for answer in answers if answer)
-    return Signals(operated, tuple(answer and answer["faults"] for answer in answers))
+    reservations = frozenset(name for answer in answers if answer for name in answer["reservations"])
+    return Signals(reservations, tuple(answer and answer["states"] for answer in answers))
 
 
-def _ask(exporter: str, seconds: float) -> dict[str, object] | None:
+def _ask(exporter: str, seconds: float) -> dict[str, Any] | None:
     """Return the answer of one exporter, or None, which is a signal too."""
     try:
         with closing(HTTPConnection(exporter, timeout=seconds)) as connection:

@@ -1,4 +1,4 @@
-"""Judge a disk by the output of `smartctl --json -H -A`. `doctor` and the exporter share these rules."""
+"""Judge a disk by the output of `smartctl --json -H -A`."""
 
 import re
 from collections.abc import Iterator, Mapping
