@@ -1,7 +1,8 @@
 """The state of the backups to one repository, which `status` reads from Ceph's config-key store."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field, fields
 
 KEYS = "meshctl/backups/"
@@ -22,6 +23,17 @@ class BackupState:
     progress: str = ""
     checks: int = 0
     """The number of checks so far, which selects the share that the next one reads."""
+    never_saved: Sequence[str] = ()
+    """The guests whose time is that of the first attempt."""
+
+    @property
+    def saved(self) -> dict[str, float]:
+        """The time of the last backup of each guest that has one."""
+        return {name: time for name, time in self.guests.items() if name not in self.never_saved}
+
+    def without_backup(self, names: AbstractSet[str]) -> list[str]:
+        """Return those of the guests that no earlier run has saved."""
+        return sorted(names - self.saved.keys())
 
     def outdated(self, now: float, oldest: float) -> list[str]:
         return sorted(name for name, time in self.guests.items() if now - time > oldest)

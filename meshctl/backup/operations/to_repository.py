@@ -186,7 +186,9 @@ class _Run:
         listed_all = (
             self._backup.contents and not upload.selection.only and catalog.EXCLUDED in upload.configuration.files
         )
-        await self._publisher.update(guests=times if listed_all else {**before, **times}, unfinished=unfinished)
+        guests = times if listed_all else {**before, **times}
+        never_saved = self._publisher.state.without_backup(guests.keys() - {*saved})
+        await self._publisher.update(guests=guests, never_saved=never_saved, unfinished=unfinished)
 
     async def _compare(self, cluster: Cluster) -> None:
         """Compare the disks, and report all stale data. File systems and buckets are compared while they are saved."""

@@ -97,6 +97,11 @@ def test_a_backup_is_too_old_a_day_after_the_next_was_due(tmp_path):
     assert [one.evidence.partition("last ")[2] for one in found] == ["2 days of db, old", "8 days of old"]
 
 
+def test_a_guest_has_no_backup_until_an_attempt_has_succeeded():
+    state = BackupState({"web": 1, "db": 2}, never_saved=["db"])
+    assert (state.saved, state.without_backup({"web", "db", "new"})) == ({"web": 1}, ["db", "new"])
+
+
 def test_only_the_secret_files_of_a_destination_must_be_private(tmp_path):
     for name in ("login", "ca.pem", "id", "known_hosts"):
         (tmp_path / name).touch()
