@@ -57,6 +57,7 @@ nav:
       - Monitor:
           - how-to/doctor.md
           - how-to/why.md
+          - how-to/page.md
           - how-to/alerts.md
       - Maintain:
           - how-to/editing.md

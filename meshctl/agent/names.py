@@ -45,7 +45,7 @@ def fixed_addresses(config: Mapping[str, str]) -> list[str]:
     try:
         interfaces = json.loads(config.get("cloud-init.network-config", ""))["ethernets"].values()
         return [str(ip_interface(address).ip) for one in interfaces for address in one.get("addresses", ())]
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
         return []
 
 

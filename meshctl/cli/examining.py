@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator
     from datetime import datetime
 
+    from meshctl.condition.addresses import AddressCache
     from meshctl.condition.gather import Examination
     from meshctl.condition.timeline.model import Timeline
     from meshctl.contract.cluster import Cluster
@@ -76,11 +77,18 @@ async def reachable_hosts(
 
 
 async def examination(
-    topology: "Topology", options: Options, seconds: float, *, activity: bool = False, advice: bool = False
+    topology: "Topology",
+    options: Options,
+    seconds: float,
+    *,
+    activity: bool = False,
+    advice: bool = False,
+    addresses: "AddressCache | None" = None,
 ) -> "Examination":
     """Query the cluster's health. Unresponsive hosts and daemons are listed in the result and raise no error.
 
-    With `advice`, a bootstrap that the result advises is previewed, which can take another `seconds`.
+    With `advice`, a bootstrap that the result advises is previewed, which can take another `seconds`. So can
+    asking the instances for their `addresses`.
     """
     import meshctl.operations.connection  # noqa: F401  (see the next comment)
     from meshctl.condition.gather import abilities, examine
@@ -91,6 +99,8 @@ async def examination(
     async with reachable_hosts(topology, options, seconds) as (cluster, away):
         left = max(_MIN_QUERY_TIME, seconds - (time.monotonic() - began))
         found = await examine(cluster, away, patience=left, activity=activity)
+        if addresses:
+            found = await addresses.add_to(found, cluster, seconds)
         if not advice or (found.state == "healthy" and not found.advisories):
             return found
         from meshctl.operations.bootstrap_advice import with_workable_advice

@@ -1,14 +1,26 @@
-"""The HTML status page, which shows advice, cable load, hosts, instances, layers and the timeline."""
+"""The HTML status page, which shows the verdict, advice, usage, instances, layers and the timeline.
 
+The page is one document with its style sheet and scripts. If the hosts serve it, it also loads graphs from them.
+"""
+
+import base64
+import hashlib
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from datetime import datetime
+from functools import cache
 
+from jinja2 import Environment
+
+from meshctl.condition import graphs, usage
 from meshctl.condition.gather import UNKNOWN, Examination
-from meshctl.condition.prognosis import Prognosis, problems_by_cause, prognosis
+from meshctl.condition.prognosis import Prognosis, merge_advisories, problems_by_cause, prognosis
+from meshctl.condition.rows import status_rows
 from meshctl.condition.timeline.model import Timeline
-from meshctl.contract.activity import RECENT, Event, Instance, Traffic
+from meshctl.contract.activity import RECENT, Event, Traffic
 from meshctl.contract.condition import State, worst
+from meshctl.contract.layers import title_of
 from meshctl.services.pages import environment, picture
 
 VERDICTS = {State.HEALTHY: "pass", State.DEGRADED: "warn", State.BROKEN: "fail", UNKNOWN: "warn"}
@@ -17,26 +29,71 @@ BUSY = 0.8
 """The link utilisation at or above which a cable is drawn in the warning colour."""
 
 
-def page(found: Examination, now: datetime, timeline: Timeline | None = None, margin: Prognosis | None = None) -> str:
-    """Render the status page. The page reloads every 30 seconds and warns when its data is stale.
+@dataclass(frozen=True, slots=True)
+class Served:
+    """What the page has in addition if the hosts serve it."""
+
+    examiner: str
+    majority: bool
+    """Whether the examiner reached a majority of the voters."""
+    marks: Sequence[graphs.Mark] = ()
+
+
+def page(
+    found: Examination,
+    now: datetime,
+    timeline: Timeline | None = None,
+    margin: Prognosis | None = None,
+    served: Served | None = None,
+) -> str:
+    """Render the status page, which refreshes itself and warns when its data is stale.
 
     `margin` is needed for an examination that was read from a file, from which it cannot be calculated.
     """
     hosts = {node.name: _state(found, node.name) for node in found.topology.nodes}
-    instances = sorted((one for one in found.activity if isinstance(one, Instance)), key=lambda i: (i.project, i.name))
-    return environment(__package__).get_template("page.html.j2").render(
+    style = _joined("page.css", "status.css")
+    script = _joined("status.js", "instances.js", *(["graphs.js"] if served else []))
+    return _templates().get_template("page.html.j2").render(
         found=found,
         now=now,
+        served=served,
+        style=style,
+        script=script,
+        policy=_policy(style, script, is_served=served is not None),
         verdicts=VERDICTS,
         prognosis=margin or prognosis(found),
-        # A host that is down causes problems in every layer, so these are not listed.
-        problems=[] if found.unreachable else problems_by_cause(found)[0],
+        problems=problems_by_cause(found)[0],
+        notes=merge_advisories(found.advisories),
         picture=picture(found.topology, dict(cables(found)), {name: VERDICTS[state] for name, state in hosts.items()}),
         hosts=hosts,
-        instances=instances,
+        usage=usage.Overview(found),
+        rows=status_rows(found, issues_are="above"),
+        graphs=graphs.GRAPHS,
         timeline=timeline,
         events=events(found, now),
     )  # fmt: skip
+
+
+@cache  # The examiner compiles the templates only once.
+def _templates() -> Environment:
+    templates = environment(__package__)
+    templates.filters |= {"size": usage.size, "percent": usage.percent, "title_of": title_of}
+    return templates
+
+
+@cache
+def _joined(*names: str) -> str:
+    """Return the content of style sheets or scripts, which have no variables."""
+    return "\n".join(_templates().get_template(name).render() for name in names)
+
+
+def _policy(style: str, script: str, *, is_served: bool) -> str:
+    """Return the Content-Security-Policy. It allows the page's own style sheet and script, and nothing from outside."""
+    style_hash, script_hash = (
+        base64.b64encode(hashlib.sha256(one.encode()).digest()).decode() for one in (style, script)
+    )
+    policy = f"default-src 'none'; img-src data:; style-src 'sha256-{style_hash}'; script-src 'sha256-{script_hash}'"
+    return f"{policy} 'self'; connect-src 'self'" if is_served else policy
 
 
 def _state(found: Examination, host: str) -> State:

@@ -1,12 +1,12 @@
 """Conclusions from a health check: which failures the cluster can tolerate, and which problems are root causes."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from meshctl.condition.gather import Examination
 from meshctl.condition.margin import Reason, cable_may_fail, margin, may_fail, survival
-from meshctl.contract.condition import TOO_SLOW, Condition, State
+from meshctl.contract.condition import TOO_SLOW, Condition, Finding, State
 from meshctl.contract.layers import LAYERS, title_of
 from meshctl.contract.role import Problem
 from meshctl.engine.discovery import discover, roots
@@ -56,6 +56,14 @@ def problems_by_cause(found: Examination) -> tuple[list[tuple[str, Problem]], li
         return [], others
     lowest = roots({layer for layer, _ in others}, discover())
     return [one for one in others if one[0] in lowest], [one for one in others if one[0] not in lowest]
+
+
+def merge_advisories(advisories: Iterable[Finding]) -> list[Finding]:
+    """Merge diagnostic notes that differ only in their host into one note that lists all affected hosts."""
+    hosts: dict[Finding, list[str]] = {}
+    for finding in advisories:
+        hosts.setdefault(replace(finding, host=""), []).append(finding.host)
+    return [replace(finding, host=", ".join(names)) for finding, names in hosts.items()]
 
 
 def problems(found: Examination) -> Iterator[tuple[str, Problem]]:

@@ -16,7 +16,7 @@ from meshctl.condition.gather import Examination
 from meshctl.condition.page import page
 from meshctl.condition.prognosis import Prognosis, problems_by_cause, prognosis
 from meshctl.condition.timeline.model import Timeline
-from meshctl.contract.activity import Event, Fact, Instance, Traffic
+from meshctl.contract.activity import Event, Fact, Instance, LastBackup, StorageTrend, Traffic, Usage
 from meshctl.contract.condition import Condition
 from meshctl.errors import HostError
 from meshctl.host.clusterlock import Shown
@@ -62,6 +62,7 @@ class Published(BaseModel, frozen=True):
     overload: str
     timeline: Timeline | None = None
     alerts: tuple[ExaminedAlert, ...] = ()
+    figures: tuple[Usage | StorageTrend | LastBackup, ...] = ()
 
     @classmethod
     def of(
@@ -94,12 +95,13 @@ class Published(BaseModel, frozen=True):
             overload=found.overload,
             timeline=timeline,
             alerts=tuple(alerts),
+            figures=tuple(fact for fact in found.activity if isinstance(fact, Usage | StorageTrend | LastBackup)),
         )
 
     def examination(self, topology: Topology) -> Examination:
         """Return the examination. Its failure margin cannot be calculated again, and is in `margin`."""
         errors = {name: HostError(name, one.message, advice=one.advice) for name, one in self.unreachable.items()}
-        activity: tuple[Fact, ...] = (*self.traffic, *self.instances, *self.events)
+        activity: tuple[Fact, ...] = (*self.traffic, *self.instances, *self.events, *self.figures)
         return Examination(
             topology, self.layers, errors, self.locks, self.seconds, activity, self.unread, self.overload
         )

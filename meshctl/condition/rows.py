@@ -20,27 +20,30 @@ class StatusRow:
     """The summary of each role, beginning with the least healthy one."""
 
 
-def status_rows(found: Examination) -> list[StatusRow]:
-    """Return a row for each layer and each other subject that has something to report."""
+def status_rows(found: Examination, issues_are: str = "below") -> list[StatusRow]:
+    """Return a row for each layer and each other subject that has something to report.
+
+    `issues_are` tells the reader where the known issues stand.
+    """
     roles: dict[str, list[str]] = {layer: [] for layer in LAYERS}
     for role, condition in found.conditions.items():
         if condition.detail or condition.state is not State.HEALTHY:
             roles.setdefault(title_of(role), []).append(role)
-    return [_row(found, title, names) for title, names in roles.items() if names]
+    return [_row(found, title, names, issues_are) for title, names in roles.items() if names]
 
 
-def _row(found: Examination, title: str, roles: list[str]) -> StatusRow:
+def _row(found: Examination, title: str, roles: list[str], issues_are: str) -> StatusRow:
     worst_first = sorted(roles, key=lambda role: _WORST_FIRST.index(found.verdict(role)))
-    details = dict.fromkeys(_detail(found, role) for role in worst_first)
+    details = dict.fromkeys(_detail(found, role, issues_are) for role in worst_first)
     return StatusRow(title, found.verdict(worst_first[0]), tuple(filter(None, details)))
 
 
-def _detail(found: Examination, role: str) -> str:
+def _detail(found: Examination, role: str, issues_are: str) -> str:
     """Return a role's summary. It names the role's known issues, because the figures alone may look healthy."""
     condition = found.conditions[role]
     remarks = []
     if unseen := [name for name in found.unreachable if name in condition.nodes]:
         remarks.append(f"{', '.join(unseen)} not seen")
     if issues := dict.fromkeys(finding.issue for finding in found.findings if finding in condition.findings):
-        remarks.append(f"see {', '.join(issues)} below")
+        remarks.append(f"see {', '.join(issues)} {issues_are}")
     return f"{condition.detail} ({'; '.join(remarks)})".strip() if remarks else condition.detail

@@ -31,6 +31,7 @@ def cluster_packages(topology: Topology) -> set[str]:
     sections = (
         (topology.monitoring, distributions.MONITORING),
         (topology.monitoring and topology.monitoring.zabbix, distributions.ZABBIX),
+        (topology.monitoring and topology.monitoring.page, (distributions.NGINX, distributions.CHARTS)),
         (topology.shares, tuple(distributions.SHARE_CLIENTS.values())),
         (topology.ups, (distributions.NUT_CLIENT, distributions.NUT_SERVER)),
         (topology.floating, (distributions.KEEPALIVED,)),

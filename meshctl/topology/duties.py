@@ -16,6 +16,11 @@ def watchers(topology: Topology) -> tuple[Node, ...]:
     return full_hosts(topology)[:WATCHERS]
 
 
+def page_servers(topology: Topology) -> tuple[Node, ...]:
+    """Return the hosts that serve the status page, which are none without `monitoring.page`."""
+    return full_hosts(topology) if topology.monitoring and topology.monitoring.page else ()
+
+
 def has_witness(topology: Topology) -> bool:
     """Return whether any host is a witness."""
     return any(node.witness for node in topology.nodes)

@@ -168,7 +168,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("loopbacks6", "The edit is refused in an IPv6-only mesh.")
     | _applied("links renderer")
     | _restart("mtu", _MTU),
-    "Monitoring": _applied("mail ntfy matrix webhook heartbeat prometheus zabbix"),
+    "Monitoring": _applied("mail ntfy matrix webhook heartbeat page prometheus zabbix"),
     "NetworkSection": _refused("type", "Add a network with a different name.")
     | {"address": _CHOSEN}
     | _refused("address6 nat nat6", _SUBNET)
@@ -194,6 +194,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     "Ovn": _applied("encapsulation")
     | _refused("northbound_port southbound_port northbound_raft_port southbound_raft_port", _REBUILD),
     "OwnNetworkSection": {"address": _CHOSEN} | _refused("address6 nat nat6", _SUBNET) | _applied("uplink config"),
+    "Page": _applied("secret user port"),
     "Packages": _kept("extra", "meshctl does not remove packages.")
     | _applied("install proxy mirror security_mirror ceph"),
     "CephSource": _applied("url key suite component"),

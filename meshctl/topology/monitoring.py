@@ -5,7 +5,7 @@ from typing import Literal, Self
 from pydantic import Field, model_validator
 
 from meshctl.topology.section import Section
-from meshctl.topology.values import AddressOrName, LocalPath, Mailbox, Port, Room, Url, UserName
+from meshctl.topology.values import AddressOrName, LocalPath, LoginName, Mailbox, Port, Room, Url, UserName
 
 EXPORTER, NODE_EXPORTER, PROMETHEUS, ALERTMANAGER, GOSSIP = range(9481, 9486)
 """The ports on which the monitoring services listen, on each host's loopback address.
@@ -81,6 +81,16 @@ class Zabbix(Section):
     )
 
 
+class Page(Section):
+    """The status page, which every host except a witness serves over HTTPS. See docs/how-to/page.md."""
+
+    secret: LocalPath = Field(
+        description="A file that contains the password, relative to the topology file. It needs 12 characters or more."
+    )
+    user: LoginName = Field("admin", description="The user name for the login.")
+    port: Port = Field(8444, description="The port at the management addresses and at the `floating` address.")
+
+
 class Monitoring(Section):
     """Built-in monitoring, which sends an alert when the cluster has a problem. See docs/how-to/alerts.md."""
 
@@ -93,6 +103,7 @@ class Monitoring(Section):
     heartbeat: Heartbeat | None = Field(
         None, description="Sends a sign of life to an outside monitor, which can then report that all hosts are down."
     )
+    page: Page | None = Field(None, description="Serves the status page with graphs, behind a login.")
     prometheus: Url | None = Field(
         None,
         description="The remote-write URL of an external Prometheus that also receives all metrics, such as "

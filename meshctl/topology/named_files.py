@@ -58,6 +58,7 @@ def _secrets(topology: Topology) -> Iterator[tuple[tuple[str, ...], str | None]]
         for name, channel in monitoring.channels.items():
             if isinstance(channel, Endpoint):
                 yield ("monitoring", name, "url_file"), channel.url_file
+        yield ("monitoring", "page", "secret"), monitoring.page.secret if monitoring.page else None
         yield ("monitoring", "zabbix", "secret"), monitoring.zabbix.secret if monitoring.zabbix else None
     yield from ((("nodes", node.name, "bmc", "secret"), node.bmc.secret) for node in topology.nodes if node.bmc)
     yield from (one for one in _backup_files(topology) if one[0][-1] not in _PUBLIC_BACKUP_KEYS)

@@ -251,6 +251,18 @@ DIRECTIONS = (
     ),
     SERVED,
     Direction(
+        "From the management network to every host",
+        (
+            Use(
+                protocol="TCP",
+                port="8444",
+                key="monitoring.page.port",
+                purpose="The status page, over TLS with a password, if `monitoring.page` is set",
+            ),
+        ),
+        after="nginx listens on all addresses, but refuses TLS except at the management and `floating` addresses.",
+    ),
+    Direction(
         "From instances",
         (
             Use(protocol="UDP", port="67", ends="OVN, on the same host", purpose="DHCP; no packet leaves the host"),

@@ -109,6 +109,7 @@ MountOptions = Annotated[
 UserName = Annotated[
     str, StringConstraints(pattern=r"^[A-Za-z0-9._@|+:-]{1,255}$"), _like("a user like bob@example.net")
 ]
+LoginName = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$"), _like("a user like admin")]
 Mailbox = Annotated[
     str,
     StringConstraints(pattern=r"^[A-Za-z0-9._+-]{1,64}@[A-Za-z0-9.-]{1,255}$"),

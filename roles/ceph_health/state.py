@@ -75,6 +75,8 @@ class CephState:
     slow_disks: tuple[Finding, ...] = ()
     bypassed: frozenset[str] = frozenset()
     """The names of the OSDs whose flag `noup` an observer has set, and reports itself."""
+    space: Mapping[int, tuple[int, int]] = field(default_factory=dict)
+    """The used bytes and the size of each OSD."""
 
 
 async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:
@@ -97,7 +99,7 @@ async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:
     if isinstance(managers, HostError):
         return seen
     placed, usage = managers
-    return replace(seen, utilization=usage.read(utilization), groups=placed.read(groups))
+    return replace(seen, utilization=usage.read(utilization), space=usage.read(osd_space), groups=placed.read(groups))
 
 
 @parser
@@ -149,3 +151,9 @@ def groups(pg_dump: str) -> tuple[Group, ...]:
 def utilization(osd_df: str) -> dict[int, float]:
     """Return the used space of each OSD in percent, from `ceph osd df`."""
     return {osd["id"]: osd["utilization"] for osd in json.loads(osd_df)["nodes"]}
+
+
+@parser
+def osd_space(osd_df: str) -> dict[int, tuple[int, int]]:
+    """Return the used bytes and the size of each OSD, from `ceph osd df`."""
+    return {osd["id"]: (1024 * int(osd["kb_used"]), 1024 * int(osd["kb"])) for osd in json.loads(osd_df)["nodes"]}

@@ -24,6 +24,8 @@ from .down_alert import with_down_alert
 from .host_needs import unmet_needs
 from .role import HostFacts
 
+ENOUGH_MEMORY = "enough memory if a host fails"
+
 SHORT = KnownIssue("memory-shortfall", "If a host fails, the other hosts do not have enough memory for its instances.")
 NOT_STARTED = KnownIssue(
     "instance-not-started", "An instance that was running was not restarted after healing or maintenance."
@@ -152,9 +154,7 @@ def _memory_detail(inventory: Inventory, short: Mapping[str, placement.Shortfall
     free = sum(
         max(0, placement.free_memory(inventory, name)) for name, member in inventory.members.items() if member.serves
     )
-    return (
-        "enough memory if a host fails" if placement.could_lose_a_host(inventory) else f"{shown(free)} of memory free"
-    )
+    return ENOUGH_MEMORY if placement.could_lose_a_host(inventory) else f"{shown(free)} of memory free"
 
 
 def _memory_findings(topology: Topology, short: Mapping[str, placement.Shortfall]) -> Iterator[Finding]:

@@ -41,6 +41,8 @@ _COLLECTORS = (
     "hwmon",
     "mdadm",
 )
+_INCUS_METRICS = "incus_(cpu|memory_Mem|disk|network_.*_bytes).*|incus_filesystem_(size|avail)_bytes;/"
+"""The pattern for the name and the mount point of the instances' series that Prometheus keeps."""
 _PRIVATE = {"secret", "url", "url_file"}
 """The channel settings that are stored in the secrets file. A URL may contain a secret topic or token."""
 _ROUTERS = {"ospf": {4: "ospfd", 6: "ospf6d"}, "openfabric": {4: "fabricd", 6: "fabricd"}, "static": {}}
@@ -201,12 +203,12 @@ def _zabbix(topology: Topology, section: Zabbix, node: Node) -> Files:
 def _jobs(topology: Topology) -> list[dict[str, object]]:
     def job(name: str, nodes: Sequence[Node], port: int, keep: str = "", **more: object) -> dict[str, object]:
         targets = [{"targets": [endpoint(one.loopback, port)], "labels": {"host": one.name}} for one in nodes]
-        kept = [{"source_labels": ["__name__"], "action": "keep", "regex": keep}] if keep else []
+        kept = [{"source_labels": ["__name__", "mountpoint"], "action": "keep", "regex": keep}] if keep else []
         return {"job_name": name, **more, "metric_relabel_configs": kept, "static_configs": targets}
 
     return [
         job("meshctl", topology.nodes, EXPORTER, scrape_interval="10s", scrape_timeout="5s", honor_labels=True),
-        job("incus", topology.nodes, EXPORTER, "incus_(cpu|memory_Mem|disk|network_.*_bytes).*", metrics_path="/incus"),
+        job("incus", topology.nodes, EXPORTER, _INCUS_METRICS, metrics_path="/incus"),
         job("node", topology.nodes, NODE_EXPORTER),
         job("prometheus", watchers(topology), PROMETHEUS, "process_.*"),
         job("alertmanager", watchers(topology), ALERTMANAGER, "process_.*"),

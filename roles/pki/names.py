@@ -1,4 +1,4 @@
-"""The names and addresses in a host's certificate. The S3 gateway serves the same certificate as OVN."""
+"""The names and addresses in a host's certificate. The S3 gateway and the status page serve the same one as OVN."""
 
 from ipaddress import IPv4Address, IPv6Address
 
@@ -6,26 +6,28 @@ from meshctl.pki.ca import Authority
 from meshctl.pki.issuing import Leaf
 from meshctl.services.ceph.gateway_hosts import runs_gateway
 from meshctl.topology import Node, Topology
+from meshctl.topology.duties import page_servers
 
 
 def for_clients(topology: Topology, node: Node) -> list[IPv4Address | IPv6Address | str]:
-    """Return the names and addresses by which S3 clients reach the host over TLS."""
-    gateway = topology.ceph.gateway
-    if not (gateway and gateway.tls and runs_gateway(topology, node)):
-        return []
-    floating = topology.floating.all_names if topology.floating else ()
-    return [*gateway.names, *floating, node.management_address or node.management]
+    """Return the names and addresses by which S3 clients and browsers reach the host over TLS."""
+    gateway, floating = topology.ceph.gateway, topology.floating.all_names if topology.floating else ()
+    addresses = [*floating, node.management_address or node.management]
+    if gateway and gateway.tls and runs_gateway(topology, node):
+        return [*gateway.names, *addresses]
+    return addresses if node in page_servers(topology) else []
 
 
 def required(topology: Topology, node: Node) -> set[str]:
-    """Return the S3 gateway names and addresses that a host's certificate must contain.
+    """Return the names and addresses for clients that a host's certificate must contain.
 
-    A certificate that lacks any of them is replaced. The result is empty unless the topology sets `floating` or the
-    gateway's `names`. Until then, certificates from earlier meshctl releases are kept, although they lack the
-    management address.
+    A certificate that lacks any of them is replaced. The result is empty unless the topology sets `floating`, the
+    gateway's `names` or `monitoring.page`. Until then, certificates from earlier meshctl releases are kept, although
+    they lack the management address.
     """
     gateway = topology.ceph.gateway
-    return set(map(str, for_clients(topology, node))) if gateway and (gateway.names or topology.floating) else set()
+    is_required = node in page_servers(topology) or (gateway and (gateway.names or topology.floating))
+    return set(map(str, for_clients(topology, node))) if is_required else set()
 
 
 def issue(authority: Authority, topology: Topology, node: Node) -> Leaf:

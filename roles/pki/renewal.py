@@ -11,6 +11,7 @@ from meshctl.host.base import Host, text
 from meshctl.pki.ca import CA_FILE, Authority, authorities
 from meshctl.pki.certs import bundle, serial
 from meshctl.pki.issuing import Leaf
+from meshctl.services import page_server
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node, Topology, bracketed
 
@@ -60,7 +61,7 @@ class Renewal(Pki):
         own[0].unlock()
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Issue and install a new certificate, and wait until OVN's servers use it. Nothing is restarted."""
+        """Issue and install a new certificate, and wait until OVN's servers use it. They are not restarted."""
         authority = Authority.load(cluster.state)
         if authority is None:
             raise SecretsError(
@@ -86,6 +87,7 @@ async def install(node: Node, host: Host, topology: Topology, leaf: Leaf, cas: s
     Raises WaitError if the servers do not serve the new certificate in time.
     """
     await host.put({CA: text(cas), **leaf_files(leaf)})
+    await page_server.load_new_certificate(topology, host)
 
     async def pending() -> str:
         return await ports_with_old_certificate(node, host, topology, leaf.certificate)

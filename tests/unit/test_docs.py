@@ -20,6 +20,7 @@ from meshctl.cli.main import root, run
 from meshctl.engine.discovery import discover
 from meshctl.services.network import firewall, probing, routers
 from meshctl.topology import load
+from meshctl.topology.monitoring import Page
 from meshctl.topology.ports import DIRECTIONS
 from meshctl.topology.storage import GatewaySection
 from meshctl.topology.ups import NUT
@@ -118,7 +119,8 @@ def test_every_port_is_documented():
         if name.endswith("port")
     }
     assert len(stated) == 6
-    assert keys == {*stated, (str(GatewaySection().port), "ceph.gateway.port"), (str(NUT), "ups.port")}
+    optional = {"ceph.gateway": GatewaySection().port, "ups": NUT, "monitoring.page": Page.model_fields["port"].default}
+    assert keys == {*stated, *((str(port), f"{section}.port") for section, port in optional.items())}
 
     tried = re.findall(r"inject\(.*\$(TCP|UDP), .*, (\d+)\);", Path(firewall.__file__).with_suffix(".pl").read_text())
     ethertype = re.findall(r"ETHERTYPE = (\w+);", probing.SCRIPT.decode())

@@ -14,7 +14,6 @@ from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import topology_argument
-from meshctl.cli.view.notes import merge_advisories
 from meshctl.cli.view.output import Style, coloured, emit_json, one_line
 from meshctl.cli.view.wrapping import field_line, hanging, terminal_width, wrap_lines
 
@@ -93,6 +92,8 @@ def lines(
     power: "PowerStates | None" = None,
 ) -> Iterator[str]:
     """Yield the lines of the text report: the faults, the failure margin, and the notes."""
+    from meshctl.condition.prognosis import merge_advisories
+
     headline = style(found.headline, COLOURS[found.verdict()])
     yield from hanging(f"{headline}: " if found.effect else headline, found.effect, columns)
     for name in found.unreachable:

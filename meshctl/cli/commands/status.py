@@ -3,8 +3,9 @@
 
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -43,7 +44,7 @@ _CLEAR = "\x1b[H\x1b[2J"
 @click.option(
     "--html",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Also write an HTML page with cable load, instances by host, suggested fixes and the last day's timeline.",
+    help="Also write an HTML page with suggested fixes, usage, cable load, instances and the last day's timeline.",
 )
 @timeout_option
 @click.pass_obj
@@ -62,12 +63,12 @@ def status(options: Options, topology: Path, *, watch: bool, every: float, html:
 
     loaded = load(topology)
     timeout = patience(loaded, timeout)
-    timelines = _timelines(loaded, options, timeout)
-    code = _show_status(loaded, options, timeout, html, timelines, clear=watch)
+    look = _page_writer(loaded, options, timeout, html) if html else partial(_examine, loaded, options, timeout)
+    code = _show_status(look(), options, topology=loaded, clear=watch)
     try:
         while watch:
             time.sleep(every)
-            code = _show_status(loaded, options, timeout, html, timelines, clear=True)
+            code = _show_status(look(), options, topology=loaded, clear=True)
     except KeyboardInterrupt:
         return code
     return code
@@ -84,22 +85,30 @@ def _timelines(topology: "Topology", options: Options, timeout: float) -> "Itera
             yield timeline
 
 
-def _show_status(
-    topology: "Topology",
-    options: Options,
-    timeout: float,
-    html: Path | None,
-    timelines: "Iterator[Timeline]",
-    *,
-    clear: bool,
-) -> int:
+def _examine(topology: "Topology", options: Options, timeout: float) -> "Examination":
     import asyncio
 
-    found = asyncio.run(examination(topology, options, timeout, activity=html is not None))
-    if html:
-        from meshctl.condition.page import page
+    return asyncio.run(examination(topology, options, timeout))
 
-        rewrite(html, page(found, datetime.now().astimezone(), next(timelines)), "--html")
+
+def _page_writer(topology: "Topology", options: Options, timeout: float, file: Path) -> "Callable[[], Examination]":
+    """Return a function that examines the cluster, writes the page, and returns the examination."""
+    import asyncio
+
+    from meshctl.condition.addresses import AddressCache
+    from meshctl.condition.page import page
+
+    timelines, addresses = _timelines(topology, options, timeout), AddressCache()
+
+    def examine_and_write() -> "Examination":
+        found = asyncio.run(examination(topology, options, timeout, activity=True, addresses=addresses))
+        rewrite(file, page(found, datetime.now().astimezone(), next(timelines)), "--html")
+        return found
+
+    return examine_and_write
+
+
+def _show_status(found: "Examination", options: Options, *, topology: "Topology", clear: bool) -> int:
     if options.json:
         emit_json("status", as_json(found))
     else:

@@ -2,11 +2,6 @@
 
 import re
 from collections.abc import Iterable
-from dataclasses import replace
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from meshctl.contract.condition import Finding
 
 _SUBJECT = re.compile(r"[\w.-]+(?:, [\w.-]+)*(?=:? )")
 
@@ -26,14 +21,6 @@ def merge_notes(notes: Iterable[str]) -> list[str]:
     for subject, text in map(split_note, dict.fromkeys(notes)):
         subjects.setdefault(text, []).append(subject)
     return [_merged_note(names, text) for text, names in subjects.items()]
-
-
-def merge_advisories(advisories: Iterable["Finding"]) -> "list[Finding]":
-    """Merge diagnostic notes that differ only in their host into one note that lists all affected hosts."""
-    hosts: dict[Finding, list[str]] = {}
-    for finding in advisories:
-        hosts.setdefault(replace(finding, host=""), []).append(finding.host)
-    return [replace(finding, host=", ".join(names)) for finding, names in hosts.items()]
 
 
 def _merged_note(names: list[str], text: str) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
 from meshctl.topology.monitoring import Mail
+from meshctl.topology.ports import DIRECTIONS, numbers
 
 
 @rule(Severity.WARNING)
@@ -30,3 +31,17 @@ def monitoring_open(topology: Topology) -> Iterator[Hit]:
             ("monitoring",),
             "with `firewall.enabled: false`, your own rules must block the monitoring ports (docs/reference/ports.md)",
         )
+
+
+@rule(Severity.ERROR)
+def page_port(topology: Topology) -> Iterator[Hit]:
+    """Check that no other cluster service uses the port of the status page.
+
+    The web server listens on all addresses, so either it or the other service would fail to start.
+    """
+    if not (topology.monitoring and (page := topology.monitoring.page)):
+        return
+    uses = (use for direction in DIRECTIONS for use in direction.uses if use.key != "monitoring.page.port")
+    listeners = [use.ports(topology) for use in uses if "TCP" in use.protocol and (use.closed or use.key)]
+    if any(page.port in numbers(ports) for ports in listeners if ports):
+        yield ("monitoring", "page", "port"), f"port {page.port} is used by another service (docs/reference/ports.md)"

@@ -157,7 +157,7 @@ def test_the_first_bootstrap_gives_a_healthy_cluster_with_a_virtual_machine_in_t
 
 @pytest.mark.long
 def test_the_virtual_machine_survives_a_pulled_cable_and_the_reboot_of_its_host(reader):
-    reader.follow(steps(8, 9))
+    reader.follow(steps(9, 10))
     assert reader.guest_boots[0] == reader.guest_boots[1]
     assert reader.host_boots[0] != reader.host_boots[1]
 

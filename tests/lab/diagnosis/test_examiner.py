@@ -7,12 +7,12 @@ import time
 import pytest
 
 from meshctl.agent.examination import FILE, UNIT
-from meshctl.lab.hosts.cgroups import host_cgroup
 from meshctl.lab.names import lab_namespace
 from meshctl.lab.network.netns import call_in
 from meshctl.topology import load
 from tests.fakes.inbox import Inbox
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.diagnosis.examiner_cost import cpu_shares
 from tests.lab.diagnosis.messages import wait_for_calm
 from tests.lab.diagnosis.results import result
 from tests.lab.guests import launch_containers, wait_for
@@ -28,8 +28,6 @@ monitoring:
 """
 LOSSY_CABLE = "table netdev loss { chain in { type filter hook ingress device eth1 priority -500; %s; }; }\n"
 LOSSY_CABLE %= "icmp type echo-request numgen random mod 100 < 20 drop"
-CGROUPS = (f"system.slice/{UNIT}", "system.slice/system-meshctl\\x2dssh.slice", "user.slice")
-"""The control groups of the examiner, and of its commands without and with a session of systemd-logind."""
 
 
 @pytest.fixture(scope="module")
@@ -60,11 +58,6 @@ def alerts(inbox, since, status="firing"):
     return [alert["annotations"]["summary"] for hook in hooks for alert in hook["alerts"] if alert["status"] == status]
 
 
-def cpu_seconds(lab, node):
-    files = [host_cgroup(lab.name, node) / "payload" / group / "cpu.stat" for group in CGROUPS]
-    return sum(int(file.read_text().split()[1]) for file in files if file.exists()) / 1e6
-
-
 def test_every_host_has_the_result_from_which_the_page_is_rendered(lab, inbox):
     wait_for("the first result", lambda: all(result(lab, node) for node in NODES), 180)
     found = result(lab, "node3")
@@ -73,12 +66,8 @@ def test_every_host_has_the_result_from_which_the_page_is_rendered(lab, inbox):
 
 
 def test_examining_costs_a_host_at_most_three_percent_of_a_core(lab, inbox):
-    next_result(lab)
-    began, before = time.monotonic(), [cpu_seconds(lab, node) for node in NODES]
-    next_result(lab)
-    seconds = time.monotonic() - began
-    shares = [100 * (cpu_seconds(lab, node) - used) / seconds for node, used in zip(NODES, before, strict=True)]
-    print(f"% of a core in {seconds:.0f} s: {[round(share, 2) for share in shares]}")
+    shares = cpu_shares(lab)
+    print(f"% of a core: {shares}")
     assert not alerts(inbox, 0)
     assert sum(shares) / len(shares) <= 3
 

@@ -39,7 +39,8 @@ def test_the_page_has_what_goes_on(cluster: Lab, tmp_path) -> None:
         cluster.ssh("node1", "incus delete shown")
     html = (tmp_path / "page.html").read_text()
     assert html.count("bit/s") == 3
-    assert html.index("<h3>node2 <") < html.index("<li>shown") < html.index("<h3>node3 <")
+    assert "<td>node2</td>" in html.partition('<tr data-name="shown">')[2].partition("</tr>")[0]
+    assert "Could not read" not in html
     for event in ("booted", "nightly.service failed (exit-code)", "ran <code>meshctl bootstrap</code>"):
         assert event in html
 

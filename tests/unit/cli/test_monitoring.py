@@ -48,11 +48,13 @@ def test_events_are_those_of_a_day_and_repeated_ones_stand_once():
 
 def test_the_page_says_what_happened_what_may_fail_and_what_to_do():
     html = page.page(replace(AWAY, unread={"instances": "no answer in time"}), NOW)
-    assert "triangle is degraded: it has no host to spare" in html
+    assert "<h1>triangle is degraded</h1>" in html
+    assert "The cluster has no host to spare." in html
     assert "node3 is down" in html
     assert "<code>ceph osd unset noout</code>" in html
     assert "Could not read instances (no answer in time)" in html
     assert "What to do" not in page.page(HEALTHY, NOW) + page.page(LOCKED, NOW)
+    assert "meshctl replace" not in page.page(LOCKED, NOW)
 
 
 def test_all_hosts_are_inside_the_picture():
@@ -66,7 +68,7 @@ def test_what_hosts_say_is_text_on_the_page():
     odd = Condition(State.DEGRADED, "<i>", findings=(replace(NOOUT, fix="<i> `<i>`"),))
     facts = (Instance("node1", "<i>", "web", "running"), Event(NOW, "node1", "<i>"))
     html = page.page(replace(HEALTHY, conditions={"ovn": odd}, activity=facts), NOW)
-    assert (html.count("<i>"), html.count("&lt;i&gt;")) == (0, 5)
+    assert (html.count("<i>"), html.count("&lt;i&gt;")) == (0, 6)
 
 
 def test_metrics_of_a_cluster_that_has_lost_a_host():

@@ -11,7 +11,7 @@ from meshctl.agent.exporter.findings import examined
 from meshctl.condition.alerts import examined_alerts
 from meshctl.condition.page import page
 from meshctl.condition.published import Published
-from meshctl.contract.activity import Event, Instance, Traffic
+from meshctl.contract.activity import Event, Instance, LastBackup, StorageTrend, Traffic, Usage
 from meshctl.contract.condition import Condition, Finding, State
 from meshctl.contract.role import Problem
 from meshctl.errors import ConnectError
@@ -19,7 +19,15 @@ from tests.fakes.system import SimulatedSystem
 from tests.unit.cli.conditions import AWAY, HEALTHY, LOCKED
 
 NOW = datetime(2030, 1, 2, 12, tzinfo=UTC)
-ACTIVITY = (Traffic("node1", "eth1", 0, 2e3, None), Instance("node1", "shop", "web", "running"), Event(NOW, "", "up"))
+ACTIVITY = (
+    Traffic("node1", "eth1", 0, 2e3, None),
+    Instance("node1", "shop", "web", "running"),
+    Event(NOW, "", "up"),
+    Usage("host", "node1", "memory", 1, 2),
+    Usage("cluster", "", "storage", 1, 2),
+    StorageTrend(0.01, 7200),
+    LastBackup("shop/web", NOW),
+)
 FROM_A_PACKAGE = Finding("fan-loud", "node2", 'it "hums"\nloudly', "Oil it.")
 FAULTY = replace(
     HEALTHY,

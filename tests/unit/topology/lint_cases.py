@@ -141,6 +141,7 @@ CASES = {
     "backup-destination": TRIANGLE
     + f"backup: {{to: /mnt, limit: 1Mbit}}\nmonitoring: {{}}\nsecrets: {{age_recipients: [{AGE}]}}\n",
     "timer-unheard": TRIANGLE + "renewal: {}\n",
+    "page-port": TRIANGLE + "monitoring: {page: {secret: token, port: 8443}}\n",
     "monitoring-open": TRIANGLE + "monitoring: {}\nfirewall: {enabled: false}\n",
     "gateway-names": TRIANGLE + "ceph: {gateway: {users: [meshctl]}}\n",
     "image-source": TRIANGLE + "incus: {images: {debian: {rootfs: disk.qcow2}}}\n",

@@ -190,6 +190,7 @@ FIXES = [
         {"{mirror": "{security_mirror: 'http://mirror.example/security', mirror"},
     ),
     Fix("mixed-pools", "set ceph.pools.incus.class", {"{more": "{incus: {class: hdd}, more"}),
+    Fix("page-port", "is used by another service", {"port: 8443": "port: 443"}),
     Fix("monitoring-open", "with `firewall.enabled: false`", {"enabled: false": "enabled: true"}),
     Fix("mtu-too-small", "at least 1338", {"1300": "1338"}),
     Fix("named-file", "No such file", {"missing": "token"}),

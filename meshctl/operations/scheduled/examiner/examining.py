@@ -29,6 +29,7 @@ from meshctl.topology.loader import loads, read
 from .connections import Connections
 from .lan_ports import dead_lan_ports
 from .loop import Outcome
+from .page_writer import PageWriter
 from .previous import previous_alerts
 
 KNOCK = 5
@@ -64,6 +65,7 @@ class Examiner:
         self._timeline: Timeline | None = None
         self._timeline_due = -math.inf
         self._unwritten: dict[str, str] = {}
+        self._page = PageWriter(system, name, topology)
 
     @classmethod
     def installed(cls, system: System, name: str) -> Self:
@@ -97,7 +99,11 @@ class Examiner:
         if has_changed:
             names = sorted(f"{issue or layer} on {host}" for issue, layer, host in self._faults)
             _log.warning("the cluster is %s: %s", published.verdict, ", ".join(names) or "no faults")
-        return Outcome(published.majority, _seen(published.alerts) != _seen(previous))
+        outcome = Outcome(published.majority, _seen(published.alerts) != _seen(previous))
+        await self._page.write(
+            published, cluster, self._connections.hosts, patience, is_settled=not outcome.has_changed
+        )
+        return outcome
 
     async def _publish(self, content: bytes) -> None:
         """Write the result to all hosts. This host gets it directly, because its own SSH server may have failed."""

@@ -1,0 +1,211 @@
+// Fetch the series of the visible graphs from Prometheus, and hand them to Chart.js. All times are in seconds.
+const PERIODS = {
+  hour: { length: 3600, step: 30, tick: 600, form: { hour: "2-digit", minute: "2-digit" } },
+  day: { length: 86400, step: 300, tick: 4 * 3600, form: { hour: "2-digit", minute: "2-digit" } },
+  weeks: { length: 14 * 86400, step: 3600, tick: 3 * 86400, form: { day: "numeric", month: "short" } },
+};
+const SCRAPE_INTERVAL = 60;
+const MOST_INSTANCES = 6;
+const COLOURS = ["#3b7ddd", "#e08a1e", "#2a9d78", "#9a6fd6", "#d45d9c", "#22a6c4", "#8a9a2b", "#a1785c"];
+
+const instanceSelect = document.getElementById("shown-instance");
+const themeColour = (name) => getComputedStyle(document.body).getPropertyValue(name);
+const lastRequests = new WeakMap();
+
+function withPrefix(value, base, units) {
+  const exponent = Math.min(units.length - 1, Math.max(0, Math.floor(Math.log(value) / Math.log(base))));
+  return `${Number((value / base ** exponent).toPrecision(3))} ${units[exponent]}`;
+}
+
+const FORMATS = {
+  share: (value) => `${Number((100 * value).toPrecision(3))} %`,
+  bytes: (value) => withPrefix(value, 1024, ["B", "KiB", "MiB", "GiB", "TiB"]),
+  "bytes/s": (value) => withPrefix(value, 1000, ["B/s", "kB/s", "MB/s", "GB/s"]),
+  "bit/s": (value) => withPrefix(value, 1000, ["bit/s", "kbit/s", "Mbit/s", "Gbit/s"]),
+  seconds: (value) => withPrefix(1000 * value, 1000, ["ms", "s"]),
+  "°C": (value) => `${Math.round(value)} °C`,
+  rpm: (value) => `${Math.round(value)} rpm`,
+};
+
+async function fetchSeries(figure, period, end) {
+  const query = figure.dataset.query
+    .replaceAll("$rate", `${Math.max(period.step, 1.5 * SCRAPE_INTERVAL) + SCRAPE_INTERVAL}s`)
+    .replaceAll("$step", `${Math.max(period.step, 1.25 * SCRAPE_INTERVAL)}s`);
+  const parameters = new URLSearchParams({ query, start: end - period.length, end, step: period.step });
+  const response = await fetch(`${location.origin}/api/v1/query_range?${parameters}`);
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  const series = (await response.json()).data.result.map(({ metric, values }) => ({
+    label: lineName(figure.dataset.labels, metric),
+    data: values.map(([x, y]) => ({ x, y: Number(y) })).filter((point) => Number.isFinite(point.y)),
+  }));
+  return figure.dataset.labels === "project name" ? chosenInstances(series) : series;
+}
+
+function lineName(labels, metric) {
+  if (labels === "project name") return `${metric.project}/${metric.name}`.replace(/^default\//, "");
+  return labels.split(" ").map((label) => metric[label]).join(" ") || "used";
+}
+
+// The browser selects the series, so that no instance's name becomes part of a query.
+function chosenInstances(series) {
+  if (choices.instance) return series.filter((one) => one.label === choices.instance);
+  const total = (one) => one.data.reduce((sum, point) => sum + point.y, 0);
+  return series.sort((one, other) => total(other) - total(one)).slice(0, MOST_INSTANCES);
+}
+
+function lines(series, period) {
+  return series.sort((one, other) => collator.compare(one.label, other.label)).map((one, index) => ({
+    ...one,
+    borderColor: COLOURS[index % COLOURS.length],
+    backgroundColor: COLOURS[index % COLOURS.length],
+    borderWidth: 1.6,
+    pointRadius: one.data.length === 1 ? 2 : 0,
+    spanGaps: 1.5 * period.step,
+  }));
+}
+
+// Each incident is a line of two points on a hidden axis from 0 to 1.
+function incidentLines(start) {
+  return all("#marks p").filter((mark) => mark.dataset.time >= start).map((mark) => {
+    const colour = themeColour("fault" in mark.dataset ? "--fail" : "--faint");
+    return {
+      label: mark.textContent,
+      data: [0, 1].map((y) => ({ x: Number(mark.dataset.time), y })),
+      yAxisID: "incidents",
+      borderColor: colour,
+      backgroundColor: colour,
+      borderWidth: 1,
+      borderDash: [3, 3],
+      pointRadius: [0, 3],
+      pointHitRadius: 8,
+      clip: 4,
+    };
+  });
+}
+
+function roundTimes(period, end) {
+  const zone = 60 * new Date(1000 * end).getTimezoneOffset();
+  const last = end - ((end - zone) % period.tick);
+  const times = Array.from({ length: period.length / period.tick + 1 }, (_, index) => last - index * period.tick);
+  return times.filter((time) => time >= end - period.length).reverse();
+}
+
+// The ticks of an axis for bytes are powers of two, so that their labels are round.
+function tickDistance(series, unit) {
+  const highest = series.flatMap((one) => one.data).reduce((highest, point) => Math.max(highest, point.y), 1024);
+  return unit === "bytes" ? 2 ** Math.ceil(Math.log2(highest / 4)) : undefined;
+}
+
+function scales(period, end, format, stepSize) {
+  const color = themeColour("--faint");
+  const timeLabel = (time) => new Date(1000 * time).toLocaleString("en-GB", period.form);
+  return {
+    x: {
+      type: "linear",
+      min: end - period.length,
+      max: end,
+      afterBuildTicks: (axis) => (axis.ticks = roundTimes(period, end).map((value) => ({ value }))),
+      ticks: { color, maxRotation: 0, callback: timeLabel },
+      grid: { display: false, borderColor: themeColour("--line") },
+    },
+    y: {
+      min: 0,
+      ticks: { color, maxTicksLimit: 5, stepSize, padding: 6, callback: format },
+      grid: { color: themeColour("--line"), drawBorder: false, drawTicks: false },
+    },
+    incidents: { axis: "y", display: false, min: 0, max: 1 },
+  };
+}
+
+function plugins(format) {
+  const isIncident = (dataset) => dataset.yAxisID === "incidents";
+  const form = { weekday: "short", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" };
+  const wrapped = (text) => text.match(/\S.{0,40}(?=\s|$)|\S+/g);
+  return {
+    legend: {
+      position: "bottom",
+      labels: {
+        color: themeColour("--faint"),
+        boxWidth: 9,
+        boxHeight: 9,
+        filter: (item, data) => !isIncident(data.datasets[item.datasetIndex]),
+      },
+    },
+    tooltip: {
+      filter: (item) => !isIncident(item.dataset) || item.parsed.y === 1,
+      callbacks: {
+        title: ([item]) => item && new Date(1000 * item.parsed.x).toLocaleString("en-GB", form),
+        label: ({ dataset, parsed }) => (isIncident(dataset) ? wrapped(dataset.label) : `${dataset.label}: ${format(parsed.y)}`),
+      },
+    },
+  };
+}
+
+function draw(figure, series, period, end) {
+  const canvas = figure.querySelector("canvas");
+  const format = FORMATS[figure.dataset.unit];
+  Chart.getChart(canvas)?.destroy();
+  new Chart(canvas, {
+    type: "line",
+    data: { datasets: [...lines(series, period), ...incidentLines(end - period.length)] },
+    options: {
+      animation: false,
+      maintainAspectRatio: false,
+      interaction: { mode: "nearest", axis: "x", intersect: false },
+      layout: { padding: { top: 4 } },
+      scales: scales(period, end, format, tickDistance(series, figure.dataset.unit)),
+      plugins: plugins(format),
+    },
+  });
+}
+
+async function updateGraph(figure) {
+  const period = PERIODS[choices.period];
+  const end = Math.floor(now());
+  const request = fetchSeries(figure, period, end);
+  lastRequests.set(figure, request);
+  const outcome = await request.catch((error) => error);
+  if (lastRequests.get(figure) !== request) return;
+  const message = figure.querySelector("p");
+  const hasFailed = outcome instanceof Error;
+  message.hidden = !hasFailed && outcome.length > 0;
+  message.textContent = hasFailed ? `The data could not be loaded (${outcome.message}).` : "Nothing was reported in this period.";
+  if (message.hidden) draw(figure, outcome, period, end);
+}
+
+function showChoices() {
+  for (const button of all("[data-period]")) button.ariaPressed = button.dataset.period === choices.period;
+  const names = new Set([choices.instance, ...instanceRows().map((row) => row.dataset.name)].filter(Boolean));
+  const options = [...names].sort(collator.compare).map((name) => new Option(name, name));
+  instanceSelect.replaceChildren(new Option(`The ${MOST_INSTANCES} that use the most`, ""), ...options);
+  instanceSelect.value = choices.instance;
+}
+
+function updateGraphs() {
+  showChoices();
+  if (window.Chart && !document.hidden) all("[data-view]:not([hidden]) .graph").forEach(updateGraph);
+}
+
+// The library is loaded last, so that the first screen does not wait for it.
+function loadLibrary() {
+  const script = Object.assign(document.createElement("script"), { src: "/chart.js", onload: updateGraphs });
+  script.onerror = () => all(".graph p").forEach((message) => (message.textContent = "Chart.js could not be loaded."));
+  document.head.append(script);
+}
+
+document.addEventListener("click", (event) => {
+  const button = event.target.closest("[data-period]");
+  const link = event.target.closest(".instances .name a");
+  if (button) choose({ period: button.dataset.period });
+  if (link) {
+    choose({ instance: link.closest("tr").dataset.name });
+    addEventListener("hashchange", () => instanceSelect.parentElement.scrollIntoView(), { once: true });
+  }
+});
+instanceSelect.addEventListener("change", () => choose({ instance: instanceSelect.value }));
+document.addEventListener("chosen", updateGraphs);
+document.addEventListener("replaced", updateGraphs);
+// The graphs go on while examinations pause.
+setInterval(() => now() - document.getElementById("verdict").dataset.time > 90 && updateGraphs(), 60000);
+addEventListener("load", () => setTimeout(loadLibrary));
+showChoices();

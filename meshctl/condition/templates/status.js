@@ -1,0 +1,111 @@
+// Show one view at a time, tell the age of the data, and fetch newer pages. The scripts after this one use its names.
+const REFRESH_SECONDS = 15;
+const FILE_REFRESH_SECONDS = 30;
+const OLD_SECONDS = 300;
+
+const isServed = "served" in document.body.dataset;
+const all = (selector, parent = document) => [...parent.querySelectorAll(selector)];
+
+// The reader's choices are kept in the history entry, which survives a reload.
+const choices = { filter: "", column: 0, descending: false, period: "hour", instance: "", ...history.state };
+
+function choose(changes) {
+  Object.assign(choices, changes);
+  history.replaceState(choices, "");
+  document.dispatchEvent(new Event("chosen"));
+}
+
+// Ages follow the hosts' clock once one has answered, because the browser's clock may be wrong.
+let clockOffset = 0;
+let failure = "";
+const now = () => Date.now() / 1000 + clockOffset;
+
+function duration(seconds) {
+  const units = [["day", 86400], ["hour", 3600], ["minute", 60]];
+  const [unit, length] = units.find(([, length]) => seconds >= 2 * length) ?? ["second", 1];
+  const count = Math.max(0, Math.floor(seconds / length));
+  return `${count} ${unit}${count === 1 ? "" : "s"}`;
+}
+
+function showTimes() {
+  for (const element of all("time[data-kind=clock]")) {
+    const form = { weekday: "short", hour: "2-digit", minute: "2-digit", second: "2-digit" };
+    element.textContent = new Date(element.dateTime).toLocaleString("en-GB", form);
+  }
+  showAges();
+}
+
+function showAges() {
+  for (const element of all("time[data-kind=age]")) {
+    const date = new Date(element.dateTime);
+    element.textContent = `${duration(now() - date / 1000)} ago`;
+    element.title ||= date.toString();
+  }
+  const age = now() - document.getElementById("verdict").dataset.time;
+  const reason = isServed ? "Examinations pause during a run of meshctl. If none is active, run meshctl doctor." : "";
+  const isStale = Boolean(failure) || age >= OLD_SECONDS;
+  const alarm = document.getElementById("stale");
+  const warning = isStale ? `This page is ${duration(age)} old. ${failure || reason}` : "";
+  if (alarm.textContent !== warning) alarm.textContent = warning; // A screen reader announces each change.
+  alarm.hidden = !isStale;
+  document.body.classList.toggle("is-stale", isStale);
+}
+
+function showView() {
+  const views = all("[data-view]");
+  const current = views.find((view) => `#${view.dataset.view}` === location.hash) ?? views[0];
+  for (const view of views) view.hidden = view !== current;
+  for (const link of all("nav a")) link.ariaCurrent = link.hash === `#${current.dataset.view}` ? "page" : null;
+}
+
+async function fetchPage() {
+  // The address of the document may contain the login, which fetch() rejects.
+  const response = await fetch(`${location.origin}/`, { cache: "no-store", signal: AbortSignal.timeout(10000) });
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  clockOffset = (Date.parse(response.headers.get("Date")) - Date.now()) / 1000 || 0;
+  return new DOMParser().parseFromString(await response.text(), "text/html");
+}
+
+function adopt(newer) {
+  const time = (page) => page.getElementById("verdict")?.dataset.time;
+  const policy = (page) => page.querySelector("meta[http-equiv=Content-Security-Policy]").content;
+  if (!time(newer) || time(newer) === time(document)) return;
+  if (policy(newer) !== policy(document)) return location.reload(); // Another release has rendered it.
+  const opened = all("details[open]").map((details) => details.id);
+  for (const element of all("[data-live]")) element.replaceWith(newer.getElementById(element.id));
+  for (const details of all("details")) details.open = opened.includes(details.id);
+  document.title = newer.title;
+  showView();
+  showTimes();
+  document.dispatchEvent(new Event("replaced"));
+}
+
+async function refresh() {
+  if (document.hidden) return;
+  try {
+    adopt(await fetchPage());
+    failure = "";
+  } catch (error) {
+    failure = `${location.hostname} does not answer (${error.message}). Try the address of another host.`;
+  }
+  showAges();
+}
+
+function reloadFile() {
+  if (document.activeElement.id !== "filter") location.reload();
+}
+
+showView();
+showTimes();
+setInterval(showAges, 1000);
+addEventListener("hashchange", () => {
+  showView();
+  choose({});
+});
+if (isServed) {
+  addEventListener("load", refresh);
+  document.addEventListener("visibilitychange", refresh);
+  setInterval(refresh, REFRESH_SECONDS * 1000);
+} else {
+  setInterval(reloadFile, FILE_REFRESH_SECONDS * 1000);
+}

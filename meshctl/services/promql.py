@@ -1,0 +1,23 @@
+"""The queries that the figures and the graphs of the status page share, so that both show the same thing."""
+
+HOST_THREADS = 'count by (host) (node_cpu_seconds_total{mode="idle"})'
+HOST_MEMORY_SIZE = "max by (host) (node_memory_MemTotal_bytes)"
+HOST_MEMORY = "max by (host) (node_memory_MemTotal_bytes - node_memory_MemAvailable_bytes)"
+INSTANCE_MEMORY = "max by (project, name) (incus_memory_MemTotal_bytes - incus_memory_MemAvailable_bytes)"
+
+_BUSY = 'mode!~"idle|iowait|steal"'
+
+
+def host_cpu(period: str) -> str:
+    """Return the query for the number of CPU threads that each host has kept busy during a period such as `5m`."""
+    return f"sum by (host) (rate(node_cpu_seconds_total{{{_BUSY}}}[{period}]))"
+
+
+def instance_cpu(period: str) -> str:
+    """Return the query for the number of CPU threads that each instance has kept busy during a period."""
+    return per_instance(f"rate(incus_cpu_seconds_total{{{_BUSY}}}[{period}])")
+
+
+def per_instance(query: str) -> str:
+    """Add up the series of each instance. One that has just moved has series from two hosts, of which one counts."""
+    return f"max by (project, name) (sum by (host, project, name) ({query}))"

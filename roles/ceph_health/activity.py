@@ -1,0 +1,78 @@
+"""Read Ceph's usable space and the times of the last backups. One query serves both, because each starts a client."""
+
+import asyncio
+import json
+from collections.abc import Collection, Iterator
+from datetime import UTC, datetime
+from functools import partial
+
+from meshctl.agent import backup_state
+from meshctl.contract.activity import Activity, LastBackup, Usage, answers
+from meshctl.contract.cluster import Cluster
+from meshctl.errors import HostError
+from meshctl.host.base import Host
+from meshctl.services.ceph import ask, ask_monitor
+from meshctl.services.parsing import parser
+from meshctl.topology import Node, Topology
+from meshctl.topology.cephpools import pools
+
+from .state import CephState, read_state
+from .status import has_quorum
+
+
+async def read_storage(cluster: Cluster) -> list[Usage | LastBackup]:
+    """Ask a host whose monitor is in a quorum. Raises HostError if there is none."""
+    topology = cluster.topology
+    host = next(filter(None, await answers(cluster, _host_in_quorum)), None)
+    if host is None:
+        raise HostError(cluster.leader.name, "no reachable monitor has a quorum")
+    (space, backups), state = await asyncio.gather(
+        ask(host, {"prefix": "df"}, backup_state.DUMP), read_state(host, topology.nodes)
+    )
+    usable = space.read(partial(usable_space, pool=topology.ceph.pool, others=_pools_on_other_disks(topology)))
+    return [*usable, *_space_of_hosts(state), *backups.read(last_backups)]
+
+
+async def _host_in_quorum(node: Node, host: Host) -> Host | None:
+    answer = await ask_monitor(host, node.name)
+    return host if answer.status == 0 and answer.read(has_quorum) else None
+
+
+def _pools_on_other_disks(topology: Topology) -> set[str]:
+    default, *others = pools(topology)
+    device_class = default.stated.device_class
+    return {pool.name for pool in others if device_class and pool.stated.device_class not in {None, device_class}}
+
+
+def usable_space(df: str, pool: str, others: Collection[str]) -> list[Usage]:
+    """Return the data in all pools except `others`, and the space that `pool` has left. Both count one replica."""
+    stats = _pool_space(df)
+    stored = sum(used for name, (used, _) in stats.items() if name not in others)
+    size = stored + stats[pool][1] if pool in stats else 0
+    return [Usage("cluster", "", "storage", stored, size)] if size else []
+
+
+@parser
+def _pool_space(df: str) -> dict[str, tuple[int, int]]:
+    return {
+        str(pool["name"]): (int(pool["stats"]["stored"]), int(pool["stats"]["max_avail"]))
+        for pool in json.loads(df)["pools"]
+    }
+
+
+def _space_of_hosts(state: CephState) -> Iterator[Usage]:
+    for host in sorted(set(state.osds.hosts.values())):
+        own = [space for osd, space in state.space.items() if state.osds.hosts.get(osd) == host]
+        if size := sum(size for _, size in own):
+            yield Usage("host", host, "storage", sum(used for used, _ in own), size)
+
+
+@parser
+def last_backups(dump: str) -> list[LastBackup]:
+    """Parse the states of all repositories, and return the newest backup of each instance and volume."""
+    saved = (entry for state in backup_state.states(json.loads(dump)).values() for entry in state.saved.items())
+    newest = dict(sorted(saved, key=lambda entry: entry[1]))
+    return [LastBackup(name, datetime.fromtimestamp(time, UTC)) for name, time in newest.items()]
+
+
+ACTIVITY = Activity(subject="the storage and the backups", look=read_storage)
