@@ -52,6 +52,7 @@ nav:
           - how-to/virtual-machines.md
           - how-to/import-instances.md
           - how-to/access.md
+          - how-to/ansible.md
           - how-to/networks.md
           - how-to/tenants.md
       - Monitor:

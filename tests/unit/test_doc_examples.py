@@ -17,11 +17,11 @@ PUBLIC_KEY = str(x25519.Identity.generate().to_public())
 
 
 def examples():
-    """Yield each example with its page and line. The rules for Prometheus are no topology."""
+    """Yield each example with its page and line. The rules for Prometheus and the files for Ansible are no topology."""
     for page in PAGES:
         text = page.read_text()
         for block in YAML_BLOCK.finditer(text):
-            if not block[1].startswith("groups:"):
+            if not block[1].startswith(("groups:", "# incus.yml", "# guests.yml")):
                 line = text.count("\n", 0, block.start()) + 1
                 yield pytest.param(textwrap.dedent(block[1]), id=f"{page.name}:{line}")
 

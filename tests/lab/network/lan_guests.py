@@ -11,19 +11,22 @@ from pathlib import Path
 from meshctl.lab import running
 from meshctl.lab.dhcp import NAME as PC
 from tests.lab.fetched import fetch
+from tests.lab.guests import wait_for
 from tests.lab.in_lan import example, write
+from tests.lab.instances.debian_image import debian_image_with_resolver
 from tests.life.images import BUSYBOX
 
 NODES = ("node1", "node2", "node3")
 DOMAIN, FLOATING, NAME_SERVER, FIXED = "guests.example.net", "172.31.14.10", "172.31.14.5", "172.31.14.245"
-SHARED_GATEWAY = "192.168.2.1"
+ROUTER, SHARED_GATEWAY = "172.31.14.1", "192.168.2.1"
 OPEN, BLOCKED = 80, 81
+SEARCH_DOMAIN, NAS_ADDRESS = "home.example.net", "192.0.2.7"
 
 _INIT = f"""#!/bin/sh
 trap exit PWR
 hostname >/www/index.html
 ip link set eth0 up
-if [ "$ADDRESS" ]; then ip address add "$ADDRESS/24" dev eth0; else udhcpc -f -T 1 -A 1 -s /sbin/lease & fi
+udhcpc -f -T 1 -A 1 -s /sbin/lease &
 httpd -p {OPEN} -h /www
 httpd -p {BLOCKED} -h /www
 while :; do sleep 3600 & wait; done
@@ -31,27 +34,33 @@ while :; do sleep 3600 & wait; done
 _LEASE = """#!/bin/sh
 [ "$1" != bound ] || { ip -4 address flush dev eth0; ip address add "$ip/$mask" dev eth0; }
 """
+# In the lab of PCs, the same machine is the router, whose name server listens on all addresses and knows no name.
+_CONFINE_ROUTER = f"""set -e
+unit=/etc/systemd/system/lab-name-server.service
+[ -e $unit ] || exit 0
+systemctl start lab-name-server.service
+sed -i '/^ExecStart=/s/$/ --bind-interfaces --listen-address={ROUTER}/' $unit
+systemctl daemon-reload
+systemctl restart lab-name-server.service
+"""
 _OWNERS_PC = f"""set -e
 command -v dnsmasq || {{ apt-get -q update && apt-get -qy install dnsmasq-base; }}
 ip address replace {NAME_SERVER}/24 dev eth0
 ip address replace 192.168.2.9/24 dev eth0
 systemd-run -q dnsmasq -k --no-resolv --no-hosts --cache-size=0 --bind-interfaces --listen-address={NAME_SERVER} \\
-    --stop-dns-rebind --host-record=nas.home.example.net,192.0.2.7 \\
+    --stop-dns-rebind --host-record=nas.{SEARCH_DOMAIN},{NAS_ADDRESS} \\
     --server=/{DOMAIN}/{FLOATING} --rebind-domain-ok=/{DOMAIN}/
 """
-_ADD_REPOSITORY = """set -e
-mkdir -p /srv/extra && tar -xC /srv/extra && chmod -R a+rX /srv/extra
-echo 'deb [trusted=yes] file:/srv/extra ./' >/etc/apt/sources.list.d/extra.list
-"""
+_ADD_REPOSITORY = "echo 'deb [trusted=yes] file:/srv/extra ./' >/etc/apt/sources.list.d/extra.list"
 
 
 def build_image(directory):
-    """Write the image of a container that serves its name on two ports, and uses DHCP unless it has $ADDRESS."""
+    """Write the image of a container that uses DHCP, and serves its name on two ports."""
     root = directory / "rootfs"
     for name in ("bin", "dev", "etc", "proc", "sbin", "sys", "www"):
         (root / name).mkdir(parents=True)
     shutil.copy(BUSYBOX, root / "bin")
-    for applet in ("hostname", "httpd", "ip", "nslookup", "sh", "sleep", "timeout", "udhcpc", "wget"):
+    for applet in ("hostname", "httpd", "ip", "sh", "sleep", "udhcpc"):
         (root / "bin" / applet).symlink_to("busybox")
     for name, script in (("init", _INIT), ("lease", _LEASE)):
         (root / "sbin" / name).write_text(script)
@@ -72,10 +81,10 @@ def write_topology(path, *, port=OPEN, domain=DOMAIN):
     content = example(
         "three-pcs",
         virtual_machines=False,
-        images={"small": {"file": "small.tar"}},
+        images={"small": {"file": "small.tar"}, "debian": {"file": str(debian_image_with_resolver())}},
         keep_apart=[["fw1", "fw2"]],
         networks={
-            "home": {"type": "lan", "gateway": "172.31.14.1/24", "dns": [NAME_SERVER]},
+            "home": {"type": "lan", "gateway": f"{ROUTER}/24", "dns": [NAME_SERVER], "search": [SEARCH_DOMAIN]},
             "inside": {"type": "lan", "gateway": f"{SHARED_GATEWAY}/24"},
         },
         acls={
@@ -89,7 +98,7 @@ def write_topology(path, *, port=OPEN, domain=DOMAIN):
         instances={
             "web": _entry("node2", "home", acls=["web"]),
             "client": _entry("node2", "home", acls=["outgoing"], address=FIXED)
-            | {"config": {"environment.ADDRESS": FIXED}},
+            | {"image": "debian", "config": {"user.group": "servers"}},
             "db": _entry("node2", "overlay", acls=["db"]),
             "near": _entry("node2", "overlay", acls=["db"]),
             "far": _entry("node3", "overlay", acls=["db"]),
@@ -100,35 +109,53 @@ def write_topology(path, *, port=OPEN, domain=DOMAIN):
     if domain:
         content["incus"]["domain"] = domain
     content["packages"] = {"extra": ["qemu-utils", "qemu-block-extra"]}  # The lab's stand-in for `rbd map` needs them.
-    return write(path, content | {"floating": FLOATING})
+    return write(path, content | {"cluster": "home", "floating": FLOATING})
+
+
+def copy_files(lab, node, files, destination):
+    stream = io.BytesIO()
+    with tarfile.open(fileobj=stream, mode="w") as archive:
+        for file in files:
+            archive.add(file, file.name)
+    lab.ssh(node, f"mkdir -p {destination} && cd {destination} && tar -x && chmod -R a+rX .", given=stream.getvalue())
+
+
+def offer_packages(lab, nodes, directory, *names):
+    """Download Debian packages into a directory, and offer them to apt on these machines."""
+    image = Path(running.existing_plan(lab.name).image)
+    packages = fetch(image / "rootfs", directory, *names)
+    index = packages[0].with_name("Packages")
+    index.write_bytes(subprocess.check_output(["apt-ftparchive", "packages", "."], cwd=index.parent))
+    for node in nodes:
+        copy_files(lab, node, [*packages, index], "/srv/extra")
+        lab.ssh(node, _ADD_REPOSITORY)
 
 
 def prepare_site(lab, directory):
     """Offer nsd and keepalived to the hosts' apt, and start the owner's name server."""
-    image = Path(running.existing_plan(lab.name).image)
-    packages = fetch(image / "rootfs", directory / "apt", "nsd", "keepalived")
-    index = packages[0].with_name("Packages")
-    index.write_bytes(subprocess.check_output(["apt-ftparchive", "packages", "."], cwd=index.parent))
-    stream = io.BytesIO()
-    with tarfile.open(fileobj=stream, mode="w") as archive:
-        for file in (*packages, index):
-            archive.add(file, file.name)
-    for node in NODES:
-        lab.ssh(node, _ADD_REPOSITORY, given=stream.getvalue())
+    offer_packages(lab, NODES, directory / "apt", "nsd", "keepalived")
+    lab.ssh(PC, _CONFINE_ROUTER)
     lab.ssh(PC, _OWNERS_PC)
+    wait_for("the owner's name server", lambda: resolve(lab, f"nas.{SEARCH_DOMAIN}") == NAS_ADDRESS, 30)
 
 
 def _command(lab, asker, command):
     """Run a command of busybox on the owner's PC or in a guest."""
     if asker == PC:
         return lab.there(PC, f"busybox timeout 5 busybox {command}")
-    return lab.there("node1", f"incus exec {asker} -- timeout 5 {command}")
+    return lab.there("node1", f"incus exec {asker} -- busybox timeout 5 busybox {command}")
 
 
-def resolve(lab, name, asker=PC, server=NAME_SERVER):
-    """Return the IPv4 address that a name server gives for a name, or "" if it gives none."""
-    found = re.search(r"Name:.*\nAddress: ([\d.]+)", _command(lab, asker, f"nslookup -type=a {name} {server}").stdout)
+def resolve(lab, name):
+    """Return the IPv4 address that the owner's name server gives the PC for a name, or "" if it gives none."""
+    answer = _command(lab, PC, f"nslookup -type=a {name} {NAME_SERVER}").stdout
+    found = re.search(r"Name:.*\nAddress: ([\d.]+)", answer)
     return found[1] if found else ""
+
+
+def resolve_in_guest(lab, guest, name):
+    """Return the IPv4 address that a Debian guest's own resolver finds for a name, or "" if it finds none."""
+    return lab.there("node1", f"incus exec {guest} -- getent ahostsv4 {name}").stdout.partition(" ")[0]
 
 
 def page(lab, asker, address, port):

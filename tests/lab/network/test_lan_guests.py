@@ -13,12 +13,13 @@ from meshctl.lab.dhcp import NAME as PC
 from tests.lab.conftest import running_lab
 from tests.lab.guests import instances, process_id, until, wait_for
 from tests.lab.healing.outages import without_power
-from tests.lab.network import bridge_filter
+from tests.lab.network import ansible_page, bridge_filter
 from tests.lab.network.lan_guests import (
     BLOCKED,
     DOMAIN,
     FIXED,
     FLOATING,
+    NAS_ADDRESS,
     NODES,
     OPEN,
     SHARED_GATEWAY,
@@ -26,6 +27,7 @@ from tests.lab.network.lan_guests import (
     page,
     prepare_site,
     resolve,
+    resolve_in_guest,
     write_topology,
 )
 
@@ -77,6 +79,7 @@ def assert_filtered(lab, guest, askers, *, opened=OPEN, blocked=BLOCKED):
 
 def assert_names_and_filters_work(lab):
     assert address_of(lab, "client") == FIXED
+    wait_for("the client to find the NAS", lambda: resolve_in_guest(lab, "client", "nas") == NAS_ADDRESS, 60)
     assert_filtered(lab, "web", [PC, "client"])
     address_of(lab, "near")
     assert_filtered(lab, "db", ["near", "far"])
@@ -90,10 +93,22 @@ def test_the_lan_finds_guests_by_name_and_reaches_only_their_open_ports(lab):
     assert resolve(lab, f"missing.{DOMAIN}") == ""
 
 
-def test_a_guest_resolves_through_the_name_server_that_it_is_given(lab):
-    config = json.loads(lab.ssh("node1", "incus config get client cloud-init.network-config"))
-    (server,) = config["ethernets"]["eth0"]["nameservers"]["addresses"]
-    assert resolve(lab, "nas.home.example.net", "client", server) == "192.0.2.7"
+def test_a_guest_finds_another_guest_through_the_owners_name_server(lab):
+    address = address_of(lab, "web")
+    assert resolve_in_guest(lab, "client", f"web.{DOMAIN}") == address
+
+
+def test_ansible_manages_a_guest_as_the_manual_describes(lab, tmp_path):
+    ansible_page.offer_ansible(lab, tmp_path)
+    ansible_page.follow(lab, "Install Ansible")
+    token = lab.report("access", lab.topology, "--name", "laptop")["token"]
+    lab.ssh(PC, f"incus remote add home {token}")
+    print(listing := ansible_page.follow(lab, "List the guests"))
+    assert "@servers: | |--client" in " ".join(listing.split())
+    assert "client | SUCCESS" in listing
+    assert "changed=2" in ansible_page.follow(lab, "Run a playbook")
+    assert lab.ssh("node1", "incus exec client -- su deploy -c 'cat /etc/motd'") == "Ansible manages client.\n"
+    assert "changed=0" in ansible_page.follow(lab, "Run a playbook")
 
 
 def test_a_second_bootstrap_changes_nothing(lab):
@@ -133,11 +148,12 @@ ALLOW = {"action": "allow", "state": "enabled"}
     [{"ingress": [ALLOW | {"source": "@internal"}]}, {"ingress": [ALLOW | {"source": "trial"}]}, {"egress": [ALLOW]}],
     ids=["internal", "name", "egress"],
 )
-def test_the_rules_about_which_validate_warns_open_a_port_only_on_the_same_host(lab, rules):
+def test_some_rules_open_a_port_for_other_hosts_only_on_incus_7(lab, rules):
     address = address_of(lab, "db")
+    is_incus_6 = lab.ssh("node1", "incus --version").startswith("6.")
     with ovn_acl(lab, ["db", "near", "far"], **rules):
         wait_for("db to answer its neighbour", lambda: page(lab, "near", address, BLOCKED) == "db", 20)
-        assert page(lab, "far", address, BLOCKED) == ""
+        assert page(lab, "far", address, BLOCKED) == ("" if is_incus_6 else "db")
 
 
 def test_the_name_of_a_deleted_guest_disappears(lab):
