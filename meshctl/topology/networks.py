@@ -79,7 +79,7 @@ class RuleSection(Section):
     source: SettingValue | None = Field(
         None,
         description="A comma-separated list of sources: prefixes, address ranges or, on an OVN network, `@external`. "
-        "ACL names and `@internal` match only instances on the same host.",
+        "Before Incus 7.0.2, ACL names and `@internal` match only instances on the same host.",
     )
     destination: SettingValue | None = Field(
         None, description="A comma-separated list of destinations, in the same format as `source`."

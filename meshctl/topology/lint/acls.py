@@ -82,13 +82,16 @@ def acl_on_bridge(topology: Topology) -> Iterator[Hit]:
 def acl_source(topology: Topology) -> Iterator[Hit]:
     """Check that no ingress rule has `@internal` or the name of an ACL as its source.
 
-    OVN matches such a source only if both instances are on the same host. A connection that works would fail after
-    maintenance or healing has moved one of them.
+    Before Incus 7.0.2, such a source matches only if both instances are on the same host. A connection that works would
+    fail after maintenance or healing has moved one of them. With `incus_series: 7.0`, only unknown names are reported.
     """
+    matches_on_all_hosts = topology.incus_series == "7.0"
     for name in topology.incus.acls:
         for where, one in _enabled_rules(topology, name, "ingress"):
             for source in split_list(one.source):
-                fault = f"{source} matches only instances on the same host"
+                if matches_on_all_hosts and (source in _INTERNAL or source in topology.incus.acls):
+                    continue
+                fault = f"before Incus 7.0.2, {source} matches only instances on the same host"
                 if source in _INTERNAL:
                     yield (*where, "source"), f"{fault}; write {_subnets(topology, name)} instead"
                 elif source in topology.incus.acls:
@@ -115,14 +118,14 @@ def _subnets(topology: Topology, acl: str) -> str:
 def acl_egress(topology: Topology) -> Iterator[Hit]:
     """Check that the ACLs of an interface on an OVN network do not allow egress to every destination.
 
-    Within an OVN network, such a rule acts only between instances on the same host. There it also opens the ports that
-    the ACLs of the other instance leave closed. With `@external` as the destination, traffic within the network depends
-    only on the ingress rules of its receiver, wherever the instances run.
+    Within an OVN network, such a rule also opens the ports that the ACLs of the receiver leave closed. Incus 7.0.2
+    opens them on all hosts, and earlier versions on the sender's host. With `@external` as the destination, traffic
+    within the network depends only on the ingress rules of its receiver, wherever the instances run.
     """
     for _, entry, nic in _filtered_nics(topology):
         if network_type(topology, entry, nic.network) != "ovn":
             continue
-        fault = f"this rule opens the closed ports of the instances in {nic.network} that share a host with the sender"
+        fault = f"this rule opens the closed ports of other instances in {nic.network} to the sender"
         for name in nic.acls:
             for where, one in _enabled_rules(topology, name, "egress"):
                 if one.action.startswith("allow") and not one.destination:

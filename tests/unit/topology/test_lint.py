@@ -13,6 +13,7 @@ from tests.unit.topology.lint_cases import (
     TRIANGLE,
     UPLINK,
     bonded,
+    filtered,
     findings,
     in_lan,
     tagged,
@@ -286,3 +287,19 @@ def test_a_doubtful_image_alias_is_a_warning(arguments, message, tmp_path):
     (tmp_path / "t.yaml").write_text(with_image(*arguments))
     found = warnings(tmp_path / "t.yaml")
     assert [message in finding.message for finding in found] == ([True] if message else [])
+
+
+@pytest.mark.parametrize(
+    ("series", "source", "is_reported"),
+    [
+        ("6.0", "@internal", True),
+        ("6.0", "web", True),
+        ("7.0", "@internal", False),
+        ("7.0", "web", False),
+        ("7.0", "misspelt", True),
+    ],
+)
+def test_incus_7_matches_the_source_of_an_acl_rule_on_all_hosts(series, source, is_reported, tmp_path):
+    text = filtered(f"ingress: [{{action: allow, source: '{source}'}}]", "type: ovn")
+    found = findings(f"{text}incus_series: {series}\n", tmp_path)
+    assert [finding.rule for finding in found] == (["acl-source"] if is_reported else [])
