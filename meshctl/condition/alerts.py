@@ -13,7 +13,7 @@ from meshctl.agent.examination import CONFIRMED
 from meshctl.condition.gather import Examination
 from meshctl.condition.prognosis import problems_by_cause
 from meshctl.contract.alert import Alert
-from meshctl.contract.condition import UNREACHABLE, Condition, State, late_hosts
+from meshctl.contract.condition import Condition, State, late_hosts, silence_alerts
 from meshctl.contract.role import Problem
 from meshctl.engine.discovery import all_needs, discover
 
@@ -21,7 +21,7 @@ LOGIN_ADVICE = (
     "If the host runs, check `systemctl status meshctl-ssh.socket` on it, and run `meshctl bootstrap TOPOLOGY`."
 )
 _DAEMON_LAYERS = ("frr", "ovn", "incus")
-"""The layers whose alert is `daemon-silent` if they are broken on a host."""
+"""The layers whose alert is `daemon-silent` if they are broken on a host, unless their report has other alerts."""
 
 
 class ExaminedAlert(BaseModel, frozen=True):
@@ -87,19 +87,21 @@ def _own_alerts(layer: str, condition: Condition) -> Iterator[ExaminedAlert]:
     for problem in condition.problems:
         for alert in problem.alerts:
             yield _first_sighting(alert, layer, _evidence(problem), problem.advice)
-    for alert in condition.alerts:
-        yield _first_sighting(alert, layer, condition.detail, "")
-    if layer in _DAEMON_LAYERS:
-        yield from _silent_daemons(layer, condition)
+    for alert in condition.alerts or _silent_daemons(layer, condition):
+        yield _first_sighting(alert, layer, *_diagnosis(condition, alert.labels.get("host", "")))
 
 
-def _silent_daemons(layer: str, condition: Condition) -> Iterator[ExaminedAlert]:
-    diagnoses = {problem.host: problem for problem in condition.problems if problem.unit}
-    for host, part in condition.nodes.items():
-        if part.state is State.BROKEN and part.detail != UNREACHABLE:
-            alert = Alert("daemon-silent", {"subject": layer, "host": host})
-            problem = diagnoses.get(host) or Problem(host, part.detail, "", "")
-            yield _first_sighting(alert, layer, _evidence(problem), problem.advice)
+def _silent_daemons(layer: str, condition: Condition) -> tuple[Alert, ...]:
+    return silence_alerts(layer, condition.nodes) if layer in _DAEMON_LAYERS else ()
+
+
+def _diagnosis(condition: Condition, host: str) -> tuple[str, str]:
+    """Return the evidence and the advice that a report has for a silent daemon, or else for the host or the layer."""
+    for problem in condition.problems:
+        if problem.unit and problem.host == host:
+            return _evidence(problem), problem.advice
+    part = condition.nodes.get(host)
+    return part.detail if part and part.detail else condition.detail, ""
 
 
 def _is_health_check_of_ceph(layer: str, condition: Condition) -> bool:

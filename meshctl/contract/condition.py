@@ -203,6 +203,12 @@ def late_hosts(silent: Mapping[str, Part]) -> frozenset[str]:
     return frozenset(name for name, part in silent.items() if part.detail == TOO_SLOW)
 
 
+def silence_alerts(subject: str, parts: Mapping[str, Part]) -> tuple[Alert, ...]:
+    """Return the alert `daemon-silent` for each host that answers, but on which the subject is broken."""
+    hosts = [name for name, part in parts.items() if part.state is State.BROKEN and part.detail != UNREACHABLE]
+    return tuple(Alert("daemon-silent", {"subject": subject, "host": host}) for host in hosts)
+
+
 def is_majority(hosts: Collection[str], voters: Collection[str]) -> bool:
     """Return whether the hosts include enough voters to have a quorum among themselves."""
     return sum(name in hosts for name in voters) > len(voters) // 2

@@ -19,6 +19,7 @@ from meshctl.contract.condition import (
     is_majority,
     late_hosts,
     no_answer,
+    silence_alerts,
     split,
     why,
 )
@@ -118,7 +119,8 @@ async def condition(cluster: Cluster) -> Condition:
     )
     damage = _damaged(cluster.topology, reasons, found)
     findings = (*map(_with_silence_alert, missed), *found.findings, *map(_with_silence_alert, damage))
-    return replace(found, findings=findings, unit=SERVICE)
+    # One hung daemon leaves no time to read the database through the others, which must not get the blame.
+    return replace(found, findings=findings, unit=SERVICE, alerts=silence_alerts("incus", silent))
 
 
 def _with_silence_alert(finding: Finding) -> Finding:

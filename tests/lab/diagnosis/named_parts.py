@@ -36,14 +36,10 @@ def _hung_disk(cluster, host):
     cluster.lab.ssh(host, "ceph osd rm-noup $(ceph osd ls)")
 
 
-def _killed_without_file(name, cluster, host):
-    """Take away the state of a daemon of Ceph, or the program of another daemon, and kill the daemon."""
-    row = daemons.ROWS[name]
-    target = daemons.Target(row, cluster, host)
-    if name.startswith("ceph-"):
-        path = row.state.format_map(target.values)
-    else:
-        path = cluster.lab.ssh(host, f"readlink -e /proc/{target.pid}/exe").strip()
+def _killed_without_file(name, cluster, host, path=""):
+    """Take away a daemon's file, or its program if `path` is empty, and kill the daemon."""
+    target = daemons.Target(daemons.ROWS[name], cluster, host)
+    path = path.format_map(target.values) or cluster.lab.ssh(host, f"readlink -e /proc/{target.pid}/exe").strip()
     start = f"systemctl reset-failed {target.unit}; systemctl restart --no-block {target.unit}"
     inject, undo = f"mv {path} /var/tmp/missing && kill -9 {target.pid}", f"mv -T /var/tmp/missing {path}; {start}"
     return steps.on_host(cluster, host, inject, undo)
@@ -61,14 +57,19 @@ NAMED_PARTS = {
     "ovn-controller/no-program": NamedPart(
         "node2", "ovn-controller", "daemon-silent", partial(_killed_without_file, "ovn-controller")
     ),
-    "ceph-mon/no-state": NamedPart("node3", "monitor", "monitor-down", partial(_killed_without_file, "ceph-mon")),
+    "ceph-mon/no-state": NamedPart(
+        "node3",
+        "monitor",
+        "monitor-down",
+        partial(_killed_without_file, "ceph-mon", path=daemons.ROWS["ceph-mon"].state),
+    ),
     "observer/stopped": NamedPart(
         "node1",
         "observer",
         "observer-silent",
         _commands("systemctl stop meshctl-observer", "systemctl start meshctl-observer"),
     ),
-    "ceph-osd/no-state": NamedPart("node2", "osd.", "osd-down", partial(_killed_without_file, "ceph-osd")),
+    "ceph-osd/no-program": NamedPart("node2", "osd.", "osd-down", partial(_killed_without_file, "ceph-osd")),
     "uplink/hung": NamedPart("node1", "eth3", "uplink-silent", partial(_silent_port, "u")),
     "incus/no-program": NamedPart("node3", "incus", "daemon-silent", partial(_killed_without_file, "incus")),
 }

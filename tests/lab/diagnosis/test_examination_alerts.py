@@ -36,6 +36,7 @@ def issue(name, **labels):
 
 LOSSY = found("check-failed", layer="links", host="node1", evidence="9 %", fix="Replace it.")
 CABLE_DOWN, OSD_DOWN = found("cable-down", cable="c"), found("osd-down", osd="osd.1")
+CEPH_ANSWERS = 'meshctl_answers{subject="ceph", host="node1"}'
 RUN = {"meshctl_locked": "1x40", 'meshctl_host_reserved{host="node2"}': "1x40"}
 CASES = {
     "healthy": ({}, []),
@@ -88,6 +89,8 @@ CASES = {
         ["check-failed", "instance-disk-full"],
     ),
     "a failed check just after an outage": ({LOSSY: "_x34 2x6", CABLE_DOWN: "2x33 stale"}, []),
+    "no quorum": ({found("ceph-silent"): ALWAYS, CEPH_ANSWERS: "0x40"}, ["ceph-silent"]),
+    "two elections": ({found("ceph-silent"): ALWAYS, CEPH_ANSWERS: "1x40"}, []),
     "a silent UPS": ({'meshctl_answers{subject="ups", host="node1"}': "0x40"}, ["daemon-silent"]),
     "a system disk without inodes": (
         {'meshctl_fault{issue="system-disk-full", host="node1", part="the system disk"}': "1x40"},

@@ -9,7 +9,7 @@ import pytest
 from meshctl.condition.alerts import examined_alerts
 from meshctl.condition.gather import Examination, known_issues
 from meshctl.contract.alert import Alert
-from meshctl.contract.condition import TOO_SLOW, UNREACHABLE, Condition, Finding, Part, State
+from meshctl.contract.condition import TOO_SLOW, UNREACHABLE, Condition, Finding, Part, State, no_answer, silence_alerts
 from meshctl.contract.role import Problem
 from meshctl.errors import ConnectError
 from meshctl.roles.ceph_health import checks
@@ -94,6 +94,13 @@ def test_a_daemon_is_silent_only_on_a_host_that_answers():
     parts = {"node2": Part(State.BROKEN, TOO_SLOW), "node3": Part(State.BROKEN, UNREACHABLE)}
     found = names(examination("node3", incus=Condition(State.DEGRADED, "", parts)))
     assert [alert for alert in found if alert[0] == "daemon-silent"] == [("daemon-silent", "incus", "node2")]
+
+
+def test_a_layer_that_names_its_silent_daemon_spares_the_hosts_that_only_waited_for_it():
+    late = Part(State.BROKEN, TOO_SLOW)
+    report = no_answer(dict.fromkeys(["node1", "node2", "node3"], late))
+    found = examination(incus=replace(report, alerts=silence_alerts("incus", {"node3": late})))
+    assert [alert for alert in names(found) if alert[0] == "daemon-silent"] == [("daemon-silent", "incus", "node3")]
 
 
 def test_a_layer_whose_state_is_unknown_for_no_reason_is_a_failed_check():
