@@ -3,7 +3,15 @@
 HOST_THREADS = 'count by (host) (node_cpu_seconds_total{mode="idle"})'
 HOST_MEMORY_SIZE = "max by (host) (node_memory_MemTotal_bytes)"
 HOST_MEMORY = "max by (host) (node_memory_MemTotal_bytes - node_memory_MemAvailable_bytes)"
-INSTANCE_MEMORY = "max by (project, name) (incus_memory_MemTotal_bytes - incus_memory_MemAvailable_bytes)"
+INSTANCE_MEMORY = (
+    "max by (project, name) (incus_memory_MemTotal_bytes - incus_memory_MemAvailable_bytes >= 0"
+    " or incus_memory_MemTotal_bytes and incus_memory_MemAvailable_bytes > 2 ^ 63)"
+)
+"""The query for the memory that each instance uses.
+
+The difference is -1 for a container whose host lacks the memory controller. If a virtual machine has no agent and QEMU
+uses more than its limit, the available memory of Incus 6.0.4 wraps around.
+"""
 
 _BUSY = 'mode!~"idle|iowait|steal"'
 

@@ -2,22 +2,23 @@
 
 import asyncio
 import json
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from datetime import UTC, datetime
-from functools import partial
 
 from meshctl.agent import backup_state
 from meshctl.contract.activity import Activity, LastBackup, Usage, answers
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostError
 from meshctl.host.base import Host
-from meshctl.services.ceph import ask, ask_monitor
+from meshctl.services.ceph import OSD_DUMP, Command, ask, ask_monitor
 from meshctl.services.parsing import parser
 from meshctl.topology import Node, Topology
 from meshctl.topology.cephpools import pools
 
 from .state import CephState, read_state
 from .status import has_quorum
+
+_SPACE: Command = {"prefix": "df", "detail": "detail"}
 
 
 async def read_storage(cluster: Cluster) -> list[Usage | LastBackup]:
@@ -26,10 +27,12 @@ async def read_storage(cluster: Cluster) -> list[Usage | LastBackup]:
     host = next(filter(None, await answers(cluster, _host_in_quorum)), None)
     if host is None:
         raise HostError(cluster.leader.name, "no reachable monitor has a quorum")
-    (space, backups), state = await asyncio.gather(
-        ask(host, {"prefix": "df"}, backup_state.DUMP), read_state(host, topology.nodes)
+    (space, osd_map, backups), state = await asyncio.gather(
+        ask(host, _SPACE, OSD_DUMP, backup_state.DUMP), read_state(host, topology.nodes)
     )
-    usable = space.read(partial(usable_space, pool=topology.ceph.pool, others=_pools_on_other_disks(topology)))
+    pool = topology.ceph.pool
+    replicas = osd_map.read(pool_sizes).get(pool)
+    usable = usable_space(space.read(pool_space), pool, replicas, _pools_on_other_disks(topology))
     return [*usable, *_space_of_hosts(state), *backups.read(last_backups)]
 
 
@@ -44,20 +47,31 @@ def _pools_on_other_disks(topology: Topology) -> set[str]:
     return {pool.name for pool in others if device_class and pool.stated.device_class not in {None, device_class}}
 
 
-def usable_space(df: str, pool: str, others: Collection[str]) -> list[Usage]:
-    """Return the data in all pools except `others`, and the space that `pool` has left. Both count one replica."""
-    stats = _pool_space(df)
-    stored = sum(used for name, (used, _) in stats.items() if name not in others)
-    size = stored + stats[pool][1] if pool in stats else 0
+def usable_space(
+    space: Mapping[str, tuple[int, int]], pool: str, replicas: int | None, others: Collection[str]
+) -> list[Usage]:
+    """Return the data in all pools except `others`, and the space that `pool` has left. Both count one replica.
+
+    Ceph's own `max_avail` is not used, because it rises by half while one of three hosts is down.
+    """
+    stored = sum(used for name, (used, _) in space.items() if name not in others)
+    size = stored + space[pool][1] // replicas if pool in space and replicas else 0
     return [Usage("cluster", "", "storage", stored, size)] if size else []
 
 
 @parser
-def _pool_space(df: str) -> dict[str, tuple[int, int]]:
+def pool_space(df_detail: str) -> dict[str, tuple[int, int]]:
+    """Return the bytes that each pool stores in one replica, and the bytes that are free for all its replicas."""
     return {
-        str(pool["name"]): (int(pool["stats"]["stored"]), int(pool["stats"]["max_avail"]))
-        for pool in json.loads(df)["pools"]
+        str(pool["name"]): (int(pool["stats"]["stored"]), int(pool["stats"]["avail_raw"]))
+        for pool in json.loads(df_detail)["pools"]
     }
+
+
+@parser
+def pool_sizes(osd_dump: str) -> dict[str, int]:
+    """Return the number of replicas of each pool."""
+    return {str(pool["pool_name"]): int(pool["size"]) for pool in json.loads(osd_dump)["pools"]}
 
 
 def _space_of_hosts(state: CephState) -> Iterator[Usage]:

@@ -53,7 +53,7 @@ def _instance_series(project, name, threads):
     yield "incus_cpu_seconds_total", f'{own},cpu="0",mode="user"', lambda time: threads * time
     yield "incus_cpu_seconds_total", f'{own},cpu="0",mode="idle"', lambda time: time
     yield "incus_memory_MemTotal_bytes", own, lambda _: 4 * GIB
-    yield "incus_memory_MemAvailable_bytes", own, lambda _: (3 - threads) * GIB
+    yield "incus_memory_MemAvailable_bytes", own, lambda _: 2**64 - GIB if name == "database" else 3 * GIB
     yield "incus_filesystem_size_bytes", f'{own},mountpoint="/"', lambda _: 10 * GIB
     yield "incus_filesystem_avail_bytes", f'{own},mountpoint="/"', lambda _: 8 * GIB
     for metric in ("disk_read", "disk_written", "network_receive", "network_transmit"):

@@ -16,7 +16,7 @@ from meshctl.contract.condition import Condition, State
 from meshctl.contract.trust import Entrance
 from meshctl.errors import HostError
 from meshctl.host.fake import FakeHost
-from meshctl.roles.ceph_health.activity import last_backups, usable_space
+from meshctl.roles.ceph_health.activity import last_backups, pool_space, usable_space
 from meshctl.roles.incus.activity import parse_instances
 from meshctl.roles.instances.status import ENOUGH_MEMORY, SHORT
 from meshctl.roles.monitoring.activity import read_usage
@@ -76,9 +76,10 @@ def test_a_failed_attempt_and_the_backup_of_a_namesake_are_no_backup():
 
 
 def test_usable_space_counts_one_replica_of_the_pools_on_the_same_disks():
-    sizes = {"incus": (10, 70), "files": (20, 70), "slow": (500, 900)}
-    pools = [{"name": name, "stats": {"stored": used, "max_avail": free}} for name, (used, free) in sizes.items()]
-    assert usable_space(json.dumps({"pools": pools}), "incus", {"slow"}) == [Usage("cluster", "", "storage", 30, 100)]
+    sizes = {"incus": (10, 210), "files": (20, 210), "slow": (500, 900)}
+    pools = [{"name": name, "stats": {"stored": used, "avail_raw": free}} for name, (used, free) in sizes.items()]
+    space = pool_space(json.dumps({"pools": pools}))
+    assert usable_space(space, "incus", 3, {"slow"}) == [Usage("cluster", "", "storage", 30, 100)]
 
 
 def test_an_instances_configuration_yields_only_real_addresses():
