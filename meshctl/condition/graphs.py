@@ -11,7 +11,8 @@ from meshctl.services import promql
 RATE, STEP = "$rate", "$step"
 """The placeholders for two periods that cover the distance between two points. A rate needs one more sample."""
 
-MOST_MARKS = 200
+MOST_MARKS = 100
+"""The number of faults that are marked, and the number of actions."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +54,6 @@ _INSTANCE = "project name"
 _THREADS = "count by (host) (" + _peak('node_cpu_seconds_total{mode="idle"}') + ")"
 _CEPH_SHARE = f"max({_mean('meshctl_ceph_used_bytes')} / ({_mean('meshctl_ceph_size_bytes')} > 0))"
 _HOST_MEMORY = f"1 - {_mean('node_memory_MemAvailable_bytes')} / {_mean('node_memory_MemTotal_bytes')}"
-_INSTANCE_MEMORY = f"{_mean('incus_memory_MemTotal_bytes')} - {_mean('incus_memory_MemAvailable_bytes')}"
 _INSTANCE_DISKS = _instance_rate("incus_disk_read_bytes_total", "incus_disk_written_bytes_total")
 _INSTANCE_NETWORK = _instance_rate(
     "incus_network_receive_bytes_total", "incus_network_transmit_bytes_total", '{device!="lo"}'
@@ -69,7 +69,7 @@ GRAPHS = (
     Graph("Hosts", "CPU", "share", f"{promql.host_cpu(RATE)} / {_THREADS}", is_in_overview=True),
     Graph("Hosts", "Memory", "share", _HOST_MEMORY),
     Graph("Instances", "CPU, where 100 % is one thread", "share", promql.instance_cpu(RATE), _INSTANCE),
-    Graph("Instances", "Memory", "bytes", f"max by (project, name) ({_INSTANCE_MEMORY})", _INSTANCE),
+    Graph("Instances", "Memory", "bytes", f"avg_over_time(({promql.INSTANCE_MEMORY})[{STEP}:1m])", _INSTANCE),
     Graph("Instances", "Disks, read and written", "bytes/s", _INSTANCE_DISKS, _INSTANCE),
     Graph("Instances", "Network, received and sent", "bit/s", f"8 * ({_INSTANCE_NETWORK})", _INSTANCE),
     Graph("Storage", "Latency of writes", "seconds", _peak("meshctl_write_seconds"), is_in_overview=True),
@@ -98,4 +98,6 @@ def updated_marks(known: Sequence[Mark], timeline: Timeline, since: datetime) ->
     older = [mark for mark in known if since <= mark.at < timeline.since]
     incidents = (one for one in timeline.incidents if one.cause.at >= timeline.since)
     newer = [Mark(one.cause.at, one.cause.text.replace("`", ""), one.category == "fault") for one in incidents]
-    return (*older, *newer)[-MOST_MARKS:]
+    faults = [mark for mark in (*older, *newer) if mark.is_fault]
+    actions = [mark for mark in (*older, *newer) if not mark.is_fault]
+    return tuple(sorted([*faults[-MOST_MARKS:], *actions[-MOST_MARKS:]], key=lambda mark: mark.at))

@@ -1,11 +1,13 @@
 // Fetch the series of the visible graphs from Prometheus, and hand them to Chart.js. All times are in seconds.
 const PERIODS = {
-  hour: { length: 3600, step: 30, tick: 600, form: { hour: "2-digit", minute: "2-digit" } },
-  day: { length: 86400, step: 300, tick: 4 * 3600, form: { hour: "2-digit", minute: "2-digit" } },
-  weeks: { length: 14 * 86400, step: 3600, tick: 3 * 86400, form: { day: "numeric", month: "short" } },
+  hour: { length: 3600, step: 30 },
+  day: { length: 86400, step: 300 },
+  weeks: { length: 14 * 86400, step: 3600 },
 };
+const TICK_DISTANCES = [120, 300, 600, 3600, 2 * 3600, 4 * 3600, 86400, 3 * 86400];
 const SCRAPE_INTERVAL = 60;
 const MOST_INSTANCES = 6;
+const MOST_TEXTS = 2;
 const COLOURS = ["#3b7ddd", "#e08a1e", "#2a9d78", "#9a6fd6", "#d45d9c", "#22a6c4", "#8a9a2b", "#a1785c"];
 
 const instanceSelect = document.getElementById("shown-instance");
@@ -64,23 +66,41 @@ function lines(series, period) {
   }));
 }
 
-// Each incident is a line of two points on a hidden axis from 0 to 1.
-function incidentLines(start) {
-  return all("#marks p").filter((mark) => mark.dataset.time >= start).map((mark) => {
-    const colour = themeColour("fault" in mark.dataset ? "--fail" : "--faint");
-    return {
-      label: mark.textContent,
-      data: [0, 1].map((y) => ({ x: Number(mark.dataset.time), y })),
-      yAxisID: "incidents",
-      borderColor: colour,
-      backgroundColor: colour,
-      borderWidth: 1,
-      borderDash: [3, 3],
-      pointRadius: [0, 3],
-      pointHitRadius: 8,
-      clip: 4,
-    };
-  });
+// Incidents of one kind that would overlap become one mark.
+function incidents(period, end) {
+  const marks = [];
+  for (const element of all("#marks p").filter((one) => one.dataset.time >= end - period.length)) {
+    const mark = { time: Number(element.dataset.time), isFault: "fault" in element.dataset, texts: [] };
+    const near = marks.find((one) => one.isFault === mark.isFault && mark.time - one.time < period.length / 60);
+    if (!near) marks.push(mark);
+    (near ?? mark).texts.push(element.textContent);
+  }
+  return marks;
+}
+
+// A mark is a line of two points on a hidden axis from 0 to 1.
+function incidentLine({ time, isFault, texts }) {
+  const colour = themeColour(isFault ? "--fail" : "--action");
+  const more = texts.length > MOST_TEXTS ? [`and ${texts.length - MOST_TEXTS} more`] : [];
+  return {
+    label: [...texts.slice(0, MOST_TEXTS), ...more].join("; "),
+    data: [0, 1].map((y) => ({ x: time, y })),
+    yAxisID: "incidents",
+    borderColor: colour,
+    backgroundColor: colour,
+    borderWidth: 1,
+    borderDash: [3, 3],
+    pointRadius: [0, 3],
+    clip: 4,
+  };
+}
+
+// A new cluster or instance has a short past, so the axis shrinks to its data, but to no less than a sixth.
+function shownPeriod(series, period, end) {
+  const first = Math.min(end, ...series.map((one) => one.data[0]?.x ?? end));
+  const sixths = Math.min(6, Math.max(1, Math.ceil((6 * (end - first)) / period.length)));
+  const length = (sixths * period.length) / 6;
+  return { ...period, length, tick: TICK_DISTANCES.find((tick) => length <= 6 * tick) };
 }
 
 function roundTimes(period, end) {
@@ -98,7 +118,8 @@ function tickDistance(series, unit) {
 
 function scales(period, end, format, stepSize) {
   const color = themeColour("--faint");
-  const timeLabel = (time) => new Date(1000 * time).toLocaleString("en-GB", period.form);
+  const form = period.tick < 86400 ? { hour: "2-digit", minute: "2-digit" } : { day: "numeric", month: "short" };
+  const timeLabel = (time) => new Date(1000 * time).toLocaleString("en-GB", form);
   return {
     x: {
       type: "linear",
@@ -147,7 +168,7 @@ function draw(figure, series, period, end) {
   Chart.getChart(canvas)?.destroy();
   new Chart(canvas, {
     type: "line",
-    data: { datasets: [...lines(series, period), ...incidentLines(end - period.length)] },
+    data: { datasets: [...lines(series, period), ...incidents(period, end).map(incidentLine)] },
     options: {
       animation: false,
       maintainAspectRatio: false,
@@ -170,7 +191,7 @@ async function updateGraph(figure) {
   const hasFailed = outcome instanceof Error;
   message.hidden = !hasFailed && outcome.length > 0;
   message.textContent = hasFailed ? `The data could not be loaded (${outcome.message}).` : "Nothing was reported in this period.";
-  if (message.hidden) draw(figure, outcome, period, end);
+  if (message.hidden) draw(figure, outcome, shownPeriod(outcome, period, end), end);
 }
 
 function showChoices() {

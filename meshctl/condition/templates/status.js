@@ -100,6 +100,7 @@ showTimes();
 setInterval(showAges, 1000);
 addEventListener("hashchange", () => {
   showView();
+  scrollTo(0, 0);
   choose({});
 });
 if (isServed) {
