@@ -214,6 +214,7 @@ BENCH_page := page
 BENCH_backup := fifty_guests
 BENCH_soak := soak
 bench: setup test-packages ## Run a benchmark; BENCH=idle, installed, bare, failover, host-loss, drain, status, page, backup or soak (root)
+	@[ "$(BENCH)" != page ] || $(MAKE) packages PACKAGES="chromium libnss3-tools"
 	for module in $(or $(BENCH_$(BENCH)),"bench $(BENCH)"); do $(BIN)/python -m tests.bench.$$module; done
 
 bench-failover bench-host-loss bench-drain bench-status bench-backup bench-soak:

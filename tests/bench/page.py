@@ -25,12 +25,12 @@ def page_seconds(lab):
     with TemporaryDirectory(ignore_cleanup_errors=True) as home, browser_in(lab, Path(home)) as browser:
         time.sleep(3)  # The browser is still starting its other processes.
         assert browser.open(ADDRESS) == 200
-        assert "Running instances: 50 of 50" in browser.text()
+        assert "Running instances: 50 of" in browser.text()
         return wait_for("the paint", lambda: browser.evaluate(_SHOWN), 30) / 1000
 
 
 def measure(lab):
-    listed = "grep -q 'Running instances: 50 of 50' /run/meshctl-page/public/index.html"
+    listed = "grep -q 'Running instances: 50 of' /run/meshctl-page/public/index.html"
     wait_for("a page with all guests", lambda: lab.there("node2", listed).returncode == 0, 300)
     print(f"% of a core for examining, by host: {cpu_shares(lab, examinations=3)}")
     runs = [(page_seconds(lab), status_seconds(lab)) for _ in range(RUNS)]

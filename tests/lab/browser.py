@@ -123,6 +123,11 @@ class Browser:
     def click(self, selector):
         self.evaluate(f"document.querySelector({json.dumps(selector)}).click()")
 
+    def choose(self, selector, value):
+        """Select an option of a list."""
+        element = f"document.querySelector({json.dumps(selector)})"
+        self.evaluate(f"{element}.value = {json.dumps(value)}; {element}.dispatchEvent(new Event('change'))")
+
     def type(self, selector, text):
         """Replace the content of a field."""
         self.evaluate(f"document.querySelector({json.dumps(selector)}).select()")

@@ -1,14 +1,17 @@
-"""The status page of a cluster with fifty guests, in Chromium. The screenshots are saved in build/page.
+"""The status page of a cluster with fifty containers and a virtual machine, in Chromium.
 
-The tests continue one another.
+The tests continue one another, and save their screenshots in build/page.
 """
 
+import math
 import os
+import re
 import time
 from pathlib import Path
 
 import pytest
 
+from meshctl.lab.image.guest import ON_HOSTS
 from meshctl.services.page_server import DIRECTORY, FILE, UNIT
 from tests.lab.browser import needs_chromium
 from tests.lab.conftest import ROOT, running_lab
@@ -23,7 +26,7 @@ from tests.lab.diagnosis.page_reading import (
     show,
     write_topology,
 )
-from tests.lab.guests import wait_for
+from tests.lab.guests import SMALL, wait_for
 from tests.lab.healing.outages import NODES, without_power
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, needs_chromium]
@@ -31,15 +34,28 @@ pytestmark = [pytest.mark.lab, pytest.mark.long, needs_chromium]
 PICTURES = ROOT / "build/page"
 NODE1, NODE2, NODE3 = (f"https://172.31.0.1{number}:8444/" for number in (1, 2, 3))
 NOTHING = "\N{EN DASH}"
+INSTANCE_NETWORK = "Instances: Network, received and sent"
 INSTANCE_CPU = "Instances: CPU, where 100 % is one thread"
+
+
+def launch_machine(lab):
+    """Incus measures a virtual machine's CPU and memory even if this machine delegates no cgroup controller."""
+    lab.ssh("node3", f"incus image import -q {ON_HOSTS} --alias guest")
+    options = f"--vm -c security.secureboot=false {SMALL} --target node3"
+    lab.ssh("node3", f"incus launch -q guest desktop {options} </dev/null")
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     PICTURES.mkdir(parents=True, exist_ok=True)
     for lab in running_lab(f"page{os.getpid()}", topology=write_topology(tmp_path_factory.mktemp("page"))):
-        assert f"the status page is at https://{FLOATING}:8444/" in str(lab.bootstrap())
+        topology = Path(lab.topology)
+        with_page = topology.read_text()
+        topology.write_text(with_page.partition("monitoring:")[0])
+        lab.bootstrap()
         launch_guests(lab)
+        launch_machine(lab)
+        topology.write_text(with_page)
         yield lab
 
 
@@ -64,6 +80,16 @@ def wait_for_text(browser, *words, seconds=240):
     print(f"{words}: {time.monotonic() - began:.0f} s")
 
 
+def usable_gibibytes(browser):
+    return float(re.search(r"of ([\d.]+) GiB", browser.text(".total:last-child"))[1])
+
+
+def test_the_page_is_added_while_the_guests_keep_running(lab):
+    before = lab.ssh("node1", "incus list -f csv -c np")
+    assert f"the status page is at https://{FLOATING}:8444/" in str(lab.bootstrap())
+    assert lab.ssh("node1", "incus list -f csv -c np") == before
+
+
 def test_nothing_is_served_without_the_login(lab, browser):
     for login in (None, ("admin", "not the password")):
         browser.login = login
@@ -77,11 +103,11 @@ def test_nothing_is_served_without_the_login(lab, browser):
 
 def test_every_address_shows_the_first_screen_after_the_login(browser):
     assert browser.open(NODE1) == 200
-    wait_for_text(browser, "triangle is healthy", "Running instances: 50 of 50", " threads", seconds=420)
+    wait_for_text(browser, "triangle is healthy", "Running instances: 51 of 51", " threads", seconds=420)
     for address in (NODE2, NODE3, f"http://{FLOATING}:8444/"):
         assert browser.open(address) == 200
         wait_for_text(browser, "triangle is healthy", "Examined by node", "still fit if a host fails", "Usable storage")
-    assert browser.text(".hosts").count(" threads") == 3
+    wait_for("the figures of all hosts", lambda: browser.text(".hosts").count(" threads") == 3, 180)
     assert "no figures" not in browser.text()
     assert browser.evaluate("document.querySelector('.hosts').getBoundingClientRect().bottom < innerHeight")
 
@@ -89,30 +115,54 @@ def test_every_address_shows_the_first_screen_after_the_login(browser):
 def test_the_table_is_sorted_and_filtered(browser):
     browser.open(NODE2)
     show(browser, "instances")
-    wait_for("all figures", lambda: [row for row in rows(browser) if NOTHING not in row[:7]][49:], 240)
-    photograph(browser, PICTURES, "instances", "instances")
+    assert len([row for row in rows(browser) if row[1] == "running" and row[3].startswith("10.")]) >= 50
     browser.click("[data-column='0']")
     assert [row[0] for row in rows(browser)][:2] == ["worker13", "worker12"]
     browser.type("#filter", "node2 bui")
+    wait_for("the disk's usage", lambda: rows(browser)[0][6] != NOTHING, 180)
     ((name, state, host, address, *_, disk, backup),) = rows(browser)
     assert (name, state, host, address[:3], backup) == ("builder", "running", "node2", "10.", NOTHING)
     assert disk.endswith("MiB")
 
 
-def test_a_graph_rises_when_a_guest_works(lab, browser):
+def test_graphs_rise_when_guests_work(lab, browser):
+    def latest(title, name):
+        lines = graphs(browser)[title]
+        return lines[name][-1][1] if isinstance(lines, dict) and name in lines else math.nan
+
     browser.open(NODE3)
     show(browser, "instances")
     browser.click("[data-name=builder] a")
-    assert graphs(browser)[INSTANCE_CPU]["builder"][-1][1] < 0.02
-    lab.ssh("node2", "systemd-run -q incus exec builder -- timeout 150 sh -c 'while :; do :; done'")
-    wait_for("the rise", lambda: graphs(browser)[INSTANCE_CPU]["builder"][-1][1] > 0.15, 240)
+    wait_for("an idle container", lambda: latest(INSTANCE_NETWORK, "builder") < 1e4, 180)
+    assert [name for name in graphs(browser)[INSTANCE_NETWORK] if " " not in name] == ["builder"]
+    browser.choose("#shown-instance", "")
+    wait_for("the prompt", lambda: "~ #" in lab.there("node3", "incus console desktop --show-log").stdout, 300)
+    wait_for("an idle virtual machine", lambda: latest(INSTANCE_CPU, "desktop") < 0.1, 300)
+    keys = "sleep 2; echo; echo 'while :; do :; done'; sleep 2"
+    lab.there("node3", f"({keys}) | timeout 8 script -qc 'incus console desktop' /dev/null")
+    ping = "incus exec builder -- ping -q -w 240 -i 0.02 -s 1200 $(incus list wiki -f csv -c 4 | cut -d' ' -f1)"
+    lab.ssh("node2", f"systemd-run -q {ping}")
+    wait_for("the CPU", lambda: latest(INSTANCE_CPU, "desktop") > 0.2, 240)
+    wait_for("the network", lambda: latest(INSTANCE_NETWORK, "builder") > 2e5, 240)
     photograph(browser, PICTURES, "graphs", "graphs")
     empty = [title for title, lines in graphs(browser).items() if isinstance(lines, str)]
-    assert [title for title in empty if not title.startswith(("Sensors", "Instances: Disks"))] == []
+    assert [title for title in empty if not title.startswith("Sensors")] == []
     show(browser, "instances")
     browser.click("[data-column='4']")
-    wait_for("the busiest guest", lambda: rows(browser)[0][0] == "builder", 120)
+    wait_for("the busiest guest", lambda: rows(browser)[0][:2] == ["desktop VM", "running"], 120)
+    assert rows(browser)[0][5].endswith("MiB")
+    photograph(browser, PICTURES, "instances", "instances")
     photograph(browser, PICTURES, "healthy")
+    lab.ssh("node3", "incus stop -f desktop")
+
+
+def test_the_file_has_the_figures_and_asks_a_guest_for_an_address_that_incus_has_not_recorded(lab, tmp_path):
+    key = "volatile.eth0.last_state.ip_addresses"
+    address = lab.ssh("node3", f"incus config get printer {key} && incus config unset printer {key}").strip()
+    lab.call("status", lab.topology, "--timeout=60", f"--html={tmp_path}/page.html")
+    html = (tmp_path / "page.html").read_text()
+    assert f">{address}</td>" in html.partition('<tr data-name="printer">')[2].partition("</tr>")[0]
+    assert (html.count(" threads"), "Could not read" in html) == (4, False)
 
 
 def test_a_pulled_cable_is_named_and_marked(lab, browser):
@@ -127,6 +177,8 @@ def test_a_pulled_cable_is_named_and_marked(lab, browser):
     finally:
         lab.ok("lab", "heal", lab.topology, "node1", "node2")
     wait_for_text(browser, "triangle is healthy")
+    graphs(browser)
+    browser.screenshot(PICTURES / "first-screen.png", whole=False)
 
 
 def test_a_renewed_certificate_is_served(lab, browser):
@@ -138,10 +190,12 @@ def test_a_renewed_certificate_is_served(lab, browser):
 def test_the_page_works_without_the_examining_host_and_then_without_ceph(lab, browser):
     lab.ssh("node1", "incus profile set default cluster.evacuate=stop")
     browser.open(NODE1)
+    usable = usable_gibibytes(browser)
     with without_power(lab, "node1"):
         wait_for_text(browser, "172.31.0.11 does not answer", "Try the address of another host")
         assert browser.open(f"https://{FLOATING}:8444/") == 200
         wait_for_text(browser, "node1 is down", "no host to spare", seconds=300)
+        assert usable_gibibytes(browser) == pytest.approx(usable, rel=0.05)
         assert {"node1", "node2", "node3"} <= graphs(browser)["Load: CPU of the hosts"].keys()
         photograph(browser, PICTURES, "lost-host")
         photograph(browser, PICTURES, "history", "history")
