@@ -162,7 +162,7 @@ test-kernel: setup ## Run or resume the tests with one host on Debian's kernel, 
 	$(BIN)/python -m tests.kernel $(KERNEL)
 
 test-stock: setup ## Run or resume a cluster of one on an emulated PC with Debian's stock packages; STOCK="--list" (root)
-	@$(MAKE) packages PACKAGES="e2fsprogs fdisk ovmf qemu-system-x86 qemu-utils"
+	@$(MAKE) packages PACKAGES="e2fsprogs fdisk openvswitch-switch ovmf qemu-system-x86 qemu-utils"
 	$(BIN)/python -m tests.stock $(STOCK)
 
 UDEB_PACKAGES := build-essential debhelper dh-di kmod libdebconfclient0-dev libdebian-installer4-dev libparted-dev pkg-config

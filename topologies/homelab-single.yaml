@@ -4,7 +4,7 @@
 cluster: homelab-single
 incus_series: 7.0    # docs/reference/versions.md compares the series
 
-nodes:                                     # create bond0 yourself; use balance-alb if the switch has no LACP
+nodes:                                     # bond0 is your own; with `bond: [eth0, eth1]`, meshctl creates it
   node1: {address: 172.31.12.11, management_nic: bond0, disks: [/dev/sdb, /dev/sdc]}
   # node2: {address: 172.31.12.12, management_nic: bond0, disks: [/dev/sdb, /dev/sdc]}
   # node3: {address: 172.31.12.13, management_nic: bond0, disks: [/dev/sdb, /dev/sdc]}

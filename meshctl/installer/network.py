@@ -25,9 +25,9 @@ class Management:
 
 def management(topology: Topology, node: Node) -> Management:
     """Return a node's management interface. Raises UsageError if the topology does not determine it."""
-    name, address, dns = node.management_nic, node.management_address, tuple(map(str, node.install.dns))
+    name, address, dns = node.installed_nic, node.management_address, tuple(map(str, node.install.dns))
     if name.startswith("bond"):
-        advice = "Set management_nic to a single NIC for the installation, and create the bond before `bootstrap`."
+        advice = f"List its NICs as `bond` for {node.name}. The installer then uses the first, until `bootstrap` runs."
         raise UsageError(f"{node.name}: the installer cannot create the bond of {name}", advice=advice)
     parent, _, tag = name.rpartition(".")
     nic, vlan = (parent, int(tag)) if parent and tag.isdigit() else (name, None)

@@ -22,6 +22,7 @@ def adapt_topology(text: str, lacking: Collection[str]) -> tuple[str, list[str]]
     document = parse(text).data
     rules = {"bonding": _bonds, "8021q": _vlans, "macvlan": _gateway, "dm_mod": _disks}
     changes = [sentence for module, rule in rules.items() if module in lacking for sentence in rule(document)]
+    changes += _lan_bonds(document)
     changes += _pools(document.get("incus") or {}, lacking)
     return yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=120), changes
 
@@ -30,6 +31,13 @@ def _bonds(document: Section) -> Iterator[str]:
     for cable in _cables(document, "bond"):
         del cable["bond"]
         yield f"{cable['cable']} is a single cable instead of a bond"
+
+
+def _lan_bonds(document: Section) -> Iterator[str]:
+    """Remove the bonds on the management NICs on any kernel, because the lab gives each host one port in the LAN."""
+    for name, node in document["nodes"].items():
+        if node.pop("bond", None):
+            yield f"{name}:{node['management_nic']} is a single NIC instead of a bond"
 
 
 def _vlans(document: Section) -> Iterator[str]:

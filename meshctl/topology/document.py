@@ -49,6 +49,42 @@ from meshctl.topology.values import (
 )
 
 
+class BondSettings(Section):
+    """The settings of the bonding driver, which are the same for a cable and for the LAN."""
+
+    mode: BondMode = Field(
+        "802.3ad",
+        description="The bonding mode. `802.3ad` uses LACP. "
+        "`active-backup` uses the first member link as long as it works.",
+    )
+    lacp_rate: Literal["fast", "slow"] = Field(
+        "fast", description="How often LACP packets are sent: every second (`fast`) or every 30 seconds (`slow`)."
+    )
+    hash: Literal["layer2", "layer2+3", "layer3+4"] = Field(
+        "layer3+4",
+        description="The transmit hash policy, which selects the member link for a connection in the "
+        "modes `802.3ad` and "
+        "`balance-xor`.",
+    )
+    min_links: int = Field(
+        1,
+        ge=1,
+        le=16,
+        description="The number of member links that must be up for the bond to have a carrier, in mode `802.3ad`.",
+    )
+
+
+class LanBond(BondSettings):
+    """A bond that connects a host to the LAN. A bond without other settings can be written as just the list `nics`."""
+
+    nics: tuple[NicName, ...] = Field(
+        min_length=1,
+        max_length=16,
+        description="The members of the bond. The first is the NIC that the host's own network configuration uses. "
+        "The bond takes over its MAC address and its settings.",
+    )
+
+
 class NodeSection(Section):
     """A host of the cluster."""
 
@@ -83,6 +119,11 @@ class NodeSection(Section):
         description="The interface that has the management address. meshctl leaves its settings alone, but can "
         "add a bridge or a VLAN to it.",
     )
+    bond: Annotated[LanBond, short_form("nics", tuple[NicName, ...] | LanBond)] | None = Field(
+        None,
+        description="The NICs from which meshctl creates the bond that `management_nic` names, such as `bond0`, or "
+        "`bond0.10` for a VLAN on it. See docs/how-to/links.md.",
+    )
     uplink_nic: NicName | None = Field(None, description="The host's NIC on the uplink network. Default: `uplink.nic`.")
     segment_nic: NicName | None = Field(
         None, description="The host's NIC on the shared switch. Default: `segment.nic`."
@@ -107,7 +148,7 @@ class NodeSection(Section):
     bmc: Bmc | None = Field(None, description="The host's BMC, for `meshctl power` and `meshctl doctor`.")
 
 
-class BondSection(Section):
+class BondSection(BondSettings):
     """A bond of several physical links that acts as one mesh cable.
 
     meshctl creates a bond interface on both hosts, with the interface names given in `cable`.
@@ -119,26 +160,6 @@ class BondSection(Section):
         description="The member links of the bond, each written as `eth1 <-> eth2`. "
         "The left NIC is on the first host of `cable`, and "
         "the right NIC is on the second.",
-    )
-    mode: BondMode = Field(
-        "802.3ad",
-        description="The bonding mode. `802.3ad` uses LACP. "
-        "`active-backup` uses the first member link as long as it works.",
-    )
-    lacp_rate: Literal["fast", "slow"] = Field(
-        "fast", description="How often LACP packets are sent: every second (`fast`) or every 30 seconds (`slow`)."
-    )
-    hash: Literal["layer2", "layer2+3", "layer3+4"] = Field(
-        "layer3+4",
-        description="The transmit hash policy, which selects the member link for a connection in the "
-        "modes `802.3ad` and "
-        "`balance-xor`.",
-    )
-    min_links: int = Field(
-        1,
-        ge=1,
-        le=16,
-        description="The number of member links that must be up for the bond to have a carrier, in mode `802.3ad`.",
     )
 
 

@@ -158,6 +158,8 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
         "cpu memory processes", "If the tenant has changed a value, meshctl keeps the tenant's value."
     )
     | _applied("disk", "A smaller size is refused while instances use the profile."),
+    "LanBond": _applied("nics", "The first NIC cannot change.")
+    | _applied("mode lacp_rate hash min_links", "The host leaves the LAN for some seconds."),
     "LimitsSection": _applied(
         "instances containers virtual_machines cpu memory processes disk networks",
         "Incus rejects a limit below the current usage.",
@@ -186,6 +188,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _refused("id loopback", _REJOIN)
     | _applied("loopback6", "The edit is refused in an IPv6-only mesh.")
     | _applied("uplink_nic", _NIC)
+    | _applied("bond", "Change `management_nic` with it. The edit is refused while the interface carries other VLANs.")
     | _applied("witness instances", "Move the host's instances away first. For a witness, also use `disk remove`.")
     | _applied("segment_nic macs paths renderer bmc")
     | _applied("install", _INSTALL),

@@ -27,3 +27,12 @@ def may_be_bridge(name: str) -> bool:
 def vlan_parent(name: str) -> str:
     """Return the parent of a VLAN with a name like `bond0.20`, or the name itself if it has another form."""
     return name.rpartition(".")[0] or name
+
+
+def on_other_parent(name: str, parent: str) -> str:
+    """Return the name of the same VLAN on another parent, or that parent itself if the name is not that of a VLAN.
+
+    >>> on_other_parent("bond0.20", "eno1"), on_other_parent("bond0", "eno1")
+    ('eno1.20', 'eno1')
+    """
+    return parent + name.removeprefix(vlan_parent(name))

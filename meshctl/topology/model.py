@@ -15,8 +15,8 @@ from pathlib import Path
 
 from meshctl.topology.addresses import unique_local
 from meshctl.topology.cabling import Attachment, Cable, Plug, Port, Uplinked
-from meshctl.topology.document import Uplink
-from meshctl.topology.interfaces import LAN_BRIDGE, vlan_parent
+from meshctl.topology.document import LanBond, Uplink
+from meshctl.topology.interfaces import LAN_BRIDGE, on_other_parent, vlan_parent
 from meshctl.topology.machines import Bmc, NodeInstall
 from meshctl.topology.settings import Settings
 from meshctl.topology.storage import Disk
@@ -68,6 +68,13 @@ class Node:
     install: NodeInstall = field(default_factory=NodeInstall)
     """The node's `install` section, completed from the top-level section."""
     bmc: Bmc | None = None
+    bond: LanBond | None = None
+    """The settings of `management_trunk`, if meshctl creates it as a bond."""
+
+    @property
+    def installed_nic(self) -> str:
+        """The interface that has the management address before meshctl creates a bond or a bridge."""
+        return on_other_parent(self.management_nic, self.bond.nics[0]) if self.bond else self.management_nic
 
     @property
     def management_device(self) -> str:

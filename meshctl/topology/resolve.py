@@ -338,6 +338,7 @@ class _Resolver:
         section = self.doc.nodes[name]
         uplinked = sharing.uplink_interfaces(self.doc, name)
         chosen = {section.loopback, section.loopback6, self._single_addresses.get(name)}
+        lan_port = section.bond.nics[0] if section.bond else section.management_nic
         return Node(
             name=name,
             id=self.ids[name],
@@ -367,11 +368,14 @@ class _Resolver:
             renderer=section.renderer or self.doc.mesh.renderer,
             uplink_address=self._on_uplink(name),
             uplink_address6=self._on_uplink6(name),
-            pins=tuple((nic, mac) for nic, mac in section.macs.items() if nic != section.management_nic),
+            pins=tuple(
+                (nic, mac) for nic, mac in section.macs.items() if nic not in {section.management_nic, lan_port}
+            ),
             install=section.install.with_defaults(self.doc.install).model_copy(
-                update={"mac": section.install.mac or section.macs.get(section.management_nic)}
+                update={"mac": section.install.mac or section.macs.get(lan_port)}
             ),
             bmc=section.bmc,
+            bond=section.bond,
         )
 
 

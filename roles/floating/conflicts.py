@@ -29,10 +29,10 @@ async def refuse_unusable(cluster: Cluster, floating: Floating) -> None:
 
 
 async def _attached_interface(node: Node, host: Host, floating: Floating) -> str:
-    """Return the interface in the address's network. On a new host this is the NIC, because the bridge comes later."""
+    """Return the interface in the address's network. On a new host this is the NIC, without bond or bridge."""
     argv = ["ip", f"-{floating.address.version}", "-j", "route", "show", "match", str(floating.address)]
     attached = parse_output(host.name, argv, parse.attached_networks, (await host.query(argv)).stdout)
-    for name in (node.management_device, node.management_nic):
+    for name in (node.management_device, node.management_nic, node.installed_nic):
         network = attached.get(name)
         if network and floating.address not in {network.network_address, network.broadcast_address}:
             return name

@@ -1,38 +1,13 @@
 """Check bonds against the state that the kernel's bonding driver shows in /sys."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
-from meshctl.services.parsing import parse_output, parser
+from meshctl.services.network.bonds import Bond, read_states
 from meshctl.topology import Node, Port, Topology
 
 from .parse import Link
-
-NO_PARTNER = "00:00:00:00:00:00"
-"""The partner MAC address that a bond shows until it receives an LACP packet.
-
-Until then, the bonding driver uses only one member of the bond.
-"""
-
-_READ = 'cd /sys/class/net && exec grep -sH "" $*'
-_OF_BOND = ("mode", "active_slave", "ad_partner_mac", "ad_num_ports")
-_STATUS = "bonding_slave/mii_status"
-
-
-@dataclass(frozen=True, slots=True)
-class Bond:
-    """The state of one bond. Fields that do not apply to its mode are empty."""
-
-    mode: str
-    active: str
-    partner: str
-    """The MAC address of the LACP partner."""
-    ports: int
-    """The number of members in the active LACP aggregator."""
-    members: Mapping[str, bool]
-    """The link state of each member NIC."""
 
 
 def bonded_ports(node: Node) -> list[Port]:
@@ -42,29 +17,7 @@ def bonded_ports(node: Node) -> list[Port]:
 
 async def read_bonds(node: Node, host: Host) -> dict[str, Bond]:
     """Read the state of the node's configured bonds, omitting those that do not exist on the host."""
-    ports = bonded_ports(node)
-    if not ports:
-        return {}
-    files = [f"{port.under}/bonding/{name}" for port in ports for name in _OF_BOND]
-    files += [f"{plug.nic}/{_STATUS}" for port in ports for plug in port.members]
-    result = await host.query(["sh", "-c", _READ, "bonds", *files], ok=(0, 1, 2))
-    values = parse_output(host.name, result.argv, attributes, result.stdout)
-    return {port.under: _bond(port, values) for port in ports if f"{port.under}/bonding/mode" in values}
-
-
-@parser
-def attributes(text: str) -> dict[str, str]:
-    """Parse the output of `grep -H ""` on files in /sys/class/net into a mapping from path to content."""
-    return dict(line.split(":", 1) for line in text.splitlines())
-
-
-def _bond(port: Port, values: Mapping[str, str]) -> Bond:
-    def of(name: str) -> str:
-        return values.get(f"{port.under}/bonding/{name}", "").strip()
-
-    links = {plug.nic: values.get(f"{plug.nic}/{_STATUS}", "") == "up" for plug in port.members}
-    # `mode` contains the name and the number, such as "802.3ad 4".
-    return Bond(of("mode").split(" ")[0], of("active_slave"), of("ad_partner_mac"), int(of("ad_num_ports") or 0), links)
+    return await read_states(host, {port.under: [plug.nic for plug in port.members] for port in bonded_ports(node)})
 
 
 def check(
@@ -102,7 +55,7 @@ def _strands(topology: Topology, node: Node, port: Port, bond: Bond) -> Iterator
 def _lacp(topology: Topology, node: Node, port: Port, bond: Bond, far: Mapping[str, Link]) -> Iterator[Problem]:
     alive = sum(bond.members.values())
     mac = far[port.peer_nic].mac if port.peer_nic in far else ""
-    if bond.partner in {"", NO_PARTNER}:
+    if not bond.has_partner:
         yield Problem(
             node.name, f"LACP has no partner on {_cable(node, port)}", "a partner",
             f"{port.under} has partner {bond.partner or 'none'}: no LACP at the other end", _show(port),

@@ -32,7 +32,8 @@ class Definition:
 async def read_definitions(node: Node, host: Host) -> dict[str, Definition]:
     """Return the definitions of the devices that meshctl uses but may not own."""
     names = [one.name for one in devices(node) if one.kind is Kind.NIC and not HARDWARE.fullmatch(one.name)]
-    names += [node.management_trunk, node.management_device] if _management_vlans(node) else []
+    if _management_vlans(node):
+        names += [node.management_trunk, node.management_device, *(node.bond.nics[:1] if node.bond else ())]
     if not names:
         return {}
     result = await host.query(["sh", "-s", "--", *names], stdin=_SCRIPT)
@@ -73,7 +74,15 @@ def devices_with_origins(
     if not (vlans := _management_vlans(node)):
         return result
     nic = node.management_trunk
+    if node.bond and renderer == "netplan":
+        raise RefusedError(
+            node.name,
+            f"the VLAN {vlans[0]} cannot be added to {nic}, because netplan does not know meshctl's bond",
+            advice=f"Set `renderer: networkd` for {node.name}. netplan keeps configuring the host's address.",
+        )
     definition = found.get(nic)
+    if node.bond and not definition:  # This is a preview. The program of the first member will configure the bond.
+        definition = found.get(node.bond.nics[0])
     if definition and nic == node.management_nic and (bridge := found.get(node.management_device)):
         definition = replace(definition, file=bridge.file)  # The nics role applies the owner's file to the bridge.
     if not (origin := _origin(renderer, nic, definition)):

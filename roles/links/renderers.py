@@ -67,6 +67,8 @@ async def detect_programs(host: Host) -> Uses:
 
 def choose(node: Node, host: Uses, held: Sequence[Holding]) -> Renderer:
     """Return the renderer that the topology configures for the node. If the setting is `auto`, choose a renderer."""
+    if node.bond:  # netplan can add no VLAN to a bond that it has not created.
+        host -= {"netplan"}
     return choice(host, held) if node.renderer == "auto" else ALL[node.renderer]
 
 

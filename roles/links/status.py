@@ -20,12 +20,12 @@ from meshctl.contract.condition import (
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.services.network import deadman
+from meshctl.services.network.bonds import Bond
 from meshctl.services.parsing import parse_output
 from meshctl.topology import End, Node, Topology
 from meshctl.topology.connectivity import parts
 
 from . import bonds, direction, loss
-from .bonds import Bond
 from .cables import SMALL, Direction, check
 from .kernel import SHOW_ADDRESSES
 from .parse import Link, links

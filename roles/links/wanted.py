@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Interface, IPv6Interface
 
+from meshctl.services.network.bonds import bond_options
 from meshctl.topology import Node, Port
 from meshctl.topology.cabling import Vlan
 from meshctl.topology.document import BondSection
@@ -151,25 +152,10 @@ def _uplink(node: Node) -> Iterable[Device]:
         yield Device(uplink.bridge, Kind.BRIDGE, what, addresses=own, members=(uplink.tagged,))
 
 
-MII = 100
-"""The bond's link monitoring interval (miimon) in milliseconds. By default, the driver does not monitor links."""
-
-
 def options(device: Device) -> tuple[tuple[str, str], ...]:
-    """Return a device's settings as `ip link` options, with a bond's mode first.
-
-    See Documentation/networking/bonding.rst in the kernel source.
-    """
+    """Return a device's settings as `ip link` options, with a bond's mode first."""
     if device.vlan:
         return (("id", str(device.vlan.id)),)
     if device.kind is Kind.BRIDGE:
         return (("stp_state", "0"),)
-    if device.bond is None:
-        return ()
-    bond, lacp = device.bond, device.bond.mode == "802.3ad"
-    found = [("mode", bond.mode), ("miimon", str(MII))]
-    if lacp or bond.mode == "balance-xor":
-        found.append(("xmit_hash_policy", bond.hash))
-    if lacp:
-        found += [("lacp_rate", bond.lacp_rate), ("min_links", str(bond.min_links))]
-    return tuple(found)
+    return bond_options(device.bond) if device.bond else ()

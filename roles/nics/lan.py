@@ -11,7 +11,7 @@ from pathlib import Path
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
-from meshctl.errors import ConnectionLost, HostError, LostLockError, RefusedError
+from meshctl.errors import RefusedError
 from meshctl.host.base import File, Files, Host, text
 from meshctl.services.network import deadman, hotplug
 from meshctl.services.parsing import parse_output
@@ -32,7 +32,12 @@ DROP_IN = "meshctl.conf"
 INTERFACES = "/etc/network/interfaces.d/meshctl-lan"
 HOOK = "/etc/network/if-pre-up.d/meshctl-lan"
 
-SCRIPT = Path(__file__).with_name("bridge.sh").read_bytes()
+PATTERNS = (NETDEV, PORT, f"{DIRECTORY}/*.network.d/{DROP_IN}", INTERFACES, HOOK)
+"""The shell patterns of the bridge's files."""
+
+FUNCTIONS = Path(__file__).with_name("moving.sh").read_bytes()
+SCRIPT = FUNCTIONS + Path(__file__).with_name("bridge.sh").read_bytes()
+_NAMES = ("sh", "-c", 'sed -n "s/^# bridge //p" "$@" 2>/dev/null; :', "names", NETDEV, HOOK)
 _KEEPER = Path(__file__).with_name("keeper.sh").read_text()
 _BRIDGES = {"bridge", "openvswitch"}
 _TEMPLATES = environment(__package__)
@@ -47,19 +52,15 @@ async def converge(node: Node, host: Host, cluster: Cluster) -> None:
     bridge, nic = node.management_bridge, node.management_nic
     if bridge is None:
         return
-    if await deadman.unconfirmed(host):
-        cluster.pending()  # The host may look finished, but its timer would take the change back.
-        await deadman.take_back(host)
-        cluster.note(f"{node.name}: rolled back a network change that an interrupted run left unconfirmed")
     now = await read_devices(host)
     if nic not in now:
         return
     if now[nic].master == bridge:
         await _update_stanzas(host, now[nic], bridge)
         return
-    kept = await _keeper(host, nic)
+    kept = await read_keeper(host, nic)
     _refuse(host, now, nic, bridge, kept)
-    files = _files(nic, bridge, now[nic], kept)
+    files = bridge_files(nic, bridge, now[nic], kept)
     deadline = deadman.deadline(cluster.topology, deadman.OUTAGE_DEADLINE)
     async with deadman.guarded(host, files, {nic, bridge}, deadline=deadline) as guard:
         await host.put(files)
@@ -71,7 +72,7 @@ async def _update_stanzas(host: Host, port: Device, bridge: str) -> None:
     """Update the interfaces file of a bridge that an earlier version has created. This changes no link."""
     if await host.read(INTERFACES) is None:
         return
-    if await host.put({INTERFACES: _files(port.name, bridge, port, Keeper("ifupdown"))[INTERFACES]}):
+    if await host.put({INTERFACES: bridge_files(port.name, bridge, port, Keeper("ifupdown"))[INTERFACES]}):
         await hotplug.track_removal(host, [port.name])
 
 
@@ -107,7 +108,14 @@ async def read_devices(host: Host) -> Mapping[str, Device]:
     return parse_output(host.name, LINKS, devices, (await host.query(LINKS)).stdout)
 
 
-async def _keeper(host: Host, nic: str) -> Keeper:
+async def created_bridges(host: Host) -> list[tuple[str, str]]:
+    """Return the (bridge, port) pairs that meshctl's files on the host record."""
+    lines = (await host.query(_NAMES)).stdout.splitlines()
+    return [(bridge, nic) for bridge, _, nic in (line.partition(" ") for line in lines)]
+
+
+async def read_keeper(host: Host, nic: str) -> Keeper:
+    """Return the program and the file that configure an interface."""
     argv = ["sh", "-c", _KEEPER, "keeper", nic]
     return parse_output(host.name, argv, keeper, (await host.query(argv)).stdout)
 
@@ -132,7 +140,9 @@ def _refuse(host: Host, now: Mapping[str, Device], nic: str, bridge: str, kept: 
     raise RefusedError(host.name, f"{nic} can't become a port of the bridge {bridge}: {why}", advice=advice)
 
 
-def _files(nic: str, bridge: str, now: Device, kept: Keeper) -> Files:
+def bridge_files(nic: str, bridge: str, now: Device, kept: Keeper) -> Files:
+    """Return the files that put the NIC into the bridge. The bridge gets the MAC address of `now`."""
+
     def render(template: str, mode: int = 0o644) -> File:
         return text(_TEMPLATES.get_template(template).render(nic=nic, bridge=bridge, now=now, kept=kept), mode=mode)
 
@@ -140,26 +150,3 @@ def _files(nic: str, bridge: str, now: Device, kept: Keeper) -> Files:
         return {INTERFACES: render("lan.interfaces.j2"), HOOK: render("lan.hook.j2", 0o755)}
     owner = f"{DIRECTORY}/{Path(kept.file).name}.d/{DROP_IN}"
     return {NETDEV: render("lan.netdev.j2"), PORT: render("lan.port.j2"), owner: render("lan.owner.j2")}
-
-
-class BridgeQueue:
-    """A queue that creates the bridge on one host at a time and stops after the first host that fails."""
-
-    def __init__(self) -> None:
-        self._lock = asyncio.Lock()
-        self._failed = ""
-
-    async def converge(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Create the bridge on this host when its turn comes, unless an earlier host has failed."""
-        if node.management_bridge is None:
-            return
-        async with self._lock:
-            if self._failed:
-                raise HostError(host.name, f"the NIC was not bridged, because the same change failed on {self._failed}")
-            try:
-                await converge(node, host, cluster)
-            except (RefusedError, ConnectionLost, LostLockError):  # After a loss, the run repeats the step.
-                raise
-            except HostError:
-                self._failed = node.name
-                raise

@@ -47,6 +47,7 @@ class Device:
     below: str
     """The parent interface of a VLAN."""
     addresses: frozenset[str]
+    bond_mode: str = ""
 
 
 @parser
@@ -65,6 +66,7 @@ def _device(link: dict[str, Any]) -> Device:
         master=str(link.get("master", "")),
         below="" if kind == "veth" else str(link.get("link") or ""),
         addresses=frozenset(str(one["local"]) for one in link.get("addr_info", ()) if one.get("scope") == "global"),
+        bond_mode=str(link["linkinfo"].get("info_data", {}).get("mode", "")) if kind == "bond" else "",
     )
 
 

@@ -11,15 +11,16 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
 from meshctl.host.base import Files, Host, text
-from meshctl.services.network import deadman
+from meshctl.services.network import deadman, lan_bond
 from meshctl.services.network import nicnames as naming
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 
-from . import lan, slots
+from . import bond, lan, slots
 from .parse import by_mac, paths
+from .turns import ChangeQueue
 
 LINKS = ("ip", "-j", "addr", "show")
 DIRECTORY = "/etc/systemd/network"
@@ -65,7 +66,7 @@ class NicState:
 
 
 class Nics(Role):
-    """The role that renames pinned NICs, and bridges the management NIC on request."""
+    """The role that renames pinned NICs, and puts the management NIC into a bond or a bridge on request."""
 
     name = "nics"
     summary = "Pinned NICs have their names from the topology, now and after a reboot."
@@ -73,15 +74,15 @@ class Nics(Role):
 
     def __init__(self, topology: Topology) -> None:
         super().__init__(topology)
-        self._turns = lan.BridgeQueue()
+        self._turns = ChangeQueue()
 
     def is_in_topology(self) -> bool:
-        """Return whether the topology pins a NIC or bridges a management NIC."""
-        return any(node.pins or node.paths or node.management_bridge for node in self.topology.nodes)
+        """Return whether the topology pins a NIC or puts a management NIC into a bond or a bridge."""
+        return any(node.pins or node.paths or node.management_bridge or node.bond for node in self.topology.nodes)
 
     async def has_other_work(self, cluster: Cluster) -> bool:
-        """Return whether a host still has a pinned NIC."""
-        return await present_anywhere(cluster, f"{DIRECTORY}/{PREFIX}*.link")
+        """Return whether a host still has a pinned NIC or a bond."""
+        return await present_anywhere(cluster, f"{DIRECTORY}/{PREFIX}*.link", lan_bond.RECORD)
 
     def render(self, node: Node) -> Files:
         """Return a systemd .link file for each NIC whose MAC address or path is configured in the topology."""
@@ -93,9 +94,9 @@ class Nics(Role):
         }
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Write the .link files, rename NICs, and create the bridge that the host shares with instances.
+        """Write the .link files, rename NICs, and create the bond and the bridge on the management NIC.
 
-        Raises RefusedError if a name is already in use or the management NIC cannot be bridged.
+        Raises RefusedError if a name is already in use or the management NIC cannot be bonded or bridged.
         """
         await self._name(node, host)
         await self._turns.converge(node, host, cluster)
@@ -129,7 +130,7 @@ class Nics(Role):
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that each NIC with a configured MAC address has the right name.
 
-        Also check that the management NIC is in its bridge, if the topology configures one.
+        Also check that the management NIC is in its bond and its bridge, if the topology configures them.
         """
         pinned = [node for node in self.topology.nodes if node.pins]
         results = await asyncio.gather(*(cluster.host(node).query(LINKS) for node in pinned))
@@ -140,7 +141,7 @@ class Nics(Role):
         ]
         by_path = [slots.problems(node, cluster.host(node)) for node in self.topology.nodes if node.paths]
         named += [one for own in await asyncio.gather(*by_path) for one in own]
-        return [*named, *(await lan.problems(cluster))]
+        return [*named, *(await bond.problems(cluster)), *(await lan.problems(cluster))]
 
 
 def wrong_names(node: Node, nics: Mapping[str, str]) -> dict[str, str]:
@@ -153,7 +154,7 @@ def _refuse_taken(node: Node, host: Host, nics: Mapping[str, str], renames: Mapp
     macs = {name: mac for mac, name in nics.items()}
     for old, new in renames.items():
         if new in macs and new not in renames:
-            whose = "the management NIC" if new == node.management_nic else f"a different NIC, {macs[new]}"
+            whose = "the management NIC" if new == node.installed_nic else f"a different NIC, {macs[new]}"
             raise RefusedError(
                 host.name,
                 f"the NIC that the topology pins as {new} is called {old}, but the name {new} belongs to {whose}",

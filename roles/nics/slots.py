@@ -44,7 +44,7 @@ def missing_nics(node: Node, found: Mapping[str, str]) -> list[Problem]:
             "udevadm info /sys/class/net/*", f"Compare `paths` of {node.name}. {nicnames.missing(node, name)}",
         )
         for name, path in node.paths
-        if found.get(name) != "" and (len(matches[name]) != 1 or node.management_nic in matches[name])
+        if found.get(name) != "" and (len(matches[name]) != 1 or node.installed_nic in matches[name])
     ]  # fmt: skip
 
 

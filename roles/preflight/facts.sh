@@ -37,6 +37,7 @@ facts() {
     section ssh; for unit in ssh.service ssh.socket sshd.service; do systemctl is-enabled $unit | grep -x enabled && break; done
     section desktop; desktop
     section fsid; grep -E '^[[:space:]]*fsid[[:space:]]*=' /etc/ceph/ceph.conf
+    section bond; cat /usr/local/lib/meshctl/lan-bond
     section nics; ip -j -d addr show
     section reached; reached
     section known; cat /usr/local/lib/meshctl/nics

@@ -33,6 +33,8 @@ async def problems(cluster: Cluster, facts: Mapping[str, HostFacts]) -> list[Pro
         return []
     node, host = with_resolved_address(topology.nodes[0], facts[topology.nodes[0].name]), cluster.leader
     nic, last = _nic(topology, node), min(int(span.last), int(span.first) + _MAX_PROBED - 1)
+    if nic == node.management_nic and nic not in (facts[node.name].nics or {}):
+        nic = node.installed_nic  # The bond does not exist yet.
     addresses = (str(IPv4Address(number)) for number in range(int(span.first), last + 1))
     result = await arp.probe_addresses(host, nic, addresses, _SECONDS)
     found = parse_output(host.name, result.argv, taken, result.stdout) if result.ok else {}

@@ -11,7 +11,7 @@ from meshctl.contract.role import Problem
 from meshctl.services.network import nicnames as naming
 from meshctl.topology import Node, Plug, Port, Topology
 
-from . import overlaps, shared_nics
+from . import bonds, overlaps, shared_nics
 from .parse import HostFacts, Nic
 
 _BRIDGES = {"bridge", "openvswitch"}
@@ -28,19 +28,23 @@ def check(topology: Topology, node: Node, facts: HostFacts) -> Iterator[Problem]
             "apt-get install iproute2", final=True,
         )  # fmt: skip
         return
+    if unusable := list(bonds.problems(node, facts.nics, _nic_with_address(facts.nics, node.management))):
+        yield from unusable
+        return
+    nics = bonds.expected_nics(node, facts.nics, facts.bond)
     for port in node.ports:
         for plug in port.plugs:
             if plug.nic in dict(node.paths):
                 continue  # The nics role finds this NIC by its path.
             renamed = [] if plug.mac else _renamed_nic_problems(node, plug.nic, facts)
-            yield from renamed or _plug(node, port, plug, facts.nics)
-    yield from _uplink(node, facts, facts.nics)
+            yield from renamed or _plug(node, port, plug, nics)
+    yield from _uplink(node, facts, nics)
     if not inside:
-        yield from _management(node, facts.nics)
-    yield from _shared_uplink_problems(node, facts.nics)
-    yield from shared_nics.problems(topology, node, facts.nics)
-    yield from _lost_address_problems(node, facts.nics, facts.ours)
-    yield from overlaps.problems(topology, node, facts.nics, facts.ours | {node.management})
+        yield from _management(node, nics)
+    yield from _shared_uplink_problems(node, nics)
+    yield from shared_nics.problems(topology, node, nics)
+    yield from _lost_address_problems(node, nics, facts.ours)
+    yield from overlaps.problems(topology, node, nics, facts.ours | {node.management})
 
 
 def notes(node: Node, facts: HostFacts) -> Iterator[str]:

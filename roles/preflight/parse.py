@@ -10,6 +10,7 @@ from meshctl.services.apt.distributions import os_release, version_of
 from meshctl.services.ceph.fsid import fsid
 from meshctl.services.disks import DiskFacts
 from meshctl.services.disks.facts import Sections, of_sections, sections
+from meshctl.services.network import lan_bond
 from meshctl.services.network import nicnames as naming
 from meshctl.services.parsing import parser
 
@@ -83,6 +84,8 @@ class HostFacts:
     """The IP address on which the host accepted meshctl's SSH connection, or "" if it is unknown."""
     desktop: str = ""
     """The unit of the running display manager, or "" if there is none or suspend is disabled."""
+    bond: lan_bond.CreatedBond | None = None
+    """The bond that meshctl has created on the management NIC."""
 
 
 @parser
@@ -125,6 +128,7 @@ def _host_facts(found: Sections) -> HostFacts:
         known=naming.recorded_macs(found.get(("known", ""), "")),
         reached=found.get(("reached", ""), ""),
         desktop=found.get(("desktop", ""), ""),
+        bond=lan_bond.record(found.get(("bond", ""), "")),
     )
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.stock import lan
 from tests.stock.machine import ROOT, copy_disks
-from tests.stock.stages import STAGES
+from tests.stock.stages import BRANCHES, STAGES
 from tests.vagrant.results import Results
 
 NAMES = list(STAGES)
@@ -42,7 +42,7 @@ def create_stage_folder(folder, name):
     if name == NAMES[0]:
         shutil.copyfile(Path(__file__).with_name("topology.yaml"), stage_folder / "meshctl.yaml")
     else:
-        earlier = folder / NAMES[NAMES.index(name) - 1]
+        earlier = folder / [one for one in NAMES[: NAMES.index(name)] if one not in BRANCHES][-1]
         copy_disks(earlier, stage_folder)
         for file in ("key", "meshctl.yaml"):
             shutil.copy(earlier / file, stage_folder)

@@ -21,8 +21,9 @@ from meshctl.lab.network.netns import call_in
 
 NAMESPACE = f"meshctl-stock-{os.getpid()}"
 IN_LAN = ("ip", "netns", "exec", NAMESPACE)
-PORT = "port1"
+PORT, SECOND_PORT = "port1", "port2"
 ROUTER, ADDRESS, MAC = "192.0.2.1", "192.0.2.11", "52:54:00:00:02:11"
+SECOND_MAC = "52:54:00:00:03:11"
 
 _LINKS = f"""link set lo up
 link add lan type bridge

@@ -1,6 +1,8 @@
 """An emulated PC with UEFI, NVMe disks and an e1000e NIC. Each stage starts from the disks of the one before."""
 
+import json
 import shutil
+import socket
 import subprocess
 import sys
 import time
@@ -10,16 +12,21 @@ from pathlib import Path
 
 from tests.installer.machine import CPU, FIRMWARE
 from tests.stock.images import KERNEL_OPTIONS, ROOT_LABEL
-from tests.stock.lan import ADDRESS, IN_LAN, MAC, PORT
+from tests.stock.lan import ADDRESS, IN_LAN, MAC, PORT, SECOND_MAC, SECOND_PORT
 
 ROOT = Path(__file__).resolve().parents[2]
 SYSTEM_DISK, VARIABLES, STATE = "system.qcow2", "variables.fd", "state"
 OSD_DISK, SECOND_DISK, DB_DISK = CEPH_DISKS = ("osd.raw", "second.raw", "db.raw")
+_MONITOR = "monitor"
+_HAS_STARTED = "systemctl is-system-running --wait | grep -xE 'running|degraded'"
 _BOOT_SECONDS = 1200
 _COMMAND_SECONDS = 900
 _BOOTSTRAP_SECONDS = 3 * 3600
 
 _SSH = ("ssh", "-F", "none", "-i", "key", "-o", "BatchMode=yes", "-o", "ConnectTimeout=60", "-o", "LogLevel=ERROR")
+_SSH += ("-o", "ServerAliveInterval=60")
+_MESHCTL = (*IN_LAN, "env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "meshctl")
+_MESHCTL += (f"--state-dir={STATE}", "--ssh-config=none")
 _ANY_HOST_KEY = ("-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null")
 
 # The first OSD's disk has sectors of 4 KiB. This machine's page cache survives the host's power loss, so QEMU does
@@ -28,12 +35,24 @@ _QEMU = f"""qemu-system-x86_64 -nodefaults -display none -machine q35 -cpu {CPU}
     -accel tcg,tb-size=1024 -serial chardev:console -chardev file,id=console,append=on,path=console.log
     -drive if=pflash,format=raw,readonly=on,file={FIRMWARE}/OVMF_CODE_4M.fd
     -drive if=pflash,format=raw,file={VARIABLES}
-    -netdev tap,id=lan,ifname={PORT},script=no,downscript=no -device e1000e,netdev=lan,mac={MAC},romfile=,addr=2
+    -qmp unix:{_MONITOR},server=on,wait=off
     -drive if=none,id=system,format=qcow2,cache=unsafe,file={SYSTEM_DISK} -device nvme,drive=system,serial=system,addr=3
     -drive if=none,id=osd,format=raw,cache=unsafe,discard=unmap,file={OSD_DISK}
     -device nvme,drive=osd,serial=osd,addr=4,logical_block_size=4096,physical_block_size=4096
     -drive if=none,id=second,format=raw,cache=unsafe,file={SECOND_DISK} -device nvme,drive=second,serial=second,addr=5
     -drive if=none,id=db,format=raw,cache=unsafe,file={DB_DISK} -device nvme,drive=db,serial=db,addr=6"""
+
+
+_ONE_NIC = f"""-netdev tap,id={PORT},ifname={PORT},script=no,downscript=no
+    -device e1000e,netdev={PORT},mac={MAC},romfile=,addr=2"""
+
+# The switch reads the frames from the ports in user space, and cannot complete offloaded checksums. The host does not
+# notice a pulled cable on the e1000e of QEMU 7.2. LACP needs NICs that report their speed.
+_VIRTIO = "virtio-net-pci,speed=1000,duplex=full,romfile="
+_TWO_NICS = f"""-netdev tap,id={PORT},ifname={PORT},script=no,downscript=no,vnet_hdr=off
+    -device {_VIRTIO},netdev={PORT},mac={MAC},addr=2
+    -netdev tap,id={SECOND_PORT},ifname={SECOND_PORT},script=no,downscript=no,vnet_hdr=off
+    -device {_VIRTIO},netdev={SECOND_PORT},mac={SECOND_MAC},addr=7"""
 
 
 def create_disks(folder: Path, system_disk: Path) -> None:
@@ -88,9 +107,7 @@ class Machine:
     @contextmanager
     def started_meshctl(self, command, *arguments):
         """Start meshctl in the LAN, and kill it if it still runs at the end of the block."""
-        options = [f"--state-dir={STATE}", "--ssh-config=none"]
-        argv = [*IN_LAN, "env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "meshctl", *options, command, *arguments]
-        with subprocess.Popen(argv, cwd=self.folder, stdin=subprocess.DEVNULL) as process:
+        with subprocess.Popen([*_MESHCTL, command, *arguments], cwd=self.folder, stdin=subprocess.DEVNULL) as process:
             try:
                 yield process
             finally:
@@ -101,6 +118,34 @@ class Machine:
         with self.started_meshctl(command, *arguments) as process:
             seen = process.wait(_BOOTSTRAP_SECONDS)
         assert seen == status, f"`meshctl {' '.join((command, *arguments))}` exited with {seen} instead of {status}"
+
+    def meshctl_output(self, *arguments, status=0):
+        """Run meshctl in the LAN, check its exit status, and return its output as one line."""
+        result = subprocess.run(
+            [*_MESHCTL, *arguments], cwd=self.folder, input="", capture_output=True, text=True,
+            timeout=_COMMAND_SECONDS, check=False,
+        )  # fmt: skip
+        output = result.stdout + result.stderr
+        print(output, flush=True)
+        assert result.returncode == status, f"`meshctl {' '.join(arguments)}` exited with {result.returncode}"
+        return " ".join(output.split())
+
+    def set_link(self, port, *, up):
+        """Pull or plug the cable on a port of the LAN. Both the NIC and the switch notice that."""
+        subprocess.run([*IN_LAN, "ip", "link", "set", port, "up" if up else "down"], check=True)
+        requests = ({"execute": "qmp_capabilities"}, {"execute": "set_link", "arguments": {"name": port, "up": up}})
+        with socket.socket(socket.AF_UNIX) as monitor:
+            monitor.connect(str(self.folder / _MONITOR))
+            with monitor.makefile() as lines:
+                replies = (reply for reply in map(json.loads, lines) if reply.keys() & {"return", "error"})
+                for request in requests:
+                    monitor.sendall(json.dumps(request).encode())
+                    assert next(replies) == {"return": {}}
+
+    def reboot(self):
+        boot = self.output("cat /proc/sys/kernel/random/boot_id")
+        self.ssh("systemctl --no-block reboot", check=False)  # The connection can close before the command ends.
+        self.wait_for(f"! grep -q {boot} /proc/sys/kernel/random/boot_id && {_HAS_STARTED}", _BOOT_SECONDS)
 
     def cut_power(self):
         """Stop the machine at once. It loses whatever its kernel has not written to the disks."""
@@ -113,12 +158,12 @@ class Machine:
 
 
 @contextmanager
-def running(folder: Path, *, kernel_from: Path | None = None):
+def running(folder: Path, *, kernel_from: Path | None = None, two_nics: bool = False):
     """Boot the machine, wait until systemd has started it, and shut it down afterwards unless it has lost its power.
 
     With `kernel_from`, QEMU loads the kernel and the initramfs from that directory instead of starting a boot loader.
     """
-    argv = [*IN_LAN, "setpriv", "--pdeathsig=KILL", *_QEMU.split()]
+    argv = [*IN_LAN, "setpriv", "--pdeathsig=KILL", *_QEMU.split(), *(_TWO_NICS if two_nics else _ONE_NIC).split()]
     if kernel_from:
         argv += ["-kernel", kernel_from / "vmlinuz", "-initrd", kernel_from / "initrd.img"]
         argv += ["-append", f"root=LABEL={ROOT_LABEL} ro quiet {KERNEL_OPTIONS}"]
@@ -126,7 +171,7 @@ def running(folder: Path, *, kernel_from: Path | None = None):
     with subprocess.Popen(argv, cwd=folder, stdin=subprocess.DEVNULL, start_new_session=True) as qemu:
         machine = Machine(folder, qemu)
         try:
-            machine.wait_for("systemctl is-system-running --wait | grep -xE 'running|degraded'", _BOOT_SECONDS)
+            machine.wait_for(_HAS_STARTED, _BOOT_SECONDS)
             yield machine
             if qemu.poll() is None:
                 machine.shut_down()

@@ -5,6 +5,7 @@ import subprocess
 from pathlib import Path
 
 from tests.stock import images, lvm
+from tests.stock.bonds import bond, bond_networkd, bond_vlan
 from tests.stock.lan import ADDRESS, IN_LAN, ROUTER
 from tests.stock.machine import DB_DISK, OSD_DISK, SECOND_DISK, create_disks, running
 
@@ -175,5 +176,9 @@ def _assert_bridge(machine):
     _assert_lease_on(machine, "lan")
 
 
-_ORDER = (disks, boot_loader, bridge, packages, power_loss, resume, container, second_osd, destroy)
+_BRANCHES = (bond, bond_vlan, bond_networkd)
+BRANCHES = {stage.__name__ for stage in _BRANCHES}
+"""The stages whose disks no later stage uses."""
+
+_ORDER = (disks, *_BRANCHES, boot_loader, bridge, packages, power_loss, resume, container, second_osd, destroy)
 STAGES = {stage.__name__: stage for stage in _ORDER}

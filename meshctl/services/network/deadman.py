@@ -32,8 +32,8 @@ from meshctl.host.wait import until
 from meshctl.reminders import waiting_for
 from meshctl.topology import Topology
 
-_IFUPDOWN = Path(__file__).with_name("ifupdown.sh").read_bytes()
-SCRIPT = _IFUPDOWN + Path(__file__).with_name("deadman.sh").read_bytes()
+_FUNCTIONS = b"".join(Path(__file__).with_name(name).read_bytes() for name in ("ifupdown.sh", "bonds.sh"))
+SCRIPT = _FUNCTIONS + Path(__file__).with_name("deadman.sh").read_bytes()
 
 DEADLINE = 15.0
 """The seconds until the host rolls back an unconfirmed change.
@@ -124,13 +124,13 @@ class Guard:
     async def detach(self, script: bytes, arguments: Sequence[str], *, reason: str) -> None:
         """Start a shell script that finishes the change, in a unit that does not depend on the connection.
 
-        The script must wait for its effect, and may use the functions of `ifupdown.sh`. The change is confirmed only
-        after the script has succeeded. If the script fails, the host rolls back at once.
+        The script must wait for its effect, and may use the functions of `ifupdown.sh` and `bonds.sh`. The change is
+        confirmed only after the script has succeeded. If the script fails, the host rolls back at once.
         """
         self.detached = True
         with suppress(*_INTERRUPTED):  # The confirmation finds out whether the script has started.
             argv = ["sh", f"{FOLDER}/deadman", "detach", *arguments]
-            await self.host.run(argv, reason=reason, stdin=_IFUPDOWN + script)
+            await self.host.run(argv, reason=reason, stdin=_FUNCTIONS + script)
 
     async def activate(
         self, commands: Awaitable[None], what: str, probe: Callable[[], Awaitable[str]], *, seconds: float

@@ -6,7 +6,7 @@
 #   confirm TOKEN [detached]              keep the change, once its script has succeeded; nothing is left behind
 #   rollback TOKEN|now|boot               take it back; prints what was done, also when it has been done before
 #
-# deadman.py puts the functions of ifupdown.sh before this script, and names its exit codes.
+# deadman.py puts the functions of ifupdown.sh and bonds.sh before this script, and names its exit codes.
 # MESHCTL_ROOT is the root of another system (for tests).
 set -u
 export LC_ALL=C
@@ -64,6 +64,7 @@ remember_files() {
 remember_kernel() {
 	: >"$K/names"
 	: >"$K/sysctls"
+	: >"$K/bonds"
 	ip -o link show >"$K/links"
 	ip -o addr show >"$K/addresses"
 	ip -4 route show >"$K/routes-4"
@@ -71,6 +72,7 @@ remember_kernel() {
 	[ ! -e "$R/run/network/ifstate" ] || cp "$R/run/network/ifstate" "$K/ifstate"
 	for nic; do
 		echo "$nic" >>"$K/names"
+		[ ! -d "$R/sys/class/net/$nic/bonding" ] || echo "$nic $(bond_settings "$nic")" >>"$K/bonds"
 		ip addr save dev "$nic" >"$K/nics/$nic" 2>/dev/null || rm -f "$K/nics/$nic" # no such NIC
 		for key in ipv4/conf/"$nic"/forwarding ipv4/conf/"$nic"/rp_filter \
 			ipv6/conf/"$nic"/forwarding ipv6/conf/"$nic"/accept_ra; do
@@ -214,6 +216,7 @@ networkd_was_enabled() { ! grep -qx UnitFileState=disabled "$D/before/networkd";
 
 # Twice, because networkd continues for a moment after it has answered.
 restore_kernel() {
+	restore_bonds
 	if ! networkd_was_active; then
 		systemctl stop systemd-networkd.socket systemd-networkd.service
 	elif [ -s "$D/report.new" ]; then
@@ -231,6 +234,16 @@ restore_kernel() {
 			echo "$value" >"$R/proc/sys/net/$key"
 		done <"$K/sysctls"
 	done 2>/dev/null
+}
+
+# No network program changes the mode of a bond that exists.
+restore_bonds() {
+	while read -r nic settings; do
+		[ -d "$R/sys/class/net/$nic/bonding" ] || continue
+		[ "$(bond_settings "$nic")" != "$settings" ] || continue
+		# shellcheck disable=SC2086  # the settings are several words
+		reset_bond "$nic" $settings && tell "restored the settings of the bond $nic"
+	done <"$K/bonds"
 }
 
 # Its DHCP clients run for single devices, and an address without one ends with its lease. A device goes down with the

@@ -1,14 +1,19 @@
 """Lint rules for bonded cables."""
 
+import re
 from collections.abc import Iterator
 
+from meshctl.topology.document import LanBond
+from meshctl.topology.interfaces import on_other_parent, vlan_parent
 from meshctl.topology.lint.rules import Hit, Severity, rule
-from meshctl.topology.model import Topology
+from meshctl.topology.model import Node, Topology
 
 _GROUPED = {"802.3ad": "an LACP group", "balance-rr": "a static group", "balance-xor": "a static group"}
 """The bonding modes that use one MAC address on several ports, with the port group that a switch needs for each."""
 
 _ONE_SIDED = frozenset({"balance-tlb", "balance-alb"})
+
+_LAN_BOND_NAME = re.compile(r"bond[^.]*(\.[1-9][0-9]*)?")
 
 
 @rule(Severity.ERROR)
@@ -80,3 +85,32 @@ def bond_through_switch(topology: Topology) -> Iterator[Hit]:
         if cable.bond and cable.switch and cable.bond.mode in _GROUPED:
             text = f"{cable.bond.mode} needs {_GROUPED[cable.bond.mode]} on the switch for each end of {cable}"
             yield ("cables", i, "bond"), text
+
+
+@rule(Severity.ERROR)
+def lan_bond(topology: Topology) -> Iterator[Hit]:
+    """Check that a host with `bond` names that bond as its `management_nic`, and uses the members for nothing else.
+
+    The bond takes the place of its members. It has the host's address, and it carries the VLANs and the bridge.
+    """
+    for node in topology.nodes:
+        if node.bond:
+            yield from ((("nodes", node.name, "bond"), text) for text in _lan_bond_faults(node, node.bond))
+
+
+def _lan_bond_faults(node: Node, bond: LanBond) -> Iterator[str]:
+    name = node.management_trunk
+    if not _LAN_BOND_NAME.fullmatch(node.management_nic):
+        example = on_other_parent(node.management_nic, "bond0")
+        yield f"`management_nic` must name the bond, and begin with `bond`; write `management_nic: {example}`"
+        return
+    if bond.min_links > len(bond.nics):
+        yield f"min_links is {bond.min_links}, but `nics` lists only {len(bond.nics)}"
+    used = {*(plug.nic for plug in node.plugs), *(one.parent for one in node.attachments), node.uplink_plug or ""}
+    for nic in dict.fromkeys(bond.nics):
+        if bond.nics.count(nic) > 1:
+            yield f"{nic} is listed twice"
+        elif nic in {name, "lo"} or "." in nic or nic.startswith("wl"):
+            yield f"{nic} cannot be a member of {name}; list only wired NICs"
+        elif nic in map(vlan_parent, used):
+            yield f"{nic} is a member of {name}; write {name} wherever else the topology names {nic} for {node.name}"

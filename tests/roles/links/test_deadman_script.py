@@ -447,6 +447,29 @@ def test_symbolic_link_is_put_back_as_one(root: Root) -> None:
     assert root.file(ETH1).readlink() == Path("/dev/null")
 
 
+@pytest.mark.parametrize("mode", ["802.3ad 4", "active-backup 1"])
+def test_a_bond_gets_its_mode_back_without_being_deleted(root: Root, mode: str) -> None:
+    settings = {"mode": "802.3ad 4", "xmit_hash_policy": "layer3+4 1", "min_links": "1", "lacp_rate": "fast 1"}
+    for name, value in (settings | {"slaves": "eth1"}).items():
+        root.write(f"/sys/class/net/eth7/bonding/{name}", f"{value}\n")
+    root.write("/sys/class/net/eth7/address", "02:00:00:00:00:01\n")
+    root.arm()
+    root.write("/sys/class/net/eth7/bonding/mode", f"{mode}\n")
+    report = root.ok("rollback", "t1")
+    reset = [
+        "ip link set dev eth7 down",
+        "ip link set dev eth1 nomaster",
+        "ip link set dev eth7 type bond mode 802.3ad xmit_hash_policy layer3+4 min_links 1 lacp_rate fast",
+        "ip link set dev eth7 address 02:00:00:00:00:01",
+        "ip link set dev eth1 down",
+        "ip link set dev eth1 master eth7",
+        "ip link set dev eth7 up",
+    ]
+    changed = mode != settings["mode"]
+    assert (root.asked("ip")[: len(reset)] == reset) == changed
+    assert report == (["restored the settings of the bond eth7"] if changed else [])
+
+
 @pytest.mark.needs("shellcheck")
 def test_shellcheck_is_content() -> None:
     done = subprocess.run(["shellcheck", "-"], input=deadman.SCRIPT, capture_output=True, check=False)

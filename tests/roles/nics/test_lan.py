@@ -8,7 +8,7 @@ import pytest
 from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
-from meshctl.roles.nics import lan
+from meshctl.roles.nics import lan, turns
 from meshctl.roles.nics.parse import Device, devices, keeper
 from meshctl.roles.nics.removal import REMOVAL
 from meshctl.roles.nics.role import Nics
@@ -101,13 +101,13 @@ async def test_the_port_of_an_earlier_versions_bridge_gets_allow_hotplug_without
 async def test_a_finished_but_unconfirmed_bridge_does_not_count_as_settled():
     host, declared = fake(links=AFTER).on("cat -- *pending", "token boot\n"), []
     cluster = cluster_of(golden.topology("three-ports"), {"node1": host})
-    await lan.converge(cluster.topology.nodes[0], host, replace(cluster, pending=lambda: declared.append(True)))
+    await turns.converge(cluster.topology.nodes[0], host, replace(cluster, pending=lambda: declared.append(True)))
     assert declared
 
 
 def test_conditions_that_a_bridge_cannot_fulfil_are_taken_back():
     kept = keeper("networkd /etc/x.network\nmatch Type\nmatch MACAddress\n")
-    files = lan._files("eth0", "lan", Device("eth0", "02:00:00:00:00:01", 1500, "", "", "", frozenset()), kept)
+    files = lan.bridge_files("eth0", "lan", Device("eth0", "02:00:00:00:00:01", 1500, "", "", "", frozenset()), kept)
     assert (
         "[Match]\nName=\nType=\nName=lan\n" in files["/etc/systemd/network/x.network.d/meshctl.conf"].content.decode()
     )
@@ -115,11 +115,14 @@ def test_conditions_that_a_bridge_cannot_fulfil_are_taken_back():
 
 async def test_no_other_host_is_tried_after_one_that_was_cut_off():
     topology = golden.topology("three-ports")
-    hosts = {node.name: FakeHost(node.name).on("cat -- *", status=1).on(LOOK, "no JSON") for node in topology.nodes[:2]}
-    cluster, turns = cluster_of(topology, hosts), lan.BridgeQueue()
+    hosts = {
+        node.name: FakeHost(node.name).on("cat -- *pending", status=1).on(LOOK, "no JSON")
+        for node in topology.nodes[:2]
+    }
+    cluster, queue = cluster_of(topology, hosts), turns.ChangeQueue()
     for node, why in zip(topology.nodes, ("JSON", "because the same change failed on node1"), strict=False):
         with pytest.raises(HostError, match=why):
-            await turns.converge(node, hosts[node.name], cluster)
+            await queue.converge(node, hosts[node.name], cluster)
 
 
 async def test_destroy_gives_the_nic_its_addresses_back():

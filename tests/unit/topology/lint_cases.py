@@ -41,6 +41,11 @@ def bonded(
     return TRIANGLE.replace("- node1:eth1 <-> node2:eth2", f"- {{cable: '{cable}', bond: {bond}}}")
 
 
+def lan_bonded(settings: str) -> str:
+    """The triangle with more settings for its first host."""
+    return TRIANGLE.replace("address: 172.31.0.11", f"address: 172.31.0.11, {settings}")
+
+
 def tagged(one: str, two: str) -> str:
     """The triangle with one NIC per host in a switch, and a VLAN for each pair; settings of the first two cables."""
     cables = (
@@ -225,6 +230,7 @@ CASES = {
     "bridge-name": TRIANGLE.replace("nic: eth3", "nic: eth3\n  bridge: eth0"),
     "bond-name": bonded(cable="node1:lo <-> node2:bond0"),
     "bond-min-links": bonded(", min_links: 3"),
+    "lan-bond": lan_bonded("bond: [eth0, eth7]"),
     "bond-of-one": bonded(strands="eth1 <-> eth2"),
     "bond-mode-direct": bonded(", mode: balance-alb"),
     "bond-through-switch": bonded().replace("bond: {", "switch: true, bond: {"),

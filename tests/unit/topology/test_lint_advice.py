@@ -7,7 +7,7 @@ import pytest
 
 from meshctl.topology.lint import RULES
 from tests.unit.topology.certificates import PEM
-from tests.unit.topology.lint_cases import AGE, CASES, TRIANGLE, filtered, findings, router_pair
+from tests.unit.topology.lint_cases import AGE, CASES, TRIANGLE, filtered, findings, lan_bonded, router_pair
 
 END = ""
 """The key of an edit that appends its text to the file."""
@@ -39,6 +39,7 @@ SECOND_PROVIDER = "      provider2: {address: 203.0.113.3, asn: 64602}\n"
 THIRD_DISK = {"0.12}": "0.12, disks: [/dev/sdb]}", "0.11}": "0.11, disks: [/dev/sdb]}"}
 VM_ROUTES = {END: "ospf: {redistribute: [10.50.1.8/29]}\n"}
 NVME = "'/dev/disk/by-path/pci-0000:03:00.0-nvme-1'"
+BOND0 = "management_nic: bond0, bond: "
 
 FIXES = [
     Fix("acl-egress", 'add `destination: "@external"`', {"allow}": 'allow, destination: "@external"}'}),
@@ -178,6 +179,16 @@ FIXES = [
     Fix("instance-uses", "known: overlay", {"overlya": "overlay"}),
     Fix("ipv6-only", "use ospf", {"openfabric": "ospf"}),
     Fix("kernel-name", "a name such as lan1", {"{eth1:": "{lan1:", "node2:eth1": "node2:lan1"}),
+    Fix("lan-bond", "write `management_nic: bond0`", {"bond: [": "management_nic: bond0, bond: ["}),
+    Fix("lan-bond", "eth7 is listed twice", {"eth7, eth7": "eth7"}, lan_bonded(f"{BOND0}[eth0, eth7, eth7]")),
+    Fix("lan-bond", "list only wired NICs", {"wlan0": "eth7"}, lan_bonded(f"{BOND0}[eth0, wlan0]")),
+    Fix("lan-bond", "lists only 1", {"[eth0]": "[eth0, eth7]"}, lan_bonded(f"{BOND0}{{nics: [eth0], min_links: 2}}")),
+    Fix(
+        "lan-bond",
+        "write bond0 wherever else",
+        {"uplink_nic: eth7": "uplink_nic: bond0", "nic: eth3": "nic: eth3\n  vlan: 9"},
+        lan_bonded(f"uplink_nic: eth7, {BOND0}[eth0, eth7]"),
+    ),
     Fix("lan-network", "a name like home", {"{eth0:": "{home:"}),
     Fix("local-reads", "with Debian's Ceph", {"local_reads: true": "local_reads: false"}),
     Fix("loopback-outside", "not in mesh.loopbacks", {"10.99.0.1": "10.50.1.99"}),

@@ -1,0 +1,1 @@
+"""The nics_bond role."""
