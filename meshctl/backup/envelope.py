@@ -68,12 +68,18 @@ class Envelope:
                 pyrage.decrypt_io(sealed, plain, self.seal.identities(what))
         except pyrage.DecryptError as error:
             key = "this passphrase" if self.passphrase is not None else self.seal.identity
-            raise SecretsError(
-                f"{what} cannot be decrypted with {key}: {error}",
-                advice="Run `head -c 300` on the file to see its header, which lists the accepted key types. "
-                "If the header was modified, no key can decrypt the file.",
-            ) from error
+            raise SecretsError(f"{what} cannot be decrypted with {key}: {error}", advice=_advice(error)) from error
         except BrokenPipeError:  # the reader stopped early and reports its own error
             return
         except OSError as error:
             raise DamagedError(f"{what} is damaged or truncated: {error}", advice="Use a different archive.") from error
+
+
+def _advice(error: Exception) -> str:
+    """Return the advice for an error of pyrage, which refuses a passphrase that takes too long at the present speed."""
+    if "Excessive work parameter" in str(error):
+        return "This machine is too busy or too slow. Repeat the command when it is idle, or on a faster machine."
+    return (
+        "Run `head -c 300` on the file to see its header, which lists the accepted key types. "
+        "If the header was modified, no key can decrypt the file."
+    )

@@ -101,6 +101,14 @@ async def test_damage_is_noticed(tmp_path: Path, envelope: Envelope) -> None:
         inspect(path, envelope)
 
 
+def test_a_passphrase_that_takes_too_long_is_not_blamed_on_the_archive(tmp_path: Path) -> None:
+    salt, body = "A" * 22, "A" * 43
+    (path := tmp_path / "b").write_text(f"age-encryption.org/v1\n-> scrypt {salt} 40\n{body}\n--- {body}\n{'x' * 64}")
+    with pytest.raises(SecretsError) as raised:
+        inspect(path, Envelope(PLAIN, "correct horse"))
+    assert "when it is idle" in raised.value.advice
+
+
 async def test_a_list_that_lies_is_noticed(tmp_path: Path, envelope: Envelope) -> None:
     path = tmp_path / "b"
     async with Archive(path, envelope) as archive:
