@@ -2,6 +2,6 @@
 
 from meshctl import former
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 former.install()
