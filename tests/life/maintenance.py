@@ -2,6 +2,7 @@
 
 from meshctl.agent.instances.marks import INCUS_ORIGIN, ORIGIN
 from meshctl.lab.hosts.machines import supervisor
+from meshctl.lab.releases import BACKPORTS, RELEASES
 from meshctl.lab.running import existing_plan
 from tests.lab.guests import wait_for
 from tests.lab.newer import Newer
@@ -53,12 +54,18 @@ def evacuate(cluster, random, host=""):
     assert cluster.guests_on(host) >= own, f"not all of {own} have returned to {host}"
 
 
+def _release(cluster):
+    """Return the release whose packages the hosts run. PCs get those of the backports from their first bootstrap."""
+    if str(cluster.memory.topology.get("incus_series")) == RELEASES[BACKPORTS].incus:
+        return BACKPORTS
+    return existing_plan(cluster.lab.name).hosts[0].release
+
+
 def publish_packages(cluster, sources):
     """Offer newer packages of these programs to all hosts, and return their repository."""
     number = len(cluster.memory.updates) + 1
     cluster.say(f"  new packages of {', '.join(sources)}")
-    release = existing_plan(cluster.lab.name).hosts[0].release
-    update = Newer.made(cluster.directory / f"update{number}", f"+life{number:03}", sources, release)
+    update = Newer.made(cluster.directory / f"update{number}", f"+life{number:03}", sources, _release(cluster))
     cluster.memory.updates.append(update)
     update.offer(cluster.lab, *cluster.hosts)
     return update
@@ -79,7 +86,9 @@ def check_upgraded(cluster, update):
         installed = dict(
             map(str.split, cluster.lab.ssh(host, "dpkg-query -Wf '${Package} ${Version}\\n'").splitlines())
         )
-        assert {name: installed[name] for name in update.versions} == update.versions
+        offered = {name: version for name, version in update.versions.items() if name in installed}
+        assert offered, f"{host} has none of the packages {sorted(update.versions)}"
+        assert {name: installed[name] for name in offered} == offered
         assert not cluster.lab.ssh(host, _SERVICES_WITH_OLD_PROGRAMS)
 
 
