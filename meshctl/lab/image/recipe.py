@@ -218,8 +218,8 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     `full` has all cluster packages installed. `bare` has only sshd, and offers the cluster packages in a local
     repository. `monitored` is `full` plus a local repository for `monitoring`, `ups` and `floating`. `kernel` has
     the packages of `full`, Debian's kernel and AppArmor, and replaces no program. `pc` is like `bare`, but has
-    ifupdown instead of systemd-networkd, a German locale and Debian's timers. On Debian 13, `bare` and `pc` offer both
-    series of Incus.
+    ifupdown instead of systemd-networkd, a German locale and Debian's timers, and offers the packages of `monitored`
+    too. On Debian 13, `bare` and `pc` offer both series of Incus.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
     files = _FILES | (_VM_FILES if RUNS_VMS else {})
@@ -236,7 +236,8 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
         return Recipe(KERNEL, packages, files=_KERNEL_FILES, diverted=(), release=release)
     if name == PC:
         enabled = ("networking.service", "ssh.service")
-        return Recipe(PC, _PC_PACKAGES, stack, (), enabled, _PC_MASKED, files | _PC_FILES, release=release, format=2)
+        wanted = (*stack, *_OF_SECTIONS)
+        return Recipe(PC, _PC_PACKAGES, wanted, (), enabled, _PC_MASKED, files | _PC_FILES, release=release, format=2)
     if name == "bare":
         alternatives = (*NETWORKS, *(LIKE_UBUNTU if RELEASES[release].from_sid else ()))
         return Recipe("bare", _HOST, stack, alternatives, files=files, release=release, format=2)
