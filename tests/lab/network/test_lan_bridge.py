@@ -65,9 +65,14 @@ def lifetime(lab: Lab, device: str) -> int:
     return int(lab.ssh("node1", f"ip -4 -o address show dev {device}").split("valid_lft ")[1].split("sec")[0])
 
 
-def check_network(lab: Lab, device: str) -> None:
-    """Check that this device alone has the address and the default route, and that no change is pending."""
+def check_network(lab: Lab, device: str, *, allow_link_local: bool = False) -> None:
+    """Check that this device alone has the address and the default route, and that no change is pending.
+
+    dhcpcd keeps a link-local address if it got no lease during a rollback; see the README of the role nics.
+    """
     addresses = lab.ssh("node1", "ip -4 -o address show scope global").splitlines()
+    if allow_link_local:
+        addresses = [line for line in addresses if " inet 169.254." not in line]
     assert [line.split()[1:4:2] for line in addresses] == [[device, f"{ADDRESS}/24"]]
     assert lab.ssh("node1", "ip -4 route show default").split()[:5] == ["default", "via", GATEWAY, "dev", device]
     assert lab.there("node1", f"test -e {deadman.PENDING}").returncode == 1
@@ -81,11 +86,6 @@ def check_renewal(lab: Lab, device: str) -> None:
         assert now > 5
         before = now
         time.sleep(2)
-
-
-def remove_link_local_address(lab: Lab) -> None:
-    """Remove the address that dhcpcd keeps if it got no lease during a rollback; see the README of the role nics."""
-    lab.ssh("node1", f"ip -4 address flush dev {NIC} to 169.254.0.0/16")
 
 
 def carrier_changes(lab: Lab) -> str:
@@ -147,8 +147,7 @@ def test_a_bridge_that_gets_no_lease_is_rolled_back(lab: Lab) -> None:
     assert f"instead of {ADDRESS}" in said
     assert carrier_changes(lab) == before
     check_renewal(lab, NIC)
-    remove_link_local_address(lab)
-    check_network(lab, NIC)
+    check_network(lab, NIC, allow_link_local=True)
 
 
 def test_a_failing_ifup_is_rolled_back_at_once(lab: Lab) -> None:
@@ -159,8 +158,7 @@ def test_a_failing_ifup_is_rolled_back_at_once(lab: Lab) -> None:
     assert done.returncode == 4, said
     assert "ifup: failed to bring up" in said
     check_renewal(lab, NIC)
-    remove_link_local_address(lab)
-    check_network(lab, NIC)
+    check_network(lab, NIC, allow_link_local=True)
 
 
 def test_a_port_that_must_go_down_waits_for_spanning_tree(lab: Lab) -> None:
