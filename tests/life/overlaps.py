@@ -15,7 +15,7 @@ KILL_POINTS = {
     "backup": (r"^incus\.volumes",),
     "restore_instance": (r"^incus\.restore",),
     "roll_back": (r"^incus\.set-aside", r"^incus\.restore"),
-    "replace_disk": (r"retire from", r"^ceph_osd@"),
+    "replace_disk": (r"ceph_osd\.retire-from", r"^ceph_osd@"),
     "replace_host": (r"ceph_mon\.remove-from", r"ovn\.remove-from", r"incus\.remove-from", r"^ceph_osd@", r"^incus@"),
     "shutdown": (r"\.shutdown",),
 }
