@@ -28,10 +28,10 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 NODES = ("node1", "node2", "node3")
 HERE = "172.31.0.253"
 IDENTITY = pyrage.x25519.Identity.generate()
-ALWAYS = f"""{(ROOT / TRIANGLE).read_text().replace("172.31.0.13", "node3.example.net")}
+CLUSTER = f"""{(ROOT / TRIANGLE).read_text().replace("172.31.0.13", "node3.example.net")}
 secrets: {{age_recipients: [{IDENTITY.to_public()}]}}
-monitoring: {{webhook: {{url: "http://{HERE}/hook"}}}}
 """
+ALWAYS = f'{CLUSTER}monitoring: {{webhook: {{url: "http://{HERE}/hook"}}}}\n'
 NOW = "systemctl start meshctl-timers.service"
 CERTIFICATE = "/etc/ovn/pki/cert.pem"
 
@@ -155,7 +155,17 @@ def test_the_hosts_reboot_each_other_once(lab):
     assert after == {boot(lab, node) for node in NODES}
 
 
-def test_without_the_sections_nothing_is_left(lab):
+def test_with_monitoring_alone_the_timers_go_and_the_examiner_stays(lab):
     stated(lab, "")
-    assert not lab.ssh("node2", "find /etc /var/lib /usr/local/lib -name 'meshctl-timers*' -o -name 'meshctl-ssh*'")
-    lab.ssh("node2", "! ss -Hltn | grep :9486 && ! ceph config-key ls | grep timers")
+    assert not lab.ssh("node2", "find /etc -name 'meshctl-timers*'")
+    assert not lab.ssh("node2", "find /var/lib/meshctl-timers /usr/local/lib/meshctl -name ca.pem -o -name rclone.conf")
+    lab.ssh("node2", "! ceph config-key ls | grep timers")
+    lab.ssh("node2", "systemctl is-active meshctl-examiner && ss -Hltn | grep :9486")
+
+
+def test_without_the_sections_nothing_is_left(lab):
+    Path(lab.topology).write_text(CLUSTER)
+    lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={key(lab)}")
+    names = "-name 'meshctl-timers*' -o -name 'meshctl-ssh*' -o -name 'meshctl-examiner*'"
+    assert not lab.ssh("node2", f"find /etc /var/lib /usr/local/lib {names}")
+    lab.ssh("node2", "! ss -Hltn | grep :9486 && ! test -e /usr/local/lib/meshctl/timers")
