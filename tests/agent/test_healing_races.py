@@ -3,8 +3,11 @@
 The simulation asserts after every step that no disk has two writers.
 """
 
+from functools import partial
+
 import pytest
 
+from meshctl.agent.healing import facts
 from meshctl.agent.instances import marks, moving
 from tests.fakes.healing_cluster import MIGRATION
 from tests.fakes.healing_faults import Faults
@@ -126,6 +129,20 @@ def test_an_instance_is_healed_if_its_host_is_lost_again_before_it_has_started(f
     faults.once_after("node3: restore", lambda: faults.power_off(cluster.hosts["node3"], FOR_GOOD))
     faults.once_after("node3: restore", lambda: cluster.sql("DELETE FROM instances_backups"))
     assert settle(faults).host_of("web").name != "node3"
+
+
+@pytest.mark.parametrize("seconds", [0, 1, 100])
+def test_a_virtual_machine_is_healed_if_its_migration_is_recorded_after_the_target_was_fenced(faults, seconds):
+    """The source has handed the guest over, and Incus 7 records the move only when it gives up on the target."""
+    cluster = faults.cluster
+    _, node2, node3 = cluster.hosts.values()
+    faults.power_off(node3, FOR_GOOD)
+    del node2.copies["vm2"]
+    record_move = partial(cluster.sql, "UPDATE instances SET node_id = 3 WHERE name = 'vm2'")
+    faults.once_after("blocklist add", lambda: cluster.scheduler.after(seconds, record_move))
+    assert settle(faults).runs(cluster.host_of("vm2"), "vm2")
+    assert sum(": move vm2" in event for event in cluster.events) == 1
+    assert len(facts.storage(cluster).record("node3").losses) == 1
 
 
 def test_an_instance_that_starts_despite_an_error_is_not_recorded_as_stopped():

@@ -209,12 +209,27 @@ def test_an_agent_that_has_lost_the_lease_does_not_fence(host):
 
 def test_the_lease_is_released_when_nothing_is_left_to_do(host):
     finished = storage_with(HealingRecord(out=True), fenced=True)
-    assert (host.step(OUT, finished), host.done) == (False, ["release"])
+    assert (host.step(replace(OUT, silence=0), finished), host.done) == (False, ["release"])
     host.web.running = False
+    assert (host.step(OUT, finished), host.done) == (False, ["inventory", "release"])
     assert (host.step(LOST, storage_with()), host.done) == (False, ["inventory", "release"])
-    assert (host.step(OUT, finished, has_lease=False), host.done) == (False, [])
+    assert (host.step(OUT, finished, has_lease=False), host.done) == (False, ["inventory"])
     host.takeover.restarts.starts.hosts = {1: "node2"}
-    assert (host.step(OUT, finished), host.done) == (False, [])
+    assert (host.step(OUT, finished), host.done) == (False, ["inventory"])
+
+
+@pytest.mark.usefixtures("fences")
+def test_an_instance_that_appears_on_a_fenced_member_is_added_to_its_record(host):
+    storage = storage_with(HealingRecord(out=True, losses=(5,), starting=(7,)), fenced=True)
+    assert host.step(OUT, storage)
+    ((_, record),) = host.stored
+    assert (sorted(record["starting"]), record["losses"]) == ([1, 7], [5])
+
+
+@pytest.mark.usefixtures("fences")
+def test_a_member_that_is_not_lost_keeps_an_instance_that_appears_on_it(host):
+    storage = storage_with(HealingRecord(out=True, starting=(7,)), fenced=True)
+    assert (host.step(replace(OUT, silence=0), storage), host.stored) == (False, [])
 
 
 WAITING = HealingRecord(out=True, starting=(1,))

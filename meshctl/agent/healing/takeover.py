@@ -53,11 +53,12 @@ class Takeover:
         `started` has the IDs of the instances that this agent has started since its previous check.
         """
         phases = {member: self._phase(member, storage) for member in absent}
-        if not any(phase is Phase.LOST or storage.record(one.name).starting for one, phase in phases.items()):
+        if all(phase is Phase.ABSENT and not storage.record(one.name).starting for one, phase in phases.items()):
             self.release_lease()
             return False
         found = moving.read_inventory(self._system)
-        lost = [one for one in absent if phases[one] is Phase.LOST and _instances_to_heal(one, storage, found)]
+        untaken = {one: _instances_to_take_over(one, phases[one], storage, found) for one in absent}
+        lost = [one for one in absent if untaken[one]]
         orphans = list(self._orphans(phases, storage, found))
         if not lost and not orphans:
             self.release_lease()
@@ -67,7 +68,7 @@ class Takeover:
             return claimed  # A new holder reads the state again, because the previous one may have changed it.
         self._record_starts(absent, storage, started)
         if lost:
-            self._fence(lost[0], storage.record(lost[0].name), _instances_to_heal(lost[0], storage, found))
+            self._fence(lost[0], storage.record(lost[0].name), untaken[lost[0]])
             return True
         self.restarts.begin_due([one for one in orphans if one.instance.id not in started], found)
         return False
@@ -154,6 +155,18 @@ class Takeover:
         if not member or member.online or member.state != EVACUATED or not record.out:
             raise OSError(f"{name} has returned or was removed before it could be fenced")
         self._watch.require_fresh_state(read_at)
+
+
+def _instances_to_take_over(member: Member, phase: Phase, storage: Storage, found: Inventory) -> list[Instance]:
+    """Return the instances for which a takeover of the member must begin.
+
+    A member that is already fenced can gain instances. The source of a live migration records the target as the new
+    host when the migration ends, which may be long after the target was lost.
+    """
+    if phase is Phase.ABSENT:
+        return []
+    taken_over = storage.record(member.name).starting if phase is Phase.OUT else ()
+    return [one for one in _instances_to_heal(member, storage, found) if one.id not in taken_over]
 
 
 def _instances_to_heal(member: Member, storage: Storage, found: Inventory) -> list[Instance]:
