@@ -16,9 +16,9 @@ def query(lab, expression, node="node1"):
 
 
 def wait_for_calm(lab):
-    """Wait until no alert is pending or firing, and nothing would suppress a new one."""
+    """Wait until no alert but the heartbeat is pending or firing, and nothing would suppress a new one."""
     began = time.monotonic()
-    while left := query(lab, f"ALERTS or {_SUPPRESSED}"):
+    while left := query(lab, f'ALERTS{{alertname!="heartbeat"}} or {_SUPPRESSED}'):
         assert time.monotonic() - began < 420, left
         time.sleep(5)
 
