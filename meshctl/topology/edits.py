@@ -76,7 +76,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
         "segment", "To move from the management NIC to cables, add the cables in one run and delete it in the next."
     )
     | _applied("cables mesh ssh routing ospf bfd ovn ceph incus firewall monitoring ups shares")
-    | _applied("reboot backup backups renewal smoke secrets packages certify timeouts floating ntp")
+    | _applied("reboot backup backups renewal smoke secrets packages certify timeouts floating ntp accept")
     | _applied("install", _INSTALL)
     | {"incus_series": Edit(Effect.REFUSED, remark="Run `upgrade --backports` to move from 6.0 to 7.0.")}
     | _applied("voters", "Each run must keep one current voter, and cannot reduce the voters to fewer than three.")

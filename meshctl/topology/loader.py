@@ -2,6 +2,7 @@
 
 import difflib
 from collections.abc import Iterable
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -76,8 +77,13 @@ def warnings(path: Path | str) -> list[Finding]:
 
 
 def warnings_of(text: str, file: Path) -> list[Finding]:
-    """Return the lint warnings for the text of a topology that was read from `file`."""
-    return _lint(_parse(text, file), loads(text, file), Severity.WARNING)
+    """Return the unaccepted risks and the lint warnings for the text of a topology that was read from `file`."""
+    positioned, topology = _parse(text, file), loads(text, file)
+    risks = [
+        replace(one, message=f"{one.message}. `bootstrap` refuses a new risk unless `accept` lists its name")
+        for one in _lint(positioned, topology, Severity.RISK)
+    ]
+    return [*risks, *_lint(positioned, topology, Severity.WARNING)]
 
 
 def _resolve(positioned: Positioned, file: Path) -> Topology:

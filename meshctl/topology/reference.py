@@ -8,6 +8,7 @@ from meshctl.topology.edits import EDITS, Edit
 from meshctl.topology.lint import RULES
 from meshctl.topology.ports import DIRECTIONS, Direction
 from meshctl.topology.reference_types import LEGEND, default_text, referenced_model, section_title, type_text
+from meshctl.topology.risks import CLUSTER_RISKS
 
 
 def json_schema() -> dict[str, Any]:
@@ -42,7 +43,8 @@ def lint_page() -> str:
         f"This rule checks {rule.sentence.removeprefix('Check ')}\n\n{rule.why}\n"
         for rule in sorted(RULES, key=lambda rule: (rule.severity, rule.id))
     ]
-    return _LINT_HEAD + "\n".join(parts)
+    of_clusters = [f"## {name}\n\n**Risk of a running cluster.** {text}\n" for name, text in CLUSTER_RISKS.items()]
+    return _LINT_HEAD + "\n".join([*parts, *of_clusters])
 
 
 def ports_page() -> str:
@@ -97,6 +99,14 @@ _LINT_HEAD = """# Lint rules
 
 `meshctl validate FILE` checks a [topology](topology.md) against these rules, and prints the name of the rule in
 brackets after each finding. meshctl refuses a topology that has an error (exit code 3). Warnings are only reported.
+
+A **risk** endangers data or lets strangers in, and meshctl has no safe value to choose instead. `plan` and `bootstrap`
+refuse a new cluster or a new entry with a risk (exit code 4). A cluster that already has the risk keeps running and can
+be maintained, but `doctor` reports a fault. Remove the cause, or accept the risk by its name:
+
+```yaml
+accept: [no-backup]
+```
 
 """
 

@@ -13,10 +13,11 @@ from meshctl.topology.addresses import PARALLEL, ends, link_prefix, loopback, lo
 from meshctl.topology.cabling import Cable, Plug, Port, Vlan
 from meshctl.topology.default_names import replacement_names
 from meshctl.topology.document import CableSection, Document, NodeSection, SegmentSection
+from meshctl.topology.incus_section import Incus
 from meshctl.topology.interfaces import vlan_parent
 from meshctl.topology.model import Node, Topology
 from meshctl.topology.positions import Path as YamlPath
-from meshctl.topology.settings import Incus, Settings
+from meshctl.topology.settings import Settings
 from meshctl.topology.values import End
 
 MOST_ON_SWITCH = 45

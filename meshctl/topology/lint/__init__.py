@@ -1,10 +1,12 @@
 """Lint rules, which find mistakes in a topology whose individual values are all well formed.
 
 Each rule has an id, a summary and a reason, from which docs/reference/lint.md is generated. A topology with errors is
-refused, while warnings are only reported. The rules are grouped into modules by subject.
+refused, while warnings are only reported. `meshctl/operations/new_risks.py` refuses a risk that the cluster does not
+have yet. The rules are grouped into modules by subject.
 """
 
 from meshctl.topology.lint import (
+    accepted,
     acls,
     addresses,
     bonds,
@@ -40,6 +42,7 @@ __all__ = [
     "RULES",
     "Rule",
     "Severity",
+    "accepted",
     "acls",
     "addresses",
     "bonds",

@@ -7,12 +7,15 @@ from enum import StrEnum
 
 from meshctl.topology.model import Topology
 from meshctl.topology.positions import Path as YamlPath
+from meshctl.topology.risks import CLUSTER_RISKS
 
 
 class Severity(StrEnum):
     """The severity of a lint rule violation."""
 
     ERROR = "error"
+    RISK = "risk"
+    """A danger to data or security for which no safe value exists. The topology's `accept` can name the rule."""
     WARNING = "warning"
 
 
@@ -49,10 +52,23 @@ def rule(severity: Severity) -> Callable[[Check], Check]:
     return register
 
 
+def risk_names() -> list[str]:
+    """Return the names that `accept` may list."""
+    return sorted([*CLUSTER_RISKS, *(one.id for one in RULES if one.severity is Severity.RISK)])
+
+
 def lint(topology: Topology, severity: Severity) -> list[tuple[Rule, Hit]]:
-    """Run the rules of one severity, and return each violation with its rule, YAML path and message."""
-    hits = ((one, hit) for one in RULES if one.severity is severity for hit in one.check(topology))
+    """Run the rules of one severity, and return each violation with its rule, YAML path and message.
+
+    The rules of accepted risks are left out.
+    """
+    rules = [one for one in RULES if one.severity is severity and not _is_accepted(one, topology)]
+    hits = ((one, hit) for one in rules for hit in one.check(topology))
     return list(dict.fromkeys((one, (_place(topology, where), text)) for one, (where, text) in hits))
+
+
+def _is_accepted(one: Rule, topology: Topology) -> bool:
+    return one.severity is Severity.RISK and one.id in topology.accept
 
 
 def _place(topology: Topology, where: YamlPath) -> YamlPath:

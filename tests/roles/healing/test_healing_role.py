@@ -10,7 +10,7 @@ from meshctl.roles.healing import returning
 from meshctl.roles.healing.role import UNIT, HealingRole
 from meshctl.roles.healing.status import condition
 from meshctl.services.ceph import ASK
-from meshctl.topology.settings import Incus
+from meshctl.topology.incus_section import Incus
 from tests.clusters import cluster_of
 from tests.roles import golden
 

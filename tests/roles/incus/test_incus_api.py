@@ -7,7 +7,7 @@ import pytest
 
 from meshctl.roles.incus.sockets import canonical, covers
 from meshctl.topology import Topology
-from meshctl.topology.settings import Incus
+from meshctl.topology.incus_section import Incus
 from tests.fakes.incus import IncusHost, World
 from tests.fakes.incus_runs import bootstrap, verify
 

@@ -13,7 +13,7 @@ from meshctl.backup.incus.restoring import Work, restore
 from meshctl.backup.incus.snapshot_groups import group_items
 from meshctl.contract.backup import Saved
 from meshctl.host.fake import FakeHost
-from meshctl.topology.settings import Incus
+from meshctl.topology.incus_section import Incus
 from tests.clusters import cluster_of
 from tests.roles import golden
 

@@ -12,7 +12,7 @@ from meshctl.errors import CommandError, RefusedError
 from meshctl.roles.incus_images.files import fingerprints
 from meshctl.roles.incus_images.role import IncusImagesRole
 from meshctl.topology import Topology
-from meshctl.topology.settings import Incus
+from meshctl.topology.incus_section import Incus
 from tests.clusters import cluster_of
 from tests.roles import golden
 from tests.roles.incus_images.image_store import Store

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from meshctl.roles.incus_projects.role import IncusProjectsRole
 from meshctl.topology import Topology
-from meshctl.topology.settings import Incus
+from meshctl.topology.incus_section import Incus
 from tests.clusters import cluster_of
 from tests.fakes.incus_tenancy import Tenancy
 from tests.roles import golden

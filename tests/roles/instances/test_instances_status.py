@@ -16,7 +16,7 @@ from meshctl.roles.instances.role import HostFacts, InstancesRole
 from meshctl.services.incus import virtualization
 from meshctl.services.incus.virtualization import Support
 from meshctl.services.systemd.units import Unit
-from meshctl.topology.settings import Incus
+from meshctl.topology.incus_section import Incus
 from tests.fakes.incus_daemons import IncusDaemons
 from tests.roles import golden
 

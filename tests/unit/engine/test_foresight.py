@@ -16,7 +16,7 @@ from meshctl.errors import FormerSelfError, HostsError, RefusedError
 from meshctl.host import Host
 from meshctl.host.fake import FakeHost
 from meshctl.topology import Node
-from meshctl.topology.settings import Incus
+from meshctl.topology.incus_section import Incus
 from tests.clusters import cluster_of
 from tests.unit.engine.toys import Diary, MakeRole, ToyRole
 

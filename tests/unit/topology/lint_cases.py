@@ -101,6 +101,7 @@ def router_pair(nic: str, network: str = "type: lan, gateway: 192.168.2.1/24", a
 
 
 CASES = {
+    "accepted-risk": f"{TRIANGLE}accept: [no-backups]\n",
     "instance-router": router_pair("router: true", "type: lan"),
     "routers-apart": router_pair("router: true", apart="[]"),
     "instance-acls": filtered("", names="wbe"),

@@ -42,6 +42,7 @@ NVME = "'/dev/disk/by-path/pci-0000:03:00.0-nvme-1'"
 BOND0 = "management_nic: bond0, bond: "
 
 FIXES = [
+    Fix("accepted-risk", "did you mean 'no-backup'?", {"no-backups": "no-backup"}),
     Fix("acl-egress", 'add `destination: "@external"`', {"allow}": 'allow, destination: "@external"}'}),
     Fix("acl-on-bridge", "write addresses or prefixes", {"@external": "192.0.2.0/24,fd00::1,192.0.2.5-192.0.2.9"}),
     Fix("acl-on-bridge", "write `action: allow`", {"-stateless": ""}, filtered("egress: [{action: allow-stateless}]")),
