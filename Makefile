@@ -99,7 +99,7 @@ export LOOK_AROUND
 images: lab-packages $(READY) ## Build the missing images of the lab's hosts (root)
 	@$(BIN)/python -c 'import asyncio; from meshctl.lab.image import build, guest; asyncio.run(guest.ensure(print)); \
 	    [asyncio.run(build.ensure(name, print, release)) for name, release in \
-	        (("full", "trixie"), ("bare", "trixie"), ("pc", "trixie"), ("full", "bookworm"))]'
+	        (("full", "trixie-backports"), ("full", "trixie"), ("bare", "trixie"), ("pc", "trixie"), ("full", "bookworm"))]'
 
 test: lab-packages test-packages $(READY) ## Run the linters and the unit tests, and as root the short lab tests and a short life
 	@if reason=$$($(HAS_LAB) 2>&1); then \

@@ -45,7 +45,7 @@ def cluster_packages(topology: Topology) -> set[str]:
 def prepare_archive(archive: Archive, topology: Topology, *, offline: bool) -> None:
     """Download the package lists. An offline image must have the series of Incus that the topology selects."""
     sources = [debian_sources(topology.packages)]
-    if offline and topology.incus_series == distributions.BACKPORTED_INCUS:
+    if offline and topology.incus_series != RELEASE.incus:
         sources.append(backports_source(topology.packages))
     archive.update("\n".join(sources), topology.packages.proxy)
     archive.prefer_newer_incus()

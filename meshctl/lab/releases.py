@@ -29,7 +29,7 @@ class Release:
 
 NEWEST = "trixie"
 BACKPORTS = "trixie-backports"
-"""The release that replaces Debian 13 when `--backports` is given, or `incus_series` is 7.0."""
+"""The release that replaces Debian 13 unless the lab is to run Incus 6.0."""
 
 RELEASES = {
     NEWEST: Release("trixie", "Debian 13", "6.0"),
@@ -54,16 +54,16 @@ def choose_releases(
     hosts: Iterable[str],
     asked: Sequence[str],
     *,
-    backports: bool = False,
+    backports: bool | None = None,
     now: Mapping[str, str] | None = None,
     incus_series: str | None = None,
 ) -> dict[str, str]:
     """Return the release of each host, as a key of RELEASES.
 
     `asked` lists the requested releases. An entry is either `RELEASE` for all hosts, or `HOST=RELEASE`, which takes
-    precedence. `now` maps hosts to their current releases, which apply if no entry covers a host. In a new lab,
-    `incus_series` selects the backports if they have that series, and an existing lab keeps its choice. Raise LabError
-    for an unknown host or release, or if the releases cannot form one cluster.
+    precedence. `now` maps hosts to their current releases, which apply if no entry covers a host. If `backports` is
+    None, an existing lab keeps its choice, and a new one follows `incus_series`. Raise LabError for an unknown host or
+    release, or if the releases cannot form one cluster.
     """
     names = list(hosts)
     for_all = [word for word in asked if "=" not in word]
@@ -82,11 +82,19 @@ def choose_releases(
             )
     default = {} if for_all or backports else now or {}
     found = {host: for_one.get(host) or default.get(host) or (*for_all, NEWEST)[0] for host in names}
-    needs_backports = BACKPORTS in now.values() if now else incus_series == RELEASES[BACKPORTS].incus
-    if backports or needs_backports:
+    if backports is None:
+        backports = BACKPORTS in now.values() if now else _needs_backports(found, incus_series)
+    if backports:
         found = {host: BACKPORTS if release == NEWEST else release for host, release in found.items()}
     _check(found)
     return found
+
+
+def _needs_backports(found: Mapping[str, str], incus_series: str | None) -> bool:
+    """Return whether a new lab gets Incus 7.0. Without `incus_series`, it does unless a host has Debian 12."""
+    if incus_series:
+        return incus_series == RELEASES[BACKPORTS].incus
+    return "bookworm" not in found.values()
 
 
 def _check(found: Mapping[str, str]) -> None:

@@ -44,7 +44,7 @@ async def up(
     name: str | None = None,
     image_name: str = "full",
     release: Sequence[str] = (),
-    backports: bool = False,
+    backports: bool | None = None,
     kernel: Collection[str] = (),
     threads: Sequence[str] = (),
     pc: PcPlan | None = None,
@@ -72,13 +72,18 @@ async def up(
     await asyncio.to_thread(kernel_features.check)
     stored = plan.load(paths(lab_name).plan)
     now = {host.name: host.release for host in stored.hosts} if stored else {}
-    series = None if image_name in WITHOUT_INCUS else topology.incus_series  # Those images offer both series.
+    if image_name in WITHOUT_INCUS and backports is None and not now:
+        backports = False  # These images offer both series, and `bootstrap` chooses.
     chosen = now | releases.choose_releases(
-        [node.name for node in topology.nodes], release, backports=backports, now=now, incus_series=series
+        [node.name for node in topology.nodes],
+        release,
+        backports=backports,
+        now=now,
+        incus_series=topology.incus_series,
     )
     if pc:
         pcs.check(topology, chosen)
-    if image_name == "full" and (topology.monitoring or topology.ups or topology.floating):
+    if image_name == "full" and (topology.monitoring or topology.ups or topology.floating or topology.incus.domain):
         image_name = "monitored"
     with_kernel = {*kernel, *(host.name for host in (stored.hosts if stored else ()) if host.kernel)}
     kernels.check(with_kernel, {node.name: chosen[node.name] for node in topology.nodes}, image_name)

@@ -104,7 +104,7 @@ IncusSeries = Annotated[
     Annotated[_Series, BeforeValidator(_series_as_text), _SERIES_SCHEMA] | None,
     Field(
         description="The release series of Incus that the first `bootstrap` installs. Debian 13 takes 7.0 from its "
-        "backports. Default: the series that the hosts already have, or else that of their distribution. "
+        "backports. Default: the series that the hosts already have, or else the newest that they can get. "
         "See docs/reference/versions.md."
     ),
 ]

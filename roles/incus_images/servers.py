@@ -13,6 +13,7 @@ from meshctl.contract.upgrade import release
 from meshctl.errors import CommandError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.apt import incus_series
 from meshctl.services.incus.images import SYNCING
 
 from . import wanted
@@ -29,14 +30,21 @@ async def read_images(host: Host) -> Seen:
     return await incusapi.read(host, wanted.LISTING, wanted.parse_images)
 
 
+async def _coming_series(cluster: Cluster) -> list[str]:
+    """Return the series of Incus that the first bootstrap installs."""
+    if cluster.topology.incus_series:
+        return [cluster.topology.incus_series]
+    found = await incus_series.read_installation(cluster.leader)
+    return [incus_series.newest(found.release.incus_series)]
+
+
 async def require_oci(cluster: Cluster, name: str) -> None:
     """Raise RefusedError unless the installed Incus, or else the one that will be installed, can run OCI images."""
     topology = cluster.topology
     found = await cluster.each(lambda _node, host: host.query(["apt-cache", "policy", "incus"]))
     text = "".join(result.stdout for result in found.values())
     installed = re.findall(r"Installed: (?:\d:)?(\d\S*)", text)
-    coming = [topology.incus_series] if topology.incus_series else re.findall(r"Candidate: (?:\d:)?(\d\S*)", text)
-    versions = installed or coming
+    versions = installed or await _coming_series(cluster)
     if min(map(release, versions), default=()) >= _OCI:
         return
     advice = f"Set `incus_series` in {topology.source} to 7.0, which needs Debian 13."

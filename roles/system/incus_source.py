@@ -10,6 +10,7 @@ from meshctl.services import apt
 from meshctl.services.apt import incus_series
 from meshctl.services.apt.distributions import BACKPORTED_INCUS, Distribution
 from meshctl.services.systemd.removal import erase
+from meshctl.topology.risks import UNPATCHED_INCUS
 
 from . import packages
 
@@ -48,7 +49,7 @@ async def problems(host: Host, cluster: Cluster, release: Distribution) -> list[
     advice = (
         f"Check with `apt-get update` that the host can read {release.codename}-backports, and run the command again. "
         f"A new cluster can do without backports if you set `incus_series` in {cluster.topology.source} to "
-        f"{release.incus}."
+        f"{release.incus}, and add `{UNPATCHED_INCUS}` to its list `accept`."
     )
     what, expected = f"apt does not offer Incus {BACKPORTED_INCUS}", f"a version {BACKPORTED_INCUS}.x"
     return [Problem(host.name, what, expected, candidate, " ".join(POLICY), advice, final=True)]

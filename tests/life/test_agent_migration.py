@@ -61,4 +61,5 @@ class Migration(Life):
 
 def test_no_guest_restarts_and_mixed_agents_heal_each_other(tmp_path):
     name, directory = f"agent{os.getpid()}", ROOT / "build/agent-migration"
-    Migration(name, directory, "triangle", 1, [], all_features=False, released=source_of(RELEASE, tmp_path)).run()
+    options = {"all_features": False, "lab_options": ("--no-backports",)}
+    Migration(name, directory, "triangle", 1, [], released=source_of(RELEASE, tmp_path), **options).run()

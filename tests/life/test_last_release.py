@@ -40,4 +40,6 @@ def test_no_guest_restarts_and_the_old_archive_and_the_new_agent_work():
         ("scheduled_backup", maintenance.scheduled_backup),
         ("power_loss", partial(failures.power_loss, host="node2")),
     ]
-    Takeover(f"last{os.getpid()}", ROOT / "build/life-last-release", "triangle", 1, events).run()
+    Takeover(
+        f"last{os.getpid()}", ROOT / "build/life-last-release", "triangle", 1, events, lab_options=("--no-backports",)
+    ).run()

@@ -20,4 +20,5 @@ def test_guests_and_their_data_survive_a_short_life():
         SHORT_LIFE,
         all_features=False,
         to_repository=True,
+        lab_options=("--no-backports",),  # The other tests run on Incus 7.0, and existing clusters still have 6.0.
     ).run()

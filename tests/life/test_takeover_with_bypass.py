@@ -107,5 +107,6 @@ def test_no_guest_restarts_and_the_disk_the_alerts_and_the_repository_work():
         events=[],
         all_features=False,
         to_repository=True,
+        lab_options=("--no-backports",),
         sections={"monitoring": {"webhook": {"url": f"http://{ROUTER}/hook"}}},
     ).run()

@@ -54,7 +54,11 @@ def group() -> None:
     help="Debian release for all hosts or for one host: trixie (13, the default), bookworm (12) or forky (testing, a "
     "preview). May be repeated.",
 )
-@click.option("--backports", is_flag=True, help="Use Debian 13 with Incus from backports.")
+@click.option(
+    "--backports/--no-backports",
+    default=None,
+    help="Give Debian 13 Incus 7.0 from backports, or its own Incus 6.0. Default: `incus_series`, or else 7.0.",
+)
 @click.option(
     "--kernel",
     metavar="HOST",
@@ -95,7 +99,7 @@ def up(
     *,
     kernel: tuple[str, ...],
     threads: tuple[str, ...],
-    backports: bool,
+    backports: bool | None,
     **pc_options: Any,
 ) -> None:
     """Boot the topology's hosts and connect their cables and uplink. Running hosts are not changed."""

@@ -16,6 +16,7 @@ from meshctl.services.apt.distributions import (
     MACHINES,
     MONITORING,
     NGINX,
+    NSD,
     NUT_CLIENT,
     NUT_SERVER,
     RCLONE,
@@ -42,8 +43,8 @@ STACK = (
     *MACHINES,  # the lab's own `rbd` (rbd.sh) uses two of them, qemu-utils and qemu-block-extra
 )
 
-# The packages of `monitoring`, `ups` and `floating`.
-_OF_SECTIONS = (*MONITORING, *ZABBIX, NGINX, CHARTS, NUT_CLIENT, NUT_SERVER, KEEPALIVED)
+# The packages of `monitoring`, `ups`, `floating` and `incus.domain`.
+_OF_SECTIONS = (*MONITORING, *ZABBIX, NGINX, CHARTS, NUT_CLIENT, NUT_SERVER, KEEPALIVED, NSD)
 
 # Alternative tools for network configuration. ifupdown and ifupdown2 conflict with each other.
 NETWORKS = ("netplan.io", "ifupdown", "ifupdown2")

@@ -1,7 +1,7 @@
 """Find the release series of Incus that hosts have, and compare it with the topology's `incus_series`.
 
-The key decides only what the first installation gets. Afterwards, the installed packages are the source of truth: a new
-host follows the others, and only `meshctl upgrade --backports` changes the series.
+The key decides only what the first installation gets, which is Incus 7.0 by default. Afterwards, the installed packages
+are the source of truth: a new host follows the others, and only `meshctl upgrade --backports` changes the series.
 """
 
 import asyncio
@@ -13,13 +13,17 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services.apt import software
-from meshctl.services.apt.distributions import Distribution
+from meshctl.services.apt.distributions import BACKPORTED_INCUS, Distribution
 from meshctl.topology import Topology
+from meshctl.topology.risks import UNPATCHED_INCUS
 from meshctl.topology.site import INCUS_SERIES
 
 INSTALLED = ("dpkg-query", "-W", "-f", r"${db:Status-Status} ${Version}\n", "incus", "incus-base")
 CLUSTER_CERTIFICATE = "/var/lib/incus/cluster.crt"
 """The file that only a cluster member has. Unlike the API, it shows the membership while Incus is stopped."""
+
+UNPATCHED_SERIES = "6.0"
+"""The series whose packages in Debian 12 and 13 lack security fixes. See docs/reference/versions.md."""
 
 _ABSENT = frozenset({"not-installed", "config-files"})
 
@@ -61,9 +65,9 @@ async def installed_series(host: Host) -> str:
 
 
 async def series_for_new_host(cluster: Cluster) -> str:
-    """Return the series that a host without Incus must get, or "" if its distribution decides."""
+    """Return the series that a host without Incus must get if its distribution has a choice."""
     installed = await cluster.each(lambda _node, host: installed_series(host))
-    return newest(installed.values()) or cluster.topology.incus_series or ""
+    return newest(installed.values()) or cluster.topology.incus_series or BACKPORTED_INCUS
 
 
 async def read_installation(host: Host) -> Installation:
@@ -90,6 +94,36 @@ def refusals(topology: Topology, hosts: Mapping[str, Installation]) -> Iterator[
             yield _other_incus_refusal(topology, name, host, has_members=bool(members))
         elif not host.series and topology.packages.install and wanted not in host.release.incus_series:
             yield _release_refusal(topology, name, host.release, has_members=bool(members))
+
+
+def unpatched_refusals(topology: Topology, hosts: Mapping[str, Installation]) -> Iterator[RefusedError]:
+    """Yield one error if a new cluster would run Debian's Incus 6.0, and the owner has not accepted that."""
+    if UNPATCHED_INCUS in topology.accept or any(host.is_member for host in hosts.values()):
+        return
+    unpatched = [name for name, host in hosts.items() if _gets_unpatched_incus(topology, host)]
+    if unpatched:
+        what = "the new cluster would run Incus 6.0.4, whose published vulnerabilities let an image become root"
+        advice = (
+            f"{_way_to_newer_incus(topology, hosts[unpatched[0]])} To build the cluster with Incus 6.0.4 anyway, add "
+            f"`{UNPATCHED_INCUS}` to the list `accept` in {topology.source}."
+        )
+        yield RefusedError(unpatched[0], what, advice=advice)
+
+
+def _gets_unpatched_incus(topology: Topology, host: Installation) -> bool:
+    series = host.series or topology.incus_series or newest(host.release.incus_series)
+    return host.release.id == "debian" and series == UNPATCHED_SERIES
+
+
+def _way_to_newer_incus(topology: Topology, host: Installation) -> str:
+    steps = []
+    if host.release.newer is None:
+        steps.append("Install Debian 13 on the hosts.")
+    elif host.series:
+        steps.append("If you need none of the hosts' instances and volumes, run `apt-get purge 'incus*'` on each.")
+    if topology.incus_series:
+        steps.append(f"Delete `incus_series` from {topology.source}.")
+    return " ".join(steps)
 
 
 def _first_obstacle(names: Sequence[str], members: Mapping[str, Installation]) -> str:

@@ -130,7 +130,10 @@ def _refusal(host: Host, packages: Packages, stderr: str) -> RefusedError:
     elif "does not have a Release file" in stderr:
         advice = "The URL must be the directory that contains `dists`, and the mirror must carry this suite."
         if "trixie-backports" in stderr:
-            advice += " Incus 7.0 comes from there. With `incus_series: 6.0`, a new cluster needs no backports."
+            advice += (
+                " Incus 7.0 comes from there. With `incus_series: 6.0` and `accept: [unpatched-incus]`, a new cluster "
+                "needs no backports."
+            )
     else:
         advice = "The server must be running and reachable from this host."
     what = f"apt cannot use the package {'mirror' if packages.mirrors else 'proxy'}: {error}"

@@ -45,7 +45,7 @@ FAULTS = {
 
 @pytest.fixture(scope="module")
 def workload(tmp_path_factory):
-    for lab in running_lab(f"ready{os.getpid()}"):
+    for lab in running_lab(f"ready{os.getpid()}", "--no-backports"):
         lab.bootstrap()
         with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
             for host in ("node1", "node2"):

@@ -13,7 +13,7 @@ from tests.lab.guests import SMALL, Guest, sabotaged, until, wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-RELEASES = {"incus6": (), "incus7": ("--backports",)}
+RELEASES = {"incus6": ("--no-backports",), "incus7": ()}
 READY = "grep -q ^ready /run/meshctl-instances/vm.state"
 HANG = "os.system('timeout 120 python3 /root/hang_qemu.py {} </dev/null >/dev/null 2>&1 &')"
 SIGNAL = "pkill -{} -f qemu-system.*-incomin[g]"

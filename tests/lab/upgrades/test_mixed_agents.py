@@ -21,7 +21,7 @@ UNIT = "meshctl-ceph-failover"
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     source = source_of(RELEASE, tmp_path_factory.mktemp("released"))
-    for lab in running_lab(f"mixed{os.getpid()}"):
+    for lab in running_lab(f"mixed{os.getpid()}", "--no-backports"):
         argv = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "bootstrap", ROOT / lab.topology, "--yes"]
         subprocess.run(argv, cwd=source, check=True, timeout=900)
         lab.ok("bootstrap", lab.topology, "--yes", "--only", "agent", "ceph_failover", "--node", "node1")

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.lab
 
 NODES = ("node1", "node2", "node3")
 OTHERS = {
-    "Debian 13": (),
+    "Debian 13": ("--no-backports",),
     "Debian 13 with Incus 7": ("--backports",),
 }
 

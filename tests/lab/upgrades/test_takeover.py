@@ -38,7 +38,7 @@ def as_then(file: Path) -> None:
 @pytest.fixture(scope="module")
 def built(released: Path) -> Iterator[Lab]:
     """Hosts that the first release made a cluster."""
-    for lab in running_lab("takeover"):
+    for lab in running_lab("takeover", "--no-backports"):
         as_then(paths(lab.name).plan)
         command = [sys.executable, "-m", "meshctl", "-o", "json", f"--lab={lab.name}", "bootstrap", TRIANGLE, "--yes"]
         done = subprocess.run(command, cwd=released, capture_output=True, text=True, timeout=900, check=False)

@@ -316,7 +316,7 @@ def beside_members(mesh: Topology, host: FakeHost, version: str) -> Cluster:
 @pytest.mark.parametrize(
     ("key", "members", "backports"),
     [
-        (None, "", False),
+        (None, "", True),
         ("6.0", "", False),
         ("7.0", "", True),
         (None, "6.0.4-2", False),

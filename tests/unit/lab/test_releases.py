@@ -13,7 +13,7 @@ HOSTS = ("node1", "node2")
 @pytest.mark.parametrize(
     ("asked", "found"),
     [
-        ([], ["trixie", "trixie"]),
+        ([], [BACKPORTS, BACKPORTS]),
         (["bookworm"], ["bookworm", "bookworm"]),
         (["node2=bookworm"], ["trixie", "bookworm"]),
         (["node2=trixie", "bookworm"], ["bookworm", "trixie"]),
@@ -32,6 +32,7 @@ def test_a_lab_that_exists_keeps_what_nobody_asks_for():
 
 def test_the_series_of_incus_selects_the_image_of_a_new_lab_only():
     plain, backports = dict.fromkeys(HOSTS, "trixie"), dict.fromkeys(HOSTS, BACKPORTS)
+    assert choose_releases(HOSTS, [], backports=False) == plain
     assert choose_releases(HOSTS, [], incus_series="7.0") == backports
     assert choose_releases(HOSTS, [], incus_series="6.0") == plain
     assert choose_releases(HOSTS, [], incus_series="7.0", now=plain) == plain
