@@ -89,5 +89,5 @@ def _spare_copies(topology: Topology) -> int:
         size = cephpools.replicas(topology, pool)
         copies = size - (pool.stated.min_size or size - size // 2)
         per_host = 2 if cephpools.is_paired(topology, pool) else 1
-        spare.append(0 if pool.stated.failure_domain == "osd" else copies // per_host)
+        spare.append(0 if cephpools.copies_by_disk(topology, pool) else copies // per_host)
     return min(spare)

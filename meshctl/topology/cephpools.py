@@ -108,10 +108,21 @@ def disks(topology: Topology, pool: Pool) -> tuple[int, ...]:
     return tuple(count for count in counts if count)
 
 
+def is_on_one_host(topology: Topology, pool: Pool) -> bool:
+    """Return whether the pool has no configured failure domain, and all its OSDs, at least two, are in one host."""
+    there = disks(topology, pool)
+    return not pool.stated.failure_domain and len(there) == 1 and there[0] > 1
+
+
+def copies_by_disk(topology: Topology, pool: Pool) -> bool:
+    """Return whether a new pool puts its replicas on different OSDs instead of different hosts."""
+    return pool.stated.failure_domain == "osd" or is_on_one_host(topology, pool)
+
+
 def failure_domain_count(topology: Topology, pool: Pool) -> int:
     """Return the number of failure domains (hosts or OSDs) that are available to the pool."""
     there = disks(topology, pool)
-    return sum(there) if pool.stated.failure_domain == "osd" else len(there)
+    return sum(there) if copies_by_disk(topology, pool) else len(there)
 
 
 def can_pair(topology: Topology, pool: Pool) -> bool:

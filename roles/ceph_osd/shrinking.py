@@ -35,7 +35,8 @@ async def leaving(node: Node, disk: Disk, host: Host, cluster: Cluster) -> Place
     serving = {one.id for one in dump.read(osds_by_uuid).values() if one.up and one.in_} - {*found.numbers}
     homes, used, copies = tree.read(buckets), sizes.read(usage), dump.read(pool_sizes)
     staying = {osd: name for osd, name in homes.items() if osd in serving}
-    reasons = [*replica_blockers(without_disk(cluster.topology, node, disk), copies, staying)]
+    rest = without_disk(cluster.topology, node, disk)
+    reasons = [*replica_blockers(rest, copies, staying, one_host=set(homes.values()) == {node.name})]
     reasons = reasons or [*capacity_blockers(node.name, homes, staying, used, max(copies.values(), default=1))]
     if reasons:
         advice = f"Add a disk first, or replace this disk: `meshctl disk replace {cluster.topology.source} "
@@ -61,13 +62,16 @@ def without_disk(topology: Topology, node: Node, disk: Disk) -> Topology:
     return replace(topology, nodes=tuple(smaller if one == node else one for one in topology.nodes))
 
 
-def replica_blockers(rest: Topology, copies: Mapping[str, int], staying: Mapping[int, str]) -> Iterator[str]:
+def replica_blockers(
+    rest: Topology, copies: Mapping[str, int], staying: Mapping[int, str], *, one_host: bool = False
+) -> Iterator[str]:
     """Yield an error message for each pool that would have too few hosts or disks for its number of copies.
 
-    `staying` maps OSD IDs to host names. It contains the remaining OSDs that are `up` and `in`.
+    `staying` maps OSD IDs to host names. It contains the remaining OSDs that are `up` and `in`. `one_host` says
+    whether all disks are in one host already, where the copies are on different disks by default.
     """
     for pool in cephpools.pools(rest):
-        by_disk = pool.stated.failure_domain == "osd"
+        by_disk = pool.stated.failure_domain == "osd" or (one_host and not pool.stated.failure_domain)
         places = min(cephpools.failure_domain_count(rest, pool), len(staying) if by_disk else len({*staying.values()}))
         pairs = sum(count > 1 for count in Counter(staying.values()).values())
         if cephpools.can_pair(rest, pool) and copies.get(pool.name) == 2 * pairs == cephpools.PAIRED_COPIES:

@@ -105,7 +105,7 @@ def rule_changes(missing: Sequence[Placement]) -> Iterator[Change]:
     for one in (one for one in missing if one.domain != PAIRED):
         rule: Command = {"prefix": "osd crush rule create-replicated", "name": one.rule, "root": "default"}
         of_class = {"class": one.device_class} if one.device_class else {}
-        yield Change([(Round.RULES, {**rule, "type": one.domain, **of_class})])
+        yield Change([(Round.RULES, {**rule, "type": one.bucket_type, **of_class})])
 
 
 def affinity_changes(classes: Mapping[DeviceClass, ClassSection], devices: Sequence[Device]) -> Iterator[Change]:

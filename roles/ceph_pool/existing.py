@@ -23,7 +23,7 @@ _DOMAINS = ("host", "osd")
 
 async def existing(cluster: Cluster) -> Inventory:
     """Return the pools, file systems and device classes that the topology file does not list."""
-    pools = read_pools(cluster.leader, rules=True, devices=True)
+    pools = read_pools(cluster.leader, devices=True)
     seen, (files,) = await asyncio.gather(pools, survey(cluster.leader, FS_DUMP))
     importer = _Importer(cluster.topology, seen)
     filesystems = files.read(parse.filesystems)
@@ -127,7 +127,7 @@ class _Importer:
 
     def _placement(self, name: str, current: parse.Pool) -> tuple[dict[str, Any], list[Omission]]:
         rule, placement = next((rule, one.placement) for rule, one in self.seen.rules.items() if one.id == current.rule)
-        if placement and current.paired:  # Four replicas on two hosts imply this rule.
+        if placement and (current.paired or current.by_disk):  # The hosts and their disks imply these rules.
             placement = replace(placement, domain="host")
         if not placement or placement.domain not in _DOMAINS or placement.device_class not in {"", *_CLASSES}:
             why = (

@@ -12,6 +12,13 @@ MARK = "meshctl"
 PAIRED = "two_per_host"
 """The failure domain of meshctl's CRUSH rule that keeps two copies on each host. It ends the rule's name."""
 
+FIRST_HOST = "first_host"
+"""The failure domain of meshctl's CRUSH rule for a cluster that began with one host. It ends the rule's name.
+
+The rule equals that for `failure_domain: osd`. Its name shows that the owner did not choose it, so that meshctl can
+replace it as soon as each copy can have a host of its own.
+"""
+
 _ERASURE = 3
 """The type of erasure-coded pools (pg_pool_t::TYPE_ERASURE)."""
 
@@ -34,6 +41,8 @@ class Pool:
     """The names of additional pool options, such as `compression_mode`."""
     paired: bool = field(default=False, compare=False)
     """Whether the pool uses meshctl's CRUSH rule that keeps two copies on each host."""
+    by_disk: bool = field(default=False, compare=False)
+    """Whether the pool uses meshctl's CRUSH rule for a cluster that began with one host."""
 
     def __str__(self) -> str:
         return f"{self.size} copies, min_size {self.min_size}, for {', '.join(sorted(self.applications))}"
@@ -50,7 +59,12 @@ class Placement:
         disks = f"disks of class {self.device_class}" if self.device_class else "all disks"
         if self.domain == PAIRED:
             return f"{disks}, two copies on each host"
-        return disks if self.domain == "host" else f"{disks}, each copy on a different {self.domain}"
+        return disks if self.domain == "host" else f"{disks}, each copy on a different {self.bucket_type}"
+
+    @property
+    def bucket_type(self) -> str:
+        """The type of the CRUSH buckets of which each holds one copy."""
+        return "osd" if self.domain == FIRST_HOST else self.domain
 
     @property
     def rule(self) -> str:
@@ -92,7 +106,7 @@ class Filesystem:
 class PoolState:
     """The cluster's current pools, CRUSH rules and OSDs.
 
-    Rules and OSDs are included only if the topology has settings that affect them.
+    The OSDs are included only if the topology has settings that affect them.
     """
 
     pools: dict[str, Pool]
@@ -143,7 +157,8 @@ def _placement(name: str, steps: list[dict[str, str]]) -> Placement | None:
         case [{"op": "take", "item_name": root}, {"op": chosen, "type": domain}, {"op": "emit"}]:
             top, _, device_class = root.partition("~")
             if top == "default" and chosen in {"chooseleaf_firstn", "choose_firstn"}:
-                return Placement(device_class, domain)
+                first_host = Placement(device_class, FIRST_HOST)
+                return first_host if name == first_host.rule else Placement(device_class, domain)
         case [{"op": "take", "item_name": root}, {"type": "host"}, {"type": "osd"}, {"op": "emit"}]:
             paired = Placement(root.partition("~")[2], PAIRED)
             return paired if name == paired.rule else None

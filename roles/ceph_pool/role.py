@@ -40,7 +40,6 @@ class CephPoolRole(Role):
         first, *others = pools(topology)
         self._pools = (first, replace(first.beside(MGR_POOL), application="mgr"), *others)
         self._placed = any(pool.placed for pool in self._pools)
-        self._needs_rules = self._placed or any(is_paired(topology, pool) for pool in self._pools)
 
     def further_needs(self) -> frozenset[str]:
         """Return the OSD roles as additional dependencies if the topology uses device classes or failure domains."""
@@ -54,7 +53,7 @@ class CephPoolRole(Role):
         Raises RefusedError if a pool's number of copies would drop and the topology does not explicitly request that.
         """
         devices = bool(self.further_needs()) or any(old.ceph.classes for old in cluster.earlier)
-        seen = await read_pools(host, rules=self._needs_rules, devices=devices)
+        seen = await read_pools(host, devices=devices)
         copies.refuse_fewer(host.name, self.topology, self._pools, seen.pools)
         self._note_unnamed(cluster, seen)
         new = [pool for pool in self._pools[2:] if pool.name not in seen.pools]
@@ -163,7 +162,7 @@ class CephPoolRole(Role):
         return missing
 
     async def _read_state(self, host: Host) -> parse.PoolState:
-        return await read_pools(host, rules=self._needs_rules, devices=bool(self.further_needs()))
+        return await read_pools(host, devices=bool(self.further_needs()))
 
     async def _reason(self, node: Node, host: Host, found: Sequence[Change]) -> str:
         """Describe the changes for the operator, each with the amount of data that Ceph will copy."""

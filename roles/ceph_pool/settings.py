@@ -7,7 +7,7 @@ from meshctl.services.ceph import Command
 from meshctl.services.ceph.rebalance import amount
 from meshctl.topology.cephpools import Pool as ConfiguredPool
 
-from .parse import PAIRED, Placement, Pool, Rule
+from .parse import FIRST_HOST, PAIRED, Placement, Pool, Rule
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +28,9 @@ def placement(configured: ConfiguredPool, seen: Pool | None, wanted: Pool) -> Pl
     """Return the device class and failure domain that a pool should have, or None if it can keep any CRUSH rule."""
     if wanted.paired:
         return Placement(configured.stated.device_class or "", PAIRED)
-    if not (configured.placed or (seen and seen.paired)):
+    if wanted.by_disk:
+        return Placement(configured.stated.device_class or "", FIRST_HOST)
+    if not (configured.placed or (seen and (seen.paired or seen.by_disk))):
         return None
     return Placement(configured.stated.device_class or "", configured.stated.failure_domain or "host")
 
