@@ -10,6 +10,7 @@ from meshctl.agent import fencing, reserved
 from meshctl.agent.healing.facts import HealingRecord
 from meshctl.condition.gather import examine
 from meshctl.condition.margin import may_fail
+from meshctl.condition.safeguards import SAFEGUARDS
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import State
 from meshctl.contract.maintenance import Move, any_other_host
@@ -50,7 +51,8 @@ async def forecast(cluster: Cluster) -> list[Move]:
 async def _fault(cluster: Cluster) -> str:
     quiet = Cluster(cluster.topology, cluster.hosts, cluster.state)  # The checks would repeat their notes.
     examined = await examine(quiet, patience=cluster.topology.timeouts.stretched(_ANSWERS))
-    if examined.state is not State.HEALTHY:
+    layers = {name: report for name, report in examined.conditions.items() if name != SAFEGUARDS}
+    if replace(examined, conditions=layers).state is not State.HEALTHY:
         return examined.headline
     reasons = ((node, reason) for node in cluster.topology.nodes for reason in may_fail(examined.facts, node.name))
     return next((f"the cluster needs {node.name}: {reason}" for node, reason in reasons), "")

@@ -11,6 +11,7 @@ from meshctl.condition.hosts import AbsentHost, ImpatientHost, with_deadline
 from meshctl.condition.layers import Ability, check_layers
 from meshctl.condition.management import management_condition
 from meshctl.condition.margin import Facts, collect_facts
+from meshctl.condition.safeguards import SAFEGUARD_ISSUES, safeguards_condition
 from meshctl.contract.activity import Activity, Fact
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
@@ -198,7 +199,7 @@ async def examine(
         found = await add_causes(with_deadline(cached, {}, _CAUSES_SHARE * patience), found)
     finally:
         await asyncio.gather(*(host.close() for host in hosts.values()))
-    found = management_condition(cluster) | found
+    found = management_condition(cluster) | found | safeguards_condition(cluster.topology, found)
     away |= {name: host.lost for name, host in asked.items() if host.lost}
     held = {name: lock for name, lock in locks.items() if isinstance(lock, Shown)}
     return Examination(cluster.topology, found, away, held, time.monotonic() - began, facts, unread, slow)
@@ -230,8 +231,9 @@ def activities() -> list[Activity]:
 
 
 def known_issues() -> dict[str, KnownIssue]:
-    """Return the known issues of all roles, keyed by name."""
-    return {issue.name: issue for _, status in _statuses() for issue in status.known_issues}
+    """Return the known issues of all roles and of the safeguards, keyed by name."""
+    of_roles = (issue for _, status in _statuses() for issue in status.known_issues)
+    return {issue.name: issue for issue in (*of_roles, *SAFEGUARD_ISSUES)}
 
 
 def _statuses() -> list[tuple[str, Status]]:

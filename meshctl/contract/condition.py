@@ -156,6 +156,8 @@ class Condition:
     """The systemd unit of the daemon that each host was asked. meshctl examines it on the hosts that are broken."""
     alerts: tuple[Alert, ...] = ()
     """The alerts for faults that only `detail` describes. Findings and problems have their own."""
+    has_instances: bool = False
+    """Whether the layer has seen an instance of the owner or of a tenant."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,6 +17,7 @@ from meshctl.engine.abilities import layers
 from meshctl.engine.discovery import roles_of
 from meshctl.errors import CommandError, HostsError, RefusedError
 from meshctl.host.base import Host
+from meshctl.operations import new_risks
 from meshctl.services import incus as incusapi
 from meshctl.services.apt import incus_series
 from meshctl.services.parsing import parser
@@ -49,7 +50,7 @@ def identity(server: Any) -> Identity | None:
 
 
 async def refuse_changes(cluster: Cluster) -> None:
-    """Refuse the run if the topology changes a value that cannot be changed in a running cluster.
+    """Refuse the run if the topology changes a value that a running cluster cannot change, or adds a risk.
 
     Raises RefusedError for one such value, and HostsError for several. If Incus does not respond on a host, that host
     is skipped here and is checked later, when its roles are applied.
@@ -58,18 +59,19 @@ async def refuse_changes(cluster: Cluster) -> None:
     answers = await cluster.each(lambda _node, host: answer_or_error(_read_identity(host)), reached)
     found = {name: one for name, one in answers.items() if isinstance(one, Identity)}
     refused = [*_cluster_name_refusals(cluster), *refusals(cluster.topology, found)]
-    if refused := refused or await _series_refusals(cluster, reached) or await _layer_refusals(cluster):
+    refused = refused or [*await _series_refusals(cluster, reached), *await new_risks.refusals(cluster)]
+    if refused := refused or await _layer_refusals(cluster):
         raise (
             refused[0] if len(refused) == 1 else HostsError(refused, "nothing was changed, because of these problems:")
         )
 
 
 async def _series_refusals(cluster: Cluster, reached: Sequence[Node]) -> list[RefusedError]:
-    """Return the errors for hosts that contradict `incus_series`. Preflight reports the hosts that cannot be read."""
-    if cluster.topology.incus_series is None:
-        return []
+    """Return the errors for hosts with the wrong series of Incus. Preflight reports the hosts that cannot be read."""
     answers = await cluster.each(lambda _node, host: answer_or_error(incus_series.read_installation(host)), reached)
-    return list(incus_series.refusals(cluster.topology, split(answers)[0]))
+    hosts, _ = split(answers)
+    contradictions = list(incus_series.refusals(cluster.topology, hosts))
+    return contradictions or list(incus_series.unpatched_refusals(cluster.topology, hosts))
 
 
 async def _layer_refusals(cluster: Cluster) -> list[RefusedError]:

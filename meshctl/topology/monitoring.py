@@ -114,6 +114,11 @@ class Monitoring(Section):
     )
 
     @property
+    def has_receiver(self) -> bool:
+        """Whether alerts are sent to anybody. The page, the heartbeat and an external Prometheus send none."""
+        return any((self.mail, self.ntfy, self.matrix, self.webhook, self.zabbix))
+
+    @property
     def channels(self) -> dict[str, Mail | Endpoint | Matrix]:
         """The configured alert channels and the heartbeat, by topology key."""
         return {name: one for name, one in self if isinstance(one, Mail | Endpoint | Matrix)}

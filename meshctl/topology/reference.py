@@ -101,7 +101,7 @@ _LINT_HEAD = """# Lint rules
 brackets after each finding. meshctl refuses a topology that has an error (exit code 3). Warnings are only reported.
 
 A **risk** endangers data or lets strangers in, and meshctl has no safe value to choose instead. `plan` and `bootstrap`
-refuse a new cluster or a new entry with a risk (exit code 4). A cluster that already has the risk keeps running and can
+refuse a new cluster or a new entry with a risk (exit code 6). A cluster that already has the risk keeps running and can
 be maintained, but `doctor` reports a fault. Remove the cause, or accept the risk by its name:
 
 ```yaml

@@ -17,7 +17,7 @@ REPEATED_FIRST_BOOT = "repeated-first-boot"
 CLUSTER_RISKS = {
     NO_BACKUP: "The cluster has instances, but no scheduled backup holds their data.",
     NO_ALERTS: "The cluster has instances, but no alert reaches anybody.",
-    UNPATCHED_INCUS: "A tenant gets access to Incus 6.0.4, whose published vulnerabilities give root on the hosts.",
+    UNPATCHED_INCUS: "A new cluster or a tenant gets Incus 6.0.4, whose published vulnerabilities give root on a host.",
     REPEATED_FIRST_BOOT: "An edit makes cloud-init repeat the first boot of an instance, which replaces its SSH keys.",
 }
 """The risks that a topology file alone does not show, each with its description for the manual."""

@@ -129,6 +129,7 @@ def build_condition(
         problems=problems,
         lacks=partial(_shortfall_text, inventory),
         successors=partial(placement.successors, inventory),
+        has_instances=any(not one.runs_an_osd for one in inventory.instances),
     )
 
 

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from meshctl.lab.login import ssh_argv
+from tests.lab.accepting import accepting, writable_topology
 
 ROOT = Path(__file__).resolve().parents[2]
 TRIANGLE = "topologies/triangle.yaml"
@@ -27,8 +28,13 @@ class Lab:
     name: str
     topology: str = TRIANGLE
 
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "topology", writable_topology(self.topology))
+
     def call(self, *arguments: str, timeout: float = 600) -> subprocess.CompletedProcess[str]:
-        """`meshctl --lab=NAME …`, whatever its exit code."""
+        """`meshctl --lab=NAME …`, whatever its exit code. Topologies accept all risks, unless they say otherwise."""
+        if "lab" not in arguments[:1]:  # An earlier release may build the cluster, and would reject the key.
+            arguments = tuple(map(accepting, arguments))
         command = [sys.executable, "-m", "meshctl", f"--lab={self.name}", *arguments]
         return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=timeout, check=False)
 
@@ -63,20 +69,12 @@ class Lab:
         return done.stdout
 
 
-def release_options(options: tuple[str, ...]) -> tuple[str, ...]:
-    """Add `--backports` to the options of `lab up` if MESHCTL_BACKPORTS is set, and the test chooses no release."""
-    chooses = any(option.startswith(("--release", "--backports", "--pc")) for option in options)
-    if chooses or not os.environ.get("MESHCTL_BACKPORTS"):
-        return options
-    return (*options, "--backports")
-
-
 def running_lab(name: str, *options: str, topology: str = TRIANGLE) -> Iterator[Lab]:
     """A fresh lab, gone afterwards."""
     lab = Lab(name, topology)
     lab.ok("lab", "down", lab.topology)
     try:
-        lab.ok("lab", "up", lab.topology, *release_options(options), timeout=900)
+        lab.ok("lab", "up", lab.topology, *options, timeout=900)
         yield lab
     finally:
         lab.ok("lab", "down", lab.topology)

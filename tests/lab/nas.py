@@ -11,6 +11,7 @@ import pyrage
 
 from meshctl.lab.names import lab_namespace
 from meshctl.lab.running import existing_plan
+from tests.lab.accepting import accepting
 from tests.lab.conftest import ROOT, TRIANGLE, Lab
 from tests.lab.guests import wait_for
 
@@ -103,7 +104,14 @@ class Nas:
     @contextmanager
     def started(self, command, *arguments):
         """Yield a running meshctl, which is killed afterwards."""
-        argv = [sys.executable, "-m", "meshctl", f"--lab={self.lab.name}", "-ojson", *self.words(command, *arguments)]
+        argv = [
+            sys.executable,
+            "-m",
+            "meshctl",
+            f"--lab={self.lab.name}",
+            "-ojson",
+            *map(accepting, self.words(command, *arguments)),
+        ]
         with subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
             try:
                 yield process

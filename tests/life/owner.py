@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from meshctl.lab.names import paths
+from tests.lab.accepting import accepting
 from tests.lab.conftest import ROOT
 from tests.lab.guests import wait_for
 
@@ -86,6 +87,8 @@ class Owner:
 
     def _run(self, *words):
         words, began = (*words, *_confirmation(words)), time.monotonic()
+        if self.source == ROOT:  # Earlier releases reject the key `accept`.
+            words = tuple(map(accepting, words))
         options = [f"--lab={self._lab.name}", "-ojson", f"--age-identity={self._directory / 'key'}"]
         output, progress = self._directory / "run.json", self._directory / "run.log"
         earlier = set(self._run_logs())

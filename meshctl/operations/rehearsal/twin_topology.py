@@ -13,6 +13,7 @@ from meshctl.lab import plan
 from meshctl.lab.adapting import adapt_topology
 from meshctl.topology import Topology, loads
 from meshctl.topology.instances import entries
+from meshctl.topology.lint.rules import risk_names
 from meshctl.topology.named_files import named_files
 from meshctl.topology.positions import parse
 
@@ -81,6 +82,7 @@ def twin_topology(
     for section, key, least in _MINIMUM_TIMEOUTS:
         configured = getattr(getattr(original, section), key)
         document[section] = (document.get(section) or {}) | {key: max(least, configured)}
+    document["accept"] = risk_names()  # The twin lacks the safeguards, and is new although the cluster is not.
     text = yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=120)
     return TwinTopology(text, loads(text, Path(f"{source} (adapted for the twin)")), differences, omitted)
 

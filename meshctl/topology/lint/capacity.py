@@ -3,7 +3,17 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from meshctl.topology.cephpools import is_paired, pools
+from meshctl.topology.cephpools import (
+    MOST_COPIES,
+    Pool,
+    configured_replicas,
+    copies_by_disk,
+    disks,
+    failure_domain_count,
+    is_paired,
+    pools,
+    replicas,
+)
 from meshctl.topology.duties import full_hosts, has_non_voters, has_witness
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
@@ -90,24 +100,72 @@ def hosts_for_instances(topology: Topology) -> Iterator[Hit]:
             yield ("nodes", node.name, "instances"), "the host's OSDs run in instances; delete `instances: false`"
 
 
+@rule(Severity.RISK)
+def single_copy(topology: Topology) -> Iterator[Hit]:
+    """Check that each pool keeps its data on at least two disks.
+
+    With a single copy, the failure of one disk destroys all instances in the pool. A single host needs two disks.
+    """
+    for pool in pools(topology):
+        if _has_single_copy(topology, pool):
+            fix = "set `replicas` to 2 or more" if configured_replicas(topology, pool) == 1 else "add a second disk"
+            yield _pool_key(pool), f"one failed disk destroys the data of the pool '{pool.name}'; {fix}"
+
+
+def _has_single_copy(topology: Topology, pool: Pool) -> bool:
+    copies = min(replicas(topology, pool), failure_domain_count(topology, pool))
+    if copies_by_disk(topology, pool):
+        return 0 < copies <= max((disk.osds for node in topology.nodes for disk in node.osd_disks), default=1)
+    return copies == 1
+
+
+@rule(Severity.RISK)
+def writes_on_one_copy(topology: Topology) -> Iterator[Hit]:
+    """Check that no pool accepts writes on a single copy while a host is down.
+
+    Every reboot of a host would open a window in which one failed disk loses all new writes. Requiring two copies
+    instead would stop the instances during the reboot. With a witness, two disks in each of two hosts avoid the risk.
+    """
+    if len(topology.voters) < MOST_COPIES:
+        return  # Without a majority, Ceph accepts no write while a host is down.
+    for pool in pools(topology):
+        size = replicas(topology, pool)
+        least = pool.stated.min_size or size - size // 2
+        if least == 1 and len(disks(topology, pool)) > 1 and not _has_single_copy(topology, pool):
+            what = f"while a host is down, one failed disk loses the new writes to the pool '{pool.name}'"
+            yield _pool_key(pool), f"{what}; {_way_to_two_copies(topology, pool)}"
+
+
+def _way_to_two_copies(topology: Topology, pool: Pool) -> str:
+    if pool.stated.min_size:
+        return "delete `min_size`"
+    if len(disks(topology, pool)) >= MOST_COPIES:
+        return "set `replicas` to 3"
+    if has_witness(topology):
+        return "give each server two disks, and set `replicas` to 4 (docs/how-to/witness.md)"
+    return "give a third host a disk"
+
+
+def _pool_key(pool: Pool) -> tuple[str, ...]:
+    """Return a place that stays the same if the pool gets settings of its own, and differs between pools."""
+    return pool.where or ("ceph", "pools", pool.name)
+
+
 @rule(Severity.WARNING)
 def too_few_disks(topology: Topology) -> Iterator[Hit]:
     """Check that enough hosts have disks for Ceph's replicas.
 
-    With fewer hosts than replicas, a pool stays undersized. A pool with only two replicas still accepts writes after
-    one replica fails. If the other replica then fails too, those writes are lost. Two hosts are enough if each
-    keeps two replicas, which is the default with a witness and two disks in each host.
+    With fewer hosts than replicas, a pool stays undersized. Two hosts are enough if each keeps two replicas, which is
+    the default with a witness and two disks in each host. A single host keeps the replicas on different disks.
     """
     hosts = sum(1 for node in topology.nodes if node.osd_disks)
     if all(is_paired(topology, pool) for pool in pools(topology)):
         return
-    if hosts == 2 and has_witness(topology):  # noqa: PLR2004
-        risk = "while one of the two hosts with disks is down, new data has a single copy"
-        yield ("nodes",), f"{risk}; four replicas on two disks in each host avoid that (docs/how-to/witness.md)"
-    elif hosts < 3:  # noqa: PLR2004  (Ceph's own default of osd_pool_default_size)
+    if hosts < MOST_COPIES:
         have = "1 host has" if hosts == 1 else f"{hosts} hosts have"
-        yield ("nodes",), f"{have} disks; three copies need three hosts with disks"
-    if hosts < topology.replicas:
+        yield ("nodes",), f"{have} disks; to survive the loss of a host, give three hosts disks"
+    places = topology.osd_count if hosts == 1 else hosts
+    if places < topology.replicas:
         yield (
             ("ceph", "replicas"),
             f"{topology.replicas} copies need as many hosts with disks, but the topology has only {hosts}",

@@ -8,7 +8,7 @@ from meshctl.topology.monitoring import Mail
 from meshctl.topology.ports import DIRECTIONS, numbers
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def secret_in_clear(topology: Topology) -> Iterator[Hit]:
     """Check that the passwords and tokens of alert channels are sent over TLS.
 
@@ -16,10 +16,13 @@ def secret_in_clear(topology: Topology) -> Iterator[Hit]:
     """
     for name, one in topology.monitoring.channels.items() if topology.monitoring else ():
         if one.secret and (one.tls == "none" if isinstance(one, Mail) else (one.url or "").startswith("http:")):
-            yield ("monitoring", name, "secret"), "the secret is sent without TLS"
+            yield (
+                ("monitoring", name, "secret"),
+                "the secret is sent without TLS; use `https:`, or for mail delete `tls`",
+            )
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def monitoring_open(topology: Topology) -> Iterator[Hit]:
     """Check that the firewall is enabled if monitoring is configured.
 
@@ -29,7 +32,7 @@ def monitoring_open(topology: Topology) -> Iterator[Hit]:
     if topology.monitoring and not topology.firewall.enabled:
         yield (
             ("monitoring",),
-            "with `firewall.enabled: false`, your own rules must block the monitoring ports (docs/reference/ports.md)",
+            "with `firewall.enabled: false`, anybody can read and silence alerts; delete that key",
         )
 
 

@@ -51,7 +51,7 @@ def share_or_all_paths(topology: Topology) -> Iterator[Hit]:
             yield ("incus", "projects", name, "allow"), text
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def share_holds_backups(topology: Topology) -> Iterator[Hit]:
     """Check that no project may attach a share to which the cluster writes its backups.
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from meshctl.topology.cephpools import disks, failure_domain_count, is_paired, pools, replicas
+from meshctl.topology.cephpools import copies_by_disk, disks, failure_domain_count, is_paired, pools, replicas
 from meshctl.topology.duties import full_hosts
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
@@ -43,12 +43,12 @@ def copies_without_place(topology: Topology) -> Iterator[Hit]:
     for pool in (pool for pool in pools(topology) if pool.where):
         size, there = replicas(topology, pool), failure_domain_count(topology, pool)
         if pool.placed and size > there and not is_paired(topology, pool):
-            domain = "disks" if pool.stated.failure_domain == "osd" else "hosts with disks"
+            domain = "disks" if copies_by_disk(topology, pool) else "hosts with disks"
             of_class = f" of class {pool.stated.device_class}" if pool.stated.device_class else ""
             yield pool.where, f"{size} copies need as many {domain}{of_class}, but the topology has only {there}"
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def local_reads(topology: Topology) -> Iterator[Hit]:
     """Check that `ceph.local_reads` is off, because it lets one bad sector crash an OSD.
 
@@ -56,7 +56,10 @@ def local_reads(topology: Topology) -> Iterator[Hit]:
     client repeats the read (Ceph's issue 76957). No release that meshctl supports has the fix.
     """
     if topology.ceph.local_reads:
-        yield ("ceph", "local_reads"), "with Debian's Ceph, a read from a copy with a bad sector crashes its OSD"
+        yield (
+            ("ceph", "local_reads"),
+            "with Debian's Ceph, a read from a copy with a bad sector crashes its OSD; delete the key",
+        )
 
 
 @rule(Severity.WARNING)

@@ -85,12 +85,12 @@ def backup_destination(topology: Topology) -> Iterator[Hit]:
 
 @rule(Severity.WARNING)
 def timer_unheard(topology: Topology) -> Iterator[Hit]:
-    """Check that monitoring is configured if the topology has scheduled jobs.
+    """Check that alerts have a receiver if the topology has scheduled jobs.
 
     Without alerts, failing backups can go unnoticed until you need to restore one.
     """
-    if topology.timers and not topology.monitoring:
+    if topology.timers and not (topology.monitoring and topology.monitoring.has_receiver):
         yield (
             tuple(next(iter(topology.timers)).split(".")),
-            "without `monitoring`, a failed scheduled run is reported only by `meshctl status`",
+            "without a receiver in `monitoring`, a failed scheduled run is reported only by `meshctl status`",
         )

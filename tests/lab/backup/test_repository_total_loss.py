@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab import filled
-from tests.lab.conftest import release_options, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.guests import IMAGE, Guest
 from tests.lab.nas import Nas, write_topology
 
@@ -18,8 +18,7 @@ SAME_TIME = "echo {} >hidden; touch -t 202001020304 hidden\n"
 
 @pytest.fixture(scope="module")
 def nas(tmp_path_factory):
-    series = "incus_series: 7.0\n" if release_options(()) else ""  # The new hosts and the twin follow this key.
-    topology = write_topology(directory := tmp_path_factory.mktemp("loss"), filled.SECTIONS + series)
+    topology = write_topology(directory := tmp_path_factory.mktemp("loss"), filled.SECTIONS)
     for lab in running_lab(f"loss{os.getpid()}", topology=topology):
         (nas := Nas(lab, directory)).run("bootstrap", "--yes")
         lab.ssh("node1", "sh -s default box box", given=IMAGE)

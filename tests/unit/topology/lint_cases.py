@@ -83,6 +83,7 @@ def with_image(image: str, instance: str = "web", shop: str = "") -> str:
     return f"{TRIANGLE}incus: {{{project}, images: {{debian: debian/13}}, {instances}}}"
 
 
+HEARD = "monitoring: {ntfy: {url: 'https://a.example/b'}}\n"
 AGE = "age1jysr4nsa8x6u38yzfs97dul0kmrc98ud9keu8gtv0s0x4j82rp7q9l4dr6"
 
 
@@ -121,7 +122,7 @@ CASES = {
     + "shares: {nas: 'nas:/a'}\n",
     "share-holds-backups": tenant("shop: {pools: [remote], shares: [nas]}")
     + "shares: {nas: 'nas:/a', films: 'nas:/b'}\nbackup: {to: 'restic:/mnt/meshctl/nas/home'}\n"
-    + f"monitoring: {{}}\nsecrets: {{age_recipients: [{AGE}]}}\n",
+    + f"{HEARD}secrets: {{age_recipients: [{AGE}]}}\n",
     "share-exists": TRIANGLE + "incus: {instances: {a: {devices: {d: {type: disk, source: /mnt/meshctl/a}}}}}\n",
     "instance-gateway": TRIANGLE
     + "incus: {networks: {n: {type: lan}}, instances: {a: {networks: {eth0: {network: n, address: 192.0.2.9}}}}}\n",
@@ -129,7 +130,7 @@ CASES = {
     "pool-on-ceph": TRIANGLE + "incus: {storage: {ssd: {ceph: ssd}}}\n",
     "pool-names": TRIANGLE + "incus: {storage: {ssd: {ceph: incus}}}\n",
     "gateway-port": TRIANGLE + "ceph: {gateway: {port: 3300}}\n",
-    "healing-impossible": TRIANGLE + "ceph: {replicas: 1}\nincus: {healing: on}\n",
+    "healing-impossible": TRIANGLE + "ceph: {replicas: 1}\nincus: {healing: on}\naccept: [single-copy]\n",
     "secret-in-clear": TRIANGLE + "monitoring: {ntfy: {url: 'http://a.example/b', secret: token}}\n",
     "floating-address": TRIANGLE + "floating: 10.50.1.200\n",
     "floating-api": TRIANGLE + "floating: 172.31.0.10\nincus: {api: mesh}\n",
@@ -138,15 +139,14 @@ CASES = {
     "ups-host-unknown": TRIANGLE + "ups: {host: node9}\n",
     "named-file": TRIANGLE + "monitoring: {ntfy: {url_file: missing}}\n",
     "project-shares-network": tenant("shop: {pools: [remote], networks: [overlay]}"),
-    "short-window": TRIANGLE + "reboot: {window: 02:00-02:10}\nmonitoring: {}\n",
-    "reboot-without-quorum": "cluster: a\nnodes: {a: {address: 192.0.2.1, disks: [/dev/sdb]}}\nreboot: {}\n"
+    "short-window": TRIANGLE + "reboot: {window: 02:00-02:10}\n" + HEARD,
+    "reboot-without-quorum": "cluster: a\nnodes: {a: {address: 192.0.2.1, disks: [/dev/sdb, /dev/sdc]}}\nreboot: {}\n"
     "mesh: {loopbacks: 10.50.1.0/24, links: 192.168.11.0/24}\n",
-    "backup-without-recipient": TRIANGLE + "backup: {to: /mnt}\nmonitoring: {}\n",
-    "backup-remote": TRIANGLE
-    + f"backup: {{to: 'rclone:nas:a'}}\nmonitoring: {{}}\nsecrets: {{age_recipients: [{AGE}]}}\n",
+    "backup-without-recipient": TRIANGLE + "backup: {to: /mnt}\n" + HEARD,
+    "backup-remote": TRIANGLE + f"backup: {{to: 'rclone:nas:a'}}\n{HEARD}secrets: {{age_recipients: [{AGE}]}}\n",
     "backup-destination": TRIANGLE
-    + f"backup: {{to: /mnt, limit: 1Mbit}}\nmonitoring: {{}}\nsecrets: {{age_recipients: [{AGE}]}}\n",
-    "timer-unheard": TRIANGLE + "renewal: {}\n",
+    + f"backup: {{to: /mnt, limit: 1Mbit}}\n{HEARD}secrets: {{age_recipients: [{AGE}]}}\n",
+    "timer-unheard": TRIANGLE + "reboot: {}\n",
     "page-port": TRIANGLE + "monitoring: {page: {secret: token, port: 8443}}\n",
     "monitoring-open": TRIANGLE + "monitoring: {}\nfirewall: {enabled: false}\n",
     "gateway-names": TRIANGLE + "ceph: {gateway: {users: [meshctl]}}\n",
@@ -276,7 +276,10 @@ CASES = {
     "instance-image": with_image("debain"),
     "instance-config": TRIANGLE + "incus: {instances: {web: {cloud_init: 'packages: [nginx]'}}}\n",
     "voter-count": TRIANGLE + "voters: [node1]\n",
-    "witness-only-votes": TRIANGLE.replace("disks: [/dev/sdb]", "disks: [/dev/sdb], witness: true", 1),
+    "witness-only-votes": TRIANGLE.replace("disks: [/dev/sdb]", "disks: [/dev/sdb], witness: true", 1)
+    + "accept: [writes-on-one-copy]\n",
     "hosts-for-instances": TRIANGLE.replace("disks: [/dev/sdb]", "disks: [/dev/sdb], instances: false"),
-    "too-few-disks": TRIANGLE.replace(", disks: [/dev/sdb]", "", 2),
+    "too-few-disks": TRIANGLE.replace(", disks: [/dev/sdb]", "", 2).replace("[/dev/sdb]", "[/dev/sdb, /dev/sdc]"),
+    "single-copy": TRIANGLE + "ceph: {replicas: 1}\n",
+    "writes-on-one-copy": TRIANGLE + "ceph: {replicas: 2}\n",
 }

@@ -184,7 +184,7 @@ def test_a_password_in_the_address_of_a_proxy(tmp_path: Path) -> None:
 
 def test_only_errors_stop_a_topology() -> None:
     assert loads(CASES["even-voters"], Path("t.yaml")).nodes
-    assert {rule.severity for rule in RULES} == {Severity.ERROR, Severity.WARNING}
+    assert {rule.severity for rule in RULES} == {Severity.ERROR, Severity.RISK, Severity.WARNING}
 
 
 REFERENCE = """

@@ -7,7 +7,7 @@ import pytest
 
 from meshctl.topology.lint import RULES
 from tests.unit.topology.certificates import PEM
-from tests.unit.topology.lint_cases import AGE, CASES, TRIANGLE, filtered, findings, lan_bonded, router_pair
+from tests.unit.topology.lint_cases import AGE, CASES, HEARD, TRIANGLE, filtered, findings, lan_bonded, router_pair
 
 END = ""
 """The key of an edit that appends its text to the file."""
@@ -37,6 +37,7 @@ OWN_NETWORK_CONFIG = with_network(
 )
 SECOND_PROVIDER = "      provider2: {address: 203.0.113.3, asn: 64602}\n"
 THIRD_DISK = {"0.12}": "0.12, disks: [/dev/sdb]}", "0.11}": "0.11, disks: [/dev/sdb]}"}
+ONE_DISK = TRIANGLE.replace(", disks: [/dev/sdb]", "", 2)
 VM_ROUTES = {END: "ospf: {redistribute: [10.50.1.8/29]}\n"}
 NVME = "'/dev/disk/by-path/pci-0000:03:00.0-nvme-1'"
 BOND0 = "management_nic: bond0, bond: "
@@ -129,7 +130,7 @@ FIXES = [
     Fix("gateway-port", "is used by", {"3300": "7480"}),
     Fix("gateway6-scope", "the network's own prefix", {"fe80::1/64": "2001:db8:7::1/64"}),
     Fix("group-hosts", "known: node1, node2", {"node9": "node2"}),
-    Fix("healing-impossible", "two replicas", {"replicas: 1": "replicas: 2"}),
+    Fix("healing-impossible", "two replicas", {"replicas: 1": "replicas: 3"}),
     Fix("hosts-for-instances", "`instances: false` from at least one host", {", instances: false": ""}),
     Fix("image-projects", "no project shop", {"{images": "{projects: {shop: {pools: [remote]}}, images"}),
     Fix(
@@ -300,8 +301,21 @@ FIXES = [
     Fix("static-renderer", "use networkd", {"ifupdown": "networkd"}, remains="static-is-blind"),
     Fix("static-renderer", "or netplan", {"ifupdown": "netplan"}, remains="static-is-blind"),
     Fix("static-renderer", "switch to ospf", {"protocol: static": "protocol: ospf"}),
-    Fix("timer-unheard", "without `monitoring`", {END: "monitoring: {}\n"}),
-    Fix("too-few-disks", "three hosts with disks", THIRD_DISK),
+    Fix(
+        "timer-unheard",
+        "without a receiver in `monitoring`",
+        {END: HEARD},
+    ),
+    Fix("too-few-disks", "give three hosts disks", THIRD_DISK),
+    Fix("single-copy", "set `replicas` to 2 or more", {"replicas: 1": "replicas: 3"}),
+    Fix("single-copy", "add a second disk", {"[/dev/sdb]": "[/dev/sdb, /dev/sdc]"}, ONE_DISK, "too-few-disks"),
+    Fix("writes-on-one-copy", "set `replicas` to 3", {"replicas: 2": "replicas: 3"}),
+    Fix(
+        "writes-on-one-copy",
+        "delete `min_size`",
+        {"min_size: 1": ""},
+        TRIANGLE + "ceph: {pools: {incus: {min_size: 1}}}\n",
+    ),
     Fix(
         "unequal-lan-ports",
         "delete `nic` to use each host's management NIC",
