@@ -1,4 +1,4 @@
-"""The `reboot`, `backup` and `renewal` sections, which schedule jobs that the hosts run unattended."""
+"""The `reboot` and `backup` sections, which schedule jobs that the hosts run unattended."""
 
 from collections.abc import Iterator
 from datetime import datetime, time, timedelta
@@ -16,9 +16,9 @@ Day = Literal["monday", "tuesday", "wednesday", "thursday", "friday", "saturday"
 
 
 class Timer(Section):
-    """The schedule for automatically renewing certificates 90 days before they expire.
+    """The time window of a scheduled job.
 
-    **Enabling renewal copies the CA key to the hosts.** See docs/how-to/timers.md.
+    `renewal` is accepted but has no effect, because the hosts always renew their certificates.
     """
 
     every: Day = Field("day", description="The weekday on which the job's time window starts, or `day` for every day.")

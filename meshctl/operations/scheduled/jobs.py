@@ -4,7 +4,7 @@ import asyncio
 import json
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -22,26 +22,18 @@ from meshctl.backup.worker.plain import is_external_storage
 from meshctl.contract.maintenance import Move, refuse_what_does_not_fit
 from meshctl.errors import LockedError, MeshctlError, single
 from meshctl.operations.bootstrap import Verify
-from meshctl.operations.certificate_list import list_certificates
-from meshctl.operations.certificates import renewal_steps
 from meshctl.operations.forecast import Announced
 from meshctl.operations.job import Job, run_job
-from meshctl.operations.operation import Operation, Steps
+from meshctl.operations.operation import Operation
 from meshctl.operations.operator import Operator
 from meshctl.operations.reboot import RebootHosts
 from meshctl.operations.report import as_json, not_started
 from meshctl.operations.window import Window
-from meshctl.roles.timers.files import KEY, REPOSITORIES, SSH_CONFIG, STATE
+from meshctl.roles.timers.files import REPOSITORIES, SSH_CONFIG, STATE
 from meshctl.secrets import Seal
-from meshctl.services import tls
 from meshctl.topology import Topology
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
 
-RENEW = 90
-"""The number of days before expiry at which certificates are renewed.
-
-Renewal must happen while more than 60 days remain. After that, the `pki` health check fails and blocks every reboot.
-"""
 LONGEST = 23 * 3600
 """The timeout for one operation, in seconds. Only a lack of progress ends a backup to a repository."""
 
@@ -94,9 +86,11 @@ class Jobs:
         try:
             if isinstance(timer, RebootTimer):
                 return self._reboot(timer, done)
-            return self._backup(timer) if isinstance(timer, BackupTimer) else self._renewal()
+            if isinstance(timer, BackupTimer):
+                return self._backup(timer)
         except MeshctlError as error:
             raise OSError(error.message) from error
+        raise TypeError(f"there is no job for a {type(timer).__name__}")
 
     def _operate(self, command: str, operation: Operation, *, some: bool = False) -> dict[str, Any]:
         return self.runner(Job(command, self.topology, _OPERATOR, operation, some=some))
@@ -186,17 +180,6 @@ class Jobs:
         """
         if not (Path(directory).is_dir() and is_external_storage(directory)):
             raise OSError(f"no external storage is mounted at {directory}; mount the backup storage on all hosts")
-
-    def _renewal(self) -> Outcome:
-        found = asyncio.run(list_certificates(self.topology, _OPERATOR))
-        leaves = [one for one in found if one.path == tls.CERTIFICATE]
-        if {one.facts.issuer for one in leaves} != {one.facts.subject for one in found if not one.node}:
-            raise OSError("the hosts lack the key of their CA; run `meshctl bootstrap` on the machine that has the key")
-        if all(one.days_left >= RENEW for one in leaves):
-            return Outcome(over=True)
-        steps = Steps(renewal_steps(self.topology, self.topology.nodes))
-        report = self.runner(Job("certs renew", self.topology, replace(_OPERATOR, age_identity=Path(KEY)), steps))
-        return Outcome(bool(report.get("changed")), _failure(report))
 
 
 def _failure(report: dict[str, Any]) -> str:

@@ -8,12 +8,8 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from meshctl.lab.names import lab_namespace, paths
+from meshctl.lab.names import lab_namespace
 from meshctl.lab.network.netns import call_in
-from meshctl.pki import issuing
-from meshctl.pki.ca import Authority
-from meshctl.secrets import Seal
-from meshctl.state import StateFolder
 from tests.fakes.inbox import Inbox
 from tests.lab.backup.windows import window
 from tests.lab.bootstrap.settling import wait_until_healthy
@@ -33,7 +29,6 @@ secrets: {{age_recipients: [{IDENTITY.to_public()}]}}
 """
 ALWAYS = f'{CLUSTER}monitoring: {{webhook: {{url: "http://{HERE}/hook"}}}}\n'
 NOW = "systemctl start meshctl-timers.service"
-CERTIFICATE = "/etc/ovn/pki/cert.pem"
 
 
 def key(lab):
@@ -127,17 +122,6 @@ def test_a_host_that_is_off_is_no_fault_of_the_other_hosts_timers(lab):
     assert [one["host"] for one in told["unreachable"]] == ["node3"]
     assert "the host cannot run the timers" not in [one["what"] for one in told["problems"]]
     wait_until_healthy(lab, 300)
-
-
-def test_certificates_that_end_soon_are_renewed(lab):
-    authority = Authority.load(StateFolder(paths(lab.name).state, Seal((), key(lab))))
-    shorter = f"openssl x509 -in {CERTIFICATE} -CA /etc/ovn/pki/ca.pem -CAkey /dev/stdin -days 80"
-    lab.ssh("node3", f"cat >{CERTIFICATE}", given=lab.ssh("node3", shorter, given=issuing.key_pem(authority.unlock())))
-    stated(lab, f"renewal: {{{window()}}}\n")
-    done(lab, "renewal")
-    lab.ssh("node3", f"openssl x509 -in {CERTIFICATE} -checkend {700 * 86400}")
-    assert "certs renew" in [one["command"] for one in lab.report("state", "show", lab.topology)["runs"]]
-    lab.ssh("node3", "! grep -r 'PRIVATE KEY' /var/lib/meshctl-timers")
 
 
 def test_the_hosts_reboot_each_other_once(lab):
