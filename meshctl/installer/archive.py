@@ -30,20 +30,19 @@ def stanzas(text: str) -> list[Stanza]:
     return [dict(field.findall(block)) for block in text.split("\n\n") if block.strip()]
 
 
-def source(uri: str, suites: str, components: str, *, enabled: bool = True) -> str:
+def source(uri: str, suites: str, components: str) -> str:
     """Return a stanza for apt's sources that requires Debian's signature."""
-    text = f"Types: deb\nURIs: {uri}\nSuites: {suites}\nComponents: {components}\nSigned-By: {KEYRING}\n"
-    return text if enabled else f"{text}Enabled: no\n"
+    return f"Types: deb\nURIs: {uri}\nSuites: {suites}\nComponents: {components}\nSigned-By: {KEYRING}\n"
 
 
-def debian_sources(packages: Packages, *, enabled: bool = True) -> str:
+def debian_sources(packages: Packages) -> str:
     """Return apt's sources for the release, its updates and its security updates."""
     name = RELEASE.codename
     archives = (
         (packages.mirror or DEBIAN, f"{name} {name}-updates"),
         (packages.security_mirror or f"{DEBIAN}-security", f"{name}-security"),
     )
-    return "\n".join(source(uri, suites, "main non-free-firmware", enabled=enabled) for uri, suites in archives)
+    return "\n".join(source(uri, suites, "main non-free-firmware") for uri, suites in archives)
 
 
 def backports_source(packages: Packages) -> str:

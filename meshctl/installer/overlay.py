@@ -92,7 +92,7 @@ def _system_files(host: Access, management: network.Management, *, offline: bool
         "etc/ssh/ssh_host_ed25519_key.pub": f"{host.public_key}\n",
         SSHD_CONFIG: f"{host.sshd_config}HostKey /etc/ssh/ssh_host_ed25519_key\n",
         "etc/systemd/resolved.conf.d/10-management.conf": "[Resolve]\nLLMNR=no\nMulticastDNS=no\n",
-        "etc/apt/sources.list.d/debian.sources": debian_sources(Packages(), enabled=not offline),
+        "etc/apt/sources.list.d/debian.sources": debian_sources(Packages()),
         **network.networkd_files(management),
     }
     if offline:

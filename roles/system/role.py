@@ -23,6 +23,7 @@ from . import (
     hosts,
     incus_source,
     journal,
+    offline_sources,
     packages,
     reboot_due,
     sysctls,
@@ -182,6 +183,7 @@ class System(Role):
         return {path: file for path, file in files.items() if path != mirrors.PROXY}  # `_configure_apt` writes it.
 
     async def _configure_apt(self, host: Host, seen: SystemState, *, redirected: bool) -> None:
+        await offline_sources.enable(host)
         section = self.topology.packages
         added = packages.sources(seen.release, seen.repositories) if section.install else {}
         if not (redirected or section.servers):

@@ -58,8 +58,8 @@ def is_official(entry: Entry, release: Distribution, foreign: Collection[str]) -
 
 
 def _is_replaced(entry: Entry, packages: Packages) -> bool:
-    only_security = all(suite.endswith(_SECURITY) for suite in entry.suites)
-    return bool(packages.mirror or (packages.security_mirror and only_security))
+    """Return whether the mirrors offer all suites of an entry. Without its own mirror, the security archive stays."""
+    return all(packages.security_mirror if suite.endswith(_SECURITY) else packages.mirror for suite in entry.suites)
 
 
 def _pocket(suite: str) -> str:

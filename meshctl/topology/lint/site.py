@@ -57,16 +57,6 @@ def ntp_server(topology: Topology) -> Iterator[Hit]:
             yield ("ntp", i), f"{server} belongs to this cluster; name an external server, or delete the entry"
 
 
-@rule(Severity.WARNING)
-def mirror_without_security(topology: Topology) -> Iterator[Hit]:
-    """Check that hosts with a package mirror also have a source of security updates.
-
-    `packages.mirror` disables all of a host's entries for its distribution, including those for security updates.
-    """
-    if topology.packages.mirror and not topology.packages.security_mirror:
-        yield ("packages", "mirror"), "the hosts will get no security updates; also set `packages.security_mirror`"
-
-
 @rule(Severity.ERROR)
 def ceph_source(topology: Topology) -> Iterator[Hit]:
     """Check that `packages.ceph` reaches all of Ceph's daemons, and nothing else.

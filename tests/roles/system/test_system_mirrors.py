@@ -6,8 +6,10 @@ from dataclasses import replace
 import pytest
 
 from meshctl.errors import RefusedError
+from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
-from meshctl.roles.system import clock, packages
+from meshctl.installer.archive import debian_sources
+from meshctl.roles.system import clock, offline_sources, packages
 from meshctl.roles.time.role import silent_configured_servers
 from meshctl.services.apt import distributions, mirrors
 from meshctl.services.apt.redirect import MIRRORS, redirected
@@ -53,6 +55,24 @@ def test_only_the_mirrors_stay_active_and_the_change_is_reversible():
     assert "Components: main non-free-firmware\n" in files[MIRRORS]
     assert redirected(files, SITE, BOOKWORM) == files
     assert redirected(files, Packages(), BOOKWORM) == OWN
+
+
+def test_a_mirror_alone_keeps_the_security_updates_also_where_an_earlier_release_disabled_them():
+    alone = Packages(mirror=MIRROR)
+    files = redirected(OWN, alone, BOOKWORM)
+    assert {one for one in active(files) if one[0] != MIRROR} == {one for one in active(OWN) if "security" in one[1]}
+    assert redirected(redirected(OWN, SITE, BOOKWORM), alone, BOOKWORM) == files
+
+
+async def test_the_sources_that_an_offline_image_disabled_are_enabled():
+    sources = debian_sources(Packages())
+    host = FakeHost("node1")
+    host.files[offline_sources.DEBIAN] = text(sources.replace(".gpg\n", ".gpg\nEnabled: no\n"))
+    await offline_sources.enable(host)
+    assert not host.written, "the owner has disabled them"
+    host.files[offline_sources.OF_IMAGE] = text("Types: deb\n")
+    await offline_sources.enable(host)
+    assert host.files[offline_sources.DEBIAN].content.decode() == sources
 
 
 def test_a_security_mirror_alone_replaces_only_security_updates():

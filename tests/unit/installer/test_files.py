@@ -119,7 +119,7 @@ def test_a_node_gets_its_address_access_and_package_sources(offline):
     assert output("ssh-keygen", "-yf", one / "ssh/ssh_host_ed25519_key").strip() == hosts[0].public_key
     assert hosts[0].public_key != hosts[1].public_key
     assert {mode for mode, content in entries.values() if b"PRIVATE KEY" in content or b"HASH" in content} == {0o600}
-    assert ("Enabled: no" in (one / "apt/sources.list.d/debian.sources").read_text()) == offline
+    assert "Enabled: no" not in (one / "apt/sources.list.d/debian.sources").read_text()
     assert (one / "apt/sources.list.d/installer.sources").exists() == offline
 
 
@@ -197,7 +197,7 @@ def test_apt_reads_the_repository_and_a_damaged_download_is_replaced(cdrom, tmp_
 @pytest.mark.needs("apt-config")
 @pytest.mark.parametrize(
     ("example", "offline", "backports"),
-    [("three-pcs", True, True), ("three-pcs", False, False), ("triangle", True, False)],
+    [("three-pcs", True, True), ("three-pcs", False, False), ("triangle", True, True)],
 )
 def test_an_offline_image_takes_incus_7_from_the_backports(example, offline, backports, tmp_path):
     class Unconnected(Archive):

@@ -135,7 +135,6 @@ CASES = {
     "floating-address": TRIANGLE + "floating: 10.50.1.200\n",
     "floating-api": TRIANGLE + "floating: 172.31.0.10\nincus: {api: mesh}\n",
     "ntp-server": TRIANGLE + "ntp: [node1]\n",
-    "mirror-without-security": TRIANGLE + "packages: {mirror: 'http://mirror.example/debian'}\n",
     "ups-host-unknown": TRIANGLE + "ups: {host: node9}\n",
     "named-file": TRIANGLE + "monitoring: {ntfy: {url_file: missing}}\n",
     "project-shares-network": tenant("shop: {pools: [remote], networks: [overlay]}"),

@@ -197,11 +197,6 @@ FIXES = [
     Fix("loopbacks6-kind", "from fd00::/8", {"fe80:": "fd00:"}),
     Fix("management-in-mesh", "lies in mesh.loopbacks", {"10.50.1.77": "172.31.0.12"}),
     Fix("min-size-of-pool", "exceeds the pool's 2 replicas", {"replicas: 2": "replicas: 3"}),
-    Fix(
-        "mirror-without-security",
-        "set `packages.security_mirror`",
-        {"{mirror": "{security_mirror: 'http://mirror.example/security', mirror"},
-    ),
     Fix("mixed-pools", "set ceph.pools.incus.class", {"{more": "{incus: {class: hdd}, more"}),
     Fix("page-port", "is used by another service", {"port: 8443": "port: 443"}),
     Fix("monitoring-open", "with `firewall.enabled: false`", {"enabled: false": "enabled: true"}),
