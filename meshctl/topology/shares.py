@@ -14,7 +14,7 @@ class Share(Section):
     source: ShareSource = Field(description="`SERVER:/PATH` for NFS, or `//SERVER/SHARE` for SMB.")
     user: UserName | None = Field(None, description="The SMB user. Default: a guest.")
     secret: LocalPath | None = Field(None, description="The file with the password of `user`.")
-    options: MountOptions | None = Field(None, description="Further mount options, such as `vers=4.1,hard`.")
+    options: MountOptions | None = Field(None, description="Further mount options, such as `vers=4.1`.")
     follow_links: bool = Field(
         default=False,
         description="Whether the hosts follow symbolic links on the share. Whoever can write to it can then point a "

@@ -114,9 +114,18 @@ class SharesRole(Role):
 
 
 def mount_options(name: str, share: Share) -> list[str]:
-    """Return the mount options. A soft mount returns errors in the end, so that instances and hosts can stop."""
-    own = "retry=0" if share.kind == "nfs" else f"credentials={credentials(name)}" if share.secret else "guest"
-    return ["nofail", "nosuid", "nodev", "soft", own, *_ownership(share), *filter(None, [share.options])]
+    """Return the mount options. With `hard`, programs wait for a silent NAS instead of losing their writes."""
+    options = ["nofail", "nosuid", "nodev", "hard", *_connection(name, share), *_ownership(share)]
+    if share.options:
+        options.append(share.options)
+    return options
+
+
+def _connection(name: str, share: Share) -> list[str]:
+    """Return the options for the connection. A shared SMB connection would keep the options of an earlier mount."""
+    if share.kind == "nfs":
+        return ["retry=0"]
+    return ["nosharesock", f"credentials={credentials(name)}" if share.secret else "guest"]
 
 
 def _ownership(share: Share) -> list[str]:

@@ -12,7 +12,7 @@ import yaml
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.plan import transitive_needs
 from meshctl.lab.image.build import image_path
-from meshctl.lab.releases import NEWEST
+from meshctl.lab.releases import BACKPORTS
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.fetched import fetch
@@ -22,9 +22,10 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NAS, PASSWORD = "172.31.0.12", "a,b c=%d"
 SHARES = {
-    "nfs": f"{NAS}:/srv/nfs",
-    "smb": {"source": f"//{NAS}/smb", "user": "root", "secret": "password", "options": "uid=1000000"},
+    "nfs": {"source": f"{NAS}:/srv/nfs", "options": "timeo=20"},
+    "smb": {"source": f"//{NAS}/smb", "user": "root", "secret": "password", "options": "uid=1000000,echo_interval=3"},
 }
+"""With these timers, a soft mount gives up within half a minute instead of minutes."""
 PACKAGES = {"node1": ("nfs-common", "cifs-utils"), "node2": ("nfs-kernel-server", "samba")}
 OFFER = """mkdir /srv/packages && tar -xC /srv/packages && rm -f /etc/apt/sources.list.d/* &&
 echo 'deb [trusted=yes] file:/srv/packages ./' >/etc/apt/sources.list && apt-get -q update"""
@@ -40,7 +41,10 @@ SILENCE = """table inet nas {
     chain input { type filter hook input priority 0; ip saddr @silent drop; }
 }"""
 FOLDER = "incus config device add media {0} disk source=/mnt/meshctl/{0} path=/{0}"
-WRITER = "systemd-run -q incus exec media -- sh -c 'while echo; do sleep 1; done >/{}/log'"
+WRITER = (
+    "systemd-run -q -u writer-{0} incus exec media -- "
+    "sh -c 'n=0; while echo $((n += 1)) && busybox sync /{0}/log; do sleep 1; done >/{0}/log'"
+)
 BOOT = "cat /proc/sys/kernel/random/boot_id"
 
 
@@ -52,7 +56,7 @@ def bootstrap(lab, directory):
 
 
 def offer(lab, node, directory):
-    folder = fetch(image_path("kernel", NEWEST) / "rootfs", directory / node, *PACKAGES[node])[0].parent
+    folder = fetch(image_path("kernel", BACKPORTS) / "rootfs", directory / node, *PACKAGES[node])[0].parent
     pack = ["sh", "-c", "apt-ftparchive packages . >Packages && tar -c Packages *.deb"]
     lab.ssh(node, OFFER, given=subprocess.check_output(pack, cwd=folder))
 
@@ -92,12 +96,27 @@ def test_the_shares_are_mounted(lab, directory):
     assert PASSWORD not in lab.ssh("node1", "journalctl -b; cat /proc/mounts")
 
 
-def test_a_silent_nas_does_not_hang_meshctl(lab, directory):
+def written_numbers(lab, share):
+    return [int(number) for number in lab.ssh("node2", f"cat /srv/{share}/log").split()]
+
+
+def test_a_guest_loses_no_write_while_the_nas_reboots(lab):
     launch_containers(lab, media="-s local")
     for share in SHARES:
         lab.ssh("node1", FOLDER.format(share))
         lab.ssh("node1", WRITER.format(share))
         until(lab, "node2", f"test -e /srv/{share}/log", 60)
+    lab.ssh("node2", "nft -f -", given=SILENCE)
+    time.sleep(90)  # The length of the outage is the fault.
+    before = {share: written_numbers(lab, share) for share in SHARES}
+    lab.ssh("node2", "nft delete table inet nas")
+    for share in SHARES:
+        wait_for("new writes", lambda share=share: len(written_numbers(lab, share)) > len(before[share]) + 5, 300)
+        numbers = written_numbers(lab, share)
+        assert numbers == list(range(1, len(numbers) + 1))
+
+
+def test_a_silent_nas_does_not_hang_meshctl(lab, directory):
     lab.ssh("node2", "nft -f -", given=SILENCE)
     report = bootstrap(lab, directory)
     assert report["changed"] == 0

@@ -1,5 +1,7 @@
 """The role gives an SMB share an owner, and stops following links only if nothing depends on one."""
 
+from dataclasses import replace
+
 import pytest
 
 from meshctl.agent.shares import MOUNTS
@@ -7,10 +9,12 @@ from meshctl.errors import RefusedError
 from meshctl.host import text
 from meshctl.host.fake import FakeHost
 from meshctl.roles.shares.role import SharesRole, mount_options
+from meshctl.roles.shares.soft_mounts import stale_instances
 from meshctl.roles.shares.symbolic_links import refuse_paths_through_links
 from meshctl.topology import loads
 from meshctl.topology.shares import Share
 from tests.clusters import cluster_of
+from tests.roles import golden
 from tests.roles.golden import TOPOLOGIES
 from tests.unit.topology.lint_cases import AGE
 
@@ -76,3 +80,14 @@ async def test_the_gate_reports_a_mount_without_the_flag(flags, count):
     cluster = cluster_with_link("/none", flags=flags, notes=(notes := []))
     await SharesRole(cluster.topology).verify(cluster)
     assert notes.count("node1: the host follows symbolic links on the share nas") == count
+
+
+@pytest.mark.parametrize("source", ["nas:/films", "//nas/films"])
+def test_programs_wait_for_a_silent_nas(source):
+    assert {"hard", "soft"} & set(mount_options("a", Share(source=source))) == {"hard"}
+
+
+def test_only_soft_mounts_of_shares_that_should_be_hard_need_a_restart():
+    shares = {"films": Share(source="nas:/films/"), "scratch": Share(source="nas:/scratch", options="soft")}
+    listing = "shop_web nas:/films/new\nmedia nas:/films\nother nas:/films2\nbuild nas:/scratch\n"
+    assert stale_instances(replace(golden.topology("triangle"), shares=shares), listing) == ["media", "shop/web"]
