@@ -14,8 +14,8 @@ _PAGE = """# Known issues
 {}
 ## Notes
 
-These findings are only notes (`notes` in JSON). Only `examination-overdue`, `examiner-missing`,
-`instance-crashed` and `instance-disk-full` send an alert.
+These findings are only notes (`notes` in JSON). Only `examination-overdue`, `instance-crashed` and
+`instance-disk-full` send an alert.
 
 | Note | Meaning |
 |---|---|

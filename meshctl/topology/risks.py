@@ -13,12 +13,14 @@ NO_BACKUP = "no-backup"
 NO_ALERTS = "no-alerts"
 UNPATCHED_INCUS = "unpatched-incus"
 REPEATED_FIRST_BOOT = "repeated-first-boot"
+NEW_HTTPS_CA = "new-https-ca"
 
 CLUSTER_RISKS = {
     NO_BACKUP: "The cluster has instances, but no scheduled backup holds their data.",
     NO_ALERTS: "The cluster has instances, but no alert reaches anybody.",
     UNPATCHED_INCUS: "A new cluster or a tenant gets Incus 6.0.4, whose published vulnerabilities give root on a host.",
     REPEATED_FIRST_BOOT: "An edit makes cloud-init repeat the first boot of an instance, which replaces its SSH keys.",
+    NEW_HTTPS_CA: "A new name or floating address makes S3 clients reject the gateways until they have the new CA.",
 }
 """The risks that a topology file alone does not show, each with its description for the manual."""
 

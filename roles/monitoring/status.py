@@ -1,5 +1,7 @@
 """Report whether the hosts examine the cluster. These are notes, because `doctor` has just examined it itself."""
 
+from dataclasses import replace
+
 from meshctl.agent.examination import FILE, OVERDUE, UNIT
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error, split
@@ -8,8 +10,9 @@ from meshctl.services.parsing import parse_output, parser
 from meshctl.services.systemd.resident import unit_file
 from meshctl.topology import Topology
 from meshctl.topology.duties import watchers
+from meshctl.topology.risks import NO_ALERTS
 
-MISSING = KnownIssue("examiner-missing", "No host has the examiner, so most faults send no alert.", advisory=True)
+MISSING = KnownIssue("examiner-missing", "No host has the examiner, so most faults send no alert.")
 LATE = KnownIssue(
     "examination-overdue",
     "No host has examined the cluster for five minutes, so most faults send no alert.",
@@ -20,13 +23,17 @@ COMMAND = ("sh", "-c", f"date +%s; cut -d. -f1 /proc/uptime; stat -c %Y {unit_fi
 
 
 async def condition(cluster: Cluster) -> Condition | None:
-    """Return a healthy report with a note if the examinations are lacking, and otherwise None."""
+    """Return a report if the examinations are lacking, and otherwise None."""
     topology = cluster.topology
     if not topology.monitoring:
         return None
     ages, _ = split(await cluster.each(lambda _node, host: answer_or_error(_read_age(host)), watchers(topology)))
     found = _note(topology, ages) if ages else None
-    return Condition(State.HEALTHY, "", findings=(found,)) if found else None
+    if found is None:
+        return None
+    if NO_ALERTS in topology.accept:
+        found = replace(found, advisory=True)
+    return Condition(State.HEALTHY if found.advisory else State.DEGRADED, "", findings=(found,))
 
 
 async def _read_age(host: Host) -> int | None:

@@ -1,4 +1,4 @@
-"""Give every host a copy of meshctl, for the jobs of `reboot`, `backup` and `renewal`, and for `monitoring`."""
+"""Give every host a copy of meshctl, for the jobs of `reboot` and `backup`, and for `monitoring`."""
 
 import asyncio
 from collections.abc import Collection
@@ -13,6 +13,8 @@ from meshctl.services.systemd import resident
 from meshctl.services.systemd.removal import present, present_anywhere
 from meshctl.services.systemd.units import units
 from meshctl.topology import Node, Topology
+from meshctl.topology.present_risks import acceptance
+from meshctl.topology.risks import NO_ALERTS
 from meshctl.topology.standalone import standalone
 
 from . import authority, examiner, files, program, remote, repositories
@@ -36,7 +38,7 @@ class TimersRole(Role):
         super().__init__(topology)
         self._keys: dict[str, list[str]] = {}
         self._obstacle: MeshctlError | None = None
-        """The reason why the hosts cannot get a copy of meshctl, if only `monitoring` wants one."""
+        """The reason why the hosts cannot get a copy of meshctl, if the owner accepts that alerts are missing."""
 
     def is_in_topology(self) -> bool:
         """Return whether the topology has scheduled jobs or `monitoring`."""
@@ -55,6 +57,7 @@ class TimersRole(Role):
     async def foresee(self, cluster: Cluster) -> None:
         """Check that the rclone configuration, the CA key and the Python libraries are available where needed."""
         if not self.topology.timers:
+            await self.prepare(cluster)
             return
         remote.configuration(self.topology, cluster.leader.name)
         repositories.credentials(self.topology, cluster.leader.name)
@@ -64,7 +67,7 @@ class TimersRole(Role):
         await _fetch_libraries(cluster)
 
     async def prepare(self, cluster: Cluster) -> None:
-        """Read the hosts' public SSH keys. Without scheduled jobs, a lack of keys or libraries is only a note."""
+        """Read the hosts' public SSH keys. If only `monitoring` needs a copy of meshctl, also fetch its libraries."""
         self._keys, self._obstacle = {}, None
         if self.topology.timers:
             self._keys = await cluster.each(_public_keys)
@@ -76,15 +79,18 @@ class TimersRole(Role):
                 if not all(map(_is_lack, single(error))):
                     raise
                 self._obstacle = next(iter(single(error)))
-                cluster.note(_lack_note(self._obstacle))
+                if NO_ALERTS not in self.topology.accept:
+                    raise _lack_refusal(cluster, self._obstacle) from error
+                cluster.note(f"{_lack_text(self._obstacle)}. {self._obstacle.advice}")
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Install meshctl and its configuration on the host, and start the timer and the examiner that it needs.
 
-        If it needs neither, remove the installed files instead. An examiner that cannot be updated is removed too,
-        because it would judge the cluster by an outdated topology.
+        If it needs neither, remove the installed files instead. A copy that cannot be updated keeps running.
         """
-        if self._obstacle or not self.topology.hosts_run_meshctl:
+        if self._obstacle:
+            return
+        if not self.topology.hosts_run_meshctl:
             if await present(host, DIRECTORY):
                 await self._remove_stale_records(node, host)
                 await retire(host, reason="the hosts no longer run meshctl by themselves")
@@ -175,10 +181,15 @@ def _is_lack(error: MeshctlError) -> bool:
     return isinstance(error, RefusedError) or not isinstance(error, HostError)
 
 
-def _lack_note(error: MeshctlError) -> str:
+def _lack_refusal(cluster: Cluster, error: MeshctlError) -> RefusedError:
+    advice = f"{error.advice} {acceptance(NO_ALERTS, cluster.topology.source)}"
+    return RefusedError(cluster.leader.name, _lack_text(error), advice=advice)
+
+
+def _lack_text(error: MeshctlError) -> str:
     return (
         "most faults will send no alert, such as a dead cable, a stopped OSD or a crashed instance, because the hosts "
-        f"cannot examine the cluster: {error}. {error.advice}"
+        f"cannot examine the cluster: {error}"
     )
 
 

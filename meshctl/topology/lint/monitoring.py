@@ -32,7 +32,10 @@ def monitoring_open(topology: Topology) -> Iterator[Hit]:
     if topology.monitoring and not topology.firewall.enabled:
         yield (
             ("monitoring",),
-            "with `firewall.enabled: false`, anybody can read and silence alerts; delete that key",
+            (
+                "with `firewall.enabled: false`, other machines can read and silence the alerts; "
+                "delete that key, and list them in `firewall.clients`"
+            ),
         )
 
 

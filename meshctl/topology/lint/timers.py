@@ -1,4 +1,4 @@
-"""Lint rules for scheduled reboots, backups and certificate renewal."""
+"""Lint rules for scheduled reboots and backups."""
 
 from collections.abc import Iterator
 from datetime import timedelta

@@ -54,6 +54,7 @@ def survives_a_lost_disk(lab):
     lab.ssh("node1", "timeout 120 rbd export --no-progress incus/container_web - >/dev/null")
     write_and_read(lab, "without-a-disk")
     lab.ssh("node1", "systemctl start ceph-osd@1")
+    wait_for("the OSD's copies", lambda: all(copies(lab)) and any(1 in osds for osds in copies(lab)), 180)
     until(lab, "node1", "ceph health | grep -qx HEALTH_OK", 180)
 
 

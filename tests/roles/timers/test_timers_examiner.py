@@ -1,4 +1,4 @@
-"""With `monitoring` alone, the hosts get the examiner if they can, and a note says what is lacking if they cannot."""
+"""With `monitoring` alone, the hosts get the examiner if they can, and the run is refused if they cannot."""
 
 import json
 import sys
@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from meshctl.agent.examination import UNIT
-from meshctl.errors import MeshctlError
+from meshctl.errors import MeshctlError, RefusedError
 from meshctl.operations.scheduled.examiner.settings import Settings
 from meshctl.roles.monitoring import status
 from meshctl.roles.timers import examiner, files
@@ -45,10 +45,15 @@ def hosts_without_a_copy(topology, notes, python=sys.version_info.minor):
 
 @pytest.mark.usefixtures("without_index")
 @pytest.mark.parametrize(("python", "lack"), [(13, "cannot download the Python libraries"), (10, "Python 3.11")])
-async def test_a_lack_is_a_note_and_changes_nothing(python, lack):
-    notes, role = [], TimersRole(MONITORED)
-    cluster = hosts_without_a_copy(MONITORED, notes, python)
-    await role.foresee(cluster)
+async def test_a_lack_is_refused_and_removes_nothing_if_it_is_accepted(python, lack):
+    with pytest.raises(RefusedError, match=lack) as refusal:
+        await TimersRole(MONITORED).foresee(hosts_without_a_copy(MONITORED, [], python))
+    assert "add `no-alerts` to the list `accept`" in refusal.value.advice
+
+    topology = replace(MONITORED, accept=("no-alerts",))
+    notes, role = [], TimersRole(topology)
+    cluster = hosts_without_a_copy(topology, notes, python)
+    cluster.leader.on(f"sh -c * {files.DIRECTORY}", files.DIRECTORY)
     await role.prepare(cluster)
     await role.apply(MONITORED.nodes[0], cluster.leader, cluster)
     assert (cluster.leader.ran, cluster.leader.written, await role.verify(cluster)) == ([], [], [])
@@ -85,9 +90,10 @@ async def test_the_examiner_restarts_for_a_new_copy_of_meshctl_or_the_topology()
         ("9000\n60\n100\n", []),
     ],
 )
-async def test_doctor_notes_that_no_host_examines(answer, notes):
+async def test_doctor_reports_that_no_host_examines(answer, notes):
     cluster = cluster_of(MONITORED)
     for host in cluster.hosts.values():
         host.on("sh -c *", answer)
     found = await status.condition(cluster)
-    assert [note.issue for note in (found.findings if found else ()) if note.advisory] == notes
+    findings = found.findings if found else ()
+    assert [(one.issue, one.advisory) for one in findings] == [(name, name != "examiner-missing") for name in notes]
