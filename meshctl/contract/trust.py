@@ -18,6 +18,8 @@ class Entrance:
     """The fingerprint of the server certificate that all hosts present."""
     web: str = ""
     """The URL of the web interface, if it is installed."""
+    needs_bootstrap: bool = False
+    """Whether a newly trusted client gets its rights only from the next bootstrap."""
 
     def as_json(self) -> dict[str, Any]:
         """Return the `access` object that several commands include in their JSON output."""

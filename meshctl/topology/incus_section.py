@@ -156,11 +156,11 @@ class Incus(Section):
     certificates: dict[Name, CertificateSection] = Field(
         default_factory=dict, max_length=MOST_ENTRIES, description="The client certificates that Incus trusts, by name."
     )
-    authorization: Literal["certificates", "scriptlet"] = Field(
-        "certificates",
+    authorization: Literal["certificates", "scriptlet"] | None = Field(
+        None,
         description="The authorization method. With `certificates`, Incus restricts each certificate to its "
         "projects. With `scriptlet`, meshctl installs an authorization scriptlet that also hides tenants from "
-        "each other and supports `view` and `users`.",
+        "each other and supports `view` and `users`. Default: `scriptlet` with `projects`, `oidc`, `users` or `view`.",
     )
     oidc: OidcSection | None = Field(None, description="Enables login through OpenID Connect.")
     users: dict[UserName, UserSection] = Field(
@@ -168,3 +168,15 @@ class Incus(Section):
         max_length=MOST_ENTRIES,
         description="The users who may log in through OpenID Connect, by name.",
     )
+
+    @property
+    def needs_scriptlet(self) -> bool:
+        """Whether the topology asks for the authorization scriptlet, or grants rights that only it can enforce."""
+        if self.authorization:
+            return self.authorization == "scriptlet"
+        return bool(self.oidc or self.users or any(one.view for one in self.certificates.values()))
+
+    @property
+    def uses_scriptlet(self) -> bool:
+        """Whether the topology needs the authorization scriptlet, or gets it by default because it has projects."""
+        return self.needs_scriptlet or (self.authorization is None and bool(self.projects))

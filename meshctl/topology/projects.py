@@ -210,8 +210,13 @@ class UserSection(Section):
     view: list[ProjectName] = Field(
         default_factory=list,
         max_length=MOST_ENTRIES,
-        description="The projects to which the user has read-only access. Requires `incus.authorization: scriptlet`.",
+        description="The projects to which the user has read-only access.",
     )
+
+    @property
+    def is_tenant(self) -> bool:
+        """Whether the client can change some projects, but is no administrator."""
+        return self.projects != "all" and bool(self.projects)
 
 
 class OidcSection(Section):
@@ -220,7 +225,9 @@ class OidcSection(Section):
     issuer: Url = Field(description="The issuer URL of the provider.")
     client: SettingValue = Field(description="The client id under which Incus is registered with the provider.")
     audience: SettingValue = Field("", description="The expected audience of tokens.")
-    claim: SettingValue = Field("", description="The claim that contains the user name. Default: the subject.")
+    claim: SettingValue = Field(
+        "", description="The claim that contains the user name. Default: `email`, or else the subject."
+    )
 
     @property
     def settings(self) -> dict[str, str]:

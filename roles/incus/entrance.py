@@ -50,7 +50,11 @@ def from_servers(topology: Topology, servers: Mapping[str, Server], web: Collect
     shared = [endpoint(topology.floating.address, topology.incus.port)] if topology.floating else []
     if shared and shown and all(node.name in web for node in nodes if node.name in servers and not node.witness):
         shown = shared[0]
-    return Entrance((*shared, *at.values()), fingerprint, f"https://{shown}/ui/" if shown else "")
+    needs_bootstrap = any(
+        server.config.get("authorization.scriptlet") and not server.scriptlet_reads_trust_store
+        for server in servers.values()
+    )
+    return Entrance((*shared, *at.values()), fingerprint, f"https://{shown}/ui/" if shown else "", needs_bootstrap)
 
 
 def _address(topology: Topology, node: Node, server: Server | None) -> str:

@@ -17,10 +17,11 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error
 from meshctl.contract.membership import FAILURE_DETECTION
 from meshctl.contract.trust import Client, Trust
-from meshctl.errors import HostError, ParseError, UsageError
+from meshctl.errors import HostError, ParseError, RefusedError, UsageError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.floating import holders
+from meshctl.services.incus.vulnerabilities import exposes_hosts, tenant_advice
 from meshctl.topology import Topology
 
 from . import parse
@@ -29,7 +30,6 @@ from .parse import Token
 
 CERTIFICATES = "/1.0/certificates"
 OPERATIONS = "/1.0/operations"
-SCRIPTLET = "authorization.scriptlet"
 
 
 async def list_clients(cluster: Cluster) -> list[Client]:
@@ -118,19 +118,19 @@ async def _member(cluster: Cluster) -> Host:
 
 
 async def _check(client: Client, host: Host, cluster: Cluster) -> None:
-    """Raise UsageError if Incus would reject the client or grant it no permissions."""
+    """Raise UsageError if Incus would reject the client, and RefusedError if it cannot restrict the client."""
     trusted, projects, server = await asyncio.gather(
         _trusted(host), incusapi.read(host, "/1.0/projects", parse.names), incusapi.read(host, "/1.0", parse.server)
     )
-    if server.config.get(SCRIPTLET):
-        advice = f"Add {client.name} to incus.certificates in {cluster.topology.source}, and run bootstrap."
-        raise UsageError("access is controlled by an authorization scriptlet built from the topology", advice=advice)
     if unknown := sorted(set(client.projects or ()) - {*projects, "default"}):
         raise UsageError(f"there is no project {unknown[0]}", advice=f"Projects: {', '.join(('default', *projects))}.")
     for one in trusted:
         if one.name == client.name or one.fingerprint == client.fingerprint:
             advice = f"To replace the certificate, use --revoke {one.name} first. Otherwise choose a different --name."
             raise UsageError(f"{one.name} already has access with certificate {one.fingerprint[:12]}", advice=advice)
+    if client.projects and exposes_hosts(cluster.topology, server.version):
+        what = f"Incus {server.version} would let {client.name} become root on a host, despite --project"
+        raise RefusedError(host.name, what, advice=tenant_advice(cluster.topology))
 
 
 async def _trusted(host: Host) -> list[Client]:

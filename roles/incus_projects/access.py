@@ -6,18 +6,28 @@ Connect user is an administrator.
 """
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 from meshctl.topology import Topology
+from meshctl.topology.acls import split_list
+from meshctl.topology.projects import UserSection
 
 from . import wanted
 
 Json = Any
 HEADER = "# Who may do what, by fingerprint or name. meshctl writes it from its topology and overwrites changes.\n"
+TLS, OIDC = "tls", "oidc"
+STRANGER = "meshctl: not a user"
+"""A name that no user of a topology can have."""
+READS_TRUST_STORE = "authorization_scriptlet_cert"
+"""The API extension with which the scriptlet gets a certificate's current rights from Incus. Incus 6.0.4 lacks it."""
+
+_UNLISTED = re.compile(r"^UNLISTED = \{\n.*?^\}\n", re.DOTALL | re.MULTILINE)
 _FUNCTION = Path(__file__).with_name("authorize.star").read_text()
 _SHARED = {
     "features.images": ("image", "image_alias"),
@@ -39,6 +49,9 @@ class Rights:
     everything: bool = False
     use: tuple[str, ...] = ()
     view: tuple[str, ...] = ()
+    protocol: str = TLS
+    is_listed: bool = True
+    """Whether the topology has the client. Otherwise the rights are a copy of those in Incus' trust store."""
 
 
 Table = Mapping[str, Rights]
@@ -48,51 +61,84 @@ Table = Mapping[str, Rights]
 def table(topology: Topology, trusted: Iterable[Json]) -> Table:
     """Return the rights of all trusted clients and users. Clients not in the topology keep their current rights."""
     incus = topology.incus
-    configured = {one.fingerprint: (name, one) for name, one in incus.certificates.items() if one.der}
-    rows = {
-        one["fingerprint"]: Rights(one["name"], not one["restricted"], tuple(one["projects"] or ()))
-        for one in trusted
-        if one["type"] == "client" and one["fingerprint"] not in configured
-    }
-    for key, (name, one) in {**configured, **{user: (user, one) for user, one in incus.users.items()}}.items():
-        everything = one.projects == "all"
-        rows[key] = Rights(name, everything, () if everything else tuple(one.projects), tuple(one.view))
+    rows = {one["fingerprint"]: _trusted(topology, one) for one in trusted if one["type"] in {"client", "metrics"}}
+    rows |= {one.fingerprint: _listed(name, one, TLS) for name, one in incus.certificates.items() if one.der}
+    rows |= {name: _listed(name, one, OIDC) for name, one in incus.users.items()}
     return dict(sorted(rows.items(), key=lambda row: (row[1].name, row[0])))
 
 
+def _trusted(topology: Topology, entry: Json) -> Rights:
+    """Return the rights in the trust store. A certificate whose file is missing on this machine keeps its `view`."""
+    rights = Rights(entry["name"], not entry["restricted"], tuple(entry["projects"] or ()), is_listed=False)
+    section = topology.incus.certificates.get(entry["name"])
+    if section and not section.der and entry.get("description") == wanted.BY_MESHCTL:
+        return replace(rights, view=tuple(section.view), is_listed=True)
+    return rights
+
+
+def _listed(name: str, section: UserSection, protocol: str) -> Rights:
+    everything = section.projects == "all"
+    use = () if everything else tuple(sorted(section.projects))
+    return Rights(name, everything, use, tuple(section.view), protocol)
+
+
 def scriptlet(rows: Table, projects: Projects) -> str:
-    """Return the text of the scriptlet: the table of rights, followed by the function that evaluates it."""
-    lines = [f"    {json.dumps(who)}: {_line(may, projects)},\n" for who, may in rows.items()]
-    return f"{HEADER}MAY = {{\n{''.join(lines)}}}\n\n{_FUNCTION}"
-
-
-def _line(may: Rights, projects: Projects) -> str:
-    seen = [projects.get(name, {}) for name in (*may.use, *may.view)]
-    own = [one for one in seen if one.get("features.networks") != "true"]
-    networks = {name for one in own for name in one.get("restricted.networks.access", "").split(",") if name}
-    shared = {
-        kind for one in seen for feature, kinds in _SHARED.items() if one.get(feature) != "true" for kind in kinds
+    """Return the text of the scriptlet: the tables of clients and projects, and the functions that evaluate them."""
+    tables = {
+        "MAY": {who: _client_row(may) for who, may in rows.items() if may.is_listed},
+        "UNLISTED": {who: _client_row(may) for who, may in rows.items() if not may.is_listed},
+        "PROJECTS": {name: _project_row(projects[name]) for name in sorted(projects)},
     }
-    if any(one.get("restricted") != "true" for one in own):
-        shared.add("network")
-    lists = {"use": may.use, "view": may.view, "networks": sorted(networks), "shared": sorted(shared)}
-    fields = "".join(f', "{key}": {json.dumps(list(value))}' for key, value in lists.items())
-    return f'{{"name": {json.dumps(may.name)}, "all": {may.everything}{fields}}}'
+    return HEADER + "".join(_dictionary(name, entries) for name, entries in tables.items()) + _FUNCTION
 
 
-def cases(rows: Table, projects: Iterable[str]) -> Iterator[tuple[str, str, str, bool]]:
-    """Yield test cases for the scriptlet as (user, object, entitlement, whether it must be allowed)."""
+def differ_only_in_unlisted(one: str, other: str) -> bool:
+    """Return whether two scriptlets are the same, apart from their copies of the trust store."""
+    return _UNLISTED.sub("", one) == _UNLISTED.sub("", other)
+
+
+def _dictionary(name: str, entries: Mapping[str, str]) -> str:
+    lines = "".join(f"    {_quoted(key)}: {row},\n" for key, row in entries.items())
+    return f"{name} = {{\n{lines}}}\n\n"
+
+
+def _quoted(value: object) -> str:
+    """Return a string or a list as a Starlark literal. Starlark rejects JSON's escapes for characters beyond U+FFFF."""
+    return json.dumps(value, ensure_ascii=False)
+
+
+def _client_row(may: Rights) -> str:
+    fields = {"protocol": may.protocol, "use": may.use, "view": may.view}
+    others = "".join(f', "{key}": {_quoted(value)}' for key, value in fields.items())
+    return f'{{"name": {_quoted(may.name)}, "all": {may.everything}{others}}}'
+
+
+def _project_row(config: Mapping[str, str]) -> str:
+    """Return the networks and the object types of the project `default` that a project with these settings uses."""
+    shared = [kind for feature, kinds in _SHARED.items() if config.get(feature) != "true" for kind in kinds]
+    networks = []
+    if config.get("features.networks") != "true":
+        networks = split_list(config.get("restricted.networks.access"))
+        if config.get("restricted") != "true":
+            shared.append("network")
+    return _quoted({"networks": sorted(networks), "shared": sorted(shared)})
+
+
+def cases(rows: Table, projects: Iterable[str]) -> Iterator[tuple[str, str, str, str, bool]]:
+    """Yield test cases for the scriptlet as (protocol, user, object, entitlement, whether it must be allowed)."""
     everywhere = sorted({*projects, wanted.DEFAULT})
-    yield "a-stranger", "server:incus", "can_view", False
+    yield OIDC, STRANGER, "server:incus", "can_view", False
+    yield TLS, STRANGER, "project:default", "can_view", False
     for who, may in rows.items():
-        yield who, "server:incus", "can_edit", may.everything
-        yield who, "certificate:of-somebody-else", "can_view", may.everything
+        yield OIDC if may.protocol == TLS else TLS, who, "server:incus", "can_edit", False
+        yield may.protocol, who, "server:incus", "can_edit", may.everything
+        yield may.protocol, who, "certificate:of-somebody-else", "can_view", may.everything
         for project in everywhere:
             used, seen = may.everything or project in may.use, project in may.view
-            yield who, f"instance:{project}/x", "can_exec", used
-            yield who, f"instance:{project}/x", "can_view", used or seen
-            yield who, f"project:{project}", "can_create_instances", used
-            yield who, f"project:{project}", "can_edit", may.everything
+            yield may.protocol, who, f"instance:{project}/x", "can_exec", used
+            yield may.protocol, who, f"instance:{project}/x", "can_view", used or seen
+            yield may.protocol, who, f"project:{project}", "can_create_instances", used
+            yield may.protocol, who, f"project:{project}", "can_edit", may.everything
 
 
 def faults(text: str, rows: Table, projects: Iterable[str]) -> list[str]:
@@ -104,6 +150,6 @@ def faults(text: str, rows: Table, projects: Iterable[str]) -> list[str]:
     exec(text, scope)  # noqa: S102  (the role's own file, and strings in quotes)
     return [
         f"{who}: {entitlement} on {thing} is {'refused' if allowed else 'allowed'}"
-        for who, thing, entitlement, allowed in cases(rows, projects)
-        if scope["authorize"](SimpleNamespace(Username=who), thing, entitlement) is not allowed
+        for protocol, who, thing, entitlement, allowed in cases(rows, projects)
+        if scope["authorize"](SimpleNamespace(Username=who, Protocol=protocol), thing, entitlement) is not allowed
     ]

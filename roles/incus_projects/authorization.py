@@ -1,48 +1,31 @@
-"""Test and install the authorization scriptlet, and roll it back if it locks out administrators.
+"""Install and remove the authorization scriptlet, and the settings that make Incus ask it.
 
 A failing scriptlet rejects every network client. It is therefore checked three times: against a table of test cases, by
-Incus' own compiler, and by a request with an administrator's certificate while a watchdog is ready to roll it back.
+Incus' own compiler, and by requests in the name of real clients while a watchdog is ready to roll it back.
 """
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.systemd import watchdog
-from meshctl.services.tls import CERTIFICATE, KEY
 from meshctl.topology import Topology
-from meshctl.topology.projects import CertificateSection
 
-from . import access, wanted
-from .access import Rights, Table
-from .tenants import Tenants
+from . import access, probes, wanted
+from .access import Table
+from .tenants import Tenants, read_tenants
 
 SETTING = "authorization.scriptlet"
-PROBE = "meshctl-probe"
+ISSUER = "oidc.issuer"
+ROUTES = tuple(f"authorization.client.{kind}" for kind in ("tls", "tls-restricted", "oidc"))
+"""The settings without which Incus 7.0.2 never asks the scriptlet. Without a scriptlet, they refuse every client."""
+
+_ROUTING, _SCRIPTLET = "authorization_client_routing", "scriptlet"
+_OPENFGA = ("openfga.api.url", "authorization.openfga.api.url")
 _WATCHDOG = "authorization"
-
-# Send a request as an administrator's client would. $1: certificate, $2: key, $3: address and port.
-_ASK = r"""
-set -eu
-d=$(mktemp -d)
-trap 'rm -rf "$d"' EXIT
-trap 'exit 143' HUP INT TERM
-mkdir "$d/servercerts"
-cp "$1" "$d/client.crt"
-cp "$2" "$d/client.key"
-cp /var/lib/incus/cluster.crt "$d/servercerts/here.crt"
-printf 'remotes:\n  here: {addr: "https://%s", protocol: incus, auth_type: tls}\n' "$3" >"$d/config.yml"
-INCUS_CONF=$d timeout $((20 * ${MESHCTL_SLOW:-1})) incus query here:/1.0/projects/default
-"""
-
-# $1: the previous settings, $2: the probe's fingerprint.
-_UNDO = r"""
-incus query --wait -X PATCH -d "$1" /1.0 &&
-if incus query "/1.0/certificates/$2" >/dev/null 2>&1; then incus query --wait -X DELETE "/1.0/certificates/$2"; fi
-"""
 
 
 def _table(topology: Topology, there: Tenants) -> tuple[Table, access.Projects]:
@@ -51,99 +34,126 @@ def _table(topology: Topology, there: Tenants) -> tuple[Table, access.Projects]:
         one["fingerprint"] for one in wanted.replaced_certificates(topology.incus.certificates, there.certificates)
     ]
     rows = access.table(topology, (one for one in there.certificates if one["fingerprint"] not in replaced))
-    configured = {one.name: one.fields["config"] for one in wanted.projects(topology, there.pools)}
-    return rows, {**{name: one["config"] for name, one in there.projects.items()}, **configured}
+    used = {name for may in rows.values() for name in may.use} - {wanted.DEFAULT}
+    others = {name: one["config"] for name, one in there.projects.items() if name in used}
+    return rows, others | {one.name: one.fields["config"] for one in wanted.projects(topology, there.pools)}
 
 
-def _settings(topology: Topology, there: Tenants) -> dict[str, str]:
-    """Return the Incus settings for the authorization scriptlet and OpenID Connect.
-
-    If the topology no longer enables the scriptlet that meshctl installed, the values are empty, which unsets them.
-    """
-    if topology.incus.authorization == "scriptlet":
-        oidc = topology.incus.oidc
-        return {SETTING: access.scriptlet(*_table(topology, there)), **(oidc.settings if oidc else {})}
-    # Without the scriptlet each user would be an administrator.
-    ours = there.config.get(SETTING, "").startswith(access.HEADER)
-    return {"oidc.issuer": "", SETTING: ""} if ours else {}
+def _owners_method(there: Tenants) -> str:
+    """Return the setting of an authorization method that meshctl did not set up, or "" if there is none."""
+    if (scriptlet := there.config.get(SETTING)) and not scriptlet.startswith(access.HEADER):
+        return SETTING
+    return next((key for key in _OPENFGA if there.config.get(key)), "")
 
 
-async def converge(host: Host, topology: Topology, there: Tenants) -> None:
-    """Apply the authorization settings that differ. Raise RefusedError if meshctl did not write the scriptlet."""
-    settings = _settings(topology, there)
-    differs = {key: value for key, value in settings.items() if there.config.get(key, "") != value}
-    if differs.get(SETTING):
-        _refuse_other(host.name, there.config.get(SETTING, ""))
-        await _install(host, topology, there, differs.pop(SETTING))
-    if differs:
-        reason = f"Incus settings differ: {', '.join(differs)}"
-        await incusapi.change(host, "PATCH", "/1.0", {"config": differs}, reason=reason)
+def _wants_scriptlet(topology: Topology, there: Tenants) -> bool:
+    """Return whether Incus must have meshctl's scriptlet. The default for projects yields to the owner's own method."""
+    incus = topology.incus
+    return incus.needs_scriptlet or (incus.uses_scriptlet and not _owners_method(there))
 
 
-def _refuse_other(host: str, present: str) -> None:
-    if present and not present.startswith(access.HEADER):
+def _scriptlet_settings(topology: Topology, there: Tenants) -> dict[str, str]:
+    """Return the scriptlet and its routes. If they must be removed, the values are empty, which unsets them."""
+    installed = there.config.get(SETTING, "")
+    if _wants_scriptlet(topology, there):
+        text = access.scriptlet(*_table(topology, there))
+        if access.READS_TRUST_STORE in there.extensions and access.differ_only_in_unlisted(installed, text):
+            text = installed
+        return {SETTING: text, **dict.fromkeys(ROUTES if _ROUTING in there.extensions else (), _SCRIPTLET)}
+    if _owners_method(there) == SETTING:
+        return {}
+    return {SETTING: "", **{key: "" for key in ROUTES if there.config.get(key) == _SCRIPTLET}}
+
+
+def _login_settings(topology: Topology, there: Tenants) -> dict[str, str]:
+    """Return the settings of OpenID Connect. The login ends with the scriptlet, which alone restricts its users."""
+    if topology.incus.oidc:
+        return topology.incus.oidc.settings
+    is_installed = there.config.get(SETTING, "").startswith(access.HEADER)
+    return {ISSUER: ""} if is_installed and not _wants_scriptlet(topology, there) else {}
+
+
+def _differing(settings: Mapping[str, str], there: Tenants) -> dict[str, str]:
+    return {key: value for key, value in settings.items() if there.config.get(key, "") != value}
+
+
+def refuse_other_method(host: str, topology: Topology, there: Tenants) -> None:
+    """Raise RefusedError if the topology needs meshctl's scriptlet, but the owner has set up another method."""
+    if topology.incus.needs_scriptlet and (key := _owners_method(there)):
         raise RefusedError(
             host,
-            "Incus has an authorization scriptlet that meshctl did not write",
-            advice=f"Move its rules to incus.certificates and incus.users, then run: incus config unset {SETTING}",
+            f"Incus has an authorization method that meshctl did not write ({key})",
+            advice=f"Move its rules to incus.certificates and incus.users, then run: incus config unset {key}",
         )
 
 
-async def _install(host: Host, topology: Topology, there: Tenants, text: str) -> None:
+async def converge(host: Host, topology: Topology, there: Tenants, note: Callable[[str], None]) -> None:
+    """Apply the authorization settings that differ. Users can log in only while the scriptlet restricts them."""
+    scriptlet = _differing(_scriptlet_settings(topology, there), there)
+    login = _differing(_login_settings(topology, there), there)
+    if scriptlet and _wants_scriptlet(topology, there):
+        if there.config.get(ISSUER) and not topology.incus.users:
+            note("Incus has an OpenID Connect login, whose users have no rights unless incus.users lists them")
+        await _install(host, topology, there, scriptlet)
+        await _set(host, login)
+    else:
+        await _set(host, login)
+        await _set(host, scriptlet)
+
+
+async def _set(host: Host, settings: Mapping[str, str]) -> None:
+    if settings:
+        reason = f"Incus settings differ: {', '.join(settings)}"
+        await incusapi.change(host, "PATCH", "/1.0", {"config": settings}, reason=reason)
+
+
+async def _install(host: Host, topology: Topology, there: Tenants, settings: Mapping[str, str]) -> None:
+    """Set the scriptlet and its routes in one request, and restore the earlier values if a probe fails."""
     rows, projects = _table(topology, there)
-    if wrong := access.faults(text, rows, projects):
+    if wrong := access.faults(access.scriptlet(rows, projects), rows, projects):
         raise HostError(host.name, f"the authorization scriptlet is wrong and was not installed: {wrong[0]}")
-    probe = CertificateSection(certificate=await host.read(CERTIFICATE) or "none")
-    before = json.dumps({"config": {SETTING: there.config.get(SETTING, "")}})
-    undo = ["sh", "-c", _UNDO, "sh", before, probe.fingerprint]
+    before = json.dumps({"config": {key: there.config.get(key, "") for key in settings}})
+    undo = ["incus", "query", "--wait", "-X", "PATCH", "-d", before, "/1.0"]
     await watchdog.start(host, _WATCHDOG, undo)
-    try:
-        await _test_scriptlet(
-            host,
-            topology,
-            access.scriptlet({**rows, probe.fingerprint: Rights(PROBE, everything=True)}, projects),
-            probe,
-        )
-        await incusapi.change(host, "PATCH", "/1.0", {"config": {SETTING: text}}, reason="access rights have changed")
-    except CommandError as error:
+    await _set(host, settings)
+    fault = await _first_fault(host, topology, settings)
+    if fault:
         await host.safeguard(undo)
-        await watchdog.stop(host, _WATCHDOG)
-        raise HostError(
-            host.name,
-            f"the authorization scriptlet was rolled back, because it locked out administrators ({error.message})",
-            advice="Access is unchanged. Please report this bug.",
-        ) from error
-    await host.safeguard(_request("DELETE", f"{wanted.CERTIFICATES}/{probe.fingerprint}"))
     await watchdog.stop(host, _WATCHDOG)
+    if fault:
+        what = f"the authorization scriptlet was rolled back, because {fault}"
+        raise HostError(host.name, what, advice="Access is unchanged. Please report this bug.")
 
 
-async def _test_scriptlet(host: Host, topology: Topology, text: str, probe: CertificateSection) -> None:
-    """Check that the scriptlet admits an administrator, by temporarily trusting the host's certificate as one.
-
-    This grants no new rights, because root on the host already has full access to Incus.
-    """
-    trusted = wanted.certificate(PROBE, probe.model_copy(update={"projects": "all"}))
-    body = {**trusted.fields, **(trusted.fixed or {})}
-    await host.safeguard(_request("POST", wanted.CERTIFICATES, body))
-    await host.safeguard(_request("PATCH", "/1.0", {"config": {SETTING: text}}))
-    address = next(str(node.loopback) for node in topology.nodes if node.name == host.name)
-    there = f"[{address}]" if ":" in address else address
-    await host.safeguard(["sh", "-c", _ASK, "sh", CERTIFICATE, KEY, f"{there}:{topology.incus.port}"])
+async def _first_fault(host: Host, topology: Topology, settings: Mapping[str, str]) -> str:
+    """Return what is wrong with the settings that were just applied, or ""."""
+    now = await read_tenants(host)
+    if _differing(settings, now):  # A preview has applied nothing. After a real run, the gate reports the difference.
+        return ""
+    try:
+        failed = await probes.failures(host, topology, now.certificates)
+    except CommandError as error:
+        return f"it could not be tested ({error.message})"
+    return "; ".join(f"{probe.fault} (HTTP {status})" for probe, status in failed)
 
 
-def _request(method: str, path: str, body: Mapping[str, object] | None = None) -> list[str]:
-    return ["incus", "query", "--wait", "-X", method, *(["-d", json.dumps(body)] if body else []), path]
+async def problems(host: Host, topology: Topology, there: Tenants) -> list[Problem]:
+    """Return the requests that Incus answers wrongly, and the settings that differ from the topology."""
+    is_testable = _wants_scriptlet(topology, there) and bool(there.config.get(SETTING))
+    failed = await probes.failures(host, topology, there.certificates) if is_testable else []
+    advice = "Run bootstrap, which installs the authorization scriptlet and makes Incus ask it."
+    answers = [
+        Problem(host.name, probe.fault, f"HTTP {probe.status:d}", f"HTTP {status}", "incus config show", advice)
+        for probe, status in failed
+    ]
+    return [*answers, *_setting_problems(host.name, topology, there)]
 
 
-def problems(host: str, topology: Topology, there: Tenants) -> Iterator[Problem]:
-    """Yield a problem for each authorization setting that differs from the topology.
-
-    This includes the case of a manually added certificate, which has no rights until bootstrap adds it to the
-    scriptlet.
-    """
-    for key, value in _settings(topology, there).items():
-        if there.config.get(key, "") != value:
-            seen, command = there.config.get(key, "") or "unset", f"incus config get {key}"
-            yield Problem(
-                host, f"the Incus setting {key} differs", value or "unset", seen, command, "Run bootstrap to set it."
-            )
+def _setting_problems(host: str, topology: Topology, there: Tenants) -> Iterator[Problem]:
+    """Yield the settings that differ. On Incus 6.0, the scriptlet also differs if a certificate was added by hand."""
+    settings = _scriptlet_settings(topology, there) | _login_settings(topology, there)
+    for key, value in _differing(settings, there).items():
+        seen, command = there.config.get(key, "") or "unset", f"incus config get {key}"
+        yield Problem(
+            host, f"the Incus setting {key} differs", value or "unset", seen, command, "Run bootstrap to set it."
+        )

@@ -8,7 +8,7 @@ from meshctl.agent.instances.mobility import SHARES
 from meshctl.services.incus import importable
 from meshctl.topology.projects import ALLOWANCES, InstanceSection, LimitsSection, ProjectSection, bytes_of
 
-from . import wanted
+from . import wanted, zones
 
 Json = Any
 Config = Mapping[str, str]
@@ -65,7 +65,7 @@ def _pools(pools: Mapping[str, str | None]) -> Json:
 
 def unsupported_settings(config: Config) -> list[str]:
     """Return the settings of a project for which the topology has no key."""
-    known = wanted.settings(ProjectSection(groups=[], shares=_shares(config)), ())
+    known = {zones.FEATURE, *wanted.settings(ProjectSection(groups=[], shares=_shares(config)), ())}
     return [key for key in importable.user_settings(config) if key not in known and not key.startswith(_POOL)]
 
 

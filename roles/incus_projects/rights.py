@@ -19,13 +19,13 @@ def importable_rights(topology: Topology, there: Tenants) -> Inventory:
     This works only for a scriptlet that meshctl generated. Any other scriptlet is reported as omitted.
     """
     scriptlet, issuer = there.config.get(SETTING, ""), there.config.get("oidc.issuer", "")
-    if topology.incus.authorization == "scriptlet" or not (scriptlet or issuer):
+    if topology.incus.needs_scriptlet or not (scriptlet or issuer):
         return Inventory()
     if not scriptlet.startswith(HEADER):
         thing = "the authorization scriptlet of Incus" if scriptlet else "the OpenID Connect login"
         why = "the topology supports this only with `authorization: scriptlet`, where meshctl writes the scriptlet"
         return Inventory(omitted=(Omission(thing, why),))
-    keys: dict[Path, Json] = {("incus", "authorization"): "scriptlet"}
+    keys: dict[Path, Json] = {} if topology.incus.uses_scriptlet else {("incus", "authorization"): "scriptlet"}
     if issuer:
         keys["incus", "oidc"] = _oidc(there)
     certificates = {one["fingerprint"]: one["name"] for one in there.certificates}

@@ -16,7 +16,7 @@ from meshctl.services.incus.secret_keys import display_value
 from meshctl.topology import Node, Topology
 from meshctl.topology.projects import ProjectSection
 
-from . import addresses, authorization, deleted, project_networks, restarts, stateful, wanted
+from . import addresses, authorization, deleted, project_networks, restarts, stateful, unpatched, wanted, zones
 from .tenants import Tenants, read_tenants
 
 Json = Any
@@ -38,7 +38,7 @@ class IncusProjectsRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create or update the projects and their profiles, then trust the certificates.
 
-        Raises RefusedError if a certificate's file is missing and Incus does not have that certificate yet.
+        Raises RefusedError if a certificate's file is missing, or if Incus cannot restrict the tenants.
         """
         del node
         if not any(map(_has_tenancy, (self.topology, *cluster.earlier))):
@@ -46,6 +46,8 @@ class IncusProjectsRole(Role):
         places = _configured_groups(self.topology)
         there, grouped = await asyncio.gather(read_tenants(host), _read_groups(host, places))
         certificates = self._certificates(host.name, there)
+        unpatched.refuse_new_tenants(host.name, self.topology, there)
+        authorization.refuse_other_method(host.name, self.topology, there)
         for line in _undeclared(self.topology.incus.projects, there):
             cluster.note(line)
         subnets = await addresses.restrictions(host, cluster, there)
@@ -53,7 +55,7 @@ class IncusProjectsRole(Role):
         await addresses.add_routes(host, subnets)
         await resources.converge(host, places, grouped)
         seen = there.seen()
-        for project in wanted.projects(self.topology, there.pools):
+        for project in map(zones.with_own_zones, wanted.projects(self.topology, there.pools)):
             await _converge(host, addresses.with_restriction(project, subnets), cluster, there, seen)
         await deleted.unset_settings(host, cluster)
         await resources.converge(host, wanted.profiles(self.topology), seen)
@@ -62,7 +64,7 @@ class IncusProjectsRole(Role):
         for old in wanted.replaced_certificates(self.topology.incus.certificates, there.certificates):
             path, reason = f"{wanted.CERTIFICATES}/{old['fingerprint']}", f"{old['name']} has a new certificate"
             await incusapi.change(host, "DELETE", path, None, reason=reason)
-        await authorization.converge(host, self.topology, there)
+        await authorization.converge(host, self.topology, there, cluster.note)
 
     def _certificates(self, host: str, there: Tenants) -> list[Declared]:
         """Return the configured certificates whose contents can be read.
@@ -88,8 +90,9 @@ class IncusProjectsRole(Role):
         places = _configured_groups(self.topology)
         there, grouped = await asyncio.gather(read_tenants(host), _read_groups(host, places))
         subnets = addresses.configured_restrictions(self.topology)
+        projects = map(zones.with_own_zones, wanted.projects(self.topology, there.pools))
         all_ = [
-            *(addresses.with_restriction(one, subnets) for one in wanted.projects(self.topology, there.pools)),
+            *(addresses.with_restriction(one, subnets) for one in projects),
             *wanted.profiles(self.topology),
             *(wanted.certificate(name, one) for name, one in incus.certificates.items() if one.der),
         ]
@@ -98,14 +101,14 @@ class IncusProjectsRole(Role):
             *resources.problems(host.name, all_, there.seen()),
             *_profile_problems(host.name, incus.projects, there),
             *await project_networks.problems(host, self.topology, there),
-            *authorization.problems(host.name, self.topology, there),
+            *await authorization.problems(host, self.topology, there),
             *_stale(host.name, wanted.replaced_certificates(incus.certificates, there.certificates)),
         ]
 
 
 def _has_tenancy(topology: Topology) -> bool:
     incus = topology.incus
-    return any((incus.projects, incus.profiles, incus.certificates, incus.groups, incus.authorization == "scriptlet"))
+    return any((incus.projects, incus.profiles, incus.certificates, incus.groups, incus.uses_scriptlet, incus.oidc))
 
 
 async def _converge(host: Host, project: Declared, cluster: Cluster, there: Tenants, seen: Seen) -> None:

@@ -25,6 +25,9 @@ class Tenants:
     certificates: tuple[Json, ...]
     config: Mapping[str, str] = field(repr=False)
     """The server configuration, which includes the private key for OVN."""
+    version: str
+    extensions: frozenset[str] = field(repr=False)
+    """The API extensions of the server."""
 
     def seen(self) -> Seen:
         """Return the projects, profiles and certificates, keyed by their API paths."""
@@ -37,14 +40,18 @@ class Tenants:
 
 async def read_tenants(host: Host) -> Tenants:
     """Read the projects, profiles and certificates. Raises CommandError, CommandTimeout or ParseError."""
-    pools, projects, profiles, certificates, config = await asyncio.gather(
+    pools, projects, profiles, certificates, server = await asyncio.gather(
         incusapi.read(host, incusapi.POOLS, incusapi.pools),
         incusapi.read(host, f"{wanted.PROJECTS}?recursion=1", _by_name),
         incusapi.read(host, f"{wanted.PROFILES}?recursion=1&all-projects=true", _profiles),
         incusapi.read(host, f"{wanted.CERTIFICATES}?recursion=1", _certificates),
-        incusapi.read(host, "/1.0", incusapi.config),
+        incusapi.read(host, "/1.0", _server),
     )
-    return Tenants(frozenset(pools), projects, profiles, certificates, config)
+    return Tenants(frozenset(pools), projects, profiles, certificates, *server)
+
+
+def _server(data: Json) -> tuple[dict[str, str], str, frozenset[str]]:
+    return incusapi.config(data), data["environment"]["server_version"], frozenset(data["api_extensions"])
 
 
 def _by_name(data: Json) -> dict[str, Json]:

@@ -1,10 +1,11 @@
-"""Fake Incus projects, profiles and certificates, which reject the same changes as Incus 6.0.4."""
+"""Fake Incus projects, profiles and certificates, which reject the same changes and requests as Incus."""
 
 import base64
 import hashlib
 import json
 import ssl
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import Any
 from urllib.parse import SplitResult, parse_qs, urlsplit
 
@@ -13,6 +14,7 @@ from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 
 Json = Any
+_AUTHORIZATION_EXTENSIONS = ["authorization_scriptlet_cert", "authorization_client_routing"]
 
 
 @dataclass
@@ -34,8 +36,32 @@ class Tenancy(FakeHost):
     guarded: list[list[str]] = field(default_factory=list)
     locked_out: bool = False
     """Whether every request is rejected, regardless of the scriptlet."""
+    version: str = "7.0.2"
+
+    def allows(self, protocol: str, client: str, thing: str, entitlement: str = "can_view") -> bool:
+        """Authorize a request. Incus 7 asks the scriptlet only for the classes of clients that are routed to it."""
+        trusted, scriptlet = self.certificates.get(client), self.config.get("authorization.scriptlet")
+        kind = "tls-restricted" if protocol == "tls" and trusted and trusted["restricted"] else protocol
+        details = SimpleNamespace(Protocol=protocol, Username=client)
+        if self.version == "6.0.4":
+            is_asked = bool(scriptlet)
+        else:
+            is_asked = self.config.get(f"authorization.client.{kind}") == "scriptlet"
+            details.Certificate = trusted and SimpleNamespace(**trusted)
+        if not is_asked:
+            project = thing.partition(":")[2].partition("/")[0]
+            return kind != "tls-restricted" or thing.startswith("certificate:") or project in trusted["projects"]
+        scope = {}
+        exec(scriptlet or "def authorize(*request): return False", scope)  # noqa: S102
+        return scope["authorize"](details, thing, entitlement)
+
+    def _status(self, protocol: str, client: str, path: str) -> int:
+        collection, name = path.split("/")[2:]
+        return 200 if not self.locked_out and self.allows(protocol, client, f"{collection[:-1]}:{name}") else 403
 
     async def query(self, argv, **more):
+        if argv[0] == "python3":
+            return Result(tuple(argv), 0, json.dumps([self._status(*one) for one in json.loads(argv[-1])]), "")
         if list(argv[:2]) != ["incus", "query"]:
             return await super().query(argv, **more)
         self.queried.append(" ".join(argv))
@@ -48,11 +74,6 @@ class Tenancy(FakeHost):
         if argv[0] == "incus":
             await self.run(argv, reason="for a moment")
             self.ran.pop()
-        elif "here:/1.0" in argv[2] and self.locked_out:
-            raise CommandError(self.name, argv, 1, "Error: Permission denied")
-        elif "incus query --wait -X PATCH" in argv[2]:
-            self.config |= json.loads(argv[4])["config"]
-            del self.certificates[argv[5]]
         self.guarded.append(argv)
         return Result(tuple(argv), 0, "", "")
 
@@ -80,7 +101,12 @@ class Tenancy(FakeHost):
             known = {"managed": True, "status": "Created", "locations": [], "used_by": []}
             return [{**known, "name": name, **one} for (project, name), one in self.networks.items() if project == own]
         if path == "/1.0":
-            return {"config": self.config}
+            extensions = [] if self.version == "6.0.4" else _AUTHORIZATION_EXTENSIONS
+            return {
+                "config": self.config,
+                "environment": {"server_version": self.version},
+                "api_extensions": extensions,
+            }
         if path == "/1.0/storage-pools":
             return [
                 {"name": name, "driver": "dir", "status": "Created", "locations": [], "config": {}, "used_by": []}
@@ -119,6 +145,8 @@ class Tenancy(FakeHost):
             case "POST", ["profiles"]:
                 self.profiles[project, body["name"]] = {"description": "", **body}
             case "PATCH", []:
+                if self.version == "6.0.4" and any(key.startswith("authorization.client.") for key in body["config"]):
+                    raise ValueError("unknown key")
                 self.config |= body["config"]
             case "POST", ["networks"]:
                 config = self.projects[project]["config"]

@@ -182,6 +182,7 @@ async def _admit_browser(options: Options, topology: "Topology", client: "Client
         emit_json("access-browser", {"client": _as_json(login.client), **files, **login.entrance.as_json()})
     else:
         echo_lines([f"{client.name} may now use {_allowed_projects(client)}. To log in:", *browser_access.steps(login)])
+        echo_lines(_bootstrap_lines(topology, client, login.entrance))
 
 
 def certificate_in(file: Path) -> bytes:
@@ -217,6 +218,7 @@ def _lines(
 ) -> Iterator[str]:
     cluster = topology.cluster
     yield f"On {client.name}:\n\n    {command}\n" if command else f"{client.name} has access from within the mesh."
+    yield from _bootstrap_lines(topology, client, entrance)
     if token:
         yield f"The token works once and lets {client.name} use {_allowed_projects(client)}."
         yield f"To test the connection: incus list {cluster}:"
@@ -228,6 +230,11 @@ def _lines(
         yield f"If that host is down, switch to another host: incus remote set-url {cluster} https://{other}"
     if entrance.web:
         yield f"Web interface: {entrance.web}"
+
+
+def _bootstrap_lines(topology: "Topology", client: "Client", entrance: "Entrance") -> Iterator[str]:
+    if entrance.needs_bootstrap:
+        yield f"Then run `meshctl bootstrap {topology.source}`. On Incus 6.0, {client.name} has no rights until then."
 
 
 def _allowed_projects(client: "Client") -> str:

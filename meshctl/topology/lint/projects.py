@@ -170,19 +170,29 @@ def certificate_projects(topology: Topology) -> Iterator[Hit]:
 
 @rule(Severity.ERROR)
 def authorization_scriptlet(topology: Topology) -> Iterator[Hit]:
-    """Check that `oidc`, `users` and `view` are used only with `incus.authorization: scriptlet`.
+    """Check that `users` and `view` are not combined with `incus.authorization: certificates`.
 
-    Without an authorization scriptlet, Incus treats every OpenID Connect user as an administrator, and gives each
-    client certificate full access to its projects.
+    Only the authorization scriptlet can restrict a user, or grant read-only access.
     """
     incus = topology.incus
-    if incus.authorization == "scriptlet":
+    if incus.uses_scriptlet:
         return
-    configured = [key for key in ("oidc", "users") if getattr(incus, key)]
-    places: list[YamlPath] = [("incus", key) for key in configured]
+    places: list[YamlPath] = [("incus", "users")] if incus.users else []
     places += [(*CERTIFICATES, name, "view") for name, one in incus.certificates.items() if one.view]
     for where in places:
-        yield where, "this key needs `authorization: scriptlet` in the incus section"
+        yield where, "this key needs the authorization scriptlet; delete `authorization: certificates`"
+
+
+@rule(Severity.RISK)
+def oidc_without_scriptlet(topology: Topology) -> Iterator[Hit]:
+    """Check that OpenID Connect is not combined with `incus.authorization: certificates`.
+
+    Without the authorization scriptlet, Incus treats everyone to whom the provider issues a token as an administrator,
+    who can become root on the hosts.
+    """
+    if topology.incus.oidc and not topology.incus.uses_scriptlet:
+        advice = "delete `authorization: certificates`, and list the users in incus.users"
+        yield ("incus", "oidc"), f"every user of the provider is an administrator; {advice}"
 
 
 @rule(Severity.ERROR)

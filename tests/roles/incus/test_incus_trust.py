@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.contract.trust import Client
-from meshctl.errors import UsageError
+from meshctl.errors import RefusedError, UsageError
 from meshctl.host.fake import FakeHost
 from meshctl.roles.incus import entrance, parse, trust
 from meshctl.roles.incus.parse import Server
@@ -18,6 +18,7 @@ from tests.clusters import cluster_of
 DATA = Path(__file__).parent / "data"
 PLACES = ("172.31.0.11:8443", "172.31.0.12:8443", "172.31.0.13:8443")
 TRUSTED = "9ccc60cb4080eb00ccff83fc8969d4b6c00e7c13e18d34fae396675acc217217"
+EXTENSIONS = {"6.0.4": [], "7.0.2": ["authorization_scriptlet_cert"]}
 ADD = "incus config trust add -q"
 DELETE = "incus query --wait -X DELETE /1.0"
 
@@ -30,12 +31,12 @@ def token(address: str) -> str:
     return base64.b64encode(json.dumps({"secret": "s", "addresses": [address]}).encode()).decode()
 
 
-def member(name: str, **config: str) -> FakeHost:
+def member(name: str, version: str = "7.0.2", **config: str) -> FakeHost:
     """Of a cluster that trusts lap2, where node1 has made tokens for lap3 and laptop."""
     number = name[-1]
     server = {"config": {"core.https_address": f"172.31.0.1{number}:8443", **config}}
     server["environment"] = {"server_name": name, "server_clustered": True, "certificate_fingerprint": "f"}
-    server["environment"]["server_version"], server["api_extensions"] = "6.0.4", []
+    server["environment"]["server_version"], server["api_extensions"] = version, EXTENSIONS[version]
     host = FakeHost(name).on("sh -c *INCUS_UI*").on("incus query /1.0", json.dumps(server))
     host.on("incus query /1.0/cluster/members*", data("members.json"))
     host.on("incus query /1.0/certificates*", data("clients.json"))
@@ -79,7 +80,6 @@ async def test_the_database_gets_time_for_another_leader(triangle: Topology) -> 
     [
         (Client("lap2"), {}, "lap2 already has access with certificate 9ccc60cb4080"),
         (Client("mine", ("nowhere",)), {}, "there is no project nowhere"),
-        (Client("mine"), {"authorization.scriptlet": "x"}, "access is controlled by an authorization scriptlet"),
     ],
 )
 async def test_what_would_not_work_is_refused_before_anything_changes(
@@ -91,6 +91,22 @@ async def test_what_would_not_work_is_refused_before_anything_changes(
     with pytest.raises(UsageError, match=said):
         await trust.admit(client, b"certificate", cluster)
     assert host.ran == []
+
+
+@pytest.mark.parametrize(("version", "needs_bootstrap"), [("6.0.4", True), ("7.0.2", False)])
+async def test_a_client_is_invited_despite_the_scriptlet(triangle, version, needs_bootstrap):
+    host = member("node1", version, **{"authorization.scriptlet": "x"})
+    cluster = cluster_of(triangle, {"node1": host})
+    assert await trust.invite(Client("mine"), cluster)
+    assert (await entrance.entrance(cluster)).needs_bootstrap is needs_bootstrap
+
+
+async def test_a_restricted_client_on_an_unpatched_incus_needs_the_accepted_risk(triangle):
+    host, tenant = member("node1", "6.0.4"), Client("mine", ("shop",))
+    with pytest.raises(RefusedError, match="become root"):
+        await trust.invite(tenant, cluster_of(triangle, {"node1": host}))
+    assert host.ran == []
+    assert await trust.invite(tenant, cluster_of(replace(triangle, accept=("unpatched-incus",)), {"node1": host}))
 
 
 async def test_there_is_no_token_where_only_the_mesh_is_answered(triangle: Topology) -> None:

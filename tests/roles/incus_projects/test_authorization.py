@@ -1,54 +1,134 @@
+"""Incus asks the scriptlet, its clients keep their rights, and neither a rollback nor its removal locks anybody out."""
+
+from dataclasses import replace
+
 import pytest
 
 from meshctl.errors import HostError, RefusedError
-from meshctl.host import text
 from meshctl.roles.incus_projects import access
 from meshctl.roles.incus_projects.access import Rights
-from meshctl.services.tls import CERTIFICATE
+from meshctl.roles.incus_projects.authorization import ROUTES, SETTING
+from meshctl.roles.incus_projects.role import IncusProjectsRole
+from tests.clusters import cluster_of
 from tests.fakes.incus_tenancy import Tenancy
 from tests.roles.incus_projects.tenants import apply, topology
-from tests.unit.topology.certificates import certificate
 
-STRICT = {"authorization": "scriptlet"}
-BY_HAND = {"f00": {"name": "ops", "type": "client", "restricted": False, "projects": [], "description": ""}}
-
-
-@pytest.fixture
-def host() -> Tenancy:
-    """Incus with an administrator's certificate, on a host with its own."""
-    return Tenancy(certificates=dict(BY_HAND), files={CERTIFICATE: text(certificate("node1"))})
+OIDC = {"issuer": "https://login.example.net", "client": "incus"}
+USERS = {"bob": {"view": ["shop"]}}
+OWN_SCRIPTLET = "def authorize(details, object, entitlement):\n  return True\n"
 
 
-async def test_the_scriptlet_has_everybody_whom_incus_trusts(host: Tenancy) -> None:
-    changed = await apply(topology(**STRICT, users={"bob": {"view": ["shop"]}}), host)
-    assert changed[-1] == "PATCH /1.0"
-    scriptlet = host.config["authorization.scriptlet"]
-    assert '"f00": {"name": "ops", "all": True,' in scriptlet
-    assert '"bob": {"name": "bob", "all": False, "use": [], "view": ["shop"], "networks": ["overlay"]' in scriptlet
-    assert "meshctl-probe" not in scriptlet
-    assert len(host.certificates) == 2
+def trusted(name, *projects, kind="client"):
+    return {"name": name, "type": kind, "restricted": bool(projects), "projects": list(projects), "description": ""}
 
 
-async def test_it_is_taken_back_when_an_administrator_is_locked_out(host: Tenancy) -> None:
-    host.locked_out = True
-    with pytest.raises(HostError, match="rolled back"):
-        await apply(topology(**STRICT), host)
-    assert host.config["authorization.scriptlet"] == ""
-    assert len(host.certificates) == 2
+def accepted(**incus):
+    return replace(topology(**incus), accept=("unpatched-incus",))
 
 
-async def test_another_scriptlet_is_refused(host: Tenancy) -> None:
-    host.config["authorization.scriptlet"] = "def authorize(details, object, entitlement):\n  return True\n"
-    with pytest.raises(RefusedError, match="did not write"):
-        await apply(topology(**STRICT), host)
+async def problems(mesh, host):
+    cluster = cluster_of(mesh, {node.name: host for node in mesh.nodes})
+    return [one.what for one in await IncusProjectsRole(mesh).verify(cluster)]
 
 
-async def test_back_to_certificates_users_lose_their_login(host: Tenancy) -> None:
-    oidc = {"issuer": "https://login.example.net", "client": "incus"}
-    await apply(topology(**STRICT, oidc=oidc), host)
-    assert host.config["oidc.issuer"] == "https://login.example.net"
+@pytest.fixture(params=["6.0.4", "7.0.2"])
+def host(request):
+    """Return an Incus that trusts an administrator's certificate."""
+    return Tenancy(certificates={"f00": trusted("ops")}, version=request.param)
+
+
+async def test_a_project_hides_other_clients_from_its_tenant_by_default(host):
+    mesh = accepted()
+    await apply(mesh, host)
+    alice = mesh.incus.certificates["alice"].fingerprint
+    assert host.allows("tls", alice, "instance:shop/web", "can_exec")
+    assert host.allows("tls", alice, "network:default/overlay")
+    assert not host.allows("tls", alice, "network:default/other")
+    assert not host.allows("tls", alice, "certificate:f00")
+
+
+async def test_users_have_only_their_listed_rights_by_default(host):
+    await apply(accepted(oidc=OIDC, users=USERS), host)
+    assert host.config["oidc.issuer"] == OIDC["issuer"]
+    assert host.allows("oidc", "bob", "instance:shop/web")
+    assert not host.allows("oidc", "bob", "instance:shop/web", "can_exec")
+    assert not host.allows("oidc", "mallory", "server:incus")
+    assert not host.allows("oidc", "f00", "server:incus", "can_edit"), "a user is not the certificate of that name"
+
+
+async def test_certificates_that_were_added_by_hand_keep_their_rights(host):
+    host.projects["lab"] = {"config": {}, "description": ""}
+    host.certificates |= {"b0b": trusted("bob", "lab"), "9a9": trusted("grafana", "lab", kind="metrics")}
+    await apply(accepted(), host)
+    assert host.allows("tls", "f00", "server:incus", "can_edit")
+    assert host.allows("tls", "b0b", "instance:lab/web", "can_exec")
+    assert host.allows("tls", "b0b", "image:default/debian")
+    assert not host.allows("tls", "b0b", "instance:shop/web")
+    assert host.allows("tls", "9a9", "server:incus", "can_view_metrics")
+    assert host.allows("tls", "9a9", "instance:lab/web")
+
+
+async def test_on_incus_7_a_change_of_the_trust_store_needs_no_bootstrap():
+    host = Tenancy(certificates={"f00": trusted("ops")})
     await apply(topology(), host)
-    assert host.config["authorization.scriptlet"] == host.config["oidc.issuer"] == ""
+    host.certificates |= {"f00": trusted("ops", "shop"), "1a9": trusted("laptop")}
+    assert host.allows("tls", "1a9", "server:incus", "can_edit")
+    assert not host.allows("tls", "f00", "server:incus", "can_edit")
+    assert await apply(topology(), host) == []
+
+
+async def test_on_incus_6_a_new_certificate_gets_its_rights_from_the_next_bootstrap():
+    host = Tenancy(version="6.0.4")
+    await apply(accepted(), host)
+    host.certificates["1a9"] = trusted("laptop")
+    assert host.allows("tls", "1a9", "server:incus"), "`incus remote add` reads the server"
+    assert not host.allows("tls", "1a9", "project:default")
+    assert "the administrator laptop is locked out" in await problems(accepted(), host)
+    await apply(accepted(), host)
+    assert host.allows("tls", "1a9", "server:incus", "can_edit")
+
+
+async def test_the_gate_proves_refusals_and_a_bootstrap_restores_them():
+    host, mesh = Tenancy(certificates={"f00": trusted("ops")}), topology(oidc=OIDC)
+    await apply(mesh, host)
+    host.config |= dict.fromkeys(ROUTES, "")
+    assert (await problems(mesh, host))[:2] == [
+        "an OpenID Connect user who is not listed is not refused",
+        "the tenant alice can see other clients",
+    ]
+    await apply(mesh, host)
+    assert not host.allows("oidc", "mallory", "server:incus")
+
+
+async def test_it_is_taken_back_when_an_administrator_is_locked_out(host):
+    host.locked_out = True
+    with pytest.raises(HostError, match="rolled back, because the administrator ops is locked out"):
+        await apply(accepted(oidc=OIDC), host)
+    assert not any(host.config.values())
+    assert host.allows("tls", "f00", "server:incus", "can_edit")
+
+
+async def test_its_removal_ends_the_login_and_locks_no_certificate_out(host):
+    await apply(accepted(oidc=OIDC), host)
+    await apply(accepted(authorization="certificates"), host)
+    assert [key for key, value in host.config.items() if value] == ["oidc.client.id"]
+    assert host.allows("tls", "f00", "server:incus", "can_edit")
+
+
+async def test_routes_that_were_left_without_a_scriptlet_are_removed():
+    host = Tenancy(certificates={"f00": trusted("ops")}, config=dict.fromkeys(ROUTES, "scriptlet"))
+    assert not host.allows("tls", "f00", "server:incus")
+    await apply(topology(authorization="certificates"), host)
+    assert host.allows("tls", "f00", "server:incus", "can_edit")
+
+
+@pytest.mark.parametrize("config", [{SETTING: OWN_SCRIPTLET}, {"openfga.api.url": "https://fga.example.net"}])
+async def test_the_owners_method_is_kept_by_default_and_is_never_replaced(host, config):
+    host.config |= config
+    await apply(accepted(), host)
+    assert host.config == config
+    with pytest.raises(RefusedError, match="did not write"):
+        await apply(accepted(authorization="scriptlet"), host)
 
 
 def test_cases_find_a_wrong_scriptlet() -> None:

@@ -1,8 +1,6 @@
 """What Incus has of tenants becomes a file that a bootstrap has nothing to do for."""
 
-from meshctl.host import text
 from meshctl.roles.incus_projects.existing import EXISTING
-from meshctl.services.tls import CERTIFICATE
 from meshctl.topology.projects import CertificateSection
 from tests.clusters import cluster_of
 from tests.fakes.incus_tenancy import Tenancy
@@ -14,11 +12,11 @@ from tests.unit.topology.certificates import certificate
 TRIANGLE = (golden.TOPOLOGIES / "triangle.yaml").read_text()
 
 
-async def completed(host):
-    """The file, with which nothing is to be done."""
+async def completed(host, changes=()):
+    """Return the imported file, after checking that a bootstrap with it makes only these changes."""
     mesh = topology()
     found = await imported(EXISTING, cluster_of(mesh, {node.name: host for node in mesh.nodes}), TRIANGLE)
-    assert await apply(found.topology, host) == []
+    assert await apply(found.topology, host) == list(changes)
     return found
 
 
@@ -32,6 +30,7 @@ async def test_what_was_made_is_written():
         found.text.removeprefix(TRIANGLE).replace(indented(ALICE), "PEM")
         == """
 incus:
+  authorization: scriptlet
   projects:
     shop:
       pools: {local: 5GiB}
@@ -57,7 +56,7 @@ def indented(text):
 
 
 async def test_who_may_do_what_comes_with_the_scriptlet():
-    host = Tenancy(files={CERTIFICATE: text(certificate("node1"))})
+    host = Tenancy()
     strict = {"authorization": "scriptlet", "oidc": {"issuer": "https://login.example.net", "client": "incus"}}
     users = {"bob@example.net": {"view": ["shop"]}, "ops": {"projects": "all"}}
     shop = {"pools": ["local"], "networks": ["overlay"]}
@@ -100,7 +99,8 @@ async def test_made_by_hand_it_stays_as_it_is():
     for name, pem in (("bob", bob), ("bob", eve), ("eve@home", certificate("home"))):
         trusted = {"type": "client", "restricted": False, "projects": None, "certificate": pem, "description": "hers"}
         host.certificates[fingerprint(pem)] = {"name": name, **trusted}
-    found = await completed(host)
+    own_zones_and_scriptlet = ["PUT /1.0/projects/closed", "PUT /1.0/projects/counted", "PATCH /1.0"]
+    found = await completed(host, own_zones_and_scriptlet)
     assert (
         found.text.removeprefix(TRIANGLE).replace(indented(bob), "PEM")
         == """
@@ -160,7 +160,7 @@ async def test_what_a_bootstrap_would_change_is_written_on_request():
     cluster = cluster_of(mesh, {node.name: host for node in mesh.nodes})
     found = await imported(EXISTING, cluster, TRIANGLE)
     assert "the project shop" in omitted(found)
-    assert found.added == ()
+    assert found.added == ("incus.authorization",)
     found = await imported(EXISTING, cluster, TRIANGLE, changes=True)
     assert {"incus.projects.shop", "incus.certificates.alice"} < set(found.added)
     assert set(omitted(found)) == {

@@ -22,6 +22,7 @@ async def test_a_project_sees_what_it_names_and_nothing_else() -> None:
         "POST /1.0/projects",
         "PUT /1.0/profiles/default",
         "POST /1.0/certificates",
+        "PATCH /1.0",
     ]
     config = host.projects["shop"]["config"]
     assert config["limits.disk"] == str(5 << 30)  # without it volumes could be made on any pool
@@ -117,10 +118,10 @@ async def test_a_new_certificate_takes_the_place_of_the_old_one() -> None:
     host = Tenancy()
     await apply(topology(), host)
     (old,) = host.certificates
-    by_hand = {"name": "alice", "description": "", "restricted": False, "projects": []}
+    by_hand = {"name": "alice", "type": "client", "description": "", "restricted": False, "projects": []}
     host.certificates["f00"] = by_hand
     changed = await apply(topology(text=RENEWED), host)
-    assert changed == ["POST /1.0/certificates", f"DELETE /1.0/certificates/{old}"]
+    assert changed == ["POST /1.0/certificates", f"DELETE /1.0/certificates/{old}", "PATCH /1.0"]
     assert host.certificates["f00"] == by_hand
 
 
@@ -151,8 +152,8 @@ async def test_a_missing_file_is_refused_unless_incus_has_the_certificate() -> N
 async def test_a_project_that_is_no_longer_named_stays_and_is_told() -> None:
     host = Tenancy()
     await apply(topology(), host)
-    made, note = await apply(topology(projects={}, certificates={}, profiles={"web": {}}), host)
-    assert made == "POST /1.0/profiles?project=default"
+    *made, note = await apply(topology(projects={}, certificates={}, profiles={"web": {}}), host)
+    assert made == ["POST /1.0/profiles?project=default", "PATCH /1.0"]
     assert "no longer has the project shop" in note
 
 
