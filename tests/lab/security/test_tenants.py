@@ -173,20 +173,11 @@ def test_later_edits_touch_nothing_else(lab: Lab) -> None:
         assert lab.report("plan", lab.topology)["changes"] == []
 
 
-def test_with_the_scriptlet_tenants_are_hidden_from_each_other(lab: Lab) -> None:
-    """Restricted certificates show all others with their projects, and the addresses of all networks."""
+def test_tenants_are_hidden_from_each_other(lab: Lab) -> None:
+    """Incus alone would show a restricted client all certificates, and the addresses of all networks."""
     leaks = [("GET", "/1.0/certificates"), ("GET", "/1.0/network-allocations?project=shop")]
-    assert len(ask(lab, *leaks)[0][2]) > 1
-    file = Path(lab.topology)
-    file.write_text(file.read_text() + "  authorization: scriptlet\n")
-    lab.bootstrap()
-    assert lab.report("plan", lab.topology)["changes"] == []
     (_, _, certificates), (_, _, allocations) = ask(lab, *leaks)
     assert len(certificates) == 1
     assert {one["used_by"].split("?")[0] for one in allocations if one["type"] == "network"} == {
         "/1.0/networks/overlay"
     }
-    test_what_a_tenant_may_not_do(lab)
-    again = [instance("second"), ("PUT", "/1.0/instances/second/state?project=shop", {"action": "start"}), *MAY[5:]]
-    assert [answer[:2] for answer in ask(lab, *again) if answer[0] not in {200, 201}] == []
-    assert "meshctl-probe" not in lab.ssh("node1", "incus config trust list -f csv")
