@@ -40,6 +40,8 @@ class Outcome:
     error: str = ""
     killed: bool = False
     """Whether the instance was killed because it did not shut down in time."""
+    state_error: str = ""
+    """The error of Incus, if a stateful stop failed and the guest was shut down instead."""
 
 
 class Mover:
@@ -51,11 +53,14 @@ class Mover:
 
     def stop(self) -> None:
         """Stop the instance, and record that it must be started again later."""
-        self.outcome.killed = moving.stop(self._system, self._instance)
+        self._record(moving.stop(self._system, self._instance))
 
     def shut_down(self) -> None:
         """Stop the instance before its host is powered off, and record that it must be started again later."""
-        self.outcome.killed = moving.stop(self._system, self._instance, stop_order.action(self._instance))
+        self._record(moving.stop(self._system, self._instance, stop_order.action(self._instance)))
+
+    def _record(self, stop: moving.Stop) -> None:
+        self.outcome.killed, self.outcome.state_error = stop.killed, stop.state_error
 
     def start(self) -> None:
         """Start the instance on its current host."""

@@ -142,14 +142,15 @@ class Shutdown:
         return [job.result() for job in jobs]
 
     def _stop(self, instance: Instance) -> bool:
+        request = partial(moving.stop, self._system, instance, stop_order.action(instance), host_powers_off=True)
         try:
-            killed = self._system.retry(
-                partial(moving.stop, self._system, instance, stop_order.action(instance)), ELECTION
-            )
+            stop = self._system.retry(request, ELECTION)
         except OSError as error:
             _log.warning("could not stop %s, so Incus must stop it: %s", instance, error)
             return False
-        _log.warning("%s %s", instance, "did not shut down in time and was killed" if killed else "is stopped")
+        if stop.state_error:
+            _log.warning("could not save the state of %s, so it was asked to shut down: %s", instance, stop.state_error)
+        _log.warning("%s %s", instance, "did not shut down in time and was killed" if stop.killed else "is stopped")
         return True
 
     def _announce(self, state: str) -> None:

@@ -141,6 +141,8 @@ class Movers:
 
     async def _handle(self, member: str, instance: Instance, reason: str, verb: str, *target: str) -> str:
         outcome = await self._run(self.cluster.hosts[member], reason, verb, instance.id, *target)
+        if outcome.state_error:
+            self.cluster.note(f"{instance} was shut down, because its state could not be saved: {outcome.state_error}")
         if outcome.killed:
             self.cluster.note(_killed_note(instance))
         return outcome.error
@@ -168,7 +170,7 @@ class Movers:
 def outcome(output: str) -> Outcome:
     """Parse the JSON result file that `mover.py` writes after it has migrated, stopped or started an instance."""
     data = json.loads(output)
-    return Outcome(str(data["error"]), bool(data["killed"]))
+    return Outcome(str(data["error"]), bool(data["killed"]), str(data.get("state_error", "")))
 
 
 def _killed_note(instance: Instance) -> str:

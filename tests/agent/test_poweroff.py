@@ -92,7 +92,7 @@ class Booting(IncusDaemons):
 def test_a_guest_that_misses_the_request_to_shut_down_is_asked_again():
     daemons = Booting()
     (guest,) = (one for one in moving.read_inventory(daemons).instances if one.name == "db")
-    assert not moving.stop(daemons, guest)
+    assert moving.stop(daemons, guest) == moving.Stop()
     assert (daemons.waited, daemons.done) == (30, ["stop db"])
 
 

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Any
 
 from meshctl.agent import database
@@ -25,6 +26,9 @@ LIVE = 4 * 3600
 The timeout is long because Incus 6.0 reports no progress for live migrations. `meshctl-instances.service` on the host
 detects a stalled migration much earlier.
 """
+
+STATEFUL_STOP = "stateful-stop"
+"""The value of `cluster.evacuate` and `boot.host_shutdown_action` that saves the memory instead of shutting down."""
 
 MIGRATING = "Migrating instance"
 """The description that Incus gives to a migration operation on the source member."""
@@ -69,28 +73,50 @@ def is_stopped(system: System, one: Instance) -> bool:
     return bool(system.incus("GET", one.path(), seconds=START)["status"] == "Stopped")
 
 
-def stop(system: System, one: Instance, mode: str = "") -> bool:
-    """Stop a running instance and mark it to be started again.
+@dataclass(frozen=True)
+class Stop:
+    """The way in which an instance stopped."""
 
-    `mode` defaults to the instance's `cluster.evacuate`. Return whether the instance was force-stopped because it did
-    not shut down in time.
+    killed: bool = False
+    """Whether the instance was force-stopped because it did not shut down in time."""
+    state_error: str = ""
+    """The error of Incus, if the instance's state could not be saved and the guest was asked to shut down instead."""
+
+
+def stop(system: System, one: Instance, mode: str = "", *, host_powers_off: bool = False) -> Stop:
+    """Stop a running instance and mark it to be started again. `mode` defaults to the instance's `cluster.evacuate`.
+
+    A guest that does not shut down in time is killed. With the mode `stateful-stop` it keeps running, and OSError is
+    raised, unless its host is about to lose power anyway.
     """
     if is_stopped(system, one):
-        return False
+        return Stop()
     system.sql(database.set_key(one.id, marks.START, marks.PENDING))
     mode = mode or mobility.mode(one)
-    request = {"action": "stop", "force": mode == "force-stop", "stateful": mode == "stateful-stop"}
-    for seconds in _attempts(one, repeated=not (request["force"] or request["stateful"])):
-        limit = seconds + (LIVE if request["stateful"] else START)
-        try:
-            system.incus("PUT", one.path("/state"), {**request, "timeout": seconds}, limit)
-        except OSError:
-            if is_stopped(system, one):
-                return False
-        else:
-            return False
+    state_error = ""
+    if mode == STATEFUL_STOP:
+        state_error = _request_stop(system, one, shutdown_seconds(one), stateful=True)
+        if not state_error:
+            return Stop()
+    for seconds in _attempts(one, repeated=mode != "force-stop"):
+        if not _request_stop(system, one, seconds, force=mode == "force-stop"):
+            return Stop(state_error=state_error)
+    if state_error and not host_powers_off:
+        waited = shutdown_seconds(one)
+        raise OSError(f"its state cannot be saved ({state_error}), and it did not shut down within {waited} s")
     system.incus("PUT", one.path("/state"), {"action": "stop", "force": True}, START)
-    return True
+    return Stop(killed=True, state_error=state_error)
+
+
+def _request_stop(system: System, one: Instance, seconds: int, *, force: bool = False, stateful: bool = False) -> str:
+    """Ask Incus once to stop an instance. Return its error if the instance still runs, and otherwise ""."""
+    request = {"action": "stop", "force": force, "stateful": stateful, "timeout": seconds}
+    try:
+        system.incus("PUT", one.path("/state"), request, seconds + (LIVE if stateful else START))
+    except OSError as error:
+        if not is_stopped(system, one):
+            return brief(str(error)) or "Incus gave no reason"
+    return ""
 
 
 def _attempts(one: Instance, *, repeated: bool) -> list[int]:
