@@ -82,7 +82,9 @@ class RuleSection(Section):
         "Before Incus 7.0.2, ACL names and `@internal` match only instances on the same host.",
     )
     destination: SettingValue | None = Field(
-        None, description="A comma-separated list of destinations, in the same format as `source`."
+        None,
+        description="A comma-separated list of destinations, in the same format as `source`. Default: `@external` "
+        "for an egress rule that allows traffic on an OVN network, and otherwise all destinations.",
     )
     source_port: SettingValue | None = Field(None, description="A comma-separated list of source ports or port ranges.")
     destination_port: SettingValue | None = Field(

@@ -12,7 +12,7 @@ from meshctl.services.incus.creation import undeclared
 from meshctl.services.incus.resources import Declared, Seen
 from meshctl.topology import Topology
 
-from . import acl_reload, checks, definitions, nb, objects
+from . import acl_egress, acl_reload, checks, definitions, nb, objects
 from .creation import ensure_network
 
 
@@ -21,6 +21,8 @@ async def converge(host: Host, cluster: Cluster, networks: Mapping[str, Resource
     topology = cluster.topology
     named, inner = definitions.zones_and_acls(topology), definitions.child_entries(topology)
     seen = await _read_resources(host, named, inner, networks)
+    for line in acl_egress.notes(named, seen):
+        cluster.note(line)
     named = acl_reload.with_pending_members(host, topology, named, seen)
     await resources.converge(host, named, seen)
     await acl_reload.reload_on_members(cluster, named, seen)

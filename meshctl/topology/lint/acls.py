@@ -1,17 +1,25 @@
 """Lint rules for network ACLs, and for the interfaces that they filter."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
-from meshctl.topology.acls import BRIDGED, all_acls, split_list
+from meshctl.topology.acls import (
+    BRIDGED,
+    OPTION,
+    all_acls,
+    allows_any_destination,
+    devices_with_acls,
+    network_types_by_acl,
+    split_list,
+)
 from meshctl.topology.instance_resources import has_own_networks, network_type
 from meshctl.topology.instances import Entry, InstanceNic, entries
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
-from meshctl.topology.networks import RuleSection
+from meshctl.topology.networks import AclSection, RuleSection
 from meshctl.topology.positions import Path as YamlPath
 
-_KEY = "security.acls"
+_EVERYWHERE = frozenset({"0.0.0.0/0", "::/0"})
 _INTERNAL = ("@internal", "#internal")
 """The selector for the instances of a network, and its deprecated spelling."""
 _ADDRESS = re.compile(r"[0-9].*|.*:.*")
@@ -46,6 +54,7 @@ def instance_acls(topology: Topology) -> Iterator[Hit]:
     Incus filters only the interfaces on OVN networks and on bridges. On a bridge, Incus 6.0 looks for the ACLs in the
     instance's own project, and the instance does not start if they are in `default`.
     """
+    known = all_acls(topology)
     for where, entry, nic in _filtered_nics(topology):
         kind = network_type(topology, entry, nic.network)
         if has_own_networks(topology, entry):
@@ -55,7 +64,7 @@ def instance_acls(topology: Topology) -> Iterator[Hit]:
         elif kind in BRIDGED and entry.project != "default":
             yield where, f"on a {kind} network, only instances of the project default can have ACLs; delete this key"
         for name in nic.acls:
-            if name not in all_acls(topology):
+            if name not in known:
                 yield where, _unknown_acl(topology, name)
 
 
@@ -78,26 +87,25 @@ def acl_on_bridge(topology: Topology) -> Iterator[Hit]:
                         yield where, f"{subject} needs an OVN network, {use}; write addresses or prefixes instead"
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def acl_source(topology: Topology) -> Iterator[Hit]:
-    """Check that no ingress rule has `@internal` or the name of an ACL as its source.
+    """Check that no ingress rule has `@internal` or the name of an ACL as its source, unless `incus_series` is 7.0.
 
-    Before Incus 7.0.2, such a source matches only if both instances are on the same host. A connection that works would
-    fail after maintenance or healing has moved one of them. With `incus_series: 7.0`, only unknown names are reported.
+    Before Incus 7.0.2, such a source matches only if both instances are on the same host. After maintenance or healing
+    has moved one of them, a rule that blocked a connection lets it through, and one that allowed it no longer does.
     """
-    matches_on_all_hosts = topology.incus_series == "7.0"
+    if topology.incus_series == "7.0":
+        return
+    newer = "" if topology.incus_series else ", or set `incus_series: 7.0` if the cluster runs that series"
     for name in topology.incus.acls:
         for where, one in _enabled_rules(topology, name, "ingress"):
             for source in split_list(one.source):
-                if matches_on_all_hosts and (source in _INTERNAL or source in topology.incus.acls):
-                    continue
                 fault = f"before Incus 7.0.2, {source} matches only instances on the same host"
                 if source in _INTERNAL:
-                    yield (*where, "source"), f"{fault}; write {_subnets(topology, name)} instead"
+                    yield (*where, "source"), f"{fault}; write {_subnets(topology, name)} instead{newer}"
                 elif source in topology.incus.acls:
-                    yield (*where, "source"), f"{fault}; write the fixed addresses or the subnet of those instances"
-                elif not (_ADDRESS.fullmatch(source) or source.startswith(("@", "#", "$"))):
-                    yield (*where, "source"), _unknown_acl(topology, source)
+                    advice = "write the fixed addresses or the subnet of those instances"
+                    yield (*where, "source"), f"{fault}; {advice}{newer}"
 
 
 def _subnets(topology: Topology, acl: str) -> str:
@@ -114,59 +122,76 @@ def _subnets(topology: Topology, acl: str) -> str:
     return f'`source: "{",".join(str(one.network) for one in routers)}"`'
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def acl_egress(topology: Topology) -> Iterator[Hit]:
-    """Check that the ACLs of an interface on an OVN network do not allow egress to every destination.
+    """Check that the ACLs on an OVN network do not allow egress to every destination.
 
-    Within an OVN network, such a rule also opens the ports that the ACLs of the receiver leave closed. Incus 7.0.2
-    opens them on all hosts, and earlier versions on the sender's host. With `@external` as the destination, traffic
-    within the network depends only on the ingress rules of its receiver, wherever the instances run.
+    Within an OVN network, such a rule also opens the ports that the ACLs of the receiver leave closed. A rule without a
+    destination therefore gets `@external`. That is impossible if the ACL also filters a bridge or the LAN.
     """
-    for _, entry, nic in _filtered_nics(topology):
-        if network_type(topology, entry, nic.network) != "ovn":
+    fault = "this rule opens the closed ports of the other instances in an OVN network to the sender"
+    for name, types in network_types_by_acl(topology).items():
+        if "ovn" not in types:
             continue
-        fault = f"this rule opens the closed ports of other instances in {nic.network} to the sender"
-        for name in nic.acls:
-            for where, one in _enabled_rules(topology, name, "egress"):
-                if one.action.startswith("allow") and not one.destination:
-                    advice = 'add `destination: "@external"`, and use another ACL for any interface in the LAN'
-                    yield where, f"{fault}; {advice}"
+        for where, one in _enabled_rules(topology, name, "egress"):
+            if allows_any_destination(one) and types & BRIDGED:
+                yield where, f"{fault}; use a copy of {name} for the interfaces in the LAN or on a bridge"
+            elif one.action.startswith("allow") and _EVERYWHERE.intersection(split_list(one.destination)):
+                yield where, f"{fault}; delete its destination"
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def acl_option(topology: Topology) -> Iterator[Hit]:
-    """Check that the Incus option `security.acls` names ACLs of the topology, and that it has the intended effect.
+    """Check that no `lan` network has the Incus option `security.acls`.
 
-    On a `lan` network itself, the option filters nothing. On a device in the LAN, it also blocks the replies of your
-    DHCP server. An unknown name is only a warning, because you may have created the ACL in Incus.
+    Incus accepts the option there, but it filters nothing, so all ports of the instances stay open.
     """
     for name, network in topology.incus.networks.items():
-        if network.type == "lan" and _KEY in network.config:
+        if network.type == "lan" and OPTION in network.config:
             advice = "delete it, and set `acls` on the instances' interfaces"
-            yield ("incus", "networks", name, "config", _KEY), f"this option filters nothing in the LAN; {advice}"
-    for where, device in _devices(topology):
-        names, lan = split_list(device.get(_KEY)), topology.incus.networks.get(device.get("network", ""))
-        unknown = [name for name in names if name not in all_acls(topology)]
-        for name in unknown:
-            yield (*where, _KEY), _unknown_acl(topology, name)
-        if names and not unknown and lan and lan.type == "lan" and not _allows_dhcp(topology, names):
+            yield ("incus", "networks", name, "config", OPTION), f"this option filters nothing in the LAN; {advice}"
+
+
+@rule(Severity.WARNING)
+def acl_names(topology: Topology) -> Iterator[Hit]:
+    """Check that the sources of rules and the Incus option `security.acls` name only ACLs of the topology.
+
+    Incus rejects a name that it does not know. This is only a warning, because you may have created the ACL in Incus.
+    """
+    known = all_acls(topology)
+    for name in topology.incus.acls:
+        for where, one in _enabled_rules(topology, name, "ingress"):
+            for source in split_list(one.source):
+                if not (source in known or _ADDRESS.fullmatch(source) or source.startswith(("@", "#", "$"))):
+                    yield (*where, "source"), _unknown_acl(topology, source)
+    for where, device in devices_with_acls(topology):
+        for name in split_list(device[OPTION]):
+            if name not in known:
+                yield (*where, OPTION), _unknown_acl(topology, name)
+
+
+@rule(Severity.WARNING)
+def acl_dhcp(topology: Topology) -> Iterator[Hit]:
+    """Check that the Incus option `security.acls` on a device in the LAN does not block DHCP.
+
+    The instance would get no address from your DHCP server. With `acls` on an interface, meshctl allows the replies.
+    """
+    known = all_acls(topology)
+    for where, device in devices_with_acls(topology):
+        names, lan = split_list(device[OPTION]), topology.incus.networks.get(device.get("network", ""))
+        if (
+            lan
+            and lan.type == "lan"
+            and known.keys() >= set(names)
+            and not _allows_dhcp([known[name] for name in names])
+        ):
             nic = f"{where[-1]}: {{network: {device['network']}, acls: [{', '.join(names)}]}}"
-            yield (*where, _KEY), f"these ACLs block DHCP; instead of this device, write `networks: {{{nic}}}`"
+            yield (*where, OPTION), f"these ACLs block DHCP; instead of this device, write `networks: {{{nic}}}`"
 
 
-def _devices(topology: Topology) -> Iterator[tuple[YamlPath, Mapping[str, str]]]:
-    """Yield the devices of the profiles and instances that use the ACLs of the project `default`."""
-    for name, profile in topology.incus.profiles.items():
-        yield from ((("incus", "profiles", name, "devices", key), one) for key, one in profile.devices.items())
-    for entry in entries(topology.incus.instances):
-        if not has_own_networks(topology, entry):
-            devices = entry.section.devices.items()
-            yield from ((("incus", "instances", entry.key, "devices", key), one) for key, one in devices)
-
-
-def _allows_dhcp(topology: Topology, names: list[str]) -> bool:
+def _allows_dhcp(acls: list[AclSection]) -> bool:
     """Return whether an ingress rule of these ACLs may allow the replies of a DHCP server."""
-    for one in (one for name in names for one in all_acls(topology)[name].ingress):
+    for one in (one for acl in acls for one in acl.ingress):
         has_port = not one.destination_port or _DHCP_CLIENT_PORT in split_list(one.destination_port)
         if one.action == "allow" and one.protocol in {None, "udp"} and has_port:
             return True
