@@ -57,7 +57,7 @@ def image_projects(topology: Topology) -> Iterator[Hit]:
                 )
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def image_unencrypted(topology: Topology) -> Iterator[Hit]:
     """Check that images are downloaded over HTTPS.
 
@@ -65,7 +65,10 @@ def image_unencrypted(topology: Topology) -> Iterator[Hit]:
     """
     for name, one in topology.incus.images.items():
         if one.image and one.server.startswith("http:"):
-            yield (*IMAGES, name, "server"), f"the connection to {one.server} is not encrypted"
+            yield (
+                (*IMAGES, name, "server"),
+                f"the connection to {one.server} is not encrypted; use an https URL, or a `file`",
+            )
 
 
 @rule(Severity.ERROR)

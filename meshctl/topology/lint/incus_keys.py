@@ -55,7 +55,7 @@ def incus_option_names(topology: Topology) -> Iterator[Hit]:
             yield from _unknown(place, f"{kind} option", device, known.get(device.get("type", ""), "*"))
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def incus_moves_instances(topology: Topology) -> Iterator[Hit]:
     """Check that Incus is not told to move instances by itself.
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
+from meshctl.topology.instances import entries
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
 from meshctl.topology.positions import Path as YamlPath
@@ -18,11 +19,22 @@ _HOST = frozenset(
         "containers.privilege",
         "devices.disk",
         "devices.pci",
+        "devices.proxy",
         "devices.unix-block",
+        "devices.unix-char",
+        "devices.unix-hotplug",
         "virtual-machines.lowlevel",
     }
 )
 """The project permissions that let a tenant become root on a host."""
+
+SAMPLES = frozenset(
+    {
+        "964836da136298e68739d4d72ab536a81337258692b45c05e5fccdf49a07e02f",
+        "d9fad06449db26c89ac6bb69160686f445ed0cee20bd6fc046ab02361ea0a1c1",
+    }
+)
+"""The fingerprints of the client certificates that come with the example topologies."""
 
 _WEAK = 2048
 """The minimum RSA key size that Incus accepts, in bits (certificateValidate)."""
@@ -233,6 +245,18 @@ def _fault(one: CertificateSection) -> str:
     return f"the certificate's RSA key is shorter than {_WEAK} bits" if weak else ""
 
 
+@rule(Severity.RISK)
+def sample_certificate(topology: Topology) -> Iterator[Hit]:
+    """Check that Incus is not told to trust a sample certificate of the example topologies.
+
+    You do not have the private key of a sample, and cannot know who does.
+    """
+    for name, one in topology.incus.certificates.items():
+        if one.fingerprint in SAMPLES:
+            advice = "replace it with the client's own ~/.config/incus/client.crt, or delete the entry"
+            yield (*CERTIFICATES, name, "certificate"), f"this certificate is one of meshctl's samples; {advice}"
+
+
 @rule(Severity.WARNING)
 def certificate_file(topology: Topology) -> Iterator[Hit]:
     """Check that each certificate file exists and contains a certificate.
@@ -245,12 +269,12 @@ def certificate_file(topology: Topology) -> Iterator[Hit]:
             yield (*CERTIFICATES, name, "certificate"), f"there is no certificate in {one.certificate}"
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def project_on_host(topology: Topology) -> Iterator[Hit]:
     """Check that no project has permissions that let a tenant escape from an instance.
 
-    Privileged containers, low-level options and access to host disks or devices let a tenant become root on a host and
-    read the data of all tenants.
+    Privileged containers, low-level options and access to the hosts' disks, devices or sockets let a tenant become root
+    on a host and read the data of all tenants.
     """
     for name, project in topology.incus.projects.items():
         if risky := sorted(_HOST.intersection(project.allow)):
@@ -271,18 +295,21 @@ def project_pools(topology: Topology) -> Iterator[Hit]:
             yield (*PROJECTS, name), "the project has no storage pool; add a pool to `pools`"
 
 
-@rule(Severity.WARNING)
+@rule(Severity.RISK)
 def project_shares_network(topology: Topology) -> Iterator[Hit]:
-    """Check that every network that a tenant shares with other projects has an ACL.
+    """Check that no tenant shares a network with another project.
 
-    Without an ACL, the tenant's instances can reach every port of the other instances on the network. Your own
-    instances are on `incus.network`, so give the tenant a separate network.
+    The tenant's instances can reach every port of the other instances there. An ACL does not prevent that, because a
+    tenant can override it on their own interfaces. Your own instances are on `incus.network` by default.
     """
     incus = topology.incus
+    own = [entry.section for entry in entries(incus.instances) if entry.project == DEFAULT]
+    owners = {incus.network, topology.default_network, *(nic.network for one in own for nic in one.networks.values())}
     for name, project in incus.projects.items():
         for network in project.networks:
             others = [other for other, one in incus.projects.items() if other != name and network in one.networks]
-            others += [DEFAULT] if network in {incus.network, topology.default_network} else []
-            section = incus.networks.get(network)
-            if others and not (section and (section.acls or section.config.get("security.acls"))):
-                yield (*PROJECTS, name, "networks"), f"{network} has no ACL, and is shared with {', '.join(others)}"
+            if network in owners:
+                others.append(DEFAULT)
+            if others:
+                advice = "add a network to incus.networks for this project alone"
+                yield (*PROJECTS, name, "networks"), f"{network} is shared with {', '.join(others)}; {advice}"

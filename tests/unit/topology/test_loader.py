@@ -44,10 +44,13 @@ def test_triangle_can_be_read_at_once() -> None:
 
 
 def test_whole_clusters_are_read_without_a_doubt() -> None:
-    """Those that people start from; a single host has no copies elsewhere."""
+    """Those that people start from; a single host has no copies elsewhere, and sample certificates must be replaced."""
     found = {name: warnings(TOPOLOGIES / f"{name}.yaml") for name in ("colo", "small-pcs", "homelab-single")}
-    assert {one.rule for findings in found.values() for one in findings} == {"too-few-disks"}
-    assert found["colo"] == found["small-pcs"] == []
+    assert {name: {one.rule for one in findings} for name, findings in found.items()} == {
+        "colo": {"sample-certificate"},
+        "small-pcs": set(),
+        "homelab-single": {"sample-certificate", "too-few-disks"},
+    }
     assert len((TOPOLOGIES / "colo.yaml").read_text().splitlines()) <= 150
 
 
