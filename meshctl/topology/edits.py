@@ -58,7 +58,8 @@ _CHOSEN = Edit(Effect.REFUSED, Effect.KEPT, _SUBNET, noted=True)
 _NIC = "Incus restarts; instances keep running."
 _ISOLATED = "A network that has an uplink cannot become isolated."
 _DNS = "Instances get the new servers when they renew their DHCP lease."
-_FIXED_IN_LAN = "An instance with a fixed address in the LAN needs a restart, at which cloud-init runs again."
+_FIRST_BOOT = "It is refused unless `accept` lists `repeated-first-boot`."
+_FIXED_IN_LAN = f"For an instance with a fixed address in the LAN, the edit repeats the first boot. {_FIRST_BOOT}"
 _VALUE = "To change the setting, configure the value that you want."
 _INSTANCE = "`plan` names the changes that wait for `meshctl instance restart`."
 _INSTALL = "Only new images use the setting. Installed hosts do not change."
@@ -144,9 +145,9 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("boot_order running port")
     | _restart("cpu memory config devices networks profiles", _INSTANCE)
     | _restart("iso", "Deleting it detaches the volume. Another file is copied only after you delete that volume.")
-    | _restart("windows", "Deleting it removes the TPM with its keys.")
+    | _restart("windows", "If the key is deleted, the machine keeps its TPM.")
     | _restart("disks", "A deleted disk is detached, and its volume is kept.")
-    | _restart("cloud_init cloud_init_file", "cloud-init then runs again, as at the first boot."),
+    | _restart("cloud_init cloud_init_file", f"The edit repeats the first boot. {_FIRST_BOOT}"),
     "InstanceDisk": _kept("size", "A disk can only grow. A virtual machine needs a restart.", noted=False)
     | _refused("pool", "Move the instance or volume with Incus first.")
     | _applied("config", "A deleted option is unset. Existing snapshots are kept.")

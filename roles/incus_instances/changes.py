@@ -11,6 +11,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus import tpm
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.secret_keys import private
 from meshctl.topology.instances import Entry
@@ -111,11 +112,15 @@ async def _put(host: Host, entry: Entry, survey: Survey, found: Sequence[Differe
 def edited(instance: Json, changes: Settings, entry: Entry, survey: Survey) -> Json:
     """Return an instance's options, devices and profiles after the changes.
 
-    A device of a profile is copied before it is changed, as `incus config device override` does.
+    A device of a profile is copied before it is changed, as `incus config device override` does. So is the TPM of a
+    profile that the instance leaves.
     """
     profiles = json.loads(changes[PROFILES]) if PROFILES in changes else instance["profiles"]
     config, devices = dict(instance["config"]), dict(instance["devices"])
     inherited = survey.inherited_devices(entry, profiles)
+    for name, device in tpm.devices(instance.get("expanded_devices")).items():
+        if name not in inherited:
+            devices.setdefault(name, device)
     for key, value in changes.items():
         name, _, option = key.partition(":")
         if option:

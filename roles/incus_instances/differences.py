@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from meshctl.contract.cluster import Cluster
+from meshctl.services.incus import tpm
 from meshctl.services.incus.secret_keys import private
 from meshctl.services.incus.virtualization import STATEFUL
 from meshctl.topology import Topology
@@ -86,16 +87,24 @@ def _earlier_entries(cluster: Cluster, entry: Entry) -> Iterator[tuple[Topology,
     return ((old, one) for old in cluster.earlier for one in entries(old.incus.instances) if str(one) == str(entry))
 
 
+def kept_tpms(cluster: Cluster, entry: Entry, instance: Json) -> list[str]:
+    """Return the TPM devices that were deleted from an entry since the last bootstrap, and that the instance keeps."""
+    earlier = {key for old, one in _earlier_entries(cluster, entry) for key in wanted_settings(old, one)}
+    deleted = earlier - wanted_settings(cluster.topology, entry).keys()
+    return [name for name in tpm.devices(instance["devices"]) if f"{name}:type" in deleted]
+
+
 def _deleted_settings(cluster: Cluster, entry: Entry, instance: Json) -> Settings:
     """Return the default value of every setting that an earlier topology configured.
 
-    The root disk keeps its size and pool. User data is kept if its file is merely missing on this machine.
+    The root disk keeps its size and pool, and a TPM stays. User data is kept if its file is merely missing here.
     """
     own = flatten(instance["config"] or {}, instance["devices"] or {})
     keys = set(own.get(KEYS, "").split())
     keys |= {key for old, one in _earlier_entries(cluster, entry) for key in wanted_settings(old, one)}
     keys -= {USER_DATA} if entry.section.cloud_init_file else set()
-    unset = {key: "" for key in sorted(keys) if key in own and not key.startswith(f"{ROOT}:")}
+    kept = tuple(f"{name}:" for name in (ROOT, *tpm.devices(instance["devices"])))
+    unset = {key: "" for key in sorted(keys) if key in own and not key.startswith(kept)}
     return unset | ({PROFILES: _DEFAULT_PROFILES} if PROFILES in keys else {})
 
 

@@ -7,11 +7,14 @@ from typing import Any
 from meshctl.agent.instances.capacity import limit_in_bytes
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import HostsError, RefusedError
+from meshctl.services.incus import first_boot
 from meshctl.topology.instance_resources import is_local_pool
 from meshctl.topology.instances import ROOT, Entry
 from meshctl.topology.lint.instances import user_data_fault
 from meshctl.topology.named_files import read_user_data, resolve_path
+from meshctl.topology.risks import REPEATED_FIRST_BOOT
 
+from .changes import edited
 from .definition import iso_volume
 from .differences import Difference, differences
 from .renaming import former_entry, rename_advice
@@ -53,8 +56,19 @@ def _reasons(cluster: Cluster, entry: Entry, survey: Survey) -> Reasons:
             f"Set `type: {instance['type']}`, or give the entry a different name.",
         )
     else:
-        for one in differences(cluster, entry, survey):
+        found = differences(cluster, entry, survey)
+        yield from _repeated_first_boot(cluster, entry, survey, found)
+        for one in found:
             yield from _disk_change(cluster, entry, instance, one)
+
+
+def _repeated_first_boot(cluster: Cluster, entry: Entry, survey: Survey, found: list[Difference]) -> Reasons:
+    changes = {one.key: one.wanted for one in found if not one.volume}
+    if changes and REPEATED_FIRST_BOOT not in cluster.topology.accept:
+        instance = survey.instances[str(entry)]
+        after = first_boot.expanded(edited(instance, changes, entry, survey), entry.project, survey.profiles)
+        if cause := first_boot.cause(instance, after):
+            yield first_boot.refusal(str(entry), cause), first_boot.advice(cluster.topology)
 
 
 def _user_data(cluster: Cluster, entry: Entry, *, exists: bool) -> Reasons:

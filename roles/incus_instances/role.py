@@ -12,6 +12,7 @@ from meshctl.topology import Node, Topology
 from meshctl.topology.instances import Entry, entries
 
 from . import changes, checks, growth, hardware
+from .differences import kept_tpms
 from .refusals import refuse
 from .renaming import unanswered_former_entry
 from .survey import IMAGE, Survey, marked_instances, read_instances, read_survey
@@ -120,6 +121,9 @@ async def _update(host: Host, cluster: Cluster, entry: Entry, survey: Survey) ->
         survey = survey.with_stopped(entry)
     if waiting := await changes.update(host, cluster, entry, survey):
         cluster.note(". ".join(checks.restart_notice(cluster, entry, waiting)))
+    for name in kept_tpms(cluster, entry, instance):
+        removal = " ".join([*entry.command("config", "device", "remove"), name])
+        cluster.note(f"{entry} keeps its TPM, whose keys may unlock its disks; `{removal}` destroys them")
     if section.image and (image := instance["config"].get(IMAGE, section.image)) != section.image:
         cluster.note(f"{entry} was created from {image}, and is not rebuilt from {section.image}")
 

@@ -6,7 +6,7 @@ from typing import Any
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.incus import deleted_settings
+from meshctl.services.incus import deleted_settings, tpm
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Topology
 from meshctl.topology.projects import ProfileSection, ProjectSection
@@ -59,6 +59,8 @@ def without_earlier(cluster: Cluster, project: str, profile: Json) -> Json:
     for part, now in _configured(section).items():
         edited = ({k: v for k, v in _configured(old)[part].items() if now.get(k) != v} for old in before)
         gone = deleted_settings.keys(edited, {}, profile[part] or {})
+        if part == "devices":
+            gone = [name for name in gone if name not in tpm.devices(profile[part])]
         result[part] = {key: value for key, value in (profile[part] or {}).items() if key not in gone}
     for name, device in result["devices"].items():
         if device.get("path") == "/" and device.get("size") in {old.instance.disk for old in before}:

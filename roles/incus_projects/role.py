@@ -16,7 +16,18 @@ from meshctl.services.incus.secret_keys import display_value
 from meshctl.topology import Node, Topology
 from meshctl.topology.projects import ProjectSection
 
-from . import addresses, authorization, deleted, project_networks, restarts, stateful, unpatched, wanted, zones
+from . import (
+    addresses,
+    authorization,
+    deleted,
+    first_boots,
+    project_networks,
+    restarts,
+    stateful,
+    unpatched,
+    wanted,
+    zones,
+)
 from .tenants import Tenants, read_tenants
 
 Json = Any
@@ -38,7 +49,8 @@ class IncusProjectsRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Create or update the projects and their profiles, then trust the certificates.
 
-        Raises RefusedError if a certificate's file is missing, or if Incus cannot restrict the tenants.
+        Raises RefusedError if a certificate's file is missing, Incus cannot restrict the tenants, or the edit of a
+        profile would repeat the first boot of an instance.
         """
         del node
         if not any(map(_has_tenancy, (self.topology, *cluster.earlier))):
@@ -48,6 +60,7 @@ class IncusProjectsRole(Role):
         certificates = self._certificates(host.name, there)
         unpatched.refuse_new_tenants(host.name, self.topology, there)
         authorization.refuse_other_method(host.name, self.topology, there)
+        await first_boots.refuse_repetition(host, cluster, there)
         for line in _undeclared(self.topology.incus.projects, there):
             cluster.note(line)
         subnets = await addresses.restrictions(host, cluster, there)

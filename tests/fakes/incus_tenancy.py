@@ -33,6 +33,7 @@ class Tenancy(FakeHost):
     """The settings of the project default's networks."""
     groups: dict[str, Json] = field(default_factory=dict)
     config: dict[str, str] = field(default_factory=dict)
+    instances: list[Json] = field(default_factory=list)
     guarded: list[list[str]] = field(default_factory=list)
     locked_out: bool = False
     """Whether every request is rejected, regardless of the scriptlet."""
@@ -82,9 +83,12 @@ class Tenancy(FakeHost):
         if list(argv[:3]) == ["incus", "network", "set"]:
             self.uplinks.setdefault(argv[3], {}).update(one.split("=") for one in argv[4:])
             return Result(tuple(argv), 0, "", "")
-        method, body = argv[4], json.loads(argv[6]) if "-d" in argv else {}
-        url = urlsplit(argv[-1])
-        self.ran.append(f"{method} {argv[-1]}")
+        if argv[0] == "perl":  # The body of a confidential request follows the script on standard input.
+            method, path, body = argv[2], argv[3], json.loads(more["stdin"].splitlines()[-1])
+        else:
+            method, path, body = argv[4], argv[-1], json.loads(argv[6]) if "-d" in argv else {}
+        url = urlsplit(path)
+        self.ran.append(f"{method} {path}")
         try:
             self._change(method, url.path.split("/")[2:], parse_qs(url.query).get("project", ["default"])[0], body)
         except ValueError as no:
@@ -116,6 +120,10 @@ class Tenancy(FakeHost):
             return [{"name": name, **one} for name, one in named[path].items()]
         if path.startswith("/1.0/projects/"):
             return self.projects[path.removeprefix("/1.0/projects/")]
+        if path == "/1.0/instances":
+            return self.instances
+        if path.startswith("/1.0/profiles/"):
+            return self.profiles[parse_qs(url.query)["project"][0], path.removeprefix("/1.0/profiles/")]
         if path == "/1.0/profiles":
             return [{"project": project, "name": name, **one} for (project, name), one in self.profiles.items()]
         return [
@@ -142,6 +150,9 @@ class Tenancy(FakeHost):
             case "PUT", ["profiles", name]:
                 self._check_restrictions(self.projects[project]["config"], body["devices"])
                 self.profiles[project, name] = body
+            case "PATCH", ["profiles", name]:
+                for part in ("config", "devices"):
+                    self.profiles[project, name][part] |= body.get(part, {})
             case "POST", ["profiles"]:
                 self.profiles[project, body["name"]] = {"description": "", **body}
             case "PATCH", []:

@@ -1,6 +1,6 @@
 """Unset the Incus settings that an earlier topology configured and the current topology does not.
 
-A setting that the operator has since changed by hand is kept.
+A setting that the operator has since changed by hand is kept. So is a profile's TPM, which holds the keys of guests.
 """
 
 from collections.abc import Iterable, Mapping
@@ -9,6 +9,7 @@ from typing import Any
 from meshctl.errors import CommandError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services.incus import tpm
 from meshctl.services.incus.creation import Wanted
 from meshctl.services.incus.resources import Declared
 from meshctl.services.incus.uplink_routes import without_added
@@ -64,6 +65,8 @@ async def _unset(host: Host, earlier: list[Declared], one: Declared, entry: Json
         present = entry.get(part) or {}
         gone = keys((other.fields[part] for other in earlier), one.fields[part], without_added(present))
         gone = [key for key in gone if key != "ipv4.address" and present[key] != _NO_IPV6.get(key)]
+        if part == "devices":
+            gone = [name for name in gone if name not in tpm.devices(present)]
         merged = {**present, **{key: _NO_IPV6.get(key, "") for key in gone}, **one.fields[part]}
         body[part] = {key: value for key, value in merged.items() if value}
         names += gone

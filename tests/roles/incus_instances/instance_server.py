@@ -1,6 +1,7 @@
 """A fake Incus with instances."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 from meshctl.agent.database import INVENTORY
@@ -64,7 +65,8 @@ class Incus(FakeHost):
     def cluster(self, entries, *earlier):
         return cluster_of(topology(entries), [self], note=self.notes.append, earlier=tuple(map(topology, earlier)))
 
-    async def apply(self, entries, *earlier):
+    async def apply(self, entries, *earlier, accept=()):
         cluster = self.cluster(entries, *earlier)
+        cluster = replace(cluster, topology=replace(cluster.topology, accept=accept))
         await IncusInstancesRole(cluster.topology).apply(cluster.topology.nodes[0], self, cluster)
         return self

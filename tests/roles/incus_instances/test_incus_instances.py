@@ -25,6 +25,7 @@ from tests.fakes.incus_daemons import IncusDaemons
 from tests.roles.golden import TOPOLOGIES
 from tests.roles.incus_instances.instance_server import PROFILE, Incus, instance, topology
 
+FIRST_BOOT = ("repeated-first-boot",)
 VM = "virtual-machine"
 
 
@@ -48,17 +49,19 @@ async def test_an_update_keeps_what_the_owner_set():
 
 
 async def test_a_running_machine_is_not_touched_and_its_user_data_is_not_shown():
-    host = await Incus(instance(type=VM)).apply(f"web: {{type: {VM}, cpu: 2, cloud_init: '#!hunter2'}}")
+    host = await Incus(instance(type=VM)).apply(
+        f"web: {{type: {VM}, cpu: 2, cloud_init: '#!hunter2'}}", accept=FIRST_BOOT
+    )
     assert host.ran == []
     assert "restart for cloud-init.user-data (not shown), limits.cpu unset -> 2" in host.notes[0]
 
 
 async def test_a_deleted_device_is_remembered_until_the_restart():
-    devices = {"tpm": {"type": "tpm"}}
-    (first,) = (await Incus(instance({}, devices)).apply("web: {}", "web: {devices: {tpm: {type: tpm}}}")).bodies
+    devices = {"gpu": {"type": "gpu"}}
+    (first,) = (await Incus(instance({}, devices)).apply("web: {}", "web: {devices: {gpu: {type: gpu}}}")).bodies
     assert first["devices"] == devices
     host = await Incus(instance(first["config"], devices)).apply("web: {}")
-    assert (host.ran, host.notes[0].split(".")[0]) == ([], "web needs a restart for the removed device tpm")
+    assert (host.ran, host.notes[0].split(".")[0]) == ([], "web needs a restart for the removed device gpu")
     (second,) = (await Incus(instance(first["config"], devices, status="Stopped")).apply("web: {}")).bodies
     assert second["devices"] == {}
 

@@ -1,10 +1,12 @@
 """The name servers and search domains of instances with a fixed address in the LAN."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from meshctl.errors import RefusedError
 from meshctl.roles.incus_instances.definition import wanted_settings
 from meshctl.roles.incus_instances.role import IncusInstancesRole
 from meshctl.roles.incus_network.definitions import networks
@@ -58,9 +60,12 @@ def test_neither_the_network_nor_an_instance_with_dhcp_changes(kind):
     assert (settings(after), networks(after)) == (settings(before), networks(before))
 
 
-async def test_a_running_instance_gets_new_servers_only_at_its_restart():
+async def test_a_running_instance_gets_new_servers_only_with_the_accepted_risk_and_at_its_restart():
     nic = {key.removeprefix("eth0:"): value for key, value in settings(topology()).items() if key.startswith("eth0:")}
     host, edited = Incus(instance({NETWORK_CONFIG: WRITTEN_BY_0_4_0}, {"eth0": nic})), topology("dns: [192.168.1.53]")
+    with pytest.raises(RefusedError, match="repeat the first boot of web"):
+        await IncusInstancesRole(edited).apply(edited.nodes[0], host, cluster_of(edited, [host]))
+    edited = replace(edited, accept=("repeated-first-boot",))
     await IncusInstancesRole(edited).apply(edited.nodes[0], host, cluster_of(edited, [host], note=host.notes.append))
     assert host.ran == []
     assert host.notes[0].startswith(f"web needs a restart for {NETWORK_CONFIG}")
