@@ -1,6 +1,7 @@
 # yaml-language-server: $schema=topology.schema.json
 # One host at home that can grow to three. To add node2, connect it, uncomment its entry and its cable to node1,
 # and run `meshctl add node2`. Repeat this for node3 and its cables. Instances keep running.
+# Ceph keeps a copy on each of the two disks at first, and on each host later.
 cluster: homelab-single
 incus_series: 7.0    # docs/reference/versions.md compares the series
 
@@ -24,10 +25,6 @@ uplink:
   nic: eth2                                # a dedicated NIC for instance traffic; SSH stays on bond0
   gateway: 203.0.113.1/24                  # your router
   range: 203.0.113.100-203.0.113.199       # must be outside the router's DHCP pool
-
-ceph:
-  pools:
-    incus: {failure_domain: osd}           # replicas on different disks; with three hosts, use `host` to survive a host failure
 
 incus:
   projects:                                # a project for a friend, limited to its own networks and profiles and one pool

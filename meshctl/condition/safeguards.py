@@ -26,6 +26,12 @@ def safeguards_condition(topology: Topology, conditions: Mapping[str, Condition]
     return {SAFEGUARDS: Condition(State.DEGRADED, f"{len(findings)} missing", findings=tuple(findings))}
 
 
+def safeguard_notes(topology: Topology) -> list[str]:
+    """Return a note for each missing safeguard that the topology alone shows."""
+    findings = (finding for report in safeguards_condition(topology, {}).values() for finding in report.findings)
+    return [f"`meshctl doctor` reports a fault, and has its fix: {finding.evidence}" for finding in findings]
+
+
 def _risk_findings(topology: Topology) -> Iterator[Finding]:
     for risk in unaccepted_risks(topology):
         yield RISK.on(topology.cluster, f"{risk.evidence} [{risk.name}]", risk.advice(topology.source))

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from meshctl.condition.safeguards import safeguard_notes
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.contract.trust import Entrance
@@ -81,7 +82,7 @@ class Bootstrap(Operation):
         if self._is_whole(report):
             await self._edits.complete(session.cluster.leader)
         await self._find_entrance(session.cluster, report)
-        return replace(report, notes=(*report.notes, *self._edits.notes))
+        return replace(report, notes=(*report.notes, *self._edits.notes, *safeguard_notes(session.cluster.topology)))
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON report's `access` key, which contains the endpoints that Incus clients connect to."""

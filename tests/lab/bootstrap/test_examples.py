@@ -105,6 +105,5 @@ def test_one_host_becomes_three(tmp_path: Path) -> None:
             added = lab.report("add", file, node, "--yes")
             print(f"{node}: {added['wall_s']:.0f} s")
             assert added["ok"]
-        files[2].write_text(files[2].read_text().replace("failure_domain: osd", "failure_domain: host"))
-        assert lab.bootstrap()["ok"]
+        assert "replicated_rule" in lab.ssh("node1", "ceph osd pool get incus crush_rule")
         settled(lab)
