@@ -12,7 +12,7 @@ from meshctl.topology.monitoring import Monitoring
 from tests.lab.diagnosis.watchers import unpack
 from tests.roles import golden
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 TOPOLOGY = replace(golden.topology("triangle"), monitoring=Monitoring())
 DEFINITIONS = rules.alerts(TOPOLOGY)

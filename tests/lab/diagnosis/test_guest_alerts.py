@@ -13,7 +13,7 @@ from meshctl.topology.monitoring import Monitoring
 from tests.lab.fetched import fetch
 from tests.roles import golden
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 STALL = 'meshctl_fault{host="node1", issue="writes-stalled", part="incus"}'
 FAILED_DAEMON = 'meshctl_fault{host="node1", issue="daemon-failed", part="chrony"}'

@@ -13,7 +13,7 @@ from meshctl.topology.monitoring import Monitoring
 from tests.lab.fetched import fetch
 from tests.roles import golden
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = pytest.mark.lab
 
 TEMPERATURE, LIMIT, FAN = "node_hwmon_temp_celsius", "node_hwmon_temp_crit_celsius", "node_hwmon_fan_rpm"
 ACTIVE, REQUIRED, ERRORS = (
