@@ -11,9 +11,9 @@ from meshctl.backup.repository.inventory import Snapshot, tags
 from meshctl.backup.repository.stored import Stored
 from meshctl.backup.repository.upload import Part, Upload
 from meshctl.backup.restore_marks import CEPHFS
-from meshctl.contract.backup import Lost, Piece, Saved
+from meshctl.contract.backup import Lost, Omission, Piece, Saved
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import CommandError, HostsError, RefusedError
+from meshctl.errors import CommandError, HostError, HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services.apt.distributions import FUSE
 from meshctl.services.apt.software import installed
@@ -49,16 +49,14 @@ def _command(*words: str) -> list[str]:
     ]
 
 
-async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece | str]:
+async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece]:
     """Back up each file system, from a snapshot if snapshots are allowed.
 
     If one file system fails, the remaining file systems are still saved.
     """
     filesystems, host = cluster.topology.ceph.filesystems, next(iter(cluster.hosts.values()))
     if filesystems and not await installed(host, FUSE):
-        for line in await left_out(cluster, ()):
-            yield f"{line}: {host.name} lacks {FUSE}; run bootstrap to install it"
-        return
+        raise HostError(host.name, f"saving a CephFS needs {FUSE}", advice="Run bootstrap to install the package.")
     failures = []
     for name, section in filesystems.items():
         argv = _command("save", name, json.dumps(section.snapshots))
@@ -97,12 +95,14 @@ async def save_to_repository(upload: Upload, cluster: Cluster) -> None:
     await together(*map(save_one, upload.select(CEPHFS, filesystems)))
 
 
-async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
+async def left_out(cluster: Cluster, included: Collection[str]) -> list[Omission]:
     """List the file systems that the backup does not include, with their sizes."""
     names = () if CEPHFS in included else cluster.topology.ceph.filesystems
     used = await stored(next(iter(cluster.hosts.values()))) if names else {}
-    pools = {name: filesystem_pools(cluster.topology, name)[1].name for name in names}
-    return [f"the files in the CephFS {name} ({size(used.get(pool, 0))})" for name, pool in pools.items()]
+    sizes = {name: used.get(filesystem_pools(cluster.topology, name)[1].name, 0) for name in names}
+    return [
+        Omission(f"the files in the CephFS {name} ({size(count)})", CEPHFS, size=count) for name, count in sizes.items()
+    ]
 
 
 async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) -> Lost:

@@ -39,7 +39,7 @@ def locate(saved: Saved, name: str, path: str, incomplete: DamagedError | None) 
         if incomplete:
             message = f"{incomplete.message}; it has no data for {name}, only for: {', '.join(known) or 'nothing'}"
             raise DamagedError(message, advice=incomplete.advice)
-        listed = ", ".join(known) or "none, because the backup was written without --volumes"
+        listed = ", ".join(known) or "none, because the backup holds only the configuration"
         raise UsageError(f"the archive has no data for {name}", advice=f"Names in the archive: {listed}.")
     inside = posixpath.normpath(f"/{path.lstrip('/')}")
     if not path and (isinstance(source, str) or not is_disk(source, saved)):

@@ -10,12 +10,13 @@ from typing import Any
 
 from meshctl.backup import restore_marks
 from meshctl.backup.archives import streams
+from meshctl.backup.omissions import record_omissions
 from meshctl.backup.repository.inventory import tags
 from meshctl.backup.repository.progress import Progress
 from meshctl.backup.repository.stored import Stored
 from meshctl.backup.repository.upload import Part, Upload
 from meshctl.backup.restore_marks import S3
-from meshctl.contract.backup import Lost, Piece, Saved, piece
+from meshctl.contract.backup import HISTORY, UNMANAGED, Lost, Omission, Piece, Saved, piece
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, HostsError, RefusedError
 from meshctl.host.base import Host
@@ -79,17 +80,16 @@ def _gateway(cluster: Cluster) -> Gateway | None:
     return Gateway(cluster.host(node), section.endpoint(str(node.loopback)), CA if section.tls else "")
 
 
-async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece | str]:
+async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece | Omission]:
     """Back up the S3 users, settings and objects. If one bucket fails, the remaining buckets are still saved."""
     if (gateway := _gateway(cluster)) is None:
         return
     if not await installed(gateway.host, BOTO):
-        yield f"{(await left_out(cluster, ()))[0]}: {gateway.host.name} lacks {BOTO}; run bootstrap to install it"
-        return
+        raise HostError(gateway.host.name, f"saving S3 needs {BOTO}", advice="Run bootstrap to install the package.")
     described, failures = await _describe(gateway), []
     yield piece(FILE, described)
-    for line in _omissions(buckets := json.loads(described)["buckets"]):
-        yield line
+    for omission in _omissions(buckets := json.loads(described)["buckets"]):
+        yield omission
     for name in (name for name in buckets if "/" not in name):
         try:
             async for one in streams.changes(gateway.host, f"{S3}/{name}", gateway.command("save", name), stamp, base):
@@ -104,12 +104,14 @@ async def _describe(gateway: Gateway) -> bytes:
     return b"".join([one async for one in gateway.host.receive(gateway.command("describe"))])
 
 
-def _omissions(buckets: Mapping[str, Any]) -> Iterator[str]:
+def _omissions(buckets: Mapping[str, Any]) -> Iterator[Omission]:
     for name, bucket in buckets.items():
         if "/" in name:
-            yield f"the S3 bucket {name}, which belongs to a tenant of the gateway ({size(bucket['size'])})"
+            what = f"the S3 bucket {name}, which belongs to a tenant of the gateway ({size(bucket['size'])})"
+            yield Omission(what, UNMANAGED, f"{S3}:{name}")
         elif bucket["versions"] > 0:
-            yield f"earlier versions of the objects in the S3 bucket {name} ({size(bucket['versions'])})"
+            what = f"earlier versions of the objects in the S3 bucket {name} ({size(bucket['versions'])})"
+            yield Omission(what, HISTORY, f"{S3}:{name}")
 
 
 async def save_to_repository(upload: Upload, cluster: Cluster) -> None:
@@ -118,9 +120,10 @@ async def save_to_repository(upload: Upload, cluster: Cluster) -> None:
     if (only and not any(name.startswith(f"{S3}:") for name in only)) or (gateway := _gateway(cluster)) is None:
         return
     upload.configuration.files[FILE] = described = await _describe(gateway)
-    upload.configuration.left_out += _omissions(buckets := json.loads(described)["buckets"])
+    buckets = json.loads(described)["buckets"]
     names = upload.select(S3, [name for name in buckets if "/" not in name])
     await together(*(_save_bucket(upload, cluster, gateway, name) for name in names))
+    record_omissions(_omissions(buckets), upload.selection, upload.configuration.left_out, gateway.host.name)
 
 
 async def _save_bucket(upload: Upload, cluster: Cluster, gateway: Gateway, name: str) -> None:
@@ -140,15 +143,15 @@ async def _save_bucket(upload: Upload, cluster: Cluster, gateway: Gateway, name:
     upload.parts[directory] = Part(directory, [one["id"] for one in saved])
 
 
-async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
+async def left_out(cluster: Cluster, included: Collection[str]) -> list[Omission]:
     """List the S3 data that the backup does not include: the objects, with their size, and the users' keys.
 
     The keys are listed because a rebuilt cluster would generate different keys.
     """
     if cluster.topology.ceph.gateway is None or S3 in included:
         return []
-    used = await stored(next(iter(cluster.hosts.values())))
-    return [f"the S3 objects ({size(used.get(BUCKETS, 0))}) and the keys of the S3 users"]
+    used = (await stored(next(iter(cluster.hosts.values())))).get(BUCKETS, 0)
+    return [Omission(f"the S3 objects ({size(used)}) and the keys of the S3 users", S3, size=used)]
 
 
 async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) -> Lost:

@@ -3,6 +3,8 @@
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
+from meshctl.contract.backup import Omission
+
 from .incus.catalog import Item
 from .incus.dependencies import attached_volumes
 
@@ -24,6 +26,14 @@ class Selection:
     def has(self, name: str) -> bool:
         self.seen.add(name)
         return name in self.only if self.only else name not in self.exclude
+
+    def wants(self, omission: Omission) -> bool:
+        """Return whether the owner expects this data in the backup."""
+        if omission.kind in self.without:
+            return False
+        if not omission.guest:
+            return not self.only
+        return self.has(omission.guest) or any(name in self.only for name in omission.users)
 
     def guests(self, items: Sequence[Item]) -> dict[Item, list[Item]]:
         """Return each selected instance or volume with all that it needs. Volumes follow their instances."""

@@ -67,11 +67,31 @@ class Lost:
     """The missing objects whose data is not in the archives. They are skipped or created empty."""
 
 
-Data = Callable[[Cluster, str, str], AsyncIterator[Piece | str]]
+HISTORY, UNMANAGED = "history", "unmanaged"
+"""The kinds of data that no backup can hold: earlier versions, and data that meshctl has no way to read."""
+
+
+@dataclass(frozen=True, slots=True)
+class Omission:
+    """Data that a backup does not hold. It makes the backup incomplete, unless the owner has excluded it."""
+
+    what: str
+    kind: str
+    """The value of `--without` that excludes the data."""
+    guest: str = ""
+    """The name that `--only` and `--exclude` have for the data, if it belongs to one guest."""
+    users: Collection[str] = ()
+    """The instances to which that guest is attached, if it is a volume."""
+    size: int = 0
+    """The number of bytes that the data would add to a full backup, if a backup can hold it."""
+
+
+Data = Callable[[Cluster, str, str], AsyncIterator[Piece | Omission]]
 """A function that backs up one kind of data.
 
 It receives the cluster, the timestamp of this archive, and the timestamp of the base archive of an incremental backup.
-It yields the files for the archive. For any data that it must skip, it yields a description instead.
+It yields the files for the archive, and an Omission for data that no backup can hold. If it cannot read other data, it
+saves the rest and then raises an error.
 """
 
 
@@ -94,13 +114,13 @@ class Backup(Ability):
     This function runs only on request, and restarts the daemons before it finishes.
     """
     volumes: Callable[[Cluster, str, str], AsyncIterator[Piece]] | None = None
-    """Yield the instances' data, if the operator requested it.
+    """Yield the instances' data, unless the operator asked for the configuration alone.
 
     The string arguments are the timestamp of this archive and, for an incremental backup, that of the base archive.
     """
     data: Mapping[str, Data] = field(default_factory=dict)
     """The additional kinds of data that are saved with the volumes, keyed by the name that `--without` accepts."""
-    left_out: Callable[[Cluster, Collection[str]], Awaitable[list[str]]] | None = None
+    left_out: Callable[[Cluster, Collection[str]], Awaitable[list[Omission]]] | None = None
     """List the role's data that an archive omits, and give the size of each item.
 
     The second argument names the kinds of data in the archive: "volumes" and keys of `data`.

@@ -109,12 +109,15 @@ class BackupTimer(Timer):
         "An older archive is also kept if one of these archives depends on it or holds fewer kinds of data.",
     )
     volumes: bool = Field(
-        default=False,
+        default=True,
         description="Whether archives include the data of instances, volumes, images, CephFS and S3. "
-        "A repository always does.",
+        "With `false`, they hold only the configuration. A repository always includes the data.",
     )
-    without: list[Literal["local", "images", "cephfs", "s3"]] = Field(
-        default_factory=list, max_length=4, description="The kinds of data to exclude."
+    without: list[Literal["local", "images", "cephfs", "s3", "history", "unmanaged"]] = Field(
+        default_factory=list,
+        max_length=6,
+        description="The kinds of data to exclude. Any other data that a backup lacks makes it incomplete. "
+        "See docs/reference/archives.md.",
     )
     exclude: list[FileName] = Field(
         default_factory=list,

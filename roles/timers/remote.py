@@ -16,6 +16,8 @@ from meshctl.topology.timers import BackupTimer
 
 from .files import RCLONE_CONFIG
 
+KNOWN_HOSTS = f"{RCLONE_CONFIG}.known_hosts"
+"""The copy of the file that `backup.known_hosts` names."""
 _COPIED = f"{RCLONE_CONFIG}.sha256"
 """The checksum of the owner's file when it was last copied to the host."""
 
@@ -67,6 +69,15 @@ async def _copy_if_changed(host: Host, file: File) -> None:
         await host.put({_COPIED: File(checksum.encode(), mode=0o600, secret=True)})
 
 
+def rclone_command(host: Host, timer: BackupTimer) -> list[str]:
+    """Return the rclone command with which a host looks at the remote, without waiting long for it."""
+    limits = (f"--contimeout={host.patience(5)}s", "--retries=1", "--low-level-retries=1")
+    options = [f"--config={RCLONE_CONFIG}", *limits]
+    if timer.known_hosts:
+        options.append(f"--sftp-known-hosts-file={KNOWN_HOSTS}")
+    return ["rclone", "-q", *options]
+
+
 async def remote_problems(host: Host, topology: Topology) -> list[Problem]:
     """Return a problem if the host cannot list the backup directory on the rclone remote.
 
@@ -75,8 +86,7 @@ async def remote_problems(host: Host, topology: Topology) -> list[Problem]:
     timer = topology.timers.get("backup")
     if not (isinstance(timer, BackupTimer) and timer.remote):
         return []
-    limits = (f"--contimeout={host.patience(5)}s", "--retries=1", "--low-level-retries=1")
-    argv = ["rclone", "-q", f"--config={RCLONE_CONFIG}", *limits, "lsd", timer.to.removeprefix("rclone:")]
+    argv = [*rclone_command(host, timer), "lsd", timer.to.removeprefix("rclone:")]
     result = await host.query(argv, ok=None)
     if result.status in {0, 3}:
         return []

@@ -29,7 +29,7 @@ from .record import TimerRecord
 from .role import TimersRole, read_records
 
 FAILED = KnownIssue("timer-failed", "A scheduled backup, reboot or certificate renewal failed or was refused.")
-LEFT_OUT = KnownIssue("not-in-backup", "The cluster has data that its nightly backup does not include.", advisory=True)
+LEFT_OUT = KnownIssue("not-in-backup", "The topology excludes some data from the nightly backup.", advisory=True)
 MISSED = KnownIssue("timer-missed", "A scheduled job did not finish within its time window.")
 OUTDATED = KnownIssue("backup-outdated", "A guest's last backup in a repository is overdue by more than a day.")
 
@@ -106,9 +106,8 @@ def findings(name: str, record: TimerRecord, now: float) -> Iterator[Finding]:
         yield MISSED.on(record.host, evidence, fix, journal).with_alert(MISSED.name, timer=name)
     if record.left_out:
         fix = (
-            "For archives of instances and volumes, set `backup.volumes` to true in the topology. To back up data in "
-            "`without` or `exclude`, remove its entry from that list. For other data, see "
-            "docs/reference/archives.md."
+            "The topology excludes this data with `volumes: false`, `without` or `exclude`. To back it up, delete that "
+            "entry. docs/reference/archives.md lists the data that no backup can hold."
         )
         yield LEFT_OUT.on(record.host, record.left_out, fix, journal)
 

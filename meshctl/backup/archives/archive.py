@@ -47,7 +47,7 @@ class Contents:
     members: tuple[Member, ...]
     missing: tuple[str, ...] = ()
     stamp: str = ""
-    """The timestamp that identifies a `--volumes` archive in its series (`meshctl/backup/archives/series.py`)."""
+    """The timestamp that identifies an archive with volumes in its series (`meshctl/backup/archives/series.py`)."""
     base: str = ""
     left_out: tuple[str, ...] = ()
     """The cluster data that this kind of backup deliberately omits."""

@@ -5,7 +5,6 @@ from pathlib import Path
 
 from meshctl.backup.archives.offsite import Location, RemotePath, location
 from meshctl.backup.archives.series import Entry, next_entry, now
-from meshctl.backup.envelope import Envelope
 from meshctl.errors import UsageError
 from meshctl.textfile import check_new
 from meshctl.topology import Topology
@@ -15,11 +14,9 @@ _REMOTE = re.compile(r"-$|[\w.-]+@[\w.-]+:|[a-z][a-z0-9]*:/")
 """The pattern of unsupported destinations: `-` for standard output, scp targets and URLs."""
 
 
-def new_archive(
-    target: Location | None, topology: Topology, envelope: Envelope, *, volumes: bool
-) -> tuple[Location, Entry | None]:
+def new_archive(target: Location | None, topology: Topology, *, volumes: bool) -> tuple[Location, Entry | None]:
     """Return the path of a new archive in a file or directory, and with `volumes` its place in the chain."""
-    entry = _next_archive(target or Path(), topology, envelope) if volumes else None
+    entry = _next_archive(target or Path(), topology) if volumes else None
     return _file(target, topology, entry), entry
 
 
@@ -55,16 +52,12 @@ def _file(target: Location | None, topology: Topology, entry: Entry | None) -> L
     return new_archive_path((target or Path()) / entry.name if entry else target, topology.cluster)
 
 
-def _next_archive(directory: Location, topology: Topology, envelope: Envelope) -> Entry:
+def _next_archive(directory: Location, topology: Topology) -> Entry:
     if isinstance(directory, Path) and not directory.is_dir():
         raise UsageError(
             f"{directory} is not a directory",
-            advice="With --volumes, --out must be a directory, because backups are incremental.",
-        )
-    if envelope.passphrase is not None:
-        advice = "Set secrets.age_recipients in the topology, or pass --to."
-        raise UsageError(
-            "--volumes cannot use a passphrase, because all volumes would have to fit into memory", advice=advice
+            advice="Name an existing directory, because backups are incremental. To save only the configuration in "
+            "one file, pass --no-volumes.",
         )
     return next_entry(directory, topology.cluster)
 

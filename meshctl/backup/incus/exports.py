@@ -37,7 +37,7 @@ trap 'exit 143' HUP INT TERM
 tar -xz -C "$d"; incus image import -q --project "$1" "$d"/* </dev/null"""
 
 
-async def exports(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece | str]:
+async def exports(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece]:
     """Export the volumes and instances on local pools, with their snapshots.
 
     Volumes come first, because they must be restored before the instances that use them.
@@ -54,31 +54,31 @@ async def exports(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Pi
         raise HostsError(failures)
 
 
-async def _export(cluster: Cluster, item: Item) -> AsyncIterator[Piece | str]:
-    """Export one instance or volume, or yield the reason why it was skipped."""
-    if reason := await lack_of_space(cluster, item):
-        yield reason
-        return
-    host = cluster.hosts[item.body["location"]]
+async def _export(cluster: Cluster, item: Item) -> AsyncIterator[Piece]:
+    host = await host_with_room(cluster, item)
     async with exported(host, item, _NAME, "gzip", nullcontext) as file:
         async for one in streams.whole(host, item.export, ["cat", file]):
             yield one
 
 
-async def lack_of_space(cluster: Cluster, item: Item) -> str:
-    """Return why an export must be skipped, or "". Raises HostError if its host is unreachable.
+async def host_with_room(cluster: Cluster, item: Item) -> Host:
+    """Return the host that exports an item. Raises HostError if it is unreachable, or lacks the space for the export.
 
-    Incus first writes the whole export to the member's disk. An export that would nearly fill the disk is skipped,
+    Incus first writes the whole export to the member's disk. An export that would nearly fill the disk is refused,
     because the Ceph monitor on that host stops when less than 5 % of the disk is free.
     """
     member = item.body["location"]
     if (host := cluster.hosts.get(member)) is None:
         raise HostError(member, f"the {item} cannot be read, because its host is unreachable")
     needed, free = await export_size(cluster, item), await free_for_exports(host)
-    if needed <= free:
-        return ""
-    advice = "set the Incus option storage.backups_volume on that host"
-    return f"the {item} ({size(needed)}): its export needs more than the {size(free)} free on {member}; {advice}"
+    if needed > free:
+        raise HostError(
+            member,
+            f"the export of the {item} needs up to {size(needed)}, but only {size(free)} are free for it on {member}",
+            advice="Delete some of its snapshots, because each counts as a full copy, or set the Incus option "
+            "storage.backups_volume on that host.",
+        )
+    return host
 
 
 @asynccontextmanager
@@ -125,15 +125,17 @@ def _directory(item: Item) -> str:
     return f"{_HOME}/backups/instances/{item.name if item.project == 'default' else name}"
 
 
-async def images(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece | str]:
+async def images(cluster: Cluster, _stamp: str, _base: str) -> AsyncIterator[Piece]:
     """Save the images that were imported or published, from a member that has their files."""
-    holders = await image_holders(cluster)
+    holders, failures = await image_holders(cluster), []
     for item in (one for one in await catalog.list_objects(cluster.leader) if one.kind == "image"):
         if item.name not in holders:
-            yield without_holder(item)
+            failures.append(without_holder(cluster, item))
             continue
         async for one in streams.whole(holders[item.name], item.export, pack_command(item)):
             yield one
+    if failures:
+        raise HostsError(failures)
 
 
 async def image_holders(cluster: Cluster) -> dict[str, Host]:
@@ -141,8 +143,12 @@ async def image_holders(cluster: Cluster) -> dict[str, Host]:
     return {image: cluster.hosts[name] for image, name in rows if name in cluster.hosts}
 
 
-def without_holder(image: Item) -> str:
-    return f"the {image} ({size(image.body['size'])}): no reachable host has its files"
+def without_holder(cluster: Cluster, image: Item) -> HostError:
+    return HostError(
+        cluster.leader.name,
+        f"no reachable host has the files of the {image} ({size(image.body['size'])})",
+        advice="Start the host that has them, or delete the image if that host is gone.",
+    )
 
 
 def pack_command(image: Item) -> list[str]:

@@ -1,76 +1,64 @@
-"""List the Incus and Ceph data that a backup archive does not include."""
+"""List the data of Incus that a backup does not include."""
 
-import json
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
 
 from meshctl.agent import database
+from meshctl.contract.backup import HISTORY, Omission
 from meshctl.contract.cluster import Cluster
-from meshctl.host.base import Host
 from meshctl.services.ceph.usage import size, stored
 from meshctl.services.incus.database import select
-from meshctl.services.parsing import parse_output
-from meshctl.topology import Topology
-from meshctl.topology.cephpools import GATEWAY_METADATA_POOLS, pools
 
 from . import catalog
 from .exports import IMAGES, LOCAL
 from .sizes import LOCAL_DRIVERS, Volume, all_volumes, used_bytes
-from .volumes import OSD_POOL
+from .unmanaged import unmanaged_data
+from .volumes import DATA_POOL, OSD_POOL
 
 _NAMED = 5
 
-_OF_INCUS = ("container_", "virtual-machine_", "custom_", "image_", "zombie_", "incus_", "meshctl-")
+
+async def left_out(cluster: Cluster, included: Collection[str]) -> list[Omission]:
+    """List the data that the backup omits. The CephFS role and the gateway's role list their files and objects."""
+    volumes = await all_volumes(cluster.leader)
+    lasting = [*_snapshots_on_cephfs(volumes), *await unmanaged_data(cluster, volumes)]
+    return await not_included(cluster, included) + lasting
 
 
-async def left_out(cluster: Cluster, included: Collection[str]) -> list[str]:
-    """Describe the data that the backup omits, with one line per pool and one line for images.
+async def not_included(cluster: Cluster, included: Collection[str]) -> list[Omission]:
+    """List the data that a backup could hold, but whose kind is not included."""
+    omissions = [one async for one in _pools_that_are_not_included(cluster, included)]
+    if IMAGES not in included:
+        for count, total in await select(cluster.leader, database.OWN_IMAGES):
+            if count:
+                what = f"Incus images that cannot be downloaded again ({count}, {size(total)})"
+                omissions.append(Omission(what, IMAGES, size=total))
+    return omissions
 
-    Omitted files on CephFS are reported by the CephFS role.
-    """
-    host = next(iter(cluster.hosts.values()))
-    volumes, on_ceph, lines = await all_volumes(host), await catalog.rbd_pools(host), []
+
+async def _pools_that_are_not_included(cluster: Cluster, included: Collection[str]) -> AsyncIterator[Omission]:
+    volumes, on_ceph = await all_volumes(cluster.leader), await catalog.rbd_pools(cluster.leader)
     for pool, driver in dict.fromkeys((one.pool, one.driver) for one in volumes):
         own = [one for one in volumes if one.pool == pool]
-        what = f"the data of {_names(own)} on the pool {pool}"
         if pool in on_ceph and "volumes" not in included:
-            lines.append(f"{what} ({size((await stored(host)).get(on_ceph[pool][OSD_POOL], 0))}; --volumes adds it)")
+            kind, used = "volumes", _bytes_on_ceph(on_ceph[pool], await stored(cluster.leader))
         elif driver in LOCAL_DRIVERS and LOCAL not in included:
-            lines.append(f"{what} ({size(sum([await used_bytes(cluster, one) for one in own]))})")
-        elif driver == "cephfs" and (copied := [one for one in own if one.snapshots]):
-            lines.append(f"the snapshots of {_names(copied)} on the pool {pool} (size unknown)")
-        elif pool not in on_ceph and driver not in {"cephfs", *LOCAL_DRIVERS}:
-            lines.append(f"{what}, which is outside of this cluster (size unknown)")
-    lines += [
-        line async for line in _unmanaged_data(host, cluster.topology, [one[OSD_POOL] for one in on_ceph.values()])
-    ]
-    own_images = [] if IMAGES in included else await select(host, database.OWN_IMAGES)
-    return lines + [
-        f"Incus images that cannot be downloaded again ({n}, {size(total)})" for n, total in own_images if n
-    ]
+            kind, used = LOCAL, sum([await used_bytes(cluster, one) for one in own])
+        else:
+            continue
+        yield Omission(f"the data of {_names(own)} on the pool {pool} ({size(used)})", kind, size=used)
+
+
+def _bytes_on_ceph(settings: Mapping[str, str], used: Mapping[str, int]) -> int:
+    return used.get(settings.get(DATA_POOL) or settings[OSD_POOL], 0)
+
+
+def _snapshots_on_cephfs(volumes: Sequence[Volume]) -> Iterator[Omission]:
+    for volume in volumes:
+        if volume.driver == "cephfs" and volume.snapshots:
+            what = f"the snapshots of {volume.full_name} on the pool {volume.pool} (size unknown)"
+            yield Omission(what, HISTORY, volume.full_name)
 
 
 def _names(volumes: Sequence[Volume]) -> str:
-    names = [f"{one.project}/{one.name}".removeprefix("default/") for one in volumes]
+    names = [one.full_name for one in volumes]
     return ", ".join(names[:_NAMED]) + (f" and {len(names) - _NAMED} more" if names[_NAMED:] else "")
-
-
-async def _unmanaged_data(host: Host, topology: Topology, of_incus: Collection[str]) -> AsyncIterator[str]:
-    """Yield a line for each unmanaged Ceph pool, and for each unmanaged RBD image in the pools that Incus uses.
-
-    Unmanaged data belongs to neither Incus nor the topology, and is therefore never backed up.
-    """
-    known = {
-        ".mgr",
-        *GATEWAY_METADATA_POOLS,
-        *of_incus,
-        *(pool.name for pool in pools(topology) if pool.application != "rbd"),
-    }
-    for name, used in (await stored(host)).items():
-        if used and name not in known:
-            yield f"Ceph's pool {name} ({size(used)}), which is not used by Incus or the topology's CephFS or S3"
-    for pool in of_incus:
-        for image in (await host.query(["rbd", "ls", pool])).stdout.splitlines():
-            if not image.startswith(_OF_INCUS):
-                info = await host.query(["rbd", "info", "--format=json", f"{pool}/{image}"])
-                total = parse_output(host.name, info.argv, lambda output: int(json.loads(output)["size"]), info.stdout)
-                yield f"the RBD image {pool}/{image} (up to {size(total)}), which Incus does not know"

@@ -107,7 +107,7 @@ def _refuse_without_data(
     cluster: Cluster, chain: Sequence[Saved], items: Sequence[Item], pools: restore_plan.Pools
 ) -> None:
     if lacking := [str(one) for one in items if not restore_plan.can_restore(chain, one, pools)]:
-        advice = "Choose a complete archive that was written with --volumes."
+        advice = "Choose a complete archive that was written without --no-volumes."
         raise RefusedError(cluster.leader.name, f"the archive has no data for: {', '.join(lacking)}", advice=advice)
 
 

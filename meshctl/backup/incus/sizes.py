@@ -40,6 +40,11 @@ class Volume:
     limit: str
     """The configured size of the volume, or Incus' default for block devices."""
 
+    @property
+    def full_name(self) -> str:
+        """The name in the form PROJECT/NAME, or only NAME in the default project."""
+        return f"{self.project}/{self.name}".removeprefix("default/")
+
 
 async def all_volumes(host: Host) -> list[Volume]:
     """Return the volumes of all pools, including those of members that are offline."""

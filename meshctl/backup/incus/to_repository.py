@@ -167,11 +167,7 @@ class IncusUpload:
 
     async def _export(self, cluster: Cluster, item: Item) -> None:
         """Save an export without compression, so that restic uploads only the parts that have changed."""
-        if reason := await exports.lack_of_space(cluster, item):
-            self.upload.configuration.left_out.append(reason)
-            self._drop(item)
-            return
-        host = cluster.hosts[item.body["location"]]
+        host = await exports.host_with_room(cluster, item)
         async with exports.exported(host, item, f"meshctl-{self.upload.key}", "none", self.lock) as file:
             await self._save_stream(cluster, item, host.name, ["cat", file])
 
@@ -190,7 +186,7 @@ class IncusUpload:
             elif host := holders.get(item.name):
                 await failures.attempt([item], self._save_stream(cluster, item, host.name, exports.pack_command(item)))
             else:
-                upload.configuration.left_out.append(exports.without_holder(item))
+                failures[item] = exports.without_holder(cluster, item)
             if item.export in upload.parts:
                 upload.expect(inventory.IMAGES, [item.export])
         await self._settle(cluster, failures)

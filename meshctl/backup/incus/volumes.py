@@ -19,7 +19,7 @@ from .catalog import Item
 from .layers import INDEX, READER, SECONDS, Image, ImageSnapshot, diffs
 from .snapshot_groups import Failures, take_snapshots
 
-OSD_POOL = "ceph.osd.pool_name"
+OSD_POOL, DATA_POOL = "ceph.osd.pool_name", "ceph.osd.data_pool_name"
 
 
 async def volumes(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece]:

@@ -6,9 +6,11 @@ from typing import Any
 
 from meshctl.backup.archives.archive import Archive, Contents
 from meshctl.backup.archives.series import Entry
+from meshctl.backup.omissions import record_omissions
 from meshctl.backup.repository.configuration import Configuration
+from meshctl.backup.selection import Selection
 from meshctl.contract.ability import OnHost
-from meshctl.contract.backup import Backup, Data, Piece, piece
+from meshctl.contract.backup import Backup, Data, Omission, Piece, piece
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.engine.abilities import Layer, layers
@@ -34,7 +36,7 @@ def collect_steps(
     *,
     standstill: bool,
     volumes: Entry | None = None,
-    without: Collection[str] = (),
+    selection: Selection | None = None,
     omit: Collection[str] = (),
 ) -> list[Step]:
     """Return the steps that collect the backup data of all cluster layers from the given nodes.
@@ -59,14 +61,14 @@ def collect_steps(
             together += [step(layer.name, "own", node, backup.own) for node in nodes]
         if backup.volumes and volumes:
             together.append(step(layer.name, "volumes", nodes[0], _volume_collector(backup.volumes, volumes)))
-        together += _data_steps(layer, nodes[0], archive, volumes, without)
+        together += _data_steps(layer, nodes[0], archive, volumes, selection or Selection())
         if backup.standstill and standstill:
             last.append(step(layer.name, "standstill", nodes[-1], _standstill_collector(backup.standstill)))
     return in_turn((with_healing(one) for one in together if one.id.partition("@")[0] not in omit), last)
 
 
 def _data_steps(
-    layer: Layer[Backup], node: Node, archive: Collector, volumes: Entry | None, without: Collection[str]
+    layer: Layer[Backup], node: Node, archive: Collector, volumes: Entry | None, selection: Selection
 ) -> Iterator[Step]:
     """Yield a backup step for each optional kind of data, such as CephFS or S3.
 
@@ -74,36 +76,42 @@ def _data_steps(
     """
     backup, included = layer.offers, []
     if volumes:
-        included = ["volumes", *(kind for kind in backup.data if kind not in without)]
+        included = ["volumes", *(kind for kind in backup.data if kind not in selection.without)]
         yield from (
-            layer_step(layer.name, kind, node, _save_action(backup.data[kind], archive, volumes))
+            layer_step(layer.name, kind, node, _save_action(backup.data[kind], archive, volumes, selection))
             for kind in included[1:]
         )
     if backup.left_out:
-        yield layer_step(layer.name, "left out", node, _list_omissions_action(backup.left_out, archive, included))
+        action = _list_omissions_action(backup.left_out, archive, included, selection if volumes else None)
+        yield layer_step(layer.name, "left out", node, action)
 
 
 def _shared_collector(shared: Callable[[Host, Cluster], AsyncIterator[Piece]]) -> Ask:
     return lambda _node, host, cluster: shared(host, cluster)
 
 
-def _save_action(data: Data, archive: Collector, entry: Entry) -> OnHost:
-    async def save(_node: Node, _host: Host, cluster: Cluster) -> None:
+def _save_action(data: Data, archive: Collector, entry: Entry, selection: Selection) -> OnHost:
+    async def save(_node: Node, host: Host, cluster: Cluster) -> None:
+        omissions = []
         async with archive.one_stream:
             async for one in data(cluster, entry.stamp, entry.base):
-                if isinstance(one, str):
-                    archive.left_out.append(one)
+                if isinstance(one, Omission):
+                    omissions.append(one)
                 else:
                     await archive.add(one)
+        record_omissions(omissions, selection, archive.left_out, host.name)
 
     return save
 
 
 def _list_omissions_action(
-    left_out: Callable[[Cluster, Collection[str]], Awaitable[list[str]]], archive: Collector, included: Collection[str]
+    left_out: Callable[[Cluster, Collection[str]], Awaitable[list[Omission]]],
+    archive: Collector,
+    included: Collection[str],
+    selection: Selection | None,
 ) -> OnHost:
-    async def name(_node: Node, _host: Host, cluster: Cluster) -> None:
-        archive.left_out.extend(await left_out(cluster, included))
+    async def name(_node: Node, host: Host, cluster: Cluster) -> None:
+        record_omissions(await left_out(cluster, included), selection, archive.left_out, host.name)
 
     return name
 

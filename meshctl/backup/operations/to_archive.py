@@ -10,6 +10,8 @@ from meshctl.backup.archives.archive import Archive, Contents, inspect
 from meshctl.backup.archives.offsite import Location
 from meshctl.backup.archives.series import Entry
 from meshctl.backup.envelope import Envelope
+from meshctl.backup.selection import Selection
+from meshctl.contract.backup import HISTORY, UNMANAGED
 from meshctl.engine.events import Report
 from meshctl.engine.executor import Executor
 from meshctl.engine.plan import Plan
@@ -27,7 +29,7 @@ class BackupCluster(Operation):
     standstill: bool = False
     """Whether daemons may be stopped, on one host at a time, to copy data that cannot be copied while they run."""
     volumes: Entry | None = None
-    """The position of this archive in the series of incremental backups, or None without `--volumes`."""
+    """The position of this archive in the series of incremental backups, or None for the configuration alone."""
     without: Collection[str] = ()
     """The kinds of data that `--without` excludes from the backup, such as "images" or "s3"."""
     contents: Contents | None = None
@@ -46,8 +48,9 @@ class BackupCluster(Operation):
         reached = [node for node in cluster.topology.nodes if node.name in cluster.hosts]
         async with Archive(self.path, self.envelope) as archive:
             await archive.add(topology_piece(cluster.topology))
+            selection = Selection(without=self.without)
             steps = collect_steps(
-                session.roles, reached, archive, standstill=self.standstill, volumes=self.volumes, without=self.without
+                session.roles, reached, archive, standstill=self.standstill, volumes=self.volumes, selection=selection
             )
             report = await Executor(Plan(steps), cluster, session.emit).run()
             if report.interrupted:
@@ -60,7 +63,8 @@ class BackupCluster(Operation):
             self.size = await archive.finish(self.contents)
         if self.volumes:
             series.record_size(self.path.parent, self.volumes)
-            series.record_exclusions(self.path.parent, self.volumes, self.without)
+            # No archive holds these two kinds, so one that excludes them still replaces one that does not.
+            series.record_exclusions(self.path.parent, self.volumes, set(self.without) - {HISTORY, UNMANAGED})
         if self.envelope.opens:
             await asyncio.to_thread(inspect, self.path, self.envelope)
         return report

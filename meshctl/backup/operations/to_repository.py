@@ -110,7 +110,7 @@ class _Run:
             upload.configuration,
             standstill=self._backup.standstill,
             volumes=series.Entry(upload.cluster, upload.stamp, volumes=True),
-            without=upload.selection.without,
+            selection=upload.selection,
             omit=_REPLACED,
         )
         return [collecting, self._step("snapshots", self._incus.snapshot)]
@@ -244,7 +244,8 @@ class _Run:
 
     async def _prune(self, keep: Retention, cluster: Cluster) -> None:
         team = self._upload.team
-        if not all(one.state.good for one in self._parts.results):
+        contents = self._backup.contents
+        if contents is None or contents.missing or not all(one.state.good for one in self._parts.results):
             cluster.note("no old backup was deleted, because this run has failed in part")
         elif await clusterlock.look(team.host):
             cluster.note("no old backup was deleted, because another run holds the lock and may be restoring one")

@@ -28,14 +28,14 @@ VERDICTS = ("the backup is written", "the backup is NOT complete; the archive li
 
 @click.command(
     short_help="Write or verify an encrypted backup.",
-    epilog=examples("backup --out restic:/mnt/nas/home", "backup --volumes --out /srv/backups --keep 7"),
+    epilog=examples("backup --out restic:/mnt/nas/home", "backup --out /srv/backups --keep 7"),
 )
 @topology_argument
 @click.option(
     "--out",
     type=Place(dir_okay=True),
-    help="restic:REPOSITORY, which the hosts write. For an archive, a new file, a directory or rclone:REMOTE:DIRECTORY "
-    "(default: the current directory).",
+    help="restic:REPOSITORY, which the hosts write. For an archive, a directory or rclone:REMOTE:DIRECTORY "
+    "(default: the current directory). With --no-volumes, it may also be a new file.",
 )
 @click.option(
     "--keep",
@@ -56,16 +56,16 @@ VERDICTS = ("the backup is written", "the backup is NOT complete; the archive li
     help="Also copy the database of one Ceph monitor. meshctl stops that monitor during the copy.",
 )
 @click.option(
-    "--volumes",
-    is_flag=True,
-    help="Include instances, volumes, snapshots, images, CephFS and S3, as a repository always does. Only the changes "
-    "since the last backup in --out are saved.",
+    "--volumes/--no-volumes",
+    default=True,
+    help="Include instances, volumes, snapshots, images, CephFS and S3, which is the default. Only the changes since "
+    "the last backup in --out are saved. With --no-volumes, an archive holds only the configuration.",
 )
 @click.option(
     "--without",
     multiple=True,
-    type=click.Choice(["local", "images", "cephfs", "s3"]),
-    help="With --volumes, leave out local pools, images, CephFS or S3; may be repeated.",
+    type=click.Choice(["local", "images", "cephfs", "s3", "history", "unmanaged"]),
+    help="Leave out this kind of data; may be repeated. Any other data that a backup lacks makes it incomplete.",
 )
 @click.option(
     "--verify",
@@ -87,10 +87,12 @@ def backup(
     """Back up the guests' data, Ceph's keys and maps, the OVN and Incus databases, the CA and the topology.
 
     The backup is encrypted for the public keys in the topology's secrets.age_recipients, and the cluster keeps running.
-    A backup to a repository resumes when it is repeated. An archive has the guests' data only with --volumes.
+    A backup to a repository resumes when it is repeated. A backup that lacks data which you have not excluded
+    exits with 4, and deletes no older backup.
     """
     from meshctl.backup.archives.target import archive_location
     from meshctl.cli.commands import backup_repository
+    from meshctl.errors import UsageError
     from meshctl.topology import load
 
     loaded = load(topology)
@@ -100,6 +102,8 @@ def backup(
         found = archive_location(archive, loaded)
         return _verify(options, loaded, found, key_for(options, loaded, found, settings["passphrase_file"]))
     if isinstance(out, str):
+        if not volumes:
+            raise UsageError("a repository always has the volumes", advice="Use --exclude or --without.")
         return backup_repository.write(options, loaded, out, settings)
     return _write_archive(options, loaded, out, settings, volumes=volumes)
 
@@ -114,8 +118,11 @@ def _write_archive(
     periods = {"keep with periods": not isinstance(settings["keep"], int | None)}
     keys = ("only", "exclude", "limit", "new_repository", "new_password")
     refuse_for_archive(**{key.replace("_", "-"): settings[key] for key in keys}, **periods)
+    target = destination(out, loaded)
+    if volumes:
+        _require_public_key(loaded, settings)
     envelope = envelope_of(options, loaded, settings["recipients"], settings["passphrase_file"], again=True)
-    file, entry = new_archive(destination(out, loaded), loaded, envelope, volumes=volumes)
+    file, entry = new_archive(target, loaded, volumes=volumes)
     operation = BackupCluster(file, envelope, settings["mon_store"], entry, settings["without"])
     code = _write(options, loaded, operation, settings["keep"])
     if settings["keep"] and not code:
@@ -124,11 +131,23 @@ def _write_archive(
     return code
 
 
+def _require_public_key(topology: "Topology", settings: dict[str, Any]) -> None:
+    """Refuse before a passphrase is asked for. With one, the whole archive would have to fit into memory."""
+    from meshctl.errors import UsageError
+
+    if settings["passphrase_file"] or not (topology.secrets.age_recipients or settings["recipients"]):
+        raise UsageError(
+            "an archive with the guests' data needs a public key, and cannot use a passphrase",
+            advice="Create a key with `age-keygen -o KEY`, and add its public key to secrets.age_recipients or pass it "
+            "with --to. To save only the configuration, pass --no-volumes.",
+        )
+
+
 def _write(options: Options, topology: "Topology", operation: "BackupCluster", keep: int | None) -> int:
     from meshctl.cli import converge
 
     path = operation.path
-    words = f" --volumes --out {shlex.quote(str(path.parent))}" if operation.volumes else ""
+    words = f" --out {shlex.quote(str(path.parent))}" if operation.volumes else " --no-volumes"
     words += "".join(f" --without {kind}" for kind in operation.without) + (f" --keep {keep}" if keep else "")
     code = converge.run(converge.Job("backup", topology, options, operation, words, verdicts=VERDICTS, some=True))
     contents = operation.contents

@@ -141,7 +141,7 @@ async def _select(
     chosen = _with_dependencies(items, source.only) if source.only else items
     instances = [item for item in chosen if item.kind == "instance"]
     if lacking := [str(item) for item in (*instances, *_volumes(items, instances)) if _lacks_data(item, saved)]:
-        advice = "Create the backup with --volumes, or select other instances with --only."
+        advice = "Create the backup without --no-volumes, or select other instances with --only."
         raise DamagedError(f"{source.archive} lacks the data of: {', '.join(lacking)}", advice=advice)
     names = list(dict.fromkeys(item.full_name for item in chosen)) if source.only else []
     directories = {one for item in items if item.full_name in names for one in _directories(item, saved)}

@@ -163,7 +163,7 @@ class Jobs:
         directory.mkdir(mode=0o700, exist_ok=True)
         drafts: list[Location] = list(directory.glob(".*.tar.age.*"))
         envelope = Envelope(Seal(tuple(self.topology.secrets.age_recipients), None))
-        file, entry = new_archive(directory, self.topology, envelope, volumes=timer.volumes)
+        file, entry = new_archive(directory, self.topology, volumes=timer.volumes)
         without = tuple(timer.without) if timer.volumes else ()
         report = self._operate("backup", BackupCluster(file, envelope, False, entry, without), some=True)
         if not report.get("complete"):

@@ -76,7 +76,7 @@ def test_the_cluster_keeps_what_another_operator_needs(lab: Lab, identity: Path,
 def test_a_backup_is_whole_and_what_is_in_it_can_be_used(lab: Lab, identity: Path, folder: Path) -> None:
     path = folder / "b.tar.age"
     lab.ssh("node1", "ceph auth get-or-create client.mine mon 'allow r' -o /root/mine.keyring")
-    report = lab.report("backup", lab.topology, "--out", str(path))
+    report = lab.report("backup", lab.topology, "--no-volumes", "--out", str(path))
     assert (report["ok"], report["complete"], report["changed"]) == (True, True, 0)
     opened = ("--age-identity", str(identity))
     listed = lab.report(*opened, "backup", lab.topology, "--verify", str(path))
@@ -111,7 +111,8 @@ def test_a_backup_is_whole_and_what_is_in_it_can_be_used(lab: Lab, identity: Pat
 
 def test_a_monitors_store_is_copied_while_the_others_go_on(lab: Lab, identity: Path, folder: Path) -> None:
     path = folder / "store.tar.age"
-    report = lab.report("--age-identity", str(identity), "backup", lab.topology, "--mon-store", "--out", str(path))
+    options = ("--no-volumes", "--mon-store", "--out", str(path))
+    report = lab.report("--age-identity", str(identity), "backup", lab.topology, *options)
     assert report["complete"]
     sizes = {one["name"]: one["size"] for one in report["members"]}
     assert sizes["ceph/mon-store-node3.tar.gz"] > 100_000
@@ -122,7 +123,7 @@ def test_a_monitors_store_is_copied_while_the_others_go_on(lab: Lab, identity: P
 def test_a_host_that_is_off_is_missing_in_it(lab: Lab, folder: Path) -> None:
     lab.ok("lab", "power-off", lab.topology, "node3")
     try:
-        done = lab.call("-o", "json", "backup", lab.topology, "--out", str(folder / "less.tar.age"))
+        done = lab.call("-o", "json", "backup", lab.topology, "--no-volumes", "--out", str(folder / "less.tar.age"))
         report = json.loads(done.stdout)
         assert done.returncode == 4
         assert not report["complete"]

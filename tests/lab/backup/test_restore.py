@@ -52,7 +52,7 @@ SETTINGS = (
     "incus network get lan security.acls --project blog; incus network get lan ipv4.address --project blog",
     "incus profile get default limits.processes; incus profile get default limits.memory --project blog",
 )
-WITHOUT = ("--without=local", "--without=images")
+WITHOUT = ("--without=local", "--without=images", "--without=unmanaged")
 FILES = {"web": "/root/* /data/?", "till --project shop": "/root/*"}
 
 
@@ -124,7 +124,7 @@ def test_all_disks_of_an_instance_are_from_one_moment(lab, saved, folder, tmp_pa
     writer = "n=0; while :; do n=$((n+1)); for f in /data/count /count; do echo $n >>$f; sync $f; done; done"
     lab.ssh("node1", "incus file push -q - web/writer && systemd-run -q incus exec web -- sh /writer", given=writer)
     until(lab, "node1", "incus exec web -- sh -c 'test -s /count'", 60)
-    lab.report("backup", lab.topology, "--volumes", f"--out={tmp_path}", f"--age-identity={folder}/key")
+    lab.report("backup", lab.topology, "--without=unmanaged", f"--out={tmp_path}", f"--age-identity={folder}/key")
     lab.ssh("node1", "incus info web | grep -x 'Status: RUNNING' && incus restart -f web")
     last = {}
     for image, path in (("container_web", "rootfs/count"), ("custom_default_data", "count")):

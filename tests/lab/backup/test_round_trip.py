@@ -70,14 +70,14 @@ def saved(lab, nas, directory):
     """All that the cluster holds, and the arguments that name its newest archive."""
     lab.ssh("node1", "sh -s default box box", given=IMAGE)
     run(lab, filled.BY_HAND, filled.FILES, filled.OBJECTS)
-    plain = lab.report("backup", lab.topology, f"--out={REMOTE}")
+    plain = lab.report("backup", lab.topology, "--no-volumes", f"--out={REMOTE}")
     print(*plain["left_out"], sep="\n")
     assert len(plain["left_out"]) == 5
-    full = lab.report("backup", lab.topology, "--volumes", f"--out={REMOTE}")
+    full = lab.report("backup", lab.topology, "--without=history", f"--out={REMOTE}")
     run(lab, filled.LATER, filled.LATER_FILES, filled.LATER_OBJECTS)
-    more = lab.report("backup", lab.topology, "--volumes", f"--out={REMOTE}", "--keep=1", "--without=images")
+    more = lab.report("backup", lab.topology, "--without=history", f"--out={REMOTE}", "--keep=1", "--without=images")
     assert full["size"] - more["size"] > 70e6
-    newest = lab.report("backup", lab.topology, "--volumes", f"--out={REMOTE}")
+    newest = lab.report("backup", lab.topology, "--without=history", f"--out={REMOTE}")
     print(*(f"{one['size'] / 1e6:.1f} MB in {one['wall_s']:.0f} s" for one in (full, more, newest)), sep=", then ")
     assert [line.split(" (")[0] for line in newest["left_out"]] == [
         "earlier versions of the objects in the S3 bucket photos"

@@ -67,9 +67,7 @@ def inbox(lab):
 
 
 def test_what_is_refused_or_missed_is_told(lab, inbox):
-    stated(
-        lab, f"backup: {{to: /mnt, volumes: true, without: [local], keep: 1, {window()}}}\nreboot: {{{window(6)}}}\n"
-    )
+    stated(lab, f"backup: {{to: /mnt, without: [local], keep: 1, {window()}}}\nreboot: {{{window(6)}}}\n")
     began, missed = time.monotonic(), record(lab, "reboot") | {"due": time.time()}
     lab.ssh("node1", f"ceph config-key set meshctl/timers/reboot -i - && {NOW}", given=json.dumps(missed))
     awaited(inbox, began, ["timer-failed", "timer-missed"])
@@ -106,7 +104,7 @@ def test_the_backup_goes_to_s3_with_the_remote_of_the_topology(lab):
     stated(lab, gateway)
     Path(lab.topology).with_name("rclone.conf").write_text(remote := lab.ok("access", lab.topology, "--s3=safe"))
     name = remote.split("[")[1].split("]")[0]
-    target = f"to: 'rclone:{name}:safe', rclone_config: rclone.conf, keep: 1"
+    target = f"to: 'rclone:{name}:safe', rclone_config: rclone.conf, keep: 1, volumes: false"
     stated(lab, f"{gateway}backup: {{{window()}, {target}}}\n")
     done(lab, "backup")
     rclone = "rclone -q --config /usr/local/lib/meshctl/timers/rclone.conf"

@@ -197,7 +197,7 @@ def test_a_disk_that_incus_has_forgotten(lab, tmp_path):
     key.write_text(f"{identity}\n")
     archives.mkdir()
     launch_containers(lab, lost="--target node1")
-    lab.ok("backup", lab.topology, "--volumes", f"--to={identity.to_public()}", f"--out={archives}")
+    lab.ok("backup", lab.topology, "--without=unmanaged", f"--to={identity.to_public()}", f"--out={archives}")
     lab.ssh("node1", "echo newer | incus file push -q - lost/root/note && incus stop lost")
     for table in ("instances", "storage_volumes"):
         lab.ssh("node1", f"incus admin sql global \"DELETE FROM {table} WHERE name = 'lost'\"")  # noqa: S608

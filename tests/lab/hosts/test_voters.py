@@ -69,7 +69,7 @@ def test_a_backup_is_complete(lab, tmp_path):
     (tmp_path / "passphrase").touch(mode=0o600)
     (tmp_path / "passphrase").write_text("a passphrase for this test")
     options = ("--mon-store", "--passphrase-file", str(tmp_path / "passphrase"), "--out", str(tmp_path))
-    assert lab.report("backup", lab.topology, *options)["complete"]
+    assert lab.report("backup", lab.topology, "--no-volumes", *options)["complete"]
 
 
 def test_two_voters_are_refused(lab):

@@ -43,6 +43,10 @@ def test_a_wrong_destination_is_explained(tmp_path, text, message):
         topology(tmp_path, text)
 
 
+def test_a_scheduled_archive_holds_the_guests_by_default(tmp_path):
+    assert topology(tmp_path, "backup: {to: /mnt/nas}").backup.volumes
+
+
 def test_credentials_are_read_as_windows_saves_them(tmp_path):
     (tmp_path / "login").write_text(
         '# S3\r\nexport AWS_ACCESS_KEY_ID="id"\r\nAWS_SECRET_ACCESS_KEY = a=b \r\n', "utf-8-sig"

@@ -2,10 +2,13 @@
 
 from pathlib import Path
 
+import pyrage
 import pytest
 
 from meshctl.cli.main import run
 from tests.unit.cli.recorded import UNREACHABLE
+
+RECIPIENT = pyrage.x25519.Identity.generate().to_public()
 
 
 @pytest.fixture
@@ -21,13 +24,17 @@ def folder(tmp_path: Path) -> Path:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        ("", "the archive has no recipient"),
+        ("", "an archive with the guests' data needs a public key"),
+        ("--passphrase-file {}/pass", "cannot use a passphrase"),
+        (f"--to {RECIPIENT} --out {{}}/file", "file is not a directory"),
+        ("--no-volumes --out restic:/mnt/nas", "a repository always has the volumes"),
+        ("--no-volumes", "the archive has no recipient"),
         ("--to age1nonsense", "age1nonsense is not a valid age recipient"),
-        ("--passphrase-file {}/none", "No such file"),
-        ("--passphrase-file {}/loose", "has mode 0644; only its owner may have access"),
-        ("--passphrase-file {}/empty", "has no passphrase in its first line"),
-        ("--passphrase-file {}/pass --out {}/t.yaml", "already exists and is not overwritten"),
-        ("--passphrase-file {}/pass --out {}/no/where", "no such directory"),
+        ("--no-volumes --passphrase-file {}/none", "No such file"),
+        ("--no-volumes --passphrase-file {}/loose", "has mode 0644; only its owner may have access"),
+        ("--no-volumes --passphrase-file {}/empty", "has no passphrase in its first line"),
+        ("--no-volumes --passphrase-file {}/pass --out {}/t.yaml", "already exists and is not overwritten"),
+        ("--no-volumes --passphrase-file {}/pass --out {}/no/where", "no such directory"),
         *(
             (f"--passphrase-file {{}}/pass --out {place}", "--out must be a file, a directory or an rclone remote")
             for place in ("-", "nas@host:backups", "s3://bucket/d")
