@@ -24,6 +24,9 @@ if TYPE_CHECKING:
     from meshctl.topology import Topology
     from meshctl.topology.timers import Retention
 
+KEEP_WITHIN = 30
+"""The days in which the owner can notice that a compromised host displaces real backups by adding empty ones."""
+
 _repository_argument = click.argument("place", metavar="REPOSITORY")
 _yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation before deleting backups.")
 
@@ -111,9 +114,9 @@ def _table(inventory: "Inventory") -> str:
 @click.option("--keep", type=retention, metavar="N|PERIOD=N,…", help="The backups to keep (default: the topology's).")
 @click.option(
     "--keep-within",
-    type=click.IntRange(1, 100000),
+    type=click.IntRange(0, 100000),
     metavar="DAYS",
-    help="Also keep every backup of the last DAYS days. Use this for an append-only repository.",
+    help=f"Also keep every backup of the last DAYS days (default: {KEEP_WITHIN}), which a compromised host cannot displace.",
 )
 @click.option(
     "--forget", multiple=True, metavar="NAME", help="Instead, delete all backups of this guest; may be repeated."
@@ -144,12 +147,13 @@ def prune(
     policy = keep or (timer.keep if timer and not forget else None)
     if bool(policy) == bool(forget):
         raise UsageError("either --keep or --forget is needed", advice="For example, add --keep days=7,months=12.")
-    if (at and not forget) or (keep_within and forget):
+    if (at and not forget) or (keep_within is not None and forget):
         raise UsageError("--at belongs to --forget, and --keep-within to --keep", advice="Omit the other option.")
+    within = timedelta(days=KEEP_WITHIN if keep_within is None else keep_within)
 
     async def delete(worker: "Worker", inventory: "Inventory") -> dict[str, int]:
         if policy:
-            snapshots = surplus(inventory, Retention.of(policy), datetime.now(UTC), timedelta(days=keep_within or 0))
+            snapshots = surplus(inventory, Retention.of(policy), datetime.now(UTC), within)
         else:
             snapshots = _forgotten(inventory, _known_guests(inventory, forget), at)
         return await _delete(worker, inventory, snapshots, yes=yes)
@@ -159,6 +163,8 @@ def prune(
         emit_json("repository-prune", {"ok": True, "deleted": deleted})
     else:
         echo(f"{place}: deleted {counted(sum(deleted.values()), 'backup')} of {counted(len(deleted), 'guest')}")
+        if policy and keep_within is None:
+            echo(f"note: all backups of the last {KEEP_WITHIN} days are kept; --keep-within changes that", err=True)
     return 0
 
 

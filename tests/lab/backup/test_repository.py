@@ -231,7 +231,8 @@ def test_the_hosts_write_to_several_destinations_and_the_owner_prunes_the_append
         assert ("backup-outdated" in shown, "from the last 2 days of idle " in shown) == (True, True), shown
         assert "append_only: true" in nas.failure("backup", f"--out={safe}", "--keep=1")[1]
         nas.run("status", "--timeout=60")
-    pruned = check(json.dumps(nas.run("repository prune", own, "--keep=1", "--yes")), "meshctl/repository-prune/1")
+    report = nas.run("repository prune", own, "--keep=1", "--keep-within=0", "--yes")
+    pruned = check(json.dumps(report), "meshctl/repository-prune/1")
     assert pruned["deleted"] == {"idle": 1, "raw": 1}
     assert all(
         nas.run("backup", f"--verify=restic:{nas.path(name)}")["complete"] for name in ("safe", "sftp", "rclone")

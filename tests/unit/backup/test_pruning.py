@@ -28,11 +28,12 @@ def test_the_backups_of_a_recreated_guest_are_listed_kept_and_forgotten_by_thems
     assert meshctl("repository list", repository, "web").text == present
 
 
-def test_all_backups_within_a_duration_stay(repository, meshctl):
-    for age in (31, 29, 1):
+@pytest.mark.parametrize(("options", "deleted"), [((), 1), (["--keep-within=10"], 2), (["--keep-within=0"], 3)])
+def test_all_backups_within_a_duration_stay(repository, meshctl, options, deleted):
+    for age in (31, 29, 2, 1):
         repository.backup(days_ago(age)).container("web", b"%d" % age).record()
-    outcome = meshctl("repository prune", repository, "--keep=1", "--keep-within=30", "--yes")
-    assert "deleted 1 backup of 1 guest" in outcome.text
+    outcome = meshctl("repository prune", repository, "--keep=1", *options, "--yes")
+    assert f"deleted {deleted} backup" in outcome.text
 
 
 def test_forgetting_an_attached_volume_names_its_instance(repository, meshctl):
@@ -49,7 +50,7 @@ def test_forgetting_an_attached_volume_names_its_instance(repository, meshctl):
 @pytest.mark.needs("root")
 @pytest.mark.parametrize("command", ["prune", "repair", "verify"])
 def test_root_leaves_all_files_to_the_user_of_the_server(repository, meshctl, verify, tmp_path, command):
-    for age in (9, 8):
+    for age in (39, 38):
         repository.backup(days_ago(age)).container("web", b"%d" % age).record()
     if command != "prune":
         max(repository.directory.glob("index/*"), key=os.path.getmtime).unlink()
