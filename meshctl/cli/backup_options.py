@@ -76,7 +76,12 @@ def refuse_for_archive(**given: object) -> None:
 
 
 def in_repository(
-    options: Options, topology: "Topology | None", place: str, work: "Callable[[Worker, Inventory], Awaitable[T]]"
+    options: Options,
+    topology: "Topology | None",
+    place: str,
+    work: "Callable[[Worker, Inventory], Awaitable[T]]",
+    *,
+    repairs: bool = False,
 ) -> T:
     """Open a repository, and return the result of the work in it."""
     import asyncio
@@ -85,7 +90,7 @@ def in_repository(
     from meshctl.backup.repository.access import access_for
 
     async def run() -> T:
-        async with open_repository(options, topology, access_for(place, topology)) as opened:
+        async with open_repository(options, topology, access_for(place, topology), repairs=repairs) as opened:
             return await work(*opened)
 
     return asyncio.run(run())

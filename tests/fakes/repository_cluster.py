@@ -29,12 +29,12 @@ def _is_listening(port):
 
 
 @contextmanager
-def rest_server(directory, *options):
+def rest_server(directory, *options, prefix=()):
     """Serve a directory with rclone, and yield the location of its subdirectory `repository`."""
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]
     argv = ["rclone", "serve", "restic", f"--addr=127.0.0.1:{port}", "--config=/dev/null", "--cache-objects=false"]
-    with subprocess.Popen([*argv, *options, directory], stderr=subprocess.DEVNULL) as server:
+    with subprocess.Popen([*prefix, *argv, *options, directory], stderr=subprocess.DEVNULL) as server:
         try:
             wait_for("the REST server", lambda: _is_listening(port), 60)
             yield f"rest:http://127.0.0.1:{port}/repository"

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
-from meshctl.backup.repository import keys
+from meshctl.backup.repository import keys, spare
 from meshctl.backup.repository.access import Access
 from meshctl.backup.repository.inventory import Inventory
 from meshctl.backup.repository.stored import packages
@@ -42,36 +42,46 @@ def _works_here(operator: Operator, access: Access) -> bool:
     )
 
 
-async def _open(stack: AsyncExitStack, host: Host | None, access: Access, seal: Seal) -> Worker:
+async def _open(
+    stack: AsyncExitStack, operator: Operator, host: Host | None, access: Access, *, repairs: bool
+) -> Worker:
     worker = await stack.enter_async_context(Worker(host, access, keeps_owner=True).running())
     await keys.restic_version(worker)
-    await keys.unlock(worker, seal)
+    seal = Seal((), operator.age_identity)
+    if repairs:
+        await spare.unlock_for_repair(worker, host, seal, operator.say)
+    else:
+        await keys.unlock(worker, seal)
     return worker
 
 
-async def _reach(stack: AsyncExitStack, operator: Operator, topology: Topology | None, access: Access) -> Worker:
-    seal = Seal((), operator.age_identity)
-    seal.identities(f"the password of {access}")
+async def _reach(
+    stack: AsyncExitStack, operator: Operator, topology: Topology | None, access: Access, *, repairs: bool
+) -> Worker:
+    Seal((), operator.age_identity).identities(f"the password of {access}")
     if not topology:
-        return await _open(stack, None, access, seal)
+        return await _open(stack, operator, None, access, repairs=repairs)
     if _works_here(operator, access):
         try:
-            return await _open(stack, None, access, seal)
+            return await _open(stack, operator, None, access, repairs=repairs)
         except HostError as error:
             operator.say(f"trying a host instead of {error}")
     (state := operator.state(topology)).ensure()
     hosts = await stack.enter_async_context(connect_for_job(topology, operator, state, accept_new=False, some=True))
     cluster = Cluster(topology, hosts, state)
     await install_restic(cluster, access, lambda: locked(hosts, Holder.here("restic"), say=operator.say))
-    return await _open(stack, cluster.leader, access, seal)
+    return await _open(stack, operator, cluster.leader, access, repairs=repairs)
 
 
 @asynccontextmanager
 async def open_repository(
-    operator: Operator, topology: Topology | None, access: Access
+    operator: Operator, topology: Topology | None, access: Access, *, repairs: bool = False
 ) -> AsyncIterator[tuple[Worker, Inventory]]:
-    """Open a repository with the owner's age key. Without a topology, restic must run on this machine."""
+    """Open a repository with the owner's age key. Without a topology, restic must run on this machine.
+
+    With `repairs`, a lost or damaged `config` or key file is put back first.
+    """
     async with AsyncExitStack() as stack:
         stack.enter_context(waiting_for(str(access)))
-        worker = await _reach(stack, operator, topology, access)
+        worker = await _reach(stack, operator, topology, access, repairs=repairs)
         yield worker, await Inventory.read(worker, topology.cluster if topology else "")

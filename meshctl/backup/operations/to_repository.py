@@ -15,7 +15,7 @@ from meshctl.backup.archives.archive import Contents
 from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.backup.incus import catalog, exports
 from meshctl.backup.incus.to_repository import IncusUpload
-from meshctl.backup.repository import checking, configuration, keys, retention, upkeep
+from meshctl.backup.repository import checking, configuration, keys, retention, spare, upkeep
 from meshctl.backup.repository.access import Access
 from meshctl.backup.repository.inventory import IMAGES, Inventory, record_tags
 from meshctl.backup.repository.state import Publisher
@@ -128,7 +128,7 @@ class _Run:
         if upload.selection.only:
             omitted.add(exports.IMAGES)
         saving = [step for kind, save in kinds.items() if kind not in omitted for step in self._step(kind, save)]
-        parts = [self._step("resume", self._resume), saving]
+        parts = [self._step("spare", self._keep_spare), self._step("resume", self._resume), saving]
         if backup.check:
             parts.append(self._step("compare", self._compare))
         parts += [self._step("record", self._record), self._step("release", incus.release)]
@@ -165,6 +165,10 @@ class _Run:
         async with AsyncExitStack() as stack:
             await until("the cluster lock", attempt, timeout=_LOCK_WAIT, every=10)
             yield
+
+    async def _keep_spare(self, _cluster: Cluster) -> None:
+        team = self._upload.team
+        await spare.keep_spare(team.first, team.host, self._backup.envelope.seal.recipients)
 
     async def _resume(self, cluster: Cluster) -> None:
         """Add what an interrupted run has uploaded to the index. restic itself does that only every ten minutes."""
@@ -218,7 +222,7 @@ class _Run:
     def _manifest(self, cluster: Cluster, saved: Collection[str]) -> Contents:
         """List what is missing. A comparison that has failed concerns earlier backups, unless a guest is unsaved."""
         upload = self._upload
-        results = [one for one in self._parts.results if one.step.role not in {"resume", "compare"}]
+        results = [one for one in self._parts.results if one.step.role not in {"spare", "resume", "compare"}]
         contents = manifest(cluster, upload.configuration, results)
         unsaved = sorted(name or "the images" for name in {*upload.guests, *upload.selection.only} - {*saved})
         missing = (*[f"no backup of {', '.join(unsaved)}"] * bool(unsaved), *contents.missing)

@@ -1,7 +1,8 @@
 """Open and create repositories, and keep their passwords.
 
 The password is random. The cluster keeps it in Ceph's config-key store. The repository has a copy that is encrypted
-with age, in a second, tiny repository with a public password, which restic can read on every kind of destination.
+with age, in each of two tiny repositories with a public password, which restic can read on every kind of destination.
+The password is the first line of a copy. `spare.py` adds more lines to the copy in the second store.
 """
 
 import errno
@@ -19,16 +20,21 @@ from meshctl.secrets import Seal, encrypt_secret
 from meshctl.services import ceph
 
 from .access import Access
-from .workers import TaskError, Worker
+from .workers import FULL, TaskError, Worker
 
 OLDEST = (0, 14)
 """The first restic with compression, which Debian 12 has."""
-_DIRECTORY, _PUBLIC, _FILE = "meshctl-key", "meshctl", "password.age"
+KEY_STORE, SPARE_STORE = "meshctl-key", "meshctl-spare"
+_PUBLIC, _FILE = "meshctl", "password.age"
 KEYS = "meshctl/repositories/"
 _REACHING = 45
 _ABSENT = re.compile(r"(repository does not exist|unable to open config file).*(does not exist|no such file|not found)")
 _DAMAGED = re.compile(r"is damaged|invalid data returned|invalid character|unexpected end of JSON|Unmarshal|too short")
-_FROM_COPY = f"If `config`, `keys` or {_DIRECTORY} is damaged or missing there, put it back from your copy."
+REPAIR = "If `config` or a key file is damaged or missing there, `meshctl repository repair` puts it back."
+
+
+class UnopenedError(HostError):
+    """A destination can be reached, but the `config` or a key file of its repository is damaged."""
 
 
 class Found(Enum):
@@ -67,15 +73,15 @@ async def probe(worker: Worker, access: Access) -> Found:
         if _ABSENT.search(error.message):
             return Found.NOTHING
         if _DAMAGED.search(error.message):
-            raise HostError(worker.name, f"{access} cannot be opened: {error.message}", advice=_FROM_COPY) from None
+            raise UnopenedError(worker.name, f"{access} cannot be opened: {error.message}", advice=REPAIR) from None
         advice = error.advice or "Check the address and the credentials, and that the server runs."
         raise HostError(worker.name, f"{access} cannot be reached: {error.message}", advice=advice) from None
     return Found.OPENED
 
 
-def _key_store(access: Access) -> Access:
+def _key_store(access: Access, directory: str) -> Access:
     separator = "" if access.location.endswith(":") else "/"
-    return replace(access, location=f"{access.location}{separator}{_DIRECTORY}", password=_PUBLIC)
+    return replace(access, location=f"{access.location}{separator}{directory}", password=_PUBLIC)
 
 
 async def repair_index(worker: Worker, access: Access | None = None) -> None:
@@ -84,18 +90,25 @@ async def repair_index(worker: Worker, access: Access | None = None) -> None:
     await worker.restic(*words, access=access)
 
 
-async def _sealed_passwords(worker: Worker) -> AsyncIterator[bytes]:
+async def store_opens(worker: Worker, directory: str) -> bool:
+    try:
+        return await probe(worker, _key_store(worker.access, directory)) is Found.OPENED
+    except UnopenedError:
+        return False
+
+
+async def sealed_copies(worker: Worker, directory: str) -> AsyncIterator[bytes]:
     """Yield the copies that can be read, newest first. An earlier one may be for an earlier key of the owner.
 
     One damaged index file hides all copies, and `repository repair` needs one, so the index is repaired here.
     """
-    store = _key_store(worker.access)
-    if await probe(worker, store) is not Found.OPENED:
+    store = _key_store(worker.access, directory)
+    if not await store_opens(worker, directory):
         return
     listed = json.loads(await worker.restic("snapshots", "--no-lock", "--json", access=store)) or []
     unreadable = []
     for snapshot in reversed(listed):
-        if sealed := await _read_copy(worker, snapshot["id"]):
+        if sealed := await read_copy(worker, directory, snapshot["id"]):
             yield sealed
         else:
             unreadable.append(snapshot)
@@ -103,14 +116,21 @@ async def _sealed_passwords(worker: Worker) -> AsyncIterator[bytes]:
         with suppress(TaskError):  # An append-only server takes the new index, but refuses to delete the old one.
             await repair_index(worker, store)
     for snapshot in unreadable:
-        if sealed := await _read_copy(worker, snapshot["id"]):
+        if sealed := await read_copy(worker, directory, snapshot["id"]):
             yield sealed
 
 
-async def _read_copy(worker: Worker, snapshot: str) -> bytes | None:
+async def _sealed_passwords(worker: Worker) -> AsyncIterator[bytes]:
+    for directory in (KEY_STORE, SPARE_STORE):
+        async for sealed in sealed_copies(worker, directory):
+            yield sealed
+
+
+async def read_copy(worker: Worker, directory: str, snapshot: str) -> bytes | None:
     """Return a sealed password, or None if it is damaged. The cache would hide damage until the hosts are lost."""
+    store = _key_store(worker.access, directory)
     try:
-        return await worker.restic("dump", "--no-lock", "--no-cache", snapshot, _FILE, access=_key_store(worker.access))
+        return await worker.restic("dump", "--no-lock", "--no-cache", snapshot, _FILE, access=store)
     except TaskError:
         return None
 
@@ -120,21 +140,22 @@ async def unlock(worker: Worker, seal: Seal) -> None:
     access, failures = worker.access, []
     async for sealed in _sealed_passwords(worker):
         try:
-            worker.access = replace(access, password=seal.decrypt(sealed, f"the password of {access}").decode())
+            content = seal.decrypt(sealed, f"the password of {access}").decode()
         except SecretsError as error:
             failures.append(error)
         else:
+            worker.access = replace(access, password=content.partition("\n")[0])
             if await probe(worker, worker.access) is Found.OPENED:
                 return
     if failures:
         advice = "Pass --age-identity with the key of one of the repository's secrets.age_recipients."
         raise SecretsError(failures[0].message, advice=advice)
     if await probe(worker, replace(access, password=_PUBLIC)) is Found.NOTHING:
-        advice = f"Check the path and the mounts. {_FROM_COPY}"
+        advice = f"Check the path and the mounts. {REPAIR}"
         raise HostError(worker.name, f"there is no repository at {access}", advice=advice)
     raise UsageError(
         f"{access} was not created by meshctl, or its keys are damaged",
-        advice=f"Give meshctl a directory of its own. The cluster's next backup repairs {_DIRECTORY}. {_FROM_COPY}",
+        advice=f"Give meshctl a directory of its own. {REPAIR}",
     )
 
 
@@ -150,30 +171,40 @@ async def keep_password(host: Host, access: Access, password: Password) -> None:
 async def publish_password(worker: Worker, password: Password, recipients: tuple[str, ...]) -> Password:
     """Make sure that the repository has a readable copy of its password for these recipients."""
     is_for_recipients = password.sealed and set(recipients) <= set(password.recipients)
-    if is_for_recipients and await _read_copy(worker, "latest") == password.sealed.encode():
+    if is_for_recipients and await read_copy(worker, KEY_STORE, "latest") == password.sealed.encode():
         return password
     for _ in range(2):  # Each copy gets a pack of its own, so that one damaged file does not lose the password.
         await store_sealed(worker, worker.access, sealed := encrypt_secret(password.text.encode(), recipients))
     return Password(password.text, list(recipients), sealed.decode())
 
 
-async def store_sealed(worker: Worker, access: Access, sealed: bytes) -> None:
-    store = _key_store(access)
+async def store_sealed(worker: Worker, access: Access, sealed: bytes, directory: str = KEY_STORE) -> None:
+    store = _key_store(access, directory)
     try:
         if await probe(worker, store) is Found.NOTHING:
             await worker.restic("init", access=store, stall=worker.patience(_REACHING))
         await worker.store([], _FILE, sealed, store)
-    except TaskError as error:
+    except (TaskError, UnopenedError) as error:
         advice = (
             "Check that it may be written, and delete it if it is damaged. On a rest-server, use a path of one level."
         )
-        raise HostError(worker.name, f"{store}: {error.message}", advice=error.advice or advice) from None
+        if isinstance(error, TaskError) and re.search(FULL, error.message):
+            advice = error.advice
+        raise HostError(worker.name, f"{store}: {error.message}", advice=advice) from None
+
+
+async def key_files(worker: Worker) -> tuple[str, list[str]]:
+    """Return the name of the key file that the worker's password opens, and the names of the others."""
+    listed = json.loads(await worker.restic("key", "list", "--no-lock", "--json"))
+    (prefix,) = (one["id"] for one in listed if one["current"])
+    names = (await worker.restic("list", "--no-lock", "keys")).decode().split()
+    (current,) = (name for name in names if name.startswith(prefix))
+    return current, [name for name in names if name != current]
 
 
 async def remove_other_keys(worker: Worker) -> None:
     """Leave only the worker's password. Raises HostError, which names the files, if the destination keeps others."""
-    (current,) = (one["id"] for one in json.loads(await worker.restic("key", "list", "--json")) if one["current"])
-    others = [one for one in (await worker.restic("list", "keys")).decode().split() if not one.startswith(current)]
+    _, others = await key_files(worker)
     for number, key in enumerate(others):
         try:
             await worker.restic("key", "remove", key)

@@ -109,7 +109,8 @@ class Team:
             command = f"meshctl backup --out {shlex.quote(str(access))} --new-repository"
             raise DamagedError(
                 f"the repository that this cluster wrote is gone from {access}",
-                advice=f"Check what is mounted or served there, and bring it back. To start anew, run `{command}`.",
+                advice=f"Check what is mounted or served there, and bring it back. {keys.REPAIR} "
+                f"To start anew, run `{command}`.",
             )
 
     def _use(self, password: Password) -> None:
@@ -129,7 +130,8 @@ class Team:
     async def _adopt(self, seal: Seal, known: Password | None) -> Password:
         """Take the password from the repository. Whoever can write there could offer one, so none is replaced."""
         if known:
-            advice = f"If you have put it there, run `ceph config-key rm {keys.KEYS}{self.first.access.key}` on a host."
+            command = f"ceph config-key rm {keys.KEYS}{self.first.access.key}"
+            advice = f"{keys.REPAIR} If you have put another repository there, run `{command}` on a host."
             raise SecretsError(
                 f"{self.first.access} is no longer the repository that this cluster knows", advice=advice
             )

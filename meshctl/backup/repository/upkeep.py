@@ -1,6 +1,6 @@
 """Repair and prune a repository. All of this works on a host and on the owner's machine."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -13,6 +13,10 @@ from .keys import repair_index, restic_version
 from .workers import TaskError, Worker
 
 _REPAIRS_PACKS = (0, 17)
+_MOVE_OUT = (
+    "On the destination, check that its server may read them. If it may, move them out of the repository, or repair it "
+    "there as restic:/DIRECTORY. Then run this command again."
+)
 
 
 @dataclass(frozen=True)
@@ -21,6 +25,8 @@ class Repaired:
 
     lost: Sequence[str]
     remaining: Damage | None
+    set_aside: Sequence[str]
+    """The new paths of the packs that the disk could not read."""
 
 
 async def repair(worker: Worker) -> Repaired:
@@ -29,11 +35,20 @@ async def repair(worker: Worker) -> Repaired:
     inventory = await Inventory.read(worker, cached=False)
     await _remove_unreadable_snapshots(worker, inventory.unreadable)
     lost = inventory.describe_backups(inventory.unreadable_names | inventory.recently_lost(datetime.now(UTC)))
+    # restic would ask for each of these packs again for a quarter of an hour.
+    aside = await _set_aside_unreadable_packs(worker, inventory.damaged_packs)
     found = await worker.call("check_data", part=0, parts=1, cached=False)
     if found["error"]:
+        aside += await _set_aside_unreadable_packs(worker, found["packs"])
         await _remove_damaged_data(worker, inventory, found["packs"])
     await forget(worker, inventory.marks_of_damage)
-    return Repaired(lost, await find_damage(worker, await Inventory.read(worker)) if found["error"] else None)
+    return Repaired(lost, await find_damage(worker, await Inventory.read(worker)) if found["error"] else None, aside)
+
+
+async def _set_aside_unreadable_packs(worker: Worker, packs: Collection[str]) -> list[str]:
+    if not (packs and worker.access.is_directory):
+        return []
+    return list(await worker.call("set_aside_unreadable_packs", packs=sorted(packs)))
 
 
 async def _remove_unreadable_snapshots(worker: Worker, snapshots: Sequence[str]) -> None:
@@ -44,8 +59,7 @@ async def _remove_unreadable_snapshots(worker: Worker, snapshots: Sequence[str])
         files = ", ".join(f"snapshots/{one}" for one in snapshots)
         raise DamagedError(
             f"{worker.access} has files that restic can neither read nor delete: {files}",
-            advice="On the destination, check that its server may read them. If it may, move them out of the "
-            "repository, or repair it there as restic:/DIRECTORY. Then run this command again.",
+            advice=_MOVE_OUT,
         )
     await worker.call("remove_damaged_snapshots", snapshots=snapshots)
 
@@ -58,8 +72,20 @@ async def _remove_damaged_data(worker: Worker, inventory: Inventory, packs: Sequ
         await repair_index(worker)
     await write_mark(worker, inventory, tags(repair=inventory.repairs + 1))
     if present:
-        await worker.call("salvage_packs", packs=present)
+        await _salvage_packs(worker, present)
     await repair_index(worker)
+
+
+async def _salvage_packs(worker: Worker, packs: Sequence[str]) -> None:
+    """Raise DamagedError, which names the files, if restic gives up because the destination cannot read a pack."""
+    try:
+        await worker.call("salvage_packs", packs=packs)
+    except TaskError as error:
+        unreadable = [one for one in packs if f"Load(<data/{one[:8]}" in error.message]
+        if not unreadable:
+            raise
+        files = ", ".join(f"data/{one[:2]}/{one}" for one in unreadable)
+        raise DamagedError(f"{worker.access} has files that restic cannot read: {files}", advice=_MOVE_OUT) from error
 
 
 async def forget(worker: Worker, snapshots: Sequence[Snapshot]) -> None:

@@ -1,6 +1,5 @@
 """Read a repository back, and find the snapshots that damage touches."""
 
-import hashlib
 import json
 import re
 import tempfile
@@ -9,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from .events import TaskError
+from .repository_files import checksum, set_aside
 from .restic import Restic, ResticError
 
 _PACK = re.compile(
@@ -51,9 +51,13 @@ def remove_damaged_snapshots(restic: Restic, snapshots: Sequence[str]) -> None:
     """Delete snapshot files from a directory. Each is named by its checksum, so an intact one is never deleted."""
     for name in snapshots:
         file = Path(restic.environment["RESTIC_REPOSITORY"], "snapshots", name)
-        if hashlib.sha256(file.read_bytes()).hexdigest() == name:
+        found = checksum(file)
+        if found == name:
             raise TaskError(f"restic cannot read {file}, although its checksum is right")
-        file.unlink()
+        if found is None:  # The disk may read it again later.
+            set_aside(file)
+        else:
+            file.unlink()
 
 
 def check_data(restic: Restic, part: int, parts: int, *, cached: bool) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from importlib import import_module
 from typing import Any, NoReturn
 
-from . import browsing, buckets, cephfs, damage, disks, images, plain
+from . import browsing, buckets, cephfs, damage, disks, images, plain, repository_files
 from .events import CHUNK, TaskError, report
 from .restic import connect
 
@@ -25,7 +25,9 @@ SILENCE = 120 * int(os.environ.get("MESHCTL_SLOW", "1"))
 _CLEANUP = 10
 """The seconds that interrupted tasks get to remove their locks and mounts."""
 _TASKS: dict[str, Callable[..., Any]] = {
-    task.__name__: task for module in (browsing, buckets, cephfs, damage, disks, images, plain) for task in module.TASKS
+    task.__name__: task
+    for module in (browsing, buckets, cephfs, damage, disks, images, plain, repository_files)
+    for task in module.TASKS
 }
 
 

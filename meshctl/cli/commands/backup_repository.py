@@ -65,7 +65,7 @@ def write(options: Options, topology: Topology, place: str, given: Mapping[str, 
         converge.Job("backup", topology, options, operation, f" {shlex.join(words)}", VERDICTS, some=True)
     )
     if given["new_password"] and not operation.changes_password:
-        echo(f"{place} has a new password. Renew your copy of its `keys` and `meshctl-key`.", err=True)
+        echo(f"{place} has a new password.", err=True)
     if (contents := operation.contents) and operation.upload and not options.json:
         echo(
             f"{place}: saved {counted(len(operation.saved), 'guest')}, with {size(operation.upload.added)} of new data"

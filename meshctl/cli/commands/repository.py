@@ -116,7 +116,7 @@ def _table(inventory: "Inventory") -> str:
     "--keep-within",
     type=click.IntRange(0, 100000),
     metavar="DAYS",
-    help=f"Also keep every backup of the last DAYS days (default: {KEEP_WITHIN}), which a compromised host cannot displace.",
+    help=f"Also keep every backup of the last DAYS days (default: {KEEP_WITHIN}), even if newer ones displace it.",
 )
 @click.option(
     "--forget", multiple=True, metavar="NAME", help="Instead, delete all backups of this guest; may be repeated."
@@ -214,7 +214,7 @@ async def _delete(
 @_yes_option
 @click.pass_obj
 def repair(options: Options, topology: Path, place: str, *, forget: bool, yes: bool) -> int:
-    """Read the whole repository, and remove the data that is damaged.
+    """Read the whole repository, and remove the data that is damaged. A lost `config` or key file is put back.
 
     The next backup reads all disks again, and uploads what is missing. That also heals the earlier backups, as far as
     the guests still have the same data. A damaged file of data needs restic 0.17.
@@ -225,6 +225,8 @@ def repair(options: Options, topology: Path, place: str, *, forget: bool, yes: b
 
     async def run(worker: "Worker", _inventory: "Inventory") -> tuple[Sequence[str], Sequence[str]]:
         repaired = await upkeep.repair(worker)
+        for file in repaired.set_aside:
+            echo(f"note: the disk cannot read a file, which is renamed to {file}; check that disk", err=True)
         if not (damage := repaired.remaining):
             return repaired.lost, []
         inventory = await Inventory.read(worker)
@@ -236,7 +238,7 @@ def repair(options: Options, topology: Path, place: str, *, forget: bool, yes: b
             return repaired.lost, []
         return repaired.lost, damage.affected(inventory)
 
-    lost, lacking = in_repository(options, _load(topology), place, run)
+    lost, lacking = in_repository(options, _load(topology), place, run, repairs=True)
     if options.json:
         emit_json("repository-repair", {"ok": True, "lacking": [*lost, *lacking]})
         return 0

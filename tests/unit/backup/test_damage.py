@@ -29,7 +29,7 @@ GUESTS = ("web", "local", "cephfs:files", "s3:photos")
 CONTENT = {guest: random.Random(guest).randbytes(600_000) for guest in GUESTS}  # noqa: S311  (it must repeat)
 KINDS = ("data", "snapshots", "index", "tree", "meshctl-key/snapshots", "meshctl-key/index", "meshctl-key/data")
 """In this order, the first seed leaves each pack its length. restic 0.14 asks for a short one again for a minute."""
-IRREPLACEABLE = ("config", "keys", "meshctl-key/config", "meshctl-key/keys")
+KEY_FILES = ("config", "keys", "meshctl-key/config", "meshctl-key/keys")
 
 
 def cases(kinds):
@@ -56,7 +56,7 @@ def original(tmp_path_factory):
             kind = "tree"  # This kind includes the small packs with the records.
         if kind not in KINDS[:4] or file not in older:
             by_kind.setdefault(kind, []).append(name)
-    assert by_kind.keys() == {*KINDS, *IRREPLACEABLE}
+    assert by_kind.keys() == {*KINDS, *KEY_FILES}
     return repository, disk, by_kind
 
 
@@ -137,12 +137,12 @@ def test_damage_gives_no_wrong_data_and_is_repaired(original, meshctl, verify, t
     assert verify(repository).code == 0
 
 
-@pytest.mark.parametrize(("kind", "how"), cases(IRREPLACEABLE))
+@pytest.mark.parametrize(("kind", "how"), cases(KEY_FILES))
 def test_a_lost_key_or_config_is_explained(original, meshctl, tmp_path, kind, how):
     repository = harm(original, tmp_path, kind, how)
     outcome = meshctl("extract", repository, "cephfs:files", "a", f"--out={tmp_path}/out")
     if outcome.code:
-        assert ("from your copy" in outcome.text, (tmp_path / "out").exists()) == (True, False), outcome.text
+        assert ("repository repair" in outcome.text, (tmp_path / "out").exists()) == (True, False), outcome.text
     else:  # A key file has fields that restic does not need.
         assert (tmp_path / "out").read_bytes() == CONTENT["cephfs:files"]
 
