@@ -17,7 +17,7 @@ from meshctl.topology.present_risks import acceptance
 from meshctl.topology.risks import NO_ALERTS
 from meshctl.topology.standalone import standalone
 
-from . import authority, examiner, files, program, remote, repositories
+from . import archive_space, authority, examiner, files, program, remote, repositories
 from .files import DIRECTORY, KEY, RUNNER, SERVICE, SOCKET, SSH_CONFIG, STATE, TIMER
 from .record import DUMP, TimerRecord, records, remove_command
 from .removal import retire
@@ -71,6 +71,7 @@ class TimersRole(Role):
         self._keys, self._obstacle = {}, None
         if self.topology.timers:
             self._keys = await cluster.each(_public_keys)
+            await archive_space.note_needed_space(cluster)
         elif self.topology.monitoring:
             try:
                 self._keys = await cluster.each(_public_keys)

@@ -33,9 +33,9 @@ def saved(nas):
     state = machine.state()
     nas.lab.ssh("node1", "incus stop --force vm")
     with nas.serving():
-        full = nas.run("backup", f"--out={nas.url('home')}", "--keep=1")
+        full = nas.run("backup", f"--out={nas.url('home')}", "--keep=1", "--without=history")
         filled.run(nas.lab, filled.LATER, filled.LATER_FILES + SAME_TIME.format(2), filled.LATER_OBJECTS)
-        more = nas.run("backup", f"--out={nas.url('home')}", "--keep=1")
+        more = nas.run("backup", f"--out={nas.url('home')}", "--keep=1", "--without=history")
     assert more["size"] < full["size"] / 10
     assert [line.split(" (")[0] for line in more["left_out"]] == [
         "earlier versions of the objects in the S3 bucket photos"

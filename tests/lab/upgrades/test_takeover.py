@@ -67,4 +67,4 @@ def test_its_state_folder_serves_the_other_commands(built: Lab, tmp_path: Path) 
     phrase = tmp_path / "phrase"
     phrase.touch(0o600)
     phrase.write_text("correct horse battery staple\n")
-    built.ok("backup", built.topology, "--out", str(tmp_path / "archive"), "--passphrase-file", str(phrase))
+    built.ok("backup", built.topology, "--no-volumes", f"--out={tmp_path}/archive", f"--passphrase-file={phrase}")
