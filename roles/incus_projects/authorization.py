@@ -4,9 +4,12 @@ A failing scriptlet rejects every network client. It is therefore checked three 
 Incus' own compiler, and by requests in the name of real clients while a watchdog is ready to roll it back.
 """
 
+import asyncio
 import json
 from collections.abc import Callable, Iterator, Mapping
 
+from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import answer_or_error, split
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import Host
@@ -137,16 +140,26 @@ async def _first_fault(host: Host, topology: Topology, settings: Mapping[str, st
     return "; ".join(f"{probe.fault} (HTTP {status})" for probe, status in failed)
 
 
-async def problems(host: Host, topology: Topology, there: Tenants) -> list[Problem]:
-    """Return the requests that Incus answers wrongly, and the settings that differ from the topology."""
-    is_testable = _wants_scriptlet(topology, there) and bool(there.config.get(SETTING))
-    failed = await probes.failures(host, topology, there.certificates) if is_testable else []
-    advice = "Run bootstrap, which installs the authorization scriptlet and makes Incus ask it."
-    answers = [
-        Problem(host.name, probe.fault, f"HTTP {probe.status:d}", f"HTTP {status}", "incus config show", advice)
+async def problems(cluster: Cluster, there: Tenants) -> list[Problem]:
+    """Return the requests that a member answers wrongly, and the settings that differ from the topology."""
+    topology, found = cluster.topology, []
+    if _wants_scriptlet(topology, there) and there.config.get(SETTING):
+        found = await _probe_problems(cluster, there)
+    return [*found, *_setting_problems(cluster.leader.name, topology, there)]
+
+
+async def _probe_problems(cluster: Cluster, there: Tenants) -> list[Problem]:
+    """Probe each member, because each loads the scriptlet itself. The role `incus` reports another that is silent."""
+    asked = (probes.failures(host, cluster.topology, there.certificates) for host in cluster.hosts.values())
+    answers = dict(zip(cluster.hosts, await asyncio.gather(*map(answer_or_error, asked)), strict=True))
+    if isinstance(error := answers[cluster.leader.name], HostError):
+        raise error
+    advice = "Run bootstrap, which makes Incus ask the scriptlet. If that changes nothing, restart Incus on this host."
+    return [
+        Problem(name, probe.fault, f"HTTP {probe.status:d}", f"HTTP {status}", "incus config show", advice)
+        for name, failed in split(answers)[0].items()
         for probe, status in failed
     ]
-    return [*answers, *_setting_problems(host.name, topology, there)]
 
 
 def _setting_problems(host: str, topology: Topology, there: Tenants) -> Iterator[Problem]:

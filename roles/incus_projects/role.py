@@ -114,7 +114,7 @@ class IncusProjectsRole(Role):
             *resources.problems(host.name, all_, there.seen()),
             *_profile_problems(host.name, incus.projects, there),
             *await project_networks.problems(host, self.topology, there),
-            *await authorization.problems(host, self.topology, there),
+            *await authorization.problems(cluster, there),
             *_stale(host.name, wanted.replaced_certificates(incus.certificates, there.certificates)),
         ]
 

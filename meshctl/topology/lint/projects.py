@@ -274,8 +274,14 @@ def project_on_host(topology: Topology) -> Iterator[Hit]:
     """Check that no project has permissions that let a tenant escape from an instance.
 
     Privileged containers, low-level options and access to the hosts' disks, devices or sockets let a tenant become root
-    on a host and read the data of all tenants.
+    on a host and read the data of all tenants. So does the project `default`, which has no restrictions.
     """
+    clients: dict[YamlPath, UserSection] = {("incus", "users", name): one for name, one in topology.incus.users.items()}
+    clients |= {(*CERTIFICATES, name): one for name, one in topology.incus.certificates.items() if one.type == "client"}
+    for where, client in clients.items():
+        if client.is_tenant and DEFAULT in client.projects:
+            advice = "remove it, or write `projects: all` for an administrator"
+            yield (*where, "projects"), f"with the project default, this client can become root on the hosts; {advice}"
     for name, project in topology.incus.projects.items():
         if risky := sorted(_HOST.intersection(project.allow)):
             yield (

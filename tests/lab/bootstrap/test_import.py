@@ -119,13 +119,14 @@ def kept(planned: dict[str, Any]) -> int:
 
 
 def test_nothing_is_left_to_do(lab: Lab, imported: dict[str, Any]) -> None:
-    """But to keep the new file for another operator, which is no change."""
+    """Only the imported tenant gets its own zones and its row in the scriptlet. Storing the file is no change."""
     before, _, after = imported["topology"].partition("ceph: {pool: ssd,\n")
     assert (before, after.count("    # fast\n")) == (BEFORE.partition("ceph:")[0], 1)
     assert "fast: [node2]" in imported["topology"]
-    assert imported["changes"] == []
-    planned = lab.report("plan", imported["file"])
-    assert (planned["changes"], kept(planned)) == ([], 1)
+    planned = json.loads(lab.call("--output", "json", "plan", imported["file"]).stdout)
+    assert ([one["step"] for one in planned["changes"]], kept(planned)) == (["incus_projects@node1"] * 2, 1)
+    assert len(imported["changes"]) == 2
+    lab.ok("bootstrap", imported["file"], "--yes")
     for _ in range(2):
         assert lab.report("bootstrap", imported["file"], "--yes")["changed"] == 0
         assert lab.report("state", "show", imported["file"])["same_topology"]

@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from tests.lab.advice import follow, issue
 from tests.lab.conftest import running_lab
 from tests.lab.guests import SMALL, Guest, wait_for
 from tests.lab.in_lan import example, write
@@ -15,10 +16,11 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 WEB, ROUTER, OUTSIDE = "10.20.1.50", "10.20.1.1", "203.0.113.1"
 ALLOW = {"action": "allow"}
+USER_DATA = "#cloud-config\ntimezone: UTC\n"
 ACCEPTED = ["no-backup", "no-alerts"]
 
 
-def write_topology(path, *, user_data="#cloud-config\n", accept=(), **instances):
+def write_topology(path, *, user_data=USER_DATA, accept=(), **instances):
     def entry(host, address):
         return {"image": "small", "host": host, "networks": {"eth0": {"network": "own", "address": address}}}
 
@@ -77,8 +79,8 @@ def test_an_edit_repeats_the_first_boot_only_if_that_is_accepted(lab):
     write_topology(lab.topology, user_data=edited, accept=["repeated-first-boot"])
     lab.ok("instance", "restart", lab.topology, "web", "--yes")
     assert lab.ssh("node1", identity) != before
-    lab.ssh("node1", "incus config set web cloud-init.user-data -", given="#cloud-config\n")
-    write_topology(lab.topology)
+    write_topology(lab.topology, accept=["repeated-first-boot"])
+    lab.ok("instance", "restart", lab.topology, "web", "--yes")
 
 
 def test_a_machine_keeps_its_tpm_when_the_key_windows_is_deleted(lab):
@@ -108,8 +110,7 @@ def test_a_stateful_stop_shuts_a_machine_down_until_the_doctors_advice_lets_it_s
     after = Guest.reach(lab, "vm").state()
     assert (after.boot_id != before.boot_id, after.previous_boot) == (True, "clean")
     assert "size.state" in told
-    report = lab.call("--output", "json", "doctor", lab.topology).stdout
-    lab.ssh("node1", re.search("`(incus stop vm [^`]+)`", report)[1])
+    follow(lab, "node1", issue(lab, "state-not-saved")["fix"])
     before = Guest.reach(lab, "vm").state()
     assert "size.state" not in drain_and_restore(lab)
     Guest.reach(lab, "vm").assert_kept_running(before)

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 import pytest
 
+from tests.lab.advice import doctor, follow, issue
 from tests.lab.conftest import Lab, running_lab
 from tests.lab.guests import wait_for
 from tests.lab.in_lan import example, write
@@ -147,7 +148,7 @@ def test_the_gate_notices_that_incus_does_not_ask_the_scriptlet(site, log_in):
         pytest.skip("Incus 6.0 always asks the scriptlet")
     lab.ssh("node1", f"incus config set {ROUTES}")
     assert log_in("mallory").is_administrator()
-    assert "user who is not listed is not refused" in lab.call("--output", "json", "doctor", lab.topology).stdout
+    wait_for("doctor to notice", lambda: "user who is not listed is not refused" in json.dumps(doctor(lab, 60)), 120)
     lab.bootstrap()
     assert not log_in("mallory").is_administrator()
 
@@ -156,7 +157,7 @@ def test_a_new_tenant_on_incus_6_needs_the_accepted_risk(site):
     lab, new = site.lab, {"dora": {"certificate": certificate("dora"), "projects": ["shop"]}}
     careful = {"accept": ("no-backup", "no-alerts"), "oidc": OIDC, "users": USERS}
     site.apply(**careful)
-    assert ("unpatched-incus" in lab.call("doctor", lab.topology).stdout) == site.is_incus_6
+    assert ("unpatched-incus" in {one["issue"] for one in doctor(lab, 60)["issues"]}) == site.is_incus_6
     write_topology(lab.topology, **careful, certificates=new)
     assert lab.call("bootstrap", lab.topology, "--yes").returncode == (6 if site.is_incus_6 else 0)
 
@@ -166,3 +167,16 @@ def test_the_removal_of_the_scriptlet_ends_the_login_and_locks_no_certificate_ou
     assert "authorization." not in site.lab.ssh("node1", "incus config show")
     assert (site.owner.is_administrator(), site.tenant.names("/1.0/projects")) == (True, ["bakery", "shop"])
     assert not log_in("ben").may("GET", "/1.0/projects/shop")
+
+
+def test_doctors_advice_takes_the_name_from_a_tenant_outside_the_topology(site):
+    lab = site.lab
+    if site.is_incus_6:
+        pytest.skip("Incus 6.0 gives names only to the project default")
+    options = "-c restricted=true -c restricted.networks.access=shopnet -c features.images=false"
+    lab.ssh("node1", f"incus project create florist {options} </dev/null")
+    lab.ssh("node1", "incus stop nas --project shop && incus delete nas --project shop")
+    lab.ssh("node1", "incus launch -q small nas --project florist -s local -n shopnet </dev/null")
+    wait_for("a second address", lambda: len(lab.ssh("node1", "python3 -", given=TRANSFER).split()) == 2, 60)
+    follow(lab, "node1", issue(lab, "tenant-names")["fix"])
+    assert lab.ssh("node1", "python3 -", given=TRANSFER).split() == [OWN_NAS]

@@ -139,3 +139,10 @@ def test_cases_find_a_wrong_scriptlet() -> None:
     assert access.faults(good.replace('"all": True', '"all": False'), rows, projects)
     assert access.faults(good.replace('["shop"]', '["shop", "bakery"]'), rows, projects)
     assert access.faults(good.replace('return kind != "project"', 'return True or kind != "project"'), rows, projects)
+
+
+async def test_the_gate_names_a_member_that_has_not_loaded_the_scriptlet():
+    host, mesh = Tenancy(), topology()
+    await apply(mesh, host)
+    cluster = cluster_of(mesh, {"node1": host, "node2": host, "node3": Tenancy("node3")})
+    assert {one.host for one in await IncusProjectsRole(mesh).verify(cluster)} == {"node3"}

@@ -37,6 +37,7 @@ def test_a_network_with_the_owners_instance_is_shared_despite_its_acl(instances,
     ("incus", "name"),
     [
         ("images: {debian: {image: debian/13, server: 'http://192.0.2.9'}}", "image-unencrypted"),
+        ("users: {ben: {projects: [default]}}", "project-on-host"),
         ("config: {cluster.healing_threshold: 30}", "incus-moves-instances"),
         ("authorization: certificates, oidc: {issuer: 'https://a.example', client: b}", "oidc-without-scriptlet"),
         ("acls: {web: {}}, networks: {home: {type: lan, config: {security.acls: web}}}", "acl-option"),
