@@ -20,7 +20,7 @@ READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyprojec
 PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 nftables apt-utils busybox-static \
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
 TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso e2fsprogs \
-	rclone restic fuse3 fuse2fs python3-pyfuse3
+	rclone restic fuse3 fuse2fs python3-pyfuse3 chromium libnss3-tools
 
 .PHONY: help setup packages images demo test test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
 	site lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock test-mutation
@@ -112,7 +112,7 @@ test: lab-packages test-packages $(READY) ## Run the linters and the unit tests,
 	fi
 
 test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" or LONG="healing witness" (root)
-	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev age chromium libnss3-tools strace"
+	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev age strace"
 	$(BIN)/python -m tests.long $(LONG)
 
 test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)
@@ -214,7 +214,6 @@ BENCH_page := page
 BENCH_backup := fifty_guests
 BENCH_soak := soak
 bench: setup test-packages ## Run a benchmark; BENCH=idle, installed, bare, failover, host-loss, drain, status, page, backup or soak (root)
-	@[ "$(BENCH)" != page ] || $(MAKE) packages PACKAGES="chromium libnss3-tools"
 	for module in $(or $(BENCH_$(BENCH)),"bench $(BENCH)"); do $(BIN)/python -m tests.bench.$$module; done
 
 bench-failover bench-host-loss bench-drain bench-status bench-backup bench-soak:

@@ -11,10 +11,17 @@ import shlex
 
 import pytest
 
+from meshctl.lab.names import lab_namespace
+from meshctl.lab.network.netns import call_in
+from tests.fakes.inbox import Inbox
 from tests.installation import ROOT, install_with_pipx
+from tests.lab.browser import needs_chromium
 from tests.lab.conftest import Lab
+from tests.lab.diagnosis.page_reading import browser_in, graphs
 from tests.lab.guests import wait_for
 from tests.lab.in_lan import PC, lease
+from tests.lab.nas import Nas, write_key
+from tests.life.topologies import window
 
 pytestmark = pytest.mark.lab
 
@@ -22,6 +29,7 @@ BLOCK = re.compile(r"^(?:<!-- ([^\n]*) -->\n)?```(sh|yaml)\n(.*?)^```", re.MULTI
 REPLACED = re.compile(r"^<!-- replaced by: (\w+) -->\n(?:```.*?^```\n)?", re.MULTILINE | re.DOTALL)
 LAB_SETUP, _, LAB_DIFFERENCES = (ROOT / "docs/tutorial/lab.md").read_text().partition("## 3. ")
 NODES = ("node1", "node2", "node3")
+PAGE = "https://172.31.14.11:8444/"
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 COMMAND_SECONDS = 1800
 WAIT_LONGER = "Pass --timeout 30 to wait longer."
@@ -153,6 +161,44 @@ def test_the_first_bootstrap_gives_a_healthy_cluster_with_a_virtual_machine_in_t
     assert len(re.findall(r"node\d: /dev/\S+ \([^)]* GB\) will be overwritten for Ceph", reader.shown)) == 3
     assert reader.shown.count("The virtual machine vm1 will be created from guest") == 1
     reader.lab.ssh(PC, f"ping -c 1 -w 30 {lease(reader.lab, 'vm1')}")
+
+
+def has_alert(inbox, issue):
+    alerts = (alert for message in inbox.received for alert in message.body["alerts"])
+    return any(alert["labels"].get("issue") == issue and alert["status"] == "firing" for alert in alerts)
+
+
+def schedule_backup(reader, nas):
+    """Add a backup whose window is open, and wait until the hosts have written it."""
+    recipient = write_key(reader.user.home)
+    backup = f"backup: {{to: '{nas.url('home')}', window: {window(0)}}}\nsecrets: {{age_recipients: [{recipient}]}}\n"
+    reader.follow(f"```yaml\n{backup}```\n```sh\nmeshctl --age-identity=key bootstrap\n```")
+
+    def is_over():
+        command = "systemctl start --no-block meshctl-timers.service; ceph config-key get meshctl/timers/backup"
+        return '"over": true' in reader.lab.there("node1", f"sleep 5; {command}").stdout
+
+    wait_for("the scheduled backup", is_over, 600)
+
+
+@needs_chromium
+def test_the_page_and_an_alert_report_the_missing_backup_until_one_is_scheduled(reader, tmp_path):
+    lab = Lab(reader.lab.name, str(reader.user.home / "meshctl.yaml"))
+    nas = Nas(lab, reader.user.home)
+    inbox = call_in(lab_namespace(lab.name), lambda: Inbox(nas.address, (80, 25)))
+    page = "  page: {secret: page-password}\n"
+    with inbox, nas.serving():
+        reader.follow(steps(8, 8).replace(page, f"{page}  webhook: {{url: 'http://{nas.address}/hook'}}\n"))
+        with browser_in(lab, tmp_path) as browser:
+            wait_for("the page", lambda: browser.open(PAGE) == 200 and "no-backup" in browser.text(), 420)
+            assert "mesh is degraded" in browser.text()
+            assert graphs(browser)
+            assert browser.complaints == []
+        wait_for("the alert", lambda: has_alert(inbox, "no-backup"), 420)
+        schedule_backup(reader, nas)
+        listing = f"{reader.function}meshctl --age-identity=key repository list {nas.url('home')}"
+        assert "vm1" in reader.user.ok(listing)
+        reader.type("meshctl status\n")
 
 
 @pytest.mark.long
