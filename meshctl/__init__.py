@@ -1,7 +1,3 @@
 """Build and operate a hyperconverged cluster of Linux hosts that are cabled directly to each other."""
 
-from meshctl import former
-
 __version__ = "0.5.0"
-
-former.install()

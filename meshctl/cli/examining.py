@@ -3,7 +3,6 @@
 
 import time
 from contextlib import asynccontextmanager
-from copy import copy
 from typing import TYPE_CHECKING
 
 import click
@@ -33,21 +32,8 @@ Linux repeats a lost SYN after 1 s and after 3 s, so the default allows for one 
 """
 
 
-class _Renamed(click.Option):
-    """An option whose old names are still accepted but are hidden from the help."""
-
-    def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
-        """Return the option's help entry with only its current name."""
-        shown = copy(self)
-        shown.opts = self.opts[:1]
-        return click.Option.get_help_record(shown, ctx)
-
-
 timeout_option = click.option(
     "--timeout",
-    "--patience",
-    "timeout",
-    cls=_Renamed,
     type=Seconds(0.5, 600),
     default=5.0,
     show_default=True,

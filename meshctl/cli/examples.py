@@ -40,14 +40,12 @@ SUMMARIES = {
     "colo": "Three servers in a data centre, with tenants",
 }
 """A one-line description of each example, by name."""
-_FORMER_NAMES = {"one-nic": "three-ports"}
 
 
 def example_file(name: str) -> Path:
     """Return the path of an example. Raises UsageError, which lists all examples, if the name is unknown."""
     from meshctl.errors import UsageError
 
-    name = _FORMER_NAMES.get(name, name)
     if name not in SUMMARIES:
         advice = f"Choose one of these examples:\n{columns(list(SUMMARIES.items()))}"
         raise UsageError(f"there is no example named {name!r}", advice=advice)

@@ -32,10 +32,6 @@ class QuorumState(StrEnum):
     OK = "ok"
     """A majority of the members is up, so recovery must not rewrite the service's database."""
 
-    ALONE = STANDALONE
-    HELD = OK
-    """ALONE and HELD are former names, kept for roles that were written for an earlier version."""
-
 
 @dataclass(frozen=True, slots=True)
 class QuorumStatus:

@@ -5,8 +5,8 @@ The code calls these features abilities (see `meshctl/contract/ability.py`).
 
 import importlib
 import importlib.util
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import MISSING, dataclass, fields
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from types import ModuleType
 from typing import Generic, TypeVar
 
@@ -16,22 +16,6 @@ from meshctl.contract.role_packages import package_of
 from meshctl.errors import UsageError
 
 A = TypeVar("A", bound=Ability)
-
-_FORMER_MODULES = {"maintenance": "absence", "membership": "departure"}
-_FORMER: Mapping[str, Mapping[str, str]] = {
-    "maintenance": {"blockers": "spare", "set_maintenance": "expect"},
-    "membership": {
-        "stale_members": "claims",
-        "remove_member": "forget",
-        "wait_recovered": "refill",
-        "blockers": "objections",
-        "purge_name": "strike",
-    },
-    "recovery": {"quorum_status": "standing"},
-    "status": {"known_issues": "DISEASES"},
-    "upgrade": {"daemons": "RENEWALS", "finalize": "conclude"},
-}
-"""For each optional role interface, a mapping from its current function names to those in release a7f901f."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,12 +47,11 @@ def offered(role: str, kind: type[A]) -> A | None:
 
     Raise UsageError if the module exists but contains no implementation.
     """
-    module = _module(role, kind.module) or _module(role, _FORMER_MODULES.get(kind.module, kind.module))
+    module = _module(role, kind.module)
     if module is None:
         return None
-    records = [value for value in vars(module).values() if type(value) is kind]
-    if found := records or _from_functions(module, kind):
-        return found[0]
+    if records := [value for value in vars(module).values() if type(value) is kind]:
+        return records[0]
     raise UsageError(f"{module.__name__} defines no {kind.__name__}", advice=f"See {kind.__module__} for its fields.")
 
 
@@ -79,16 +62,6 @@ def _stacked(roles: Sequence[Role], kind: type[A]) -> Iterator[tuple[Role, A | N
     uses = {name: role.needs | (record.uses if record else frozenset()) for name, (role, record) in known.items()}
     for name, below in transitive_needs({name: used & known.keys() for name, used in uses.items()}).items():
         yield (*known[name], below)
-
-
-def _from_functions(module: ModuleType, kind: type[A]) -> list[A]:
-    """Build a `kind` object from a module in the old style of release a7f901f, with plain functions and constants."""
-    former = _FORMER.get(kind.module, {})
-    names = {field.name: former.get(field.name, field.name) for field in fields(kind)}
-    found = {own: vars(module).get(name, vars(module).get(name.upper())) for own, name in names.items()}
-    given = {own: value for own, value in found.items() if value is not None}
-    needed = {field.name for field in fields(kind) if field.default is MISSING and field.default_factory is MISSING}
-    return [kind(**given)] if given and needed <= given.keys() else []
 
 
 def _module(role: str, name: str) -> ModuleType | None:

@@ -421,7 +421,3 @@ Address6 = Annotated[IPv6Address, BeforeValidator(_reject_number)]
 Network6 = Annotated[IPv6Network, BeforeValidator(_reject_number)]
 EitherInterface = Annotated[IPvAnyInterface, BeforeValidator(_reject_number)]
 EitherNetwork = Annotated[IPvAnyNetwork, BeforeValidator(_reject_number)]
-
-
-# Roles that were written for an earlier release may use these names.
-apart = pattern_parser

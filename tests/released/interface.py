@@ -86,6 +86,17 @@ def issue_names() -> list[str]:
     return sorted(line.split("`")[1] for line in issues_page().splitlines() if line.startswith("| `"))
 
 
+def link_files() -> dict[str, dict[str, str]]:
+    """Return the files that configure each host's addresses and cables, for each recorded topology."""
+    found = {}
+    for file in sorted((_HERE / "topologies").glob("*.yaml")):
+        topology = load(file)
+        (role,) = (role for role in roles_of(topology) if role.name == "links")
+        for node in topology.nodes:
+            found[f"{file.stem} {node.name}"] = {path: one.content.decode() for path, one in role.render(node).items()}
+    return found
+
+
 def describe() -> dict[str, Any]:
     """Return the interface of the meshctl in the current directory."""
     files, classes = schemas(), dict(inspect.getmembers(errors, inspect.isclass))
@@ -95,6 +106,7 @@ def describe() -> dict[str, Any]:
         "keys": {name: keys(schema, files) for name, schema in files.items()},
         "alerts": alert_names(),
         "issues": issue_names(),
+        "link_files": link_files(),
         "role_interface": {
             name: " ".join(role_interface.parameters(name)) for name in role_interface.documented_names()
         },

@@ -1,7 +1,6 @@
 """What the released versions offered still works. `interface.py` records it."""
 
 import json
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,16 +16,14 @@ RELEASES = {path.stem: json.loads(path.read_text()) for path in sorted(HERE.glob
 SCHEMAS = interface.schemas()
 WRITTEN_BY_PEOPLE = "topology.schema.json"
 
+# The manual of 0.5.0 shows none of these. The changelog names their successors.
+REMOVED = {"meshctl.contract.recovery:QuorumState.ALONE", "meshctl.contract.recovery:QuorumState.HELD"}
+REMOVED_OPTIONS = {"reboot": {"--rolling"}, **{name: {"--patience"} for name in ("status", "doctor", "metrics")}}
+
 
 @pytest.fixture(params=RELEASES)
 def released(request):
     return RELEASES[request.param]
-
-
-def recorded(part):
-    """Parametrize a test with a part of each release's interface. The earliest records lack some parts."""
-    parts = {version: one[part] for version, one in RELEASES.items() if part in one}
-    return pytest.mark.parametrize("then", parts.values(), ids=parts)
 
 
 def _missing(then, now):
@@ -34,7 +31,7 @@ def _missing(then, now):
 
 
 def test_commands_take_the_options_they_took(released) -> None:
-    assert _missing(released["options"], interface.options(root)) == {}
+    assert _missing(released["options"], interface.options(root)) == REMOVED_OPTIONS
 
 
 def test_errors_end_with_the_code_they_had(released) -> None:
@@ -54,18 +51,18 @@ def test_topology_files_may_have_the_keys_they_had_and_need_no_others(released) 
     assert {key for key in now if key.endswith("!") and key.removesuffix("!") in known} <= set(then)
 
 
-@recorded("alerts")
-def test_alerts_keep_their_names(then) -> None:
+def test_alerts_keep_their_names(released) -> None:
+    then = released["alerts"]
     assert set(then) - set(interface.alert_names()) == set()
 
 
-@recorded("issues")
-def test_known_issues_keep_their_names(then) -> None:
+def test_known_issues_keep_their_names(released) -> None:
+    then = released["issues"]
     assert set(then) - set(interface.issue_names()) == set()
 
 
-@recorded("role_interface")
-def test_roles_can_make_the_calls_that_they_made(then) -> None:
+def test_roles_can_make_the_calls_that_they_made(released) -> None:
+    then = {name: one for name, one in released["role_interface"].items() if name not in REMOVED}
     now = {name: role_interface.parameters(name) for name in then}
     assert [name for name in then if not role_interface.accepts_calls_of(then[name].split(), now[name])] == []
 
@@ -87,14 +84,13 @@ def test_changed_parameters_are_noticed(now, accepted) -> None:
     assert role_interface.accepts_calls_of(["host", "unit=", "*", "reason"], now.split()) == accepted
 
 
+def test_topology_files_give_the_hosts_the_addresses_that_they_gave(released) -> None:
+    assert all(released["link_files"].values())
+    assert interface.link_files() == released["link_files"]
+
+
 @pytest.mark.parametrize("path", sorted((HERE / "topologies").glob("*.yaml")), ids=lambda path: path.stem)
-def test_topology_files_lead_to_the_same_cluster(path: Path) -> None:
-    then, now = load(path), load(Path("topologies") / path.name)
-    assert [node.loopback for node in then.nodes] == [node.loopback for node in now.nodes]
-    if path.stem in {"dual", "ipv6-only"}:  # These examples have gained an IPv6 router, which the observer probes.
-        now = replace(now, uplink=then.uplink)
-    files = [
-        {**role.render(node)} for topology in (then, now) for role in roles_of(topology) for node in topology.nodes
-    ]
-    assert any(files)
-    assert files[: len(files) // 2] == files[len(files) // 2 :]
+def test_every_role_renders_the_topology_files(path: Path) -> None:
+    topology = load(path)
+    rendering = {role.name for role in roles_of(topology) if all(map(role.render, topology.nodes))}
+    assert rendering >= {"links", "frr", "firewall"}

@@ -71,7 +71,7 @@ def allowed_in_role(imported: str, role: str) -> bool:
 
 def test_every_module_has_a_rank() -> None:
     found = {f"{module_of(path)}." for path in FILES}
-    unranked = {module for module in found if rank(module.rstrip(".")) < 0} - {"meshctl.", "meshctl.former."}
+    unranked = {module for module in found if rank(module.rstrip(".")) < 0} - {"meshctl."}
     assert not unranked
 
 

@@ -107,8 +107,7 @@ def _from_example(options: Options, name: str, out: Path | None) -> None:
     for note in provide_user_data(example, out):
         echo(f"note: {note}", err=True)
     text = example_text(example, embed_certificates=out is None)
-    # An example that is requested by its former name also keeps its former cluster name.
-    _write_topology(options, text.replace(f"\ncluster: {example.stem}\n", f"\ncluster: {name}\n"), out)
+    _write_topology(options, text, out)
     echo("For real hosts, first edit the example's addresses, NICs and disks.", err=True)
 
 

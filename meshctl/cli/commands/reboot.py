@@ -17,9 +17,6 @@ from meshctl.cli.topology_path import topology_argument
 )
 @topology_argument
 @click.argument("named", nargs=-1, metavar="[NODE]...")
-@click.option(
-    "--rolling", is_flag=True, expose_value=False, hidden=True, help="Has no effect, because every reboot is rolling."
-)
 @click.option("--nodes", multiple=True, metavar="NODE", help="Reboot only these hosts; comma-separated or repeated.")
 @click.option(
     "--if-needed",

@@ -115,8 +115,3 @@ def _change(line: str) -> tuple[str, Change]:
         raise ValueError(f"unexpected format of a package change: {line!r}")
     name, old, new, origin = match.groups("")
     return name, Change(old, new, origin)
-
-
-# Roles that were written for an earlier release may use these names.
-look = query_upgrades
-replaced = outdated_units

@@ -195,11 +195,3 @@ def _planned_changes(lines: Sequence[str]) -> Iterator[tuple[str, str, str, str]
 def _bytes(pattern: str, text: str) -> int:
     found = re.search(pattern, text)
     return int(float(found[1].replace(",", "")) * _UNITS[found[2]]) if found else 0
-
-
-# Roles that were written for an earlier release may use these names.
-as_it_is = release_state
-as_it_would_be = upgrade_simulation
-standing = read_release_state
-prospect = simulate_upgrade
-upgrading = upgrade_script

@@ -171,7 +171,3 @@ def _with_field(stanza: str, name: str, value: str) -> str:
         return pattern.sub(lambda _found: line, stanza, count=1)
     ended = stanza if stanza.endswith("\n") else f"{stanza}\n"
     return f"{ended}{line}" + ("\n" if stanza.endswith("\n") else "")
-
-
-# Roles that were written for an earlier release may use these names.
-switched = switch_sources

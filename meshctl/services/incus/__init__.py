@@ -9,13 +9,12 @@ timeouts, because they would hang while the Incus database has no quorum.
 """
 
 import asyncio
-import importlib
 import json
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import Any, Literal, TypeVar
 from urllib.parse import quote
 
 from tenacity import AsyncRetrying, retry_if_exception, stop_after_attempt
@@ -218,26 +217,3 @@ def _resource(entry: Any, kind: str) -> Resource:
         used_by=tuple(entry["used_by"] or ()),
         description=str(entry.get("description", "")),
     )
-
-
-if not TYPE_CHECKING:
-
-    def __getattr__(name: str) -> object:
-        """Return a name that released roles import from here, although it has moved to `creation.py`."""
-        if name not in {
-            "Wanted",
-            "find_resource",
-            "network",
-            "create_resource",
-            "clear_folder",
-            "make_folder",
-            "differing",
-            "wrong_settings",
-            "correct",
-            "undeclared",
-            "refuse_other",
-            "ensure_device",
-            "add_device",
-        }:
-            raise AttributeError(name)
-        return getattr(importlib.import_module(f"{__name__}.creation"), name)

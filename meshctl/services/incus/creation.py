@@ -209,8 +209,3 @@ def add_device(name: str, wanted: Mapping[str, str]) -> list[str]:
     """Return the command that adds a device to the default profile."""
     options = [f"{key}={value}" for key, value in wanted.items() if key != "type"]
     return ["incus", "profile", "device", "add", "default", name, wanted["type"], *options]
-
-
-# Roles that were written for an earlier release may use these names.
-look = find_resource
-make = create_resource

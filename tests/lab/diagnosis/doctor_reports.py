@@ -12,7 +12,7 @@ PATIENCE = "60"
 
 
 def doctor(lab: Lab) -> dict[str, Any]:
-    done = lab.call("--output", "json", "doctor", lab.topology, "--patience", PATIENCE)
+    done = lab.call("--output", "json", "doctor", lab.topology, "--timeout", PATIENCE)
     assert done.returncode in {0, 4}, done.stderr
     report: dict[str, Any] = json.loads(done.stdout)
     return report

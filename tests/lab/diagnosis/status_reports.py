@@ -7,7 +7,7 @@ from typing import Any
 
 from tests.lab.conftest import Lab
 
-PATIENT = ("--patience", "60")
+PATIENT = ("--timeout", "60")
 """The machine may be busy with other tests; what must not hang is asked with the default."""
 
 

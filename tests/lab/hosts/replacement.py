@@ -42,9 +42,9 @@ def work(lab: Lab) -> str:
 
 def whole(lab: Lab, hosts: int = 3) -> None:
     """All layers agree: healthy by every account, so many members everywhere, HEALTH_OK."""
-    status = json.loads(lab.ok("-o", "json", "status", lab.topology, "--patience", "30"))
+    status = json.loads(lab.ok("-o", "json", "status", lab.topology, "--timeout", "30"))
     assert status["state"] == "healthy", status
-    doctor = lab.call("doctor", lab.topology, "--patience", "30")
+    doctor = lab.call("doctor", lab.topology, "--timeout", "30")
     assert doctor.returncode == 0, doctor.stdout
     assert json.loads(lab.ssh("node2", *CEPH, "health"))["status"] == "HEALTH_OK"
     assert voters(lab) == dict.fromkeys(("ceph", "northbound", "southbound", "incus"), hosts)

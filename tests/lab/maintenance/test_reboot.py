@@ -97,7 +97,7 @@ def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(cluster: 
 
 def test_nobody_gets_the_lock_while_a_host_is_away(cluster: Lab) -> None:
     """The first host by name decides between runs, and it is the one that is away."""
-    with process(cluster, "reboot", cluster.topology, "--rolling", "--nodes", "node1", "--yes") as run:
+    with process(cluster, "reboot", cluster.topology, "--nodes", "node1", "--yes") as run:
         until(lambda: host_flags(cluster, "node2") == {"node1": ["noout"]}, "the run to hold the lock", 600)
         refused = 0
         while run.poll() is None:

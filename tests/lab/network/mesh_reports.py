@@ -9,7 +9,7 @@ from tests.lab.conftest import Lab
 
 def found(lab: Lab, *layers: str) -> list[dict[str, Any]]:
     """What doctor complains about in these layers."""
-    told = lab.call("--output", "json", "doctor", lab.topology, "--patience", "60")
+    told = lab.call("--output", "json", "doctor", lab.topology, "--timeout", "60")
     return [problem for problem in json.loads(told.stdout)["problems"] if problem["layer"] in layers]
 
 

@@ -135,12 +135,12 @@ def test_a_host_that_forwards_nothing_is_no_way_round(lab: Lab) -> None:
     cable = "node1:eth1 <-> node2:eth2"
     lab.ssh("node3", "sysctl -w net.ipv4.ip_forward=0")
     try:
-        told = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--patience", "60").stdout)
+        told = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--timeout", "60").stdout)
         assert "traffic is not forwarded by node3" in str(told["margin"]["cables"][cable]["reasons"])
         message = "the host does not forward packets between the mesh cables"
         [problem] = [one for one in told["problems"] if one["what"] == message]
         follow(lab, problem)
-        told = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--patience", "60").stdout)
+        told = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--timeout", "60").stdout)
         assert told["margin"]["cables"][cable]["may_fail"]
     finally:
         lab.ssh("node3", "sysctl -w net.ipv4.ip_forward=1")

@@ -20,7 +20,7 @@ def osds(lab: Lab) -> dict[str, dict[str, Any]]:
 
 
 def known_issues(lab: Lab) -> dict[str, dict[str, str]]:
-    report = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--patience", "60").stdout)
+    report = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--timeout", "60").stdout)
     return {one["issue"]: one for one in report["issues"]}
 
 

@@ -20,7 +20,7 @@ FILE = str(TRIANGLE.source)
     ("arguments", "said"),
     [
         (("reboot", FILE), "pass --yes."),
-        (("reboot", FILE, "--rolling", "--nodes", "node1,node9", "--yes"), "there is no node node9"),
+        (("reboot", FILE, "--nodes", "node1,node9", "--yes"), "there is no node node9"),
         (("reboot", FILE, "--window", "1-5", "--yes"), "Use the format 01:00-05:00."),
         (("evacuate", FILE, "node9", "--yes"), "there is no node node9"),
         (("restore", FILE, "node9", "--yes"), "there is no node node9"),

@@ -54,7 +54,6 @@ Captured = pytest.CaptureFixture[str]
         (["verify", TRIANGLE, "--wait", "nan"], 1, "'nan' is not a number of seconds"),
         (["verify", TRIANGLE, "--wait", "inf"], 1, "inf is not in the range"),
         (["status", TRIANGLE, "--timeout", "0.1"], 1, "0.1 is not in the range"),
-        (["status", TRIANGLE, "--patience", "0.1"], 1, "0.1 is not in the range"),
         (["status", "--help"], 0, "  --timeout SECONDS "),
         (["status", TRIANGLE, "--watch", "--every", "inf"], 1, "inf is not in the range"),
         (["--output", "yaml", "validate", TRIANGLE], 1, "'yaml' is not one of"),

@@ -77,11 +77,6 @@ def test_a_terminal_is_asked_for_the_file_only_if_the_default_is_taken(tmp_path)
     assert [len(load(Path(name)).nodes) for name in ("meshctl.yaml", "ring.yaml")] == [3, 4]
 
 
-def test_a_former_name_gives_the_same_cluster(tmp_path):
-    assert on_terminal(["init", "--example", "one-nic"], "", tmp_path)[0] == 0
-    assert load(Path("meshctl.yaml")).cluster == "one-nic"
-
-
 def test_names_complete():
     items = BashComplete(root, {}, "meshctl", "_MESHCTL_COMPLETE").get_completions(["init", "--example"], "home")
     assert {item.value for item in items} == {"home", "home-lan", "homelab-single"}

@@ -66,7 +66,6 @@ def test_the_manual_has_every_command_option_and_example():
         assert all(f"\n{line}\n" in section for line in examples_of(command))
         own = [one for one in command.params if isinstance(one, click.Option) and one.expose_value]
         assert all(option.opts[0] in section for option in own)
-    assert "--rolling" not in page
 
 
 @pytest.mark.needs("groff")

@@ -1,4 +1,4 @@
-"""What roles offer beside their own contract: found by its type, also in roles that were written without records."""
+"""What roles offer beside their own contract: a record in a module, found by its type."""
 
 import importlib
 import sys
@@ -21,17 +21,6 @@ from tests.roles import golden
 KINDS = (Maintenance, Backup, Status, Membership, Recovery, Removal, Upgrade)
 TRIANGLE = golden.topology("triangle")
 
-FORMER = {
-    Maintenance: "absence: USES spare expect drain restore",
-    Backup: "backup: shared own standstill",
-    Status: "status: condition DISEASES",
-    Membership: "departure: USES claims forget refill objections leave strike",
-    Recovery: "recovery: USES standing recover",
-    Removal: "removal: USES holdings remove defaults",
-    Upgrade: "upgrade: USES PACKAGES RENEWALS unsupported conclude",
-}
-"""What the contract of a7f901f knew: modules with these functions and constants."""
-
 
 @pytest.fixture
 def write(tmp_path):
@@ -46,25 +35,15 @@ def write(tmp_path):
         del sys.modules[name]
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_functions_without_a_record_are_taken_all_of_them(write, kind):
-    file, names = FORMER[kind].split(": ")[0], FORMER[kind].split()[1:]
-    write(file, "\n".join(f"{one} = ('{one}',)" if one.isupper() else f"def {one}(): ..." for one in names))
-    record = offered("old", kind)
-    module = importlib.import_module(f"meshctl.roles.old.{file}")
-    taken = [getattr(record, field) for field in record.__dataclass_fields__]
-    assert [name for name in names if getattr(module, name) not in taken] == []
-
-
-def test_a_role_of_then_is_built_and_drained_as_it_was(write):
+def test_a_role_from_outside_is_ordered_by_what_it_needs_and_uses(write):
     write(
         "role",
         """
-from meshctl.roles.base import Role
+from meshctl.contract.role import Role
 
 class Old(Role):
     name = "old"
-    summary = "written for a7f901f"
+    summary = "a role from outside"
     needs = frozenset({"frr"})
 
     async def verify(self, cluster):
@@ -72,14 +51,13 @@ class Old(Role):
 """,
     )
     write(
-        "absence",
+        "maintenance",
         """
-from meshctl.roles.absence import GOODBYE, witness
+from meshctl.contract.maintenance import Maintenance
 
-USES = frozenset({"incus"})
+async def drain(node, host, cluster): ...
 
-async def drain(node, host, cluster):
-    assert GOODBYE and witness
+MAINTENANCE = Maintenance(uses=frozenset({"incus"}), drain=drain)
 """,
     )
     found = layers([role(TRIANGLE) for role in discover().values()], Maintenance)
@@ -90,8 +68,8 @@ async def drain(node, host, cluster):
 
 
 def test_a_module_that_offers_nothing_is_an_error(write):
-    write("absence", "async def drian(node, host, cluster): ...")
-    with pytest.raises(UsageError, match=r"old\.absence defines no Maintenance"):
+    write("maintenance", "async def drain(node, host, cluster): ...")
+    with pytest.raises(UsageError, match=r"old\.maintenance defines no Maintenance"):
         offered("old", Maintenance)
 
 
