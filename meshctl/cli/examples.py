@@ -80,7 +80,7 @@ def provide_certificate(sample: Path, out: Path | None) -> str:
     `out` is the path of the topology file. If it is None, nothing is copied, because the certificate is embedded in the
     topology. An existing certificate file is kept.
     """
-    advice = "Before you bootstrap, replace the sample with your own certificate or delete it from incus.certificates."
+    advice = "`bootstrap` refuses it, so replace it with your own certificate or delete it from incus.certificates."
     if out is None:
         return f"the topology embeds the sample client certificate {sample.name}. {advice}"
     target, pem = out.with_name(sample.name), sample.read_text(encoding="utf-8")

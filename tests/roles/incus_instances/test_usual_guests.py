@@ -106,12 +106,17 @@ def test_names_may_begin_with_a_number_but_mistyped_addresses_are_refused():
             loads(text % wrong, Path("t"))
 
 
+def hosts_with_incus(mesh, installed, debian=13):
+    hosts = [FakeHost(node.name).on("apt-cache policy incus", f"  Installed: {installed}\n") for node in mesh.nodes]
+    hosts[0].on("cat /etc/os-release", f"ID=debian\nVERSION_ID={debian}\n").on("dpkg-query *").on("test -e *")
+    return hosts
+
+
 async def test_an_oci_image_needs_an_installed_incus_7():
     mesh = load(TOPOLOGIES / "triangle.yaml")
 
     def cluster(installed):
-        policy = f"incus:\n  Installed: {installed}\n  Candidate: 7.0.2-1\n"
-        return cluster_of(mesh, [FakeHost(node.name).on("apt-cache policy incus", policy) for node in mesh.nodes])
+        return cluster_of(mesh, hosts_with_incus(mesh, installed))
 
     await require_oci(cluster("(none)"), "web")
     await require_oci(cluster("1:7.0.1-2"), "web")
@@ -121,8 +126,7 @@ async def test_an_oci_image_needs_an_installed_incus_7():
 
 async def test_an_oci_image_is_accepted_before_the_first_bootstrap_if_that_installs_incus_7():
     mesh = load(TOPOLOGIES / "triangle.yaml")
-    policy = "incus:\n  Installed: (none)\n  Candidate: 6.0.4-2\n"
-    hosts = [FakeHost(node.name).on("apt-cache policy incus", policy) for node in mesh.nodes]
+    hosts = hosts_with_incus(mesh, "(none)", debian=12)
     await require_oci(cluster_of(load(TOPOLOGIES / "three-pcs.yaml"), hosts), "web")
     with pytest.raises(RefusedError) as refusal:
         await require_oci(cluster_of(mesh, hosts), "web")

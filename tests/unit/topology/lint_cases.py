@@ -108,8 +108,10 @@ CASES = {
     "instance-acls": filtered("", names="wbe"),
     "acl-on-bridge": filtered("ingress: [{action: allow, source: '@external'}]"),
     "acl-source": filtered("ingress: [{action: allow, source: '@internal'}]", "address: 10.20.1.1/24"),
-    "acl-egress": filtered("egress: [{action: allow}]", "type: ovn"),
-    "acl-option": filtered("").replace(
+    "acl-egress": filtered("egress: [{action: allow, destination: 0.0.0.0/0}]", "type: ovn"),
+    "acl-option": filtered("", "type: lan, config: {security.acls: web}"),
+    "acl-names": filtered("ingress: [{action: allow, source: wbe}]", "type: ovn"),
+    "acl-dhcp": filtered("").replace(
         "networks: {eth0: {network: home, acls: [web]}}",
         "devices: {eth0: {type: nic, network: home, security.acls: web}}",
     ),
@@ -177,7 +179,10 @@ CASES = {
     "certificate-projects": tenant(
         "shop: {pools: [remote]}", f"eve: {{certificate: {json.dumps(PEM)}, projects: [shap]}}"
     ),
-    "authorization-scriptlet": TRIANGLE + "incus: {oidc: {issuer: 'https://login.example.net', client: incus}}\n",
+    "authorization-scriptlet": TRIANGLE + "incus: {authorization: certificates, users: {ben: {}}}\n",
+    "oidc-without-scriptlet": TRIANGLE
+    + "incus: {authorization: certificates, oidc: {issuer: 'https://login.example.net', client: incus}}\n",
+    "sample-certificate": tenant("shop: {pools: [remote]}", f"anna: {{certificate: {TOPOLOGIES / 'anna.crt'}}}"),
     "certificate-valid": tenant("shop: {pools: [remote]}", "eve: {certificate: '-----BEGIN PRIVATE KEY-----'}"),
     "certificate-file": tenant("shop: {pools: [remote]}", "eve: {certificate: eve.crt, projects: [shop]}"),
     "disk-without-lvm": TRIANGLE.replace("[/dev/sdb]", "[{path: /dev/sdb, mode: raw, encrypted: true}]", 1),

@@ -296,7 +296,6 @@ def test_a_doubtful_image_alias_is_a_warning(arguments, message, tmp_path):
         ("6.0", "web", True),
         ("7.0", "@internal", False),
         ("7.0", "web", False),
-        ("7.0", "misspelt", True),
     ],
 )
 def test_incus_7_matches_the_source_of_an_acl_rule_on_all_hosts(series, source, is_reported, tmp_path):

@@ -44,16 +44,23 @@ BOND0 = "management_nic: bond0, bond: "
 
 FIXES = [
     Fix("accepted-risk", "did you mean 'no-backup'?", {"no-backups": "no-backup"}),
-    Fix("acl-egress", 'add `destination: "@external"`', {"allow}": 'allow, destination: "@external"}'}),
+    Fix("acl-egress", "delete its destination", {", destination: 0.0.0.0/0": ""}),
+    Fix(
+        "acl-egress",
+        "use a copy of web",
+        {"acls: {web:": "acls: {lan: {egress: [{action: allow}]}, web:", "home, acls: [web]": "home, acls: [lan]"},
+        filtered("egress: [{action: allow}]").replace("networks: {home:", "networks: {own: {acls: [web]}, home:"),
+    ),
+    Fix("acl-names", "no ACL wbe; known: web", {"wbe": "10.20.1.9"}),
     Fix("acl-on-bridge", "write addresses or prefixes", {"@external": "192.0.2.0/24,fd00::1,192.0.2.5-192.0.2.9"}),
     Fix("acl-on-bridge", "write `action: allow`", {"-stateless": ""}, filtered("egress: [{action: allow-stateless}]")),
     Fix(
-        "acl-option",
+        "acl-dhcp",
         "write `networks: {eth0: {network: home, acls: [web]}}`",
         {"devices: {eth0: {type: nic, ": "networks: {eth0: {", "security.acls: web": "acls: [web]"},
     ),
     Fix(
-        "acl-option",
+        "acl-names",
         "no ACL wbe; known: web",
         {"wbe": "web"},
         f"{TRIANGLE}incus: {{acls: {{web: {{}}}}, profiles: {{p: {{devices: {{e: {{security.acls: wbe}}}}}}}}}}\n",
@@ -64,6 +71,7 @@ FIXES = [
         {", config: {security.acls: web}": ""},
         filtered("", "type: lan, config: {security.acls: web}"),
     ),
+    Fix("acl-source", "set `incus_series: 7.0`", {END: "incus_series: 7.0\n"}),
     Fix("acl-source", 'write `source: "10.20.1.0/24"`', {"@internal": "10.20.1.0/24"}),
     Fix(
         "acl-source",
@@ -88,7 +96,9 @@ FIXES = [
     Fix("affinity-twice", "either the disk or its device class", {", primary_affinity: 0.5": ""}),
     Fix("age-recipient", "not a valid age recipient", {f"age1{'q' * 58}": AGE}),
     Fix("announced-prefixes", "overlaps mesh.loopbacks", {"10.50.9.0/25": "198.51.100.0/24"}),
-    Fix("authorization-scriptlet", "`authorization: scriptlet`", {"{oidc": "{authorization: scriptlet, oidc"}),
+    Fix("authorization-scriptlet", "delete `authorization: certificates`", {"authorization: certificates, ": ""}),
+    Fix("oidc-without-scriptlet", "delete `authorization: certificates`", {"authorization: certificates, ": ""}),
+    Fix("sample-certificate", "or delete the entry", {"  certificates:": "  # certificates:"}),
     Fix("backup-destination", "write `to: restic:/mnt`", {"to: /mnt": "to: restic:/mnt"}),
     Fix("backup-remote", "add `rclone_config: rclone.conf`", {"{to:": "{rclone_config: rclone.conf, to:"}),
     Fix("backup-without-recipient", "add the public key", {END: f"secrets: {{age_recipients: [{AGE}]}}\n"}),
