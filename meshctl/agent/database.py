@@ -116,7 +116,7 @@ OR key LIKE 'volatile.%last_state.%' OR key LIKE 'volatile.%.hwaddr'
 OR key IN ('volatile.evacuate.origin', 'volatile.uuid', 'limits.memory', 'limits.cpu', 'migration.stateful')
 OR key IN ('security.secureboot', '{marks.BOOT_STATE}') ORDER BY apply_order"""
 _SETTINGS_OF_DEVICES = """(key IN ('pool', 'network', 'source', 'path', 'ipv4.address', 'ipv6.address', 'hwaddr')
-OR key = 'readonly' OR key LIKE 'security.acls%')"""
+OR key IN ('readonly', 'size.state') OR key LIKE 'security.acls%')"""
 _DEVICES = f"""SELECT instance_id, name, type, apply_order, COALESCE(key, ''), COALESCE(value, '') FROM (
 SELECT instance_id, name, type, key, value, apply_order FROM instances_profiles
 JOIN profiles_devices d USING (profile_id)
