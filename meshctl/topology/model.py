@@ -313,7 +313,7 @@ class Topology(Settings):
     @property
     def timers(self) -> dict[str, Timer]:
         """The configured scheduled jobs, by topology key, in the order in which the hosts run them."""
-        timers = {**self.backup_timers, "renewal": self.renewal, "reboot": self.reboot}
+        timers = {**self.backup_timers, "reboot": self.reboot}
         return {name: timer for name, timer in timers.items() if timer}
 
     @property

@@ -212,7 +212,7 @@ DIRECTIONS = (
             Use(
                 protocol="TCP",
                 port=str(SSH),
-                purpose="SSH between the hosts, if `reboot`, `backup`, `renewal` or `monitoring` is set",
+                purpose="SSH between the hosts, if `reboot`, `backup` or `monitoring` is set",
                 closed="mesh",
                 only_with="hosts_run_meshctl",
             ),

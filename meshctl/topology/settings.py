@@ -166,13 +166,13 @@ class Smoke(Section):
 
 
 class Secrets(Section):
-    """The encryption of the CA's private key in the operator's state directory."""
+    """The encryption of backups, and of a CA key in the operator's state directory."""
 
     age_recipients: list[AgeRecipient] = Field(
         default_factory=list,
         max_length=20,
-        description="The age or SSH public keys of the operators who may issue certificates. The CA key is encrypted "
-        "to them with age. If the list is empty, the key is stored unencrypted with mode 0600.",
+        description="The age or SSH public keys of the operators. Backups are encrypted to them with age, and so is "
+        "the key of your own CA. If the list is empty, that key is stored unencrypted with mode 0600.",
     )
 
 
