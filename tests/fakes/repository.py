@@ -6,12 +6,13 @@ import io
 import json
 import os
 import shutil
+import struct
 import subprocess
 import tarfile
 import tempfile
 from dataclasses import asdict, dataclass
 from datetime import datetime
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 
 import pyrage
@@ -94,6 +95,19 @@ def ext4_image(files, size="12M", *options):
         program = shutil.which("mkfs.ext4", path=f"{os.environ['PATH']}:/usr/sbin")
         subprocess.check_output([program, "-q", *options, "-d", "root", "disk", size], cwd=scratch)
         return Path(scratch, "disk").read_bytes()
+
+
+def crashed_machine_disk(path, content):
+    """Return a partitioned disk on which only the journal has the content of a file, which must fit into one block."""
+    with tempfile.TemporaryDirectory() as scratch:
+        Path(scratch, "part").write_bytes(ext4_image({path: bytes(len(content))}, "8M", "-b", "1024"))
+        Path(scratch, "block").write_bytes(content.ljust(1024))
+        debugfs = partial(subprocess.check_output, cwd=scratch, text=True, stderr=subprocess.DEVNULL)
+        block = debugfs(["/usr/sbin/debugfs", "-R", f"bmap {path} 0", "part"]).strip()
+        debugfs(["/usr/sbin/debugfs", "-wf-", "part"], input=f"jo\njw -b {block} block\njc\n")
+        partition = Path(scratch, "part").read_bytes()
+    entry = struct.pack("<4xB3xII", 0x83, 2048, len(partition) // 512)
+    return (bytes(446) + entry.ljust(64, b"\0") + b"\x55\xaa").ljust(1 << 20, b"\0") + partition
 
 
 def overwrite(file, offset):

@@ -8,6 +8,8 @@ import struct
 import subprocess
 from typing import IO
 
+from meshctl.backup.worker import sandbox
+from meshctl.backup.worker.events import TaskError
 from meshctl.errors import UsageError
 
 _SECTOR = 512
@@ -36,15 +38,16 @@ def apply_diff(disk: IO[bytes], content: bytes) -> None:
 def copy_file(disk: IO[bytes], path: str, out: IO[bytes]) -> bool:
     """Copy a regular file from the first partition that contains it, and return whether the file was found.
 
-    The journal of each file system is replayed first.
+    `disk` is a temporary file. The journal of each file system is replayed first.
     """
     disk.flush()
-    name, quoted = f"/proc/self/fd/{disk.fileno()}", '"{}"'.format(path.replace('"', '""'))
+    sandbox.lend(disk)
+    name, quoted = sandbox.path_of(disk), '"{}"'.format(path.replace('"', '""'))
     for start in (b"0", *_run(disk, "partx", "-rgo", "START", name).stdout.split()):
         device = f"{name}?offset={int(start) * _SECTOR}"
         if _run(disk, "debugfs", "-cR", "stats -h", device).stdout:
             replay = _run(disk, "e2fsck", "-y", "-E", "journal_only", device)
-            if replay.returncode > _CORRECTED:
+            if replay.returncode not in range(_CORRECTED + 1):
                 reason = " ".join((replay.stderr + replay.stdout).decode(errors="replace").split())[:400]
                 advice = "Omit the path to extract the whole disk, and repair its file system."
                 raise UsageError(f"the journal cannot be replayed: {reason}", advice=advice)
@@ -70,16 +73,11 @@ def _finish_copy(path: str, inode: bytes, result: "subprocess.CompletedProcess[b
 
 
 def _run(disk: IO[bytes], *argv: str, out: IO[bytes] | None = None) -> "subprocess.CompletedProcess[bytes]":
-    environment = {"PATH": f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin", "LC_ALL": "C"}
     try:
-        return subprocess.run(
-            argv,
-            stdout=out or subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            pass_fds=[disk.fileno()],
-            env=environment,
-            check=False,
+        return sandbox.run(argv, disk, out=out)
+    except TaskError as error:
+        advice = (
+            "Reading a disk image needs Linux 5.13 and the packages e2fsprogs, util-linux and libseccomp2. "
+            "Without them, omit the path to extract the whole disk."
         )
-    except FileNotFoundError:
-        advice = "apt-get install e2fsprogs util-linux"
-        raise UsageError(f"reading a disk image requires {argv[0]}, which is not installed", advice=advice) from None
+        raise UsageError(str(error), advice=advice) from None

@@ -11,14 +11,13 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Any, cast
 
-from . import buckets, cephfs, ext4
+from . import buckets, cephfs, debugfs, ext4, guest_files
 from .changes import SEGMENT
 from .events import CHUNK, Output, TaskError, report
 from .plain import STREAM
 from .restic import Restic
 from .segments import StoredDisk
 
-_LINKS = 40
 _TYPES = {stat.S_IFREG: tarfile.REGTYPE, stat.S_IFDIR: tarfile.DIRTYPE, stat.S_IFLNK: tarfile.SYMTYPE}
 
 Entry = tuple[tarfile.TarInfo, Callable[[], IO[Any]]]
@@ -28,7 +27,7 @@ Entry = tuple[tarfile.TarInfo, Callable[[], IO[Any]]]
 def _resolve(root: Path, path: str) -> Path | None:
     """Follow symbolic links as the guest would, so that none leads to the files of this machine."""
     found, pending, links = root, path.split("/")[::-1], 0
-    while pending and links < _LINKS:
+    while pending and links < guest_files.LINKS:
         name = pending.pop()
         candidate = (found if found == root else found.parent) if name == ".." else found / name
         if candidate.is_symlink():
@@ -118,9 +117,24 @@ def _row(info: tarfile.TarInfo) -> dict[str, Any]:
     return {"name": info.name[2:], "type": kind, "size": info.size, "time": int(info.mtime), "target": info.linkname}
 
 
-def _from_directory(root: Path | None, path: str, *, listing: bool) -> Any:
-    found = root and _resolve(root, path)
+def _from_directory(root: Path, path: str, *, listing: bool) -> Any:
+    found = _resolve(root, path)
     return _deliver(_walk(found, 1 if listing else -1), listing=listing) if found else None
+
+
+def _inodes(reader: debugfs.Reader, top: debugfs.Inode, depth: int) -> Iterator[Entry]:
+    for name, inode in guest_files.walk(reader, top, depth):
+        if kind := _TYPES.get(inode.kind):
+            info = tarfile.TarInfo(name)
+            info.type, info.mode, info.mtime, info.linkname = kind, inode.mode, inode.mtime, inode.target
+            info.size = inode.size if info.isreg() else 0
+            yield info, partial(reader.open, inode)
+
+
+def _from_file_system(reader: debugfs.Reader, top: str, path: str, *, listing: bool) -> Any:
+    root = guest_files.resolve(reader, reader.inode(debugfs.ROOT), top)
+    found = root and guest_files.resolve(reader, root, path)
+    return _deliver(_inodes(reader, found, 1 if listing else -1), listing=listing) if found else None
 
 
 def _from_disk(disk: ext4.Blocks, top: str, path: str, *, listing: bool) -> Any:
@@ -130,8 +144,8 @@ def _from_disk(disk: ext4.Blocks, top: str, path: str, *, listing: bool) -> Any:
         if not partitions:
             raise TaskError("the disk has no ext2, ext3 or ext4 file system; omit the path to extract the whole disk")
         for partition in reversed(partitions):  # /boot usually precedes the root file system.
-            with ext4.mounted(partition) as root:
-                if (result := _from_directory(_resolve(root, top), path, listing=listing)) is not None:
+            with ext4.opened(partition) as reader:
+                if (result := _from_file_system(reader, top, path, listing=listing)) is not None:
                     return result
     return None
 

@@ -1,16 +1,14 @@
-"""Mount the ext2, ext3 and ext4 file systems of a saved disk, and download only the blocks that are read."""
+"""Open the ext2, ext3 and ext4 file systems of a saved disk, and download only the blocks that are read."""
 
 import multiprocessing
 import os
-import shutil
 import stat
-import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Protocol
 
-from . import fuse_server, mounts
+from . import debugfs, fuse_server, mounts, sandbox
 from .events import TaskError
 from .restic import STALL
 
@@ -31,7 +29,7 @@ class Blocks(Protocol):
 class _Overlay(fuse_server.FileSystem):
     """A directory in which the file N is the disk from its sector N on. Writes stay in memory."""
 
-    cached = True  # fuse2fs reads one block at a time.
+    cached = True  # debugfs reads one block at a time.
 
     def __init__(self, disk: Blocks) -> None:
         self._disk = disk
@@ -71,28 +69,29 @@ class _Overlay(fuse_server.FileSystem):
         return len(data)
 
 
-def _run(*argv: object) -> "subprocess.CompletedProcess[str]":
-    return subprocess.run(list(map(str, argv)), capture_output=True, text=True, timeout=STALL, check=False)
+def _partition_starts(file: Path) -> list[str]:
+    """Return the first sector of each partition."""
+    with file.open("rb") as disk:
+        listed = sandbox.run(["partx", "-rgo", "START", sandbox.path_of(disk)], disk, timeout=STALL).stdout
+    return [str(int(start)) for start in listed.split()]
 
 
 @contextmanager
 def partitions(disk: Blocks) -> Iterator[list[Path]]:
     """Yield a file for each ext file system. Another process serves them, or a killed task would wait for itself.
 
-    Raises TaskError at the end if any read of the disk has failed. fuse2fs turns such an error into a short file or
+    Raises TaskError at the end if any read of the disk has failed. debugfs may turn such an error into a short file or
     zeros, and partx into a disk without partitions, so no result of the block can be trusted.
     """
-    if lacking := [name for name in ("partx", "e2fsck", "fuse2fs") if not shutil.which(name)]:
-        raise TaskError(f"{lacking[0]} is not installed")
     overlay = _Overlay(disk)
-    with mounts.mount_point() as point:
-        serve = fuse_server.server(overlay, point, parallel=1)
+    with mounts.hidden_mount_point() as point:
+        serve = fuse_server.server(overlay, point, parallel=1, for_other_users=os.geteuid() == 0)
         server = multiprocessing.get_context("fork").Process(target=lambda: (os.dup2(2, 1), serve()))
         server.start()
         if not mounts.wait_for_mount(point, server.is_alive):
             raise TaskError("FUSE cannot mount; check that /dev/fuse exists")
         whole = disk.read(_MAGIC_OFFSET, 2) == _MAGIC
-        starts = ["0"] if whole else _run("partx", "-rgo", "START", point / "0").stdout.split()
+        starts = ["0"] if whole else _partition_starts(point / "0")
         try:
             yield [point / start for start in starts if disk.read(int(start) * _SECTOR + _MAGIC_OFFSET, 2) == _MAGIC]
         finally:
@@ -103,12 +102,12 @@ def partitions(disk: Blocks) -> Iterator[list[Path]]:
 
 
 @contextmanager
-def mounted(partition: Path) -> Iterator[Path]:
-    """Yield the root of a file system, after its journal has been replayed."""
-    if (replay := _run("e2fsck", "-p", "-E", "journal_only", partition)).returncode > _CORRECTED:
-        raise TaskError(f"the journal cannot be replayed: {' '.join((replay.stderr + replay.stdout).split())[:400]}")
-    with (
-        mounts.mount_point() as point,
-        mounts.served(["fuse2fs", str(partition), str(point), "-f", "-o", "ro,fakeroot,nosuid,nodev"], point),
-    ):
-        yield point
+def opened(file: Path) -> Iterator[debugfs.Reader]:
+    """Yield a reader of a file system, after its journal has been replayed."""
+    with file.open("rb") as partition:
+        argv = ["e2fsck", "-p", "-E", "journal_only", sandbox.path_of(partition)]
+        if (replay := sandbox.run(argv, partition, timeout=STALL)).returncode not in range(_CORRECTED + 1):
+            reason = " ".join((replay.stderr + replay.stdout).decode(errors="replace").split())[:400]
+            raise TaskError(f"the journal cannot be replayed: {reason}")
+        with debugfs.reading(partition) as reader:
+            yield reader

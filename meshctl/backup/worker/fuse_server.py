@@ -106,13 +106,15 @@ class _Requests:
         _answer(self._files.release, handle)
 
 
-def server(files: FileSystem, point: Path, *, parallel: int) -> Callable[[], None]:
+def server(files: FileSystem, point: Path, *, parallel: int, for_other_users: bool = False) -> Callable[[], None]:
     """Return a function that answers up to `parallel` requests at once, until the file system is unmounted."""
     if pyfuse3 is None:
         raise TaskError("python3-pyfuse3 is not installed")
 
+    options = {"fsname=meshctl", "allow_other"} if for_other_users else {"fsname=meshctl"}
+
     def serve() -> None:
-        pyfuse3.init(type("Requests", (_Requests, pyfuse3.Operations), {})(files), str(point), {"fsname=meshctl"})
+        pyfuse3.init(type("Requests", (_Requests, pyfuse3.Operations), {})(files), str(point), options)
         try:
             trio.run(pyfuse3.main, 1, parallel)
         finally:

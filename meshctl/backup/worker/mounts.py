@@ -26,16 +26,27 @@ def _unmount(point: Path) -> None:
 
 
 @contextmanager
-def mount_point() -> Iterator[Path]:
+def mount_point(parent: str | None = None) -> Iterator[Path]:
     """Yield an empty directory. It is never deleted recursively, because a file system may still be mounted on it."""
     if not shutil.which("fusermount"):
         raise TaskError("fusermount is not installed")
-    point = Path(tempfile.mkdtemp(prefix="meshctl-mount-"))
+    point = Path(tempfile.mkdtemp(prefix="meshctl-mount-", dir=parent))
     try:
         yield point
     finally:
         _unmount(point)
         point.rmdir()
+
+
+@contextmanager
+def hidden_mount_point() -> Iterator[Path]:
+    """Yield a mount point in a private directory. Another user reaches its files only through an open descriptor."""
+    parent = tempfile.mkdtemp(prefix="meshctl-hidden-")
+    try:
+        with mount_point(parent) as point:
+            yield point
+    finally:
+        Path(parent).rmdir()
 
 
 def wait_for_mount(point: Path, is_alive: Callable[[], bool]) -> bool:

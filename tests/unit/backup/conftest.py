@@ -29,8 +29,8 @@ def _private_directories(tmp_path, monkeypatch):
 
 @pytest.fixture
 def fuse():
-    if not (shutil.which("fuse2fs") and os.access("/dev/fuse", os.W_OK)):
-        pytest.skip("fuse2fs cannot run")
+    if not (shutil.which("fusermount") and os.access("/dev/fuse", os.W_OK)):
+        pytest.skip("FUSE cannot mount")
 
 
 @pytest.fixture
