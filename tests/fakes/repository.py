@@ -100,7 +100,7 @@ def ext4_image(files, size="12M", *options):
 def crashed_machine_disk(path, content):
     """Return a partitioned disk on which only the journal has the content of a file, which must fit into one block."""
     with tempfile.TemporaryDirectory() as scratch:
-        Path(scratch, "part").write_bytes(ext4_image({path: bytes(len(content))}, "8M", "-b", "1024"))
+        Path(scratch, "part").write_bytes(ext4_image({path: b"-" * len(content)}, "8M", "-b", "1024"))
         Path(scratch, "block").write_bytes(content.ljust(1024))
         debugfs = partial(subprocess.check_output, cwd=scratch, text=True, stderr=subprocess.DEVNULL)
         block = debugfs(["/usr/sbin/debugfs", "-R", f"bmap {path} 0", "part"]).strip()

@@ -6,13 +6,17 @@ import os
 import re
 import struct
 import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
 from typing import IO
 
 from meshctl.backup.worker import sandbox
 from meshctl.backup.worker.events import TaskError
 from meshctl.errors import UsageError
 
-_SECTOR = 512
+_SECTOR, _CHUNK = 512, 1 << 18
 _CORRECTED = 3
 """The highest exit code with which e2fsck has left no errors."""
 
@@ -35,28 +39,62 @@ def apply_diff(disk: IO[bytes], content: bytes) -> None:
             disk.write(diff.read(length))
 
 
-def copy_file(disk: IO[bytes], path: str, out: IO[bytes]) -> bool:
+def copy_file(disk: IO[bytes], path: str, out: IO[bytes], scratch: Path) -> bool:
     """Copy a regular file from the first partition that contains it, and return whether the file was found.
 
-    `disk` is a temporary file. The journal of each file system is replayed first.
+    `disk` is a temporary file, and `scratch` a directory for another one.
     """
     disk.flush()
     sandbox.lend(disk)
-    name, quoted = sandbox.path_of(disk), '"{}"'.format(path.replace('"', '""'))
-    for start in (b"0", *_run(disk, "partx", "-rgo", "START", name).stdout.split()):
-        device = f"{name}?offset={int(start) * _SECTOR}"
-        if _run(disk, "debugfs", "-cR", "stats -h", device).stdout:
-            replay = _run(disk, "e2fsck", "-y", "-E", "journal_only", device)
-            if replay.returncode not in range(_CORRECTED + 1):
-                reason = " ".join((replay.stderr + replay.stdout).decode(errors="replace").split())[:400]
-                advice = "Omit the path to extract the whole disk, and repair its file system."
-                raise UsageError(f"the journal cannot be replayed: {reason}", advice=advice)
-            inode = _run(disk, "debugfs", "-R", f"stat {quoted}", device).stdout
+    listed = _run(disk, "partx", "-rgo", "START,SECTORS", sandbox.path_of(disk)).stdout.splitlines()
+    extents = [[int(sectors) * _SECTOR for sectors in line.split()] for line in listed]
+    quoted = '"{}"'.format(path.replace('"', '""'))
+    for start, size in ((0, os.fstat(disk.fileno()).st_size), *extents):
+        with _replayed(disk, start, size, scratch) as (file, device):
+            inode = _run(file, "debugfs", "-R", f"stat {quoted}", device).stdout
             if b"Type: regular" in inode:
-                result = _run(disk, "debugfs", "-R", f"cat {quoted}", device, out=out)
-                _finish_copy(path, inode, result, out)
+                _finish_copy(path, inode, _run(file, "debugfs", "-R", f"cat {quoted}", device, out=out), out)
                 return True
     return False
+
+
+@contextmanager
+def _replayed(disk: IO[bytes], start: int, size: int, scratch: Path) -> Iterator[tuple[IO[bytes], str]]:
+    """Yield the file that has a partition with its journal replayed, and the partition's name for debugfs.
+
+    e2fsck forgets the offset after it has replayed a journal, and then fails. Such a partition gets a file of its own.
+    """
+    device = f"{sandbox.path_of(disk)}?offset={start}"
+    if b"needs_recovery" not in _run(disk, "debugfs", "-cR", "features", device).stdout:
+        yield disk, device
+    elif start == 0:
+        yield disk, _replay_journal(disk)
+    else:
+        with tempfile.TemporaryFile(dir=scratch) as partition:
+            _copy_without_holes(disk, start, size, partition)
+            sandbox.lend(partition)
+            yield partition, _replay_journal(partition)
+
+
+def _copy_without_holes(disk: IO[bytes], start: int, size: int, partition: IO[bytes]) -> None:
+    disk.seek(start)
+    while data := disk.read(min(_CHUNK, size - partition.tell())):
+        if data == bytes(len(data)):
+            partition.seek(len(data), os.SEEK_CUR)
+        else:
+            partition.write(data)
+    partition.truncate()
+    partition.flush()
+
+
+def _replay_journal(partition: IO[bytes]) -> str:
+    """Return the name of the partition for debugfs."""
+    replay = _run(partition, "e2fsck", "-y", "-E", "journal_only", sandbox.path_of(partition))
+    if replay.returncode not in range(_CORRECTED + 1):
+        reason = " ".join((replay.stderr + replay.stdout).decode(errors="replace").split())[-400:]
+        advice = "Omit the path to extract the whole disk, and repair its file system."
+        raise UsageError(f"the journal cannot be replayed: {reason}", advice=advice)
+    return sandbox.path_of(partition)
 
 
 def _finish_copy(path: str, inode: bytes, result: "subprocess.CompletedProcess[bytes]", out: IO[bytes]) -> None:

@@ -59,7 +59,7 @@ class Extraction:
             found = self._disk(item, out)
         else:
             with tempfile.TemporaryFile(dir=self.scratch) as disk:
-                found = self._disk(item, disk) and disk_files.copy_file(disk, inside, out)
+                found = self._disk(item, disk) and disk_files.copy_file(disk, inside, out, self.scratch)
             advice += " For LVM or a file system other than ext4, omit the path to extract the whole disk."
         if not found:
             raise UsageError(f"the {item} has no file {path} in this archive", advice=advice)

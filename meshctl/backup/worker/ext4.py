@@ -107,7 +107,7 @@ def opened(file: Path) -> Iterator[debugfs.Reader]:
     with file.open("rb") as partition:
         argv = ["e2fsck", "-p", "-E", "journal_only", sandbox.path_of(partition)]
         if (replay := sandbox.run(argv, partition, timeout=STALL)).returncode not in range(_CORRECTED + 1):
-            reason = " ".join((replay.stderr + replay.stdout).decode(errors="replace").split())[:400]
+            reason = " ".join((replay.stderr + replay.stdout).decode(errors="replace").split())[-400:]
             raise TaskError(f"the journal cannot be replayed: {reason}")
         with debugfs.reading(partition) as reader:
             yield reader

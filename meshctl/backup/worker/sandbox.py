@@ -33,11 +33,19 @@ _ALLOWED_CALLS = """
 access arch_prctl brk close close_range dup dup2 dup3 execve exit exit_group faccessat faccessat2 fadvise64 fallocate
 fcntl fdatasync fstat fstatfs fsync futex getcwd getegid geteuid getgid getpid getrandom getrusage gettid gettimeofday
 clock_gettime time getuid lseek lstat madvise mmap mprotect mremap munmap newfstatat pread64 pwrite64 read readlink
-readlinkat readv rseq rt_sigaction rt_sigprocmask rt_sigreturn set_robust_list set_tid_address stat statfs statx sysinfo
-uname write writev
+readlinkat readv rseq rt_sigaction rt_sigprocmask rt_sigreturn sched_getaffinity
+set_robust_list set_tid_address stat statfs statx sysinfo uname write writev
 """
-_OPENING_CALLS = {"open": 1, "openat": 2}
-"""The calls that open a file, with the position of their flags. Landlock before Linux 6.2 does not restrict O_TRUNC."""
+_CLONE_THREAD = 0x10000
+_RESTRICTED_CALLS = {
+    "open": (1, os.O_TRUNC, 0),
+    "openat": (2, os.O_TRUNC, 0),
+    "clone": (0, _CLONE_THREAD, _CLONE_THREAD),
+}
+"""For each of these calls, the position of an argument, a mask, and the value that the masked argument must have.
+
+Landlock before Linux 6.2 does not restrict O_TRUNC. e2fsck needs threads, but a new process could outlive it.
+"""
 
 
 class _Comparison(ctypes.Structure):
@@ -66,6 +74,14 @@ def _system_call(number: int, *arguments: int | bytes) -> int:
     return _checked(_library("libc.so.6").syscall(*words))
 
 
+def _allow(ruleset: int, path: str, access: int) -> None:
+    descriptor = os.open(path, os.O_PATH)
+    try:
+        _system_call(_ADD_RULE, ruleset, _PATH_BENEATH, struct.pack("=Qi", access, descriptor), 0)
+    finally:
+        os.close(descriptor)
+
+
 @contextmanager
 def _file_rules(disk: int) -> Iterator[int]:
     """Yield a Landlock ruleset."""
@@ -76,13 +92,10 @@ def _file_rules(disk: int) -> Iterator[int]:
             f"a guest's file system is read only under Landlock, which this kernel lacks ({error})"
         ) from None
     try:
-        _system_call(_ADD_RULE, ruleset, _PATH_BENEATH, struct.pack("=Qi", _READ_FILE | _WRITE_FILE, disk), 0)
+        _allow(ruleset, f"/proc/self/fd/{disk}", _READ_FILE | _WRITE_FILE)
+        _allow(ruleset, os.devnull, _READ_FILE | _WRITE_FILE)
         for path in (one for one in _SYSTEM if Path(one).exists()):
-            parent = os.open(path, os.O_PATH)
-            try:
-                _system_call(_ADD_RULE, ruleset, _PATH_BENEATH, struct.pack("=Qi", _READ_FILE | _EXECUTE, parent), 0)
-            finally:
-                os.close(parent)
+            _allow(ruleset, path, _READ_FILE | _EXECUTE)
         yield ruleset
     finally:
         os.close(ruleset)
@@ -97,10 +110,10 @@ def _call_filter() -> ctypes.c_void_p:
     for name in _ALLOWED_CALLS.split():
         number = seccomp.seccomp_syscall_resolve_name(name.encode())
         _checked(seccomp.seccomp_rule_add_array(context, _ALLOW, number, 0, None))
-    for name, position in _OPENING_CALLS.items():
+    for name, (position, mask, value) in _RESTRICTED_CALLS.items():
         number = seccomp.seccomp_syscall_resolve_name(name.encode())
-        without_truncation = _Comparison(position, _Comparison.MASKED_EQUAL, os.O_TRUNC, 0)
-        _checked(seccomp.seccomp_rule_add_array(context, _ALLOW, number, 1, ctypes.byref(without_truncation)))
+        condition = _Comparison(position, _Comparison.MASKED_EQUAL, mask, value)
+        _checked(seccomp.seccomp_rule_add_array(context, _ALLOW, number, 1, ctypes.byref(condition)))
     return context
 
 

@@ -15,7 +15,7 @@ from tests.fakes.repository import crashed_machine_disk, ext4_image
 def test_a_file_has_its_exact_length(tmp_path, options, content):
     (tmp_path / "disk").write_bytes(ext4_image({"file": content}, "8M", *options))
     with (tmp_path / "disk").open("r+b") as disk, (tmp_path / "out").open("wb") as out:
-        assert copy_file(disk, "/file", out)
+        assert copy_file(disk, "/file", out, tmp_path)
     assert (tmp_path / "out").read_bytes() == content
 
 
@@ -24,7 +24,7 @@ def copy_as(user, image):
     os.setuid(user)
     with tempfile.TemporaryFile(dir="/tmp") as disk, tempfile.TemporaryFile(dir="/tmp") as out:
         disk.write(image)
-        assert copy_file(disk, "/a", out)
+        assert copy_file(disk, "/a", out, "/tmp")
         return os.pread(out.fileno(), 99, 0), os.fstat(disk.fileno()).st_uid
 
 

@@ -21,6 +21,8 @@ print "chmod " if chmod(0666, $secret);
 print "environment " if open($file, "<", "/proc/$parent/environ");
 print "signal " if kill(0, $parent);
 print "socket " if socket($file, 1, 1, 0);
+print "fork " if defined(my $child = fork);
+exit if defined $child && !$child;
 print "delete " if unlink($secret);
 print join(" ", $<, keys %ENV);
 """
