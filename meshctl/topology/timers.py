@@ -141,7 +141,9 @@ class BackupTimer(Timer):
         None, description="A file with the login for S3 or a rest-server, as `AWS_…=` or `RESTIC_REST_…=` lines."
     )
     ssh_key: FileName | None = Field(None, description="A file with the private key for SFTP, without a passphrase.")
-    known_hosts: FileName | None = Field(None, description="A file with the host key of the SFTP server.")
+    known_hosts: FileName | None = Field(
+        None, description="A file with the host key of the SFTP server, also for an rclone remote."
+    )
     ca_certificate: FileName | None = Field(
         None, description="A file with the CA certificate of the S3 server or rest-server."
     )

@@ -54,8 +54,24 @@ async def converge(host: Host, cluster: Cluster) -> None:
     if file := configuration(cluster.topology, host.name):
         await install_for_section(host, cluster, "backup", [RCLONE])
         await _copy_if_changed(host, file)
+        await _copy_host_keys(host, cluster.topology)
     else:
-        await erase(host, RCLONE_CONFIG, _COPIED, reason="scheduled backups no longer use an rclone remote")
+        await erase(
+            host, RCLONE_CONFIG, _COPIED, KNOWN_HOSTS, reason="scheduled backups no longer use an rclone remote"
+        )
+
+
+async def _copy_host_keys(host: Host, topology: Topology) -> None:
+    if not (topology.backup and topology.backup.known_hosts):
+        await erase(host, KNOWN_HOSTS, reason="the topology no longer names the SFTP server's host keys")
+        return
+    path = resolve_path(topology, topology.backup.known_hosts)
+    try:
+        content = path.read_bytes()
+    except OSError as error:
+        advice = "Create that file with `ssh-keyscan SERVER`."
+        raise RefusedError(host.name, f"backup.known_hosts: {path}: {error.strerror}", advice=advice) from None
+    await host.put({KNOWN_HOSTS: File(content)})
 
 
 async def _copy_if_changed(host: Host, file: File) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import IO, Self, cast
 
 from meshctl.errors import MeshctlError, UsageError
+from meshctl.topology.rclone_remotes import Remotes
 from meshctl.topology.values import REMOTE
 
 PREFIX = "rclone:"
@@ -40,6 +41,8 @@ class RemotePath:
     path: str
     config: str = ""
     """The path of rclone's configuration file, or "" for the default."""
+    known_hosts: str = ""
+    """The path of a file with the host keys of SFTP servers, or "" for the one that the configuration names."""
 
     def __str__(self) -> str:
         return f"{PREFIX}{self._target}"
@@ -64,6 +67,10 @@ class RemotePath:
     def with_name(self, name: str) -> Self:
         """Return another file in the same directory."""
         return self.parent / name
+
+    def configured_remotes(self) -> Remotes:
+        """Return all remotes of rclone's configuration, with their secrets."""
+        return dict(json.loads(self._run("config", "dump")))
 
     def glob(self, pattern: str) -> list[Self]:
         """Return the matching files of this directory."""
@@ -129,6 +136,8 @@ class RemotePath:
 
     def _start(self, *words: str, errors: IO[bytes]) -> "subprocess.Popen[bytes]":
         environment = {**_DEFAULTS, **({"RCLONE_CONFIG": self.config} if self.config else {}), **os.environ}
+        if self.known_hosts:
+            environment["RCLONE_SFTP_KNOWN_HOSTS_FILE"] = self.known_hosts
         argv, pipe = ["rclone", "--quiet", "--ask-password=false", *words], subprocess.PIPE
         try:
             return subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=errors, env=environment)
@@ -148,7 +157,7 @@ class RemotePath:
 Location = Path | RemotePath
 
 
-def location(text: str, config: str = "") -> Location:
+def location(text: str, config: str = "", known_hosts: str = "") -> Location:
     """Return a remote path for `rclone:REMOTE:PATH`, and a local path for any other text.
 
     Raises UsageError if a remote path is malformed.
@@ -159,7 +168,7 @@ def location(text: str, config: str = "") -> Location:
         advice = "Create the remote with `rclone config`, so that no password appears on the command line."
         raise UsageError("a remote must be written as rclone:REMOTE:PATH, as in rclone:nas:backups", advice=advice)
     _, remote, path = text.split(":", 2)
-    return RemotePath(remote, path.rstrip("/") or path, config)
+    return RemotePath(remote, path.rstrip("/") or path, config, known_hosts)
 
 
 def size_of(file: Location) -> int:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from meshctl.backup.archives.offsite import Location, RemotePath, location
 from meshctl.backup.archives.series import Entry, next_entry, now
+from meshctl.backup.host_keys import require_host_key
 from meshctl.errors import UsageError
 from meshctl.textfile import check_new
 from meshctl.topology import Topology
@@ -23,10 +24,15 @@ def new_archive(target: Location | None, topology: Topology, *, volumes: bool) -
 def archive_location(path: Path, topology: Topology | None) -> Location:
     """Convert an archive path from the command line to a local path or an rclone path.
 
-    If the topology sets `backup.rclone_config` and that file exists, rclone reads its remotes from that file.
+    rclone uses the files that `backup.rclone_config` and `backup.known_hosts` name, if they exist. Raises UsageError
+    for an SFTP remote without a host key.
     """
-    files = (one.path for one in (named_files(topology) if topology else ()) if one.key == "backup.rclone_config")
-    return location(str(path), next((str(file) for file in files if file.exists()), ""))
+    files = {one.key: str(one.path) for one in (named_files(topology) if topology else ()) if one.path.exists()}
+    config = files.get("backup.rclone_config", "")
+    found = location(str(path), config, files.get("backup.known_hosts", "") if config else "")
+    if isinstance(found, RemotePath) and not found.known_hosts:
+        require_host_key(found.configured_remotes(), found.remote, topology)
+    return found
 
 
 def destination(out: Path | None, topology: Topology) -> Location | None:

@@ -8,9 +8,11 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from meshctl import textfile
+from meshctl.backup.host_keys import require_host_key
 from meshctl.errors import UsageError
 from meshctl.topology import Topology
 from meshctl.topology.named_files import resolve_path
+from meshctl.topology.rclone_remotes import parse_remotes, remote_of
 from meshctl.topology.timers import BackupTimer
 from meshctl.topology.values import REPOSITORY
 
@@ -64,7 +66,10 @@ def access_for(destination: str, topology: Topology | None) -> Access:
     location = destination.removeprefix(PREFIX).rstrip("/")
     prefix = {"s3": "AWS_", "rest": "RESTIC_REST_"}.get(location.partition(":")[0], ())
     named = {"ca_certificate": "RESTIC_CACERT"} | ({"rclone_config": "RCLONE_CONFIG"} if "rclone:" in location else {})
+    if "rclone_config" in named:
+        named["known_hosts"] = "RCLONE_SFTP_KNOWN_HOSTS_FILE"
     files = {key: _read(Path(os.environ[name]), f"${name}") for key, name in named.items() if os.environ.get(name)}
+    require_host_key(parse_remotes(files.get("rclone_config", "")), remote_of(destination), topology)
     return Access(location, {name: value for name, value in os.environ.items() if name.startswith(prefix)}, files)
 
 

@@ -184,6 +184,8 @@ def _write_files(files: Mapping[str, str], private: Path, cache: Path) -> dict[s
     variables = {"PATH": path, "MESHCTL_SSH_OPTIONS": " ".join(options)}
     if config := files.get("rclone_config"):  # rclone saves renewed tokens in this copy.
         variables["RCLONE_CONFIG"] = str(_cached(cache, "rclone.conf", config))
+    if "known_hosts" in files:
+        variables["RCLONE_SFTP_KNOWN_HOSTS_FILE"] = str(private / "known_hosts")
     return variables
 
 

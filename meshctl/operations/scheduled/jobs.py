@@ -30,6 +30,7 @@ from meshctl.operations.reboot import RebootHosts
 from meshctl.operations.report import as_json, not_started
 from meshctl.operations.window import Window
 from meshctl.roles.timers.files import REPOSITORIES, SSH_CONFIG, STATE
+from meshctl.roles.timers.remote import KNOWN_HOSTS
 from meshctl.secrets import Seal
 from meshctl.topology import Topology
 from meshctl.topology.timers import BackupTimer, RebootTimer, Timer
@@ -139,7 +140,8 @@ class Jobs:
         if not timer.remote:
             self._check_outside(timer.to)
         (ceph,) = self.daemons.ceph({"prefix": "fsid", "format": "json"})
-        return self._write(timer, location(timer.to) / f"meshctl-{self.topology.cluster}-{ceph['fsid'][:8]}")
+        place = location(timer.to, known_hosts=KNOWN_HOSTS if timer.known_hosts else "")
+        return self._write(timer, place / f"meshctl-{self.topology.cluster}-{ceph['fsid'][:8]}")
 
     def _upload(self, timer: BackupTimer) -> Outcome:
         """Write to a repository. Until a backup has been recorded, each attempt in the window resumes it."""

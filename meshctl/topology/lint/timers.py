@@ -6,7 +6,7 @@ from datetime import timedelta
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
 
-_OF_ARCHIVES = {"every", "window", "to", "rclone_config", "keep", "volumes", "without"}
+_OF_ARCHIVES = {"every", "window", "to", "rclone_config", "known_hosts", "keep", "volumes", "without"}
 
 
 @rule(Severity.ERROR)

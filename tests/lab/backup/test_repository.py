@@ -208,7 +208,7 @@ def scheduled_destinations(nas):
     (directory / "rclone.conf").write_text(f"[nas]\ntype = sftp\nhost = {nas.address}\nuser = me\nkey_pem = {pem}\n")
     return f"""backups:
   sftp: {{to: "restic:sftp:me@{nas.address}:/sftp", ssh_key: id, known_hosts: known_hosts, {common}}}
-  rclone: {{to: "restic:rclone:nas:rclone", rclone_config: rclone.conf, {common}}}
+  rclone: {{to: "restic:rclone:nas:rclone", rclone_config: rclone.conf, known_hosts: known_hosts, {common}}}
   safe: {{to: "{nas.url("safe", 8001)}", secret: login, append_only: true, {common}}}
 """
 

@@ -54,6 +54,8 @@ def nas(directory):
     ):
         patch.setenv("RCLONE_CONFIG", str(directory / "rclone.conf"))
         wait_for("the SFTP server", lambda: not subprocess.call(["rclone", "-q", "lsd", "nas:"]), 60)
+        (directory / "known_hosts").write_bytes(subprocess.check_output(["ssh-keyscan", f"-p{port}", "127.0.0.1"]))
+        patch.setenv("RCLONE_SFTP_KNOWN_HOSTS_FILE", str(directory / "known_hosts"))
         yield served / "backups/home"
         server.terminate()
 

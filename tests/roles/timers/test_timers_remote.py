@@ -16,7 +16,7 @@ backup: {to: "rclone:nas:backups", rclone_config: rclone.conf}
 
 async def test_a_renewed_token_stays_until_the_owner_changes_the_file(tmp_path):
     (tmp_path / "my.yaml").write_text((ROOT / TRIANGLE).read_text() + SECTIONS)
-    host = FakeHost("node1").on("dpkg-query *", "rclone\tinstalled\tok\n")
+    host = FakeHost("node1").on("dpkg-query *", "rclone\tinstalled\tok\n").on(f"sh -c * {remote.KNOWN_HOSTS}")
 
     async def converge(token):
         (tmp_path / "rclone.conf").write_text(f"[nas]\ntoken = {token}\n")
