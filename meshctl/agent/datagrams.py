@@ -3,9 +3,6 @@
 A signed datagram is `signed SIGNATURE SESSION TIME TEXT`. The session is the date at which the sender's program has
 started, and the time is the sender's monotonic clock. The receiver accepts only rising times within a session. It never
 compares them with its own clock, so a wrong clock has no effect.
-
-Each text is also sent without a signature, because release 0.4.0 understands nothing else. Such a text counts only if
-it comes from its host's address, and that host has not signed anything recently.
 """
 
 import hmac
@@ -18,11 +15,6 @@ from contextlib import suppress
 from . import ceph_keys
 from .system import System
 
-SIGNATURE_REQUIRED = 120
-"""The seconds after a host's last signed datagram for which its unsigned ones are ignored.
-
-This is longer than a failover. It ends, so that hosts with different keys do not stay deaf to each other.
-"""
 FORMER_KEY = 120
 """The seconds for which a key is still accepted after it has left this host's files."""
 _READ_KEYS = 1
@@ -64,7 +56,7 @@ class Keys:
 class Channel:
     """The datagrams of the host `name` on one UDP port. Several threads may use it.
 
-    `addresses` has the addresses of each other host. "ff02::1%NIC" stands for every link-local address on that NIC.
+    `addresses` has the addresses of each other host. "ff02::1%NIC" stands for the other end of that NIC's cable.
     `author` returns the name of the host from which a text claims to come.
     """
 
@@ -80,30 +72,26 @@ class Channel:
         self._keys, self._lock = Keys(system), threading.Lock()
         self._session, self._time = max(0, round(system.date() * 1e6)), 0
         self._latest_times: dict[tuple[str, str], int] = {}
-        self._signed_at: dict[str, float] = {}
 
     def send(self, host: str, text: str, *, routed: bool = False) -> None:
-        """Send a text to all addresses of a host."""
+        """Send a text to all addresses of a host. A host that has never had a key sends nothing."""
         with self._lock:
-            datagrams = [text]
-            if secret := self._keys.for_signing():
-                self._time = max(self._time + 1, round(self._system.monotonic() * 1e6))
-                content = f"{self._session} {self._time} {text}"
-                datagrams.insert(0, f"signed {self._signature(secret, host, content)} {content}")
+            if not (secret := self._keys.for_signing()):
+                return
+            self._time = max(self._time + 1, round(self._system.monotonic() * 1e6))
+            content = f"{self._session} {self._time} {text}"
+            datagram = f"signed {self._signature(secret, host, content)} {content}"
             for address in self._addresses[host]:
-                for datagram in datagrams:
-                    self._system.send_datagram(address, self._port, datagram, routed=routed)
+                self._system.send_datagram(address, self._port, datagram, routed=routed)
 
     def receive(self) -> list[str]:
         """Return the texts that the other hosts have sent since the previous call."""
         texts = []
         with self._lock:
-            for source, datagram in self._system.datagrams(self._port):
-                if signed := _SIGNED.fullmatch(datagram):
-                    if self._accept_signed(*signed.groups()):
-                        texts.append(signed[5])
-                elif self._accepts_unsigned(source, datagram):
-                    texts.append(datagram)
+            for datagram in self._system.datagrams(self._port):
+                signed = _SIGNED.fullmatch(datagram)
+                if signed and self._accept_signed(*signed.groups()):
+                    texts.append(signed[5])
         return texts
 
     def _signature(self, secret: str, receiver: str, content: str) -> str:
@@ -118,19 +106,5 @@ class Channel:
         host = self._author(text)
         if host not in self._addresses or int(time) <= self._latest_times.get((host, session), -1):
             return False
-        self._latest_times[host, session], self._signed_at[host] = int(time), self._system.monotonic()
+        self._latest_times[host, session] = int(time)
         return True
-
-    def _accepts_unsigned(self, source: str, text: str) -> bool:
-        host = self._author(text)
-        since_signed = self._system.monotonic() - self._signed_at.get(host, -math.inf)
-        if since_signed < self._system.stretched(SIGNATURE_REQUIRED):
-            return False
-        return any(_is_address(source, address) for address in self._addresses.get(host, ()))
-
-
-def _is_address(source: str, address: str) -> bool:
-    """Return whether the source of a datagram is a host's address, or is on the NIC that the address names."""
-    if nic := address.partition("%")[2]:
-        return source.partition("%")[2] == nic
-    return source == address

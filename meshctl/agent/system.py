@@ -57,15 +57,6 @@ def _listener(port: int) -> socket.socket:
     return listener
 
 
-def _source_address(sender: tuple[Any, ...]) -> str:
-    """Return a socket address in the usual form of its family. A link-local address names its NIC after "%"."""
-    address, _port, *ipv6 = sender
-    if ipv6 and ipv6[-1]:
-        with suppress(OSError):  # The NIC has vanished.
-            return f"{address.partition('%')[0]}%{socket.if_indextoname(ipv6[-1])}"
-    return str(address.removeprefix("::ffff:") if "." in address else address)
-
-
 class System:
     """The clock, files, commands and daemons of the local host. Every timeout is multiplied by `slow`."""
 
@@ -225,13 +216,12 @@ class System:
             with socket.socket(family, kind) as sender:
                 sender.sendto(text.encode(), (0 if routed else socket.MSG_DONTROUTE) | socket.MSG_DONTWAIT, target)
 
-    def datagrams(self, port: int) -> list[tuple[str, str]]:
-        """Return the source address and the text of what has arrived on a UDP port since the previous call."""
-        arrived: list[tuple[str, str]] = []
+    def datagrams(self, port: int) -> list[str]:
+        """Return the texts that have arrived on a UDP port since the previous call."""
+        arrived: list[str] = []
         with suppress(BlockingIOError):
             while len(arrived) < _MOST_DATAGRAMS:
-                data, sender = _listener(port).recvfrom(4096, socket.MSG_DONTWAIT)
-                arrived.append((_source_address(sender), data.decode(errors="replace")))
+                arrived.append(_listener(port).recv(4096, socket.MSG_DONTWAIT).decode(errors="replace"))
         return arrived
 
     def exchange_frames(

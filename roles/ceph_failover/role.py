@@ -90,5 +90,5 @@ def _problems(node: Node, services: Mapping[str, tuple[Unit, list[str]]]) -> Ite
         advice = "Run bootstrap to start the service."
         yield Problem(node.name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice, unit=UNIT)
     elif unheard := ", ".join(sorted(senders - set(heard))):
-        advice = f"Let UDP port {PORT} pass between the hosts."
+        advice = f"Let UDP port {PORT} pass between the hosts, and check that all have the same key for client.admin."
         yield Problem(node.name, what, "a beacon from each neighbour", f"none from {unheard}", f"cat {HEARD}", advice)

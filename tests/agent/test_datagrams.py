@@ -29,15 +29,15 @@ class Host(SimulatedSystem):
         self.path(path).write_text(render_keyring({"client.admin": secret}, {"client.admin": {"mon": "allow *"}}))
         self.sleep(2)
 
-    def restart(self, port=3790, addresses=None):
-        others = addresses or {name: [address] for name, address in ADDRESSES.items() if name != self.name}
+    def restart(self, port=3790):
+        others = {name: [address] for name, address in ADDRESSES.items() if name != self.name}
         self.channel = Channel(self, port, self.name, others, lambda text: text.partition(" ")[0])
 
     def date(self):
         return self.now + self.clock
 
     def send_datagram(self, _address, _port, text, **_options):
-        self.sent.append((ADDRESSES[self.name], text))
+        self.sent.append(text)
 
     def datagrams(self, _port):
         arrived, self.inbox = self.inbox, []
@@ -75,7 +75,7 @@ def test_a_datagram_counts_once(sender, receiver):
 
 
 def test_a_changed_datagram_does_not_count(sender, receiver):
-    changed = [(source, text.replace("stay", "leave")) for source, text in sender.datagrams_for("node2", "stay")]
+    changed = [text.replace("stay", "leave") for text in sender.datagrams_for("node2", "stay")]
     assert receiver.hears(*changed) == []
 
 
@@ -94,27 +94,15 @@ def test_a_wrong_clock_has_no_effect_even_after_a_reboot(sender, receiver, error
     assert is_heard(sender, receiver)
 
 
-@pytest.mark.parametrize(
-    ("source", "address", "heard"),
-    [
-        ("10.50.0.3", "10.50.0.3", True),
-        ("10.50.0.1", "10.50.0.3", False),
-        ("fe80::3%eth2", "ff02::1%eth2", True),
-        ("fe80::3%incusbr0", "ff02::1%eth2", False),
-        ("10.50.0.3", "ff02::1%eth2", False),
-    ],
-)
-def test_a_host_that_does_not_sign_is_heard_from_its_own_address(receiver, source, address, heard):
-    receiver.restart(addresses={"node3": [address]})
-    assert receiver.hears((source, "node3 hello"), (source, "stranger hello")) == (["node3 hello"] if heard else [])
+def test_an_unsigned_datagram_does_not_count_however_long_its_host_has_been_silent(receiver):
+    receiver.sleep(1000)
+    assert receiver.hears("node1 hello", "node3 hello") == []
 
 
-def test_a_host_with_another_key_is_heard_again_after_two_minutes(sender, receiver):
+def test_a_host_with_another_key_is_never_heard(sender, receiver):
     sender.store(ADMIN, "other")
-    receiver.sleep(datagrams.SIGNATURE_REQUIRED - 1)
+    receiver.sleep(1000)
     assert not is_heard(sender, receiver)
-    receiver.sleep(1)
-    assert is_heard(sender, receiver)
 
 
 def test_the_hosts_hear_each_other_in_every_step_of_a_key_rotation(sender, receiver):
@@ -125,10 +113,10 @@ def test_the_hosts_hear_each_other_in_every_step_of_a_key_rotation(sender, recei
 
 def test_a_former_key_expires(sender, receiver):
     receiver.store(ADMIN, "second")
-    signed, _ = sender.datagrams_for("node2", "soon")
+    (signed,) = sender.datagrams_for("node2", "soon")
     assert receiver.hears(signed) == ["node1 soon"]
     receiver.sleep(datagrams.FORMER_KEY)
-    signed, _ = sender.datagrams_for("node2", "late")
+    (signed,) = sender.datagrams_for("node2", "late")
     assert receiver.hears(signed) == []
 
 
@@ -138,10 +126,10 @@ def test_a_host_that_has_lost_its_keyring_keeps_signing(sender, receiver):
     assert is_heard(sender, receiver)
 
 
-def test_the_real_socket_names_an_ipv4_sender_by_its_plain_address():
+def test_the_real_socket_receives_from_an_ipv4_sender():
     listener = system._listener(0)
     system.System().send_datagram("127.0.0.1", listener.getsockname()[1], "hello")
     select.select([listener], [], [], 60)
-    assert system.System().datagrams(0) == [("127.0.0.1", "hello")]
+    assert system.System().datagrams(0) == ["hello"]
     listener.close()
     system._listener.cache_clear()

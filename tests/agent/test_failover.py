@@ -8,6 +8,7 @@ import pytest
 
 from meshctl.agent import verdict
 from meshctl.agent.ceph_keys import ADMIN
+from meshctl.agent.failover.beacons import UNRELIABLE
 from meshctl.agent.failover.loop import EVERY, STABLE, RouteWatch
 from meshctl.agent.failover.peer import Peer
 from meshctl.agent.healing.loop import Agent
@@ -103,7 +104,7 @@ class HostSystem(SimulatedSystem):
 
     def send_datagram(self, address, port, text, **_options):
         if (self._name, address) in self._world.links:
-            self._world.inboxes[address].append((self._name, text))
+            self._world.inboxes[address].append(text)
 
     def datagrams(self, port):
         return self._world.inboxes.pop(self._name, [])
@@ -149,41 +150,39 @@ def test_a_lost_host_is_marked_once_without_skipping_the_read_lease(world, caplo
 
 
 def test_unsigned_beacons_neither_close_connections_nor_delay_the_marking(world):
-    world.inboxes["node1"].append(("node2", "node2 has closed its connections"))
+    world.inboxes["node1"].append("node2 has closed its connections")
     world.watches["node1"].check()
     assert not world.did("ss")
     world.lose("node3")
     for _ in range(6):
-        world.inboxes["node1"].append(("node3", "node3"))
+        world.inboxes["node1"].append("node3")
         world.passes(EVERY)
     assert world.did("down")
 
 
-class FormerChannel:
-    """The beacons of release 0.4.0, which sends the bare text and takes every datagram for one."""
-
-    def __init__(self, system):
-        self._system = system
-
-    def send(self, host, text):
-        self._system.send_datagram(host, 0, text)
-
-    def receive(self):
-        return [text for _, text in self._system.datagrams(0) if text.partition(" ")[0] in NAMES]
+def give_key(world, name, root, secret):
+    """Restart a host's watch with a keyring of its own."""
+    world.watch(name, root / name, 10)
+    (root / name / ADMIN[1:]).write_text(f"[client.admin]\n\tkey = {secret}\n")
+    world.watches[name] = RouteWatch(
+        HostSystem(world, name, root / name), name, ADDRESSES[name], 10, world.watches[name]._peers
+    )
 
 
-@pytest.mark.parametrize("former", [["node1"], ["node3"], ["node1", "node2"]])
-def test_hosts_of_mixed_versions_hear_each_other_and_mark_a_lost_host_as_fast(world, tmp_path, former):
-    for name in NAMES:
-        world.watches[name] = world.watch(name, tmp_path, 10)
-        if name in former:
-            world.watches[name].beacons._channel = FormerChannel(HostSystem(world, name, tmp_path))
-    world.inboxes.clear()
-    world.passes(1)
+def test_a_host_with_another_key_is_not_marked_while_its_frr_restarts(world, tmp_path):
+    give_key(world, "node3", tmp_path, "other")
+    world.passes(UNRELIABLE + 1)
     world.lose("node3", links=False)
-    world.passes(5)
-    assert not world.did("down")
-    world.links -= {pair for pair in world.links if "node3" in pair}
+    world.passes(60)
+    assert (world.effects, world.keys) == ([], {})
+
+
+def test_a_host_that_has_the_right_key_again_is_marked_as_fast_as_before(world, tmp_path):
+    give_key(world, "node3", tmp_path, "other")
+    world.passes(UNRELIABLE + 1)
+    give_key(world, "node3", tmp_path, "secret")
+    world.passes(1)
+    world.lose("node3")
     world.passes(1.2)
     assert world.did("down")
 

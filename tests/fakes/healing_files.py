@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass
 
+from meshctl.agent.ceph_keys import ADMIN
+
 _PAYLOAD = "lxc.payload."
 
 
@@ -38,6 +40,8 @@ class HostPath:
     def read_text(self, **_):
         if self.text == "/proc/self/mounts":
             return "".join(map(self._mount, self.host.copies))
+        if self.text == ADMIN:
+            return "[client.admin]\n\tkey = secret\n"
         if self.text.endswith("/cgroup.events"):
             return f"populated {self.cluster.runs(self.host, self._container):d}"
         if not self.exists():

@@ -70,7 +70,7 @@ class RouteWatcher(Process):
             peer.datagrams[self._host.name] = text
 
     def datagrams(self, port):
-        return [(f"link:{name}", self._host.datagrams.pop(name)) for name in list(self._host.datagrams)]
+        return [self._host.datagrams.pop(name) for name in list(self._host.datagrams)]
 
 
 class StraySearch(Process):

@@ -61,7 +61,7 @@ class ObservedHost(SimulatedSystem):
         return "" if self.cluster.at(address).lost else HOSTS[self.name]
 
     def send_datagram(self, address, _port, text, **_options):
-        self.cluster.at(address).inbox.append((HOSTS[self.name], text))
+        self.cluster.at(address).inbox.append(text)
 
     def datagrams(self, _port):
         texts, self.inbox = self.inbox, []

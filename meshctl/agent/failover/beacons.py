@@ -13,9 +13,14 @@ from .peer import Peer
 
 PORT = 3790
 HEARD = "/run/meshctl-ceph-failover/heard"
-"""The file with the names of the neighbours whose beacon has ever arrived, which the role's gate reads."""
+"""The file with the names of the neighbours whose beacons count, which the role's gate reads."""
 SILENT = 0.7
 """The seconds without a beacon after which a neighbour is silent."""
+UNRELIABLE = 10
+"""The seconds without a beacon after which those of a neighbour that still has a route no longer count.
+
+Routing loses a host that is down or frozen much sooner, so this neighbour signs with another key or lacks the service.
+"""
 _CLOSED = " has closed its connections"
 """The suffix of a beacon for a neighbour that was given up, and could not be sent a TCP reset for lack of a route."""
 
@@ -45,10 +50,21 @@ class Beacons:
         new = texts.keys() - self._heard.keys()
         self._heard |= dict.fromkeys(texts, self._system.monotonic())
         if new:
-            self._system.path(HEARD).write_text(" ".join(self._heard))
+            self._publish_heard()
+
+    def forget_unheard(self, routed: Collection[str]) -> None:
+        """Forget the neighbours that are routed but not heard, so that their silence is not taken for their loss."""
+        oldest = self._system.monotonic() - self._system.stretched(UNRELIABLE)
+        for name in [name for name, heard_at in self._heard.items() if name in routed and heard_at < oldest]:
+            del self._heard[name]
+            self._last.pop(name)
+            self._publish_heard()
+
+    def _publish_heard(self) -> None:
+        self._system.path(HEARD).write_text(" ".join(self._heard))
 
     def silence(self, peer: Peer) -> float:
-        """Return the age of a peer's last beacon. A neighbour that never sent one may lack this service."""
+        """Return the age of a peer's last beacon. A neighbour whose beacons do not count is never silent."""
         self.receive()
         return self._system.monotonic() - self._heard.get(peer.name, math.inf if peer.links else -math.inf)
 

@@ -47,6 +47,7 @@ class RouteWatch:
         """Look at the routes once, and advance each outage. Raises OSError if a step fails."""
         self._exchange_beacons()
         now, routed = self._system.monotonic(), self.routed()
+        self.beacons.forget_unheard(routed)
         if routed != self._before or now - self._checked > self._system.stretched(FROZEN):
             self._changed, self._unsettled = now, True
         for peer in (one for one in self._peers if one.name in self._before - routed):
