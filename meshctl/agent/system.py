@@ -259,6 +259,15 @@ class System:
             while link.recv(4096):
                 pass
 
+    def accepts_connections(self, address: str, port: int) -> bool:
+        """Return whether a server accepts a TCP connection."""
+        self.watchdog.expect_wait(self.stretched(3))
+        try:
+            socket.create_connection((address, port), self.stretched(3)).close()
+        except OSError:
+            return False
+        return True
+
     def source_for(self, address: str) -> str:
         """Return the source address of the route to an address, or "" without a route. No packet is sent."""
         with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as probe:
