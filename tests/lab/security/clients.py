@@ -14,7 +14,7 @@ from tests.lab.conftest import Lab
 from tests.lab.guests import until
 from tests.unit.topology.certificates import keyed
 
-ADDRESS, FOLDER = "10.50.1.1", "/run/clients"
+ADDRESS, FOLDER = "10.50.1.1", "/root/clients"
 ISSUER = "http://127.0.0.1:8099"
 OIDC = {"issuer": ISSUER, "client": "incus"}
 _PROGRAM = Path(__file__).with_name("tenant_client.py").read_text()
@@ -35,6 +35,12 @@ class Client:
     def with_certificate(cls, lab, name):
         certificate, key = keyed(name)
         return cls(lab, (_put(lab, f"{name}.crt", certificate), _put(lab, f"{name}.key", key)), certificate)
+
+    @classmethod
+    def trusted_by_hand(cls, lab, name, options=""):
+        client = cls.with_certificate(lab, name)
+        lab.ssh("node1", f"incus config trust add-certificate {client.files[0]} --name {name} {options}")
+        return client
 
     def ask(self, *requests):
         """Return the status, the error and the content of the answer to each request."""

@@ -70,12 +70,6 @@ class Site:
         return self.lab.bootstrap()
 
 
-def trust_by_hand(lab, name, options=""):
-    client = Client.with_certificate(lab, name)
-    lab.ssh("node1", f"incus config trust add-certificate {client.files[0]} --name {name} {options}")
-    return client
-
-
 @pytest.fixture(scope="module", params=[(), ("--no-backports",)], ids=["incus7", "incus6"])
 def site(request, tmp_path_factory):
     """Yield a cluster without the scriptlet, whose clients were added by hand."""
@@ -86,9 +80,9 @@ def site(request, tmp_path_factory):
         lab.bootstrap()
         yield Site(
             lab,
-            trust_by_hand(lab, "owner"),
-            trust_by_hand(lab, "tenant", "--restricted --projects shop,bakery"),
-            trust_by_hand(lab, "collector", "--type metrics --restricted --projects shop"),
+            Client.trusted_by_hand(lab, "owner"),
+            Client.trusted_by_hand(lab, "tenant", "--restricted --projects shop,bakery"),
+            Client.trusted_by_hand(lab, "collector", "--type metrics --restricted --projects shop"),
         )
 
 
