@@ -12,6 +12,7 @@ from . import database, mount_table
 from .instances import expected, marks, mobility, moving, permission
 from .instances.inventory import Instance
 from .instances.mobility import SHARES
+from .silent_nas import SilentNas
 from .system import ANSWER, System
 
 LINKS = "/run/meshctl-shares"
@@ -19,7 +20,7 @@ NOSYMFOLLOW = "nosymfollow"
 FOLLOWING = ":symfollow"
 """The suffix that marks, in this program's arguments, the name of a share whose symbolic links the host follows."""
 MOUNTS = "/proc/self/mountinfo"
-_POLL, _RETRY = 2, 30
+_POLL, _RETRY, _ASK_SYSTEMD = 2, 30, 10
 
 _log = logging.getLogger(__name__)
 
@@ -55,10 +56,26 @@ class Shares:
         self._next_remount = dict.fromkeys(follows_links, 0.0)
         self._returned: set[str] = set()
         self._next_attempt = 0.0
+        self._silent_nas = SilentNas(system)
+        self._is_stopping = False
+        self._next_question = 0.0
 
     def check(self) -> None:
+        mountinfo = mount_table.read(self._system, MOUNTS)
+        self._silent_nas.remember(mountinfo)
+        if self._host_is_stopping():
+            self._silent_nas.cancel_overdue()
+        else:
+            self._keep_mounted(mount_flags(mountinfo))
+
+    def _host_is_stopping(self) -> bool:
+        if self._is_stopping or self._system.monotonic() >= self._next_question:
+            self._next_question = self._system.monotonic() + _ASK_SYSTEMD
+            self._is_stopping = self._system.run("systemctl", "is-system-running", check=False).strip() == "stopping"
+        return self._is_stopping
+
+    def _keep_mounted(self, mounts: Mapping[str, Sequence[str]]) -> None:
         system = self._system
-        mounts = mount_flags(mount_table.read(system, MOUNTS))
         missing = {name for name in self._follows_links if mount_point(name) not in mounts}
         for name in self._follows_links:
             link = system.path(f"{LINKS}/{name}")

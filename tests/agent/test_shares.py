@@ -69,6 +69,46 @@ def test_a_share_that_is_in_use_stays_visible_if_its_remount_fails(tmp_path):
     assert host.visible() == ["films"]
 
 
+class HostWithNas(HostWithShares):
+    """A host with the NFS share `films`, and with an NFS mount of the owner."""
+
+    def __init__(self, root):
+        super().__init__(root, films=PROTECTED)
+        self.state, self.nas_answers = "running", True
+        rows = (f"9 1 0:9 / {mount_point('films')}", "8 1 0:8 / /srv/own")
+        self.path(MOUNTS).write_text("".join(f"{row} {PROTECTED} - nfs4 nas:/a rw,addr=192.0.2.5\n" for row in rows))
+        for device in ("0:8", "0:9"):
+            self.path(f"/sys/fs/nfs/{device}").mkdir(parents=True)
+        self.shares = Shares(self, "node1", {"films": False})
+
+    def run(self, *argv, **_options):
+        return self.state if "is-system-running" in argv else ""
+
+    def accepts_connections(self, address, port):
+        assert (address, port) == ("192.0.2.5", 2049)
+        return self.nas_answers
+
+    def cancelled_after(self, seconds):
+        for _ in range(seconds // 10):
+            self.sleep(10)
+            self.shares.check()
+        return [file.parent.name for file in self.path("/sys/fs/nfs").glob("*/shutdown")]
+
+
+def test_requests_are_cancelled_only_in_a_shutdown_and_after_two_minutes_of_silence(tmp_path):
+    host = HostWithNas(tmp_path)
+    host.nas_answers = False
+    assert host.cancelled_after(600) == []
+    host.state = "stopping"
+    host.path(MOUNTS).write_text("")
+    assert host.cancelled_after(120) == []
+    host.nas_answers = True
+    assert host.cancelled_after(600) == []
+    host.nas_answers = False
+    assert host.cancelled_after(120) == []
+    assert host.cancelled_after(10) == ["0:9"]
+
+
 class HostWithPlayer(IncusDaemons):
     """node3, on which the container `player` has failed to start without the share `films`."""
 

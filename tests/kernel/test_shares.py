@@ -13,6 +13,7 @@ from meshctl.engine.discovery import roles_of
 from meshctl.engine.plan import transitive_needs
 from meshctl.lab.image.build import image_path
 from meshctl.lab.releases import BACKPORTS
+from meshctl.roles.shares.soft_mounts import SCRIPT, stale_instances
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.fetched import fetch
@@ -96,14 +97,27 @@ def test_the_shares_are_mounted(lab, directory):
     assert PASSWORD not in lab.ssh("node1", "journalctl -b; cat /proc/mounts")
 
 
+def test_a_container_with_a_soft_mount_is_found(lab, directory):
+    def stale():
+        return stale_instances(load(directory / "single.yaml"), lab.ssh("node1", "sh -s", given=SCRIPT))
+
+    launch_containers(lab, media="-s local")
+    for share in SHARES:
+        lab.ssh("node1", FOLDER.format(share))
+    assert stale() == []
+    lab.ssh("node1", f"mkdir /mnt/old && mount -t nfs -o soft {NAS}:/srv/nfs /mnt/old")
+    lab.ssh("node1", "incus config device add media old disk source=/mnt/old path=/old && umount -l /mnt/old")
+    assert stale() == ["media"]
+    lab.ssh("node1", "incus config device remove media old")
+    assert stale() == []
+
+
 def written_numbers(lab, share):
     return [int(number) for number in lab.ssh("node2", f"cat /srv/{share}/log").split()]
 
 
 def test_a_guest_loses_no_write_while_the_nas_reboots(lab):
-    launch_containers(lab, media="-s local")
     for share in SHARES:
-        lab.ssh("node1", FOLDER.format(share))
         lab.ssh("node1", WRITER.format(share))
         until(lab, "node2", f"test -e /srv/{share}/log", 60)
     lab.ssh("node2", "nft -f -", given=SILENCE)
@@ -117,6 +131,8 @@ def test_a_guest_loses_no_write_while_the_nas_reboots(lab):
 
 
 def test_a_silent_nas_does_not_hang_meshctl(lab, directory):
+    # Linux cannot cancel a write to SMB, so that writer would delay the next test's reboot by up to 30 minutes.
+    lab.ssh("node1", "systemctl stop writer-smb && pkill -f '/smb/lo[g]'; timeout 60 sync /mnt/meshctl/smb/log")
     lab.ssh("node2", "nft -f -", given=SILENCE)
     report = bootstrap(lab, directory)
     assert report["changed"] == 0
@@ -132,5 +148,6 @@ def test_the_host_reboots_with_unwritten_data_and_mounts_the_shares_when_they_re
     for share in SHARES:
         lab.ssh("node1", f"! mkdir -p /mnt/meshctl/{share}/a && ! touch /mnt/meshctl/.{share}/a")
     lab.ssh("node2", "nft delete table inet nas")
+    assert "does not answer, so the unwritten data" in lab.ssh("node1", "journalctl -b -1 -u meshctl-shares")
     assert_written_to_the_nas(lab, "second")
     until(lab, "node1", "incus exec media -- busybox cat /nfs/second /smb/second || ! sleep 5", 300)
