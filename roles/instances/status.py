@@ -19,7 +19,7 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.systemd import agent
 from meshctl.topology import Node, Topology
 
-from . import crashed, presence, role
+from . import crashed, presence, role, stateful_stop
 from .down_alert import with_down_alert
 from .host_needs import unmet_needs
 from .role import HostFacts
@@ -117,6 +117,7 @@ def build_condition(
         used = {name: facts for name, facts in hosts.items() if topology.node(name).runs_instances}
         findings += _host_findings(topology, used)
         findings += _weak_cpu_findings(hosts)
+        findings += stateful_stop.findings(inventory)
         findings += () if topology.is_single_host else _restart_findings(inventory)
         details.append(
             f"{sum(one.runs_vms for one in used.values())} of {len(topology.instance_hosts)} hosts can run VMs"
@@ -333,6 +334,7 @@ STATUS = Status(
         THREADS,
         WEAK_CPU,
         RESTARTS,
+        stateful_stop.CANNOT_SAVE,
         TOGETHER,
         AWAY,
     ),

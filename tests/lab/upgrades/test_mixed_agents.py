@@ -1,4 +1,4 @@
-"""One host has today's agent, which signs its datagrams, and two have that of 0.4.0. The fast failover still works."""
+"""One host has today's agent, and two have that of 0.5.0. The fast failover still works."""
 
 import os
 import subprocess
@@ -14,14 +14,14 @@ from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-RELEASE = "c299f91c"
+RELEASE = "7e5f186d"
 UNIT = "meshctl-ceph-failover"
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     source = source_of(RELEASE, tmp_path_factory.mktemp("released"))
-    for lab in running_lab(f"mixed{os.getpid()}", "--no-backports"):
+    for lab in running_lab(f"mixed{os.getpid()}"):
         argv = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "bootstrap", ROOT / lab.topology, "--yes"]
         subprocess.run(argv, cwd=source, check=True, timeout=900)
         lab.ok("bootstrap", lab.topology, "--yes", "--only", "agent", "ceph_failover", "--node", "node1")
