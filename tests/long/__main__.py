@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from tests.lab.conftest import ROOT
-from tests.long.files import long_files, run_file
+from tests.long.files import current_commit, has_passed, long_files, run_file
 from tests.vagrant.results import Results
 
 
@@ -25,7 +25,9 @@ def main(words):
     given = parse_arguments(words, files)
     given.folder.mkdir(parents=True, exist_ok=True)
     results, names = Results(given.folder / "results.jsonl"), given.names or list(files)
-    for name in () if given.list else given.names or [name for name in files if not results.done(name)]:
+    commit = current_commit()
+    pending = given.names or [name for name in files if not has_passed(results, name, commit)]
+    for name in () if given.list else pending:
         print(f"running {name}; its output is in {given.folder / name}.log", flush=True)
         results.add(name, **run_file(files[name], given.folder / name))
         print(results.table([name]), flush=True)

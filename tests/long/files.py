@@ -18,12 +18,22 @@ def long_files(tests):
     return {file.stem.removeprefix("test_"): file for file in files if "pytest.mark.long" in file.read_text()}
 
 
+def current_commit():
+    """Return the name of the checked-out commit, which ends with `-dirty` if files have changed since."""
+    describe = ["git", "describe", "--always", "--dirty", "--exclude=*"]
+    return subprocess.run(describe, cwd=ROOT, capture_output=True, text=True, check=True).stdout.strip()
+
+
+def has_passed(results, name, commit):
+    """Return whether a file has passed on exactly this code."""
+    return results.done(name) and results.last[name]["found"].startswith(f"{commit},") and "dirty" not in commit
+
+
 def run_file(file, output):
     """Run all tests of a file, and write `output`.log. The file passes only if none fails and none is skipped."""
     report, began = output.with_suffix(".xml"), time.monotonic()
     report.unlink(missing_ok=True)
-    describe = ["git", "describe", "--always", "--dirty", "--exclude=*"]
-    commit = subprocess.run(describe, cwd=ROOT, capture_output=True, text=True, check=True).stdout.strip()
+    commit = current_commit()
     # After SIGINT, pytest takes its labs down.
     limit = ["timeout", "--foreground", f"--signal={signal.SIGINT.name}", f"--kill-after={_CLEANUP}", str(_LONGEST)]
     pytest = [sys.executable, "-um", "pytest", "-v", "-rA", "--durations=0", f"--junit-xml={report}", file]

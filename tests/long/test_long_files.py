@@ -3,7 +3,8 @@
 import pytest
 
 from tests.lab.conftest import ROOT
-from tests.long.files import long_files, run_file
+from tests.long.files import has_passed, long_files, run_file
+from tests.vagrant.results import Results
 
 
 @pytest.mark.parametrize(
@@ -27,3 +28,13 @@ def test_files_with_some_long_tests_are_found_in_both_directories():
     names = long_files(ROOT / "tests").keys()
     assert names >= {"plan", "healing", "first_week"}
     assert "short_life" not in names
+
+
+def test_a_pass_counts_only_on_its_own_commit(tmp_path):
+    results = Results(tmp_path / "results.jsonl")
+    results.add("healing", ok=True, seconds=1, found="abc1234, 8 tests")
+    results.add("crashes", ok=False, seconds=1, found="abc1234, 10 tests; test_a failed")
+    results.add("witness", ok=True, seconds=1, found="abc1234-dirty, 3 tests")
+    assert [name for name in results.last if has_passed(results, name, "abc1234")] == ["healing"]
+    assert not has_passed(results, "healing", "def5678")
+    assert not has_passed(results, "witness", "abc1234-dirty")
