@@ -1,4 +1,4 @@
-"""Today's code takes over a cluster of release 0.3.0 with a virtual machine, alerts and scheduled backups."""
+"""Today's code takes over a cluster of release 0.5.0 with a virtual machine, alerts and scheduled backups."""
 
 import os
 import time
@@ -13,7 +13,7 @@ from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-RELEASE = "e3c7514b"
+RELEASE = "7e5f186d"
 LONGEST_PAUSE = 5
 """A guest writes once a second. The loss of an OSD or of the monitors' quorum would take longer than this."""
 
@@ -40,6 +40,8 @@ def test_no_guest_restarts_and_the_old_archive_and_the_new_agent_work():
         ("scheduled_backup", maintenance.scheduled_backup),
         ("power_loss", partial(failures.power_loss, host="node2")),
     ]
-    Takeover(
-        f"last{os.getpid()}", ROOT / "build/life-last-release", "triangle", 1, events, lab_options=("--no-backports",)
-    ).run()
+    Takeover(f"last{os.getpid()}", ROOT / "build/life-last-release", "triangle", 1, events).run()
+
+
+def test_no_guest_restarts_where_the_mesh_shares_the_lan():
+    Takeover(f"last{os.getpid()}", ROOT / "build/life-last-witness", "witness", 1, [], all_features=False).run()
