@@ -19,6 +19,8 @@ def findings(text: str, tmp_path: Path) -> list[Finding]:
     file = tmp_path / "t.yaml"
     file.write_text(text)
     (tmp_path / "token").touch(0o600)
+    (tmp_path / "sftp.conf").touch(0o600)
+    (tmp_path / "sftp.conf").write_text("[nas]\ntype = sftp\nhost = nas\n")
     try:
         load(file)
     except TopologyError as error:
@@ -147,6 +149,8 @@ CASES = {
     "backup-remote": TRIANGLE + f"backup: {{to: 'rclone:nas:a'}}\n{HEARD}secrets: {{age_recipients: [{AGE}]}}\n",
     "backup-destination": TRIANGLE
     + f"backup: {{to: /mnt, limit: 1Mbit}}\n{HEARD}secrets: {{age_recipients: [{AGE}]}}\n",
+    "sftp-host-key": TRIANGLE
+    + f"backup: {{to: 'rclone:nas:a', rclone_config: sftp.conf}}\n{HEARD}secrets: {{age_recipients: [{AGE}]}}\n",
     "timer-unheard": TRIANGLE + "reboot: {}\n",
     "page-port": TRIANGLE + "monitoring: {page: {secret: token, port: 8443}}\n",
     "monitoring-open": TRIANGLE + "monitoring: {}\nfirewall: {enabled: false}\n",

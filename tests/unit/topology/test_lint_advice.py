@@ -312,6 +312,7 @@ FIXES = [
         {END: HEARD},
     ),
     Fix("too-few-disks", "give three hosts disks", THIRD_DISK),
+    Fix("sftp-host-key", "add `known_hosts: known_hosts`", {"{to:": "{known_hosts: known_hosts, to:"}),
     Fix("single-copy", "set `replicas` to 2 or more", {"replicas: 1": "replicas: 3"}),
     Fix("single-copy", "add a second disk", {"[/dev/sdb]": "[/dev/sdb, /dev/sdc]"}, ONE_DISK, "too-few-disks"),
     Fix("writes-on-one-copy", "set `replicas` to 3", {"replicas: 2": "replicas: 3"}),
@@ -351,6 +352,7 @@ def edited(text: str, edits: dict[str, str]) -> str:
 def directory(tmp_path):
     """A directory with the files that the corrected topologies name."""
     (tmp_path / "rclone.conf").touch(0o600)
+    (tmp_path / "known_hosts").touch()
     (tmp_path / "present.crt").write_text(PEM)
     (tmp_path / "ceph.asc").write_text("-----BEGIN PGP PUBLIC KEY BLOCK-----\n")
     return tmp_path
