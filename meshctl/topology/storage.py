@@ -91,8 +91,8 @@ class CephPoolSection(Section):
     )
     failure_domain: Literal["host", "osd"] | None = Field(
         None,
-        description="Whether replicas are placed on different hosts or only on different OSDs. Use `osd` for a "
-        "single host with several disks. Default: `host`.",
+        description="Whether replicas are placed on different hosts or only on different OSDs. Default: `host`. "
+        "On a single host it is `osd`, until each replica can have a host of its own.",
     )
     replicas: int | None = Field(
         None,
@@ -200,8 +200,8 @@ class Ceph(Section):
         None,
         ge=1,
         le=10,
-        description="The number of replicas. Default: 3, or the number of nodes with disks if the cluster is created "
-        "with fewer than three such nodes. Two such nodes with a witness and two disks each get 4.",
+        description="The number of replicas. Default: 3, or fewer if the cluster is created with fewer hosts with "
+        "disks, or as a single host with fewer disks. Two hosts with a witness and two disks each get 4.",
     )
     osd_memory_target: Annotated[int, Field(ge=939524096), SIZED] | None = Field(
         None,
