@@ -1,23 +1,52 @@
-"""The operator's state directory for one cluster, which contains the CA, SSH host keys and run logs.
+"""The operator's state directory for one cluster, which contains the SSH host keys, the OSPF key and run logs.
 
 The directory has mode 0700 and its files have mode 0600. meshctl refuses looser permissions.
 """
 
 import os
 import stat
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from ipaddress import ip_address
 from pathlib import Path
 
 from meshctl.errors import SecretsError
 from meshctl.secrets import PLAIN, Seal
+
+_ADDRESSES = "addresses"
+"""The file that lists the management addresses of the cluster to which a default directory belongs."""
 
 
 def host_of(line: str) -> str:
     """Return the host of a `known_hosts` line without the port, such as 192.0.2.11 for `[192.0.2.11]:2222 …`."""
     name = line.partition(" ")[0]
     return name[1:].rpartition("]:")[0] or name
+
+
+def _read_lines(file: Path) -> list[str]:
+    with _translate_os_errors(file, "read"):
+        return file.read_text(errors="replace").splitlines() if file.exists() else []
+
+
+def _owner_of(directory: Path) -> frozenset[str]:
+    """Return the management addresses of the cluster that uses the directory. The set is empty if none is known.
+
+    meshctl 0.5.0 and earlier recorded them only in `known_hosts`. A name in that file may be an alias from the SSH
+    configuration, so the file counts only if it has nothing but IP addresses.
+    """
+    if recorded := _read_lines(directory / _ADDRESSES):
+        return frozenset(recorded)
+    known = frozenset(host_of(line) for line in _read_lines(directory / "known_hosts") if line)
+    return known if all(map(_is_address, known)) else frozenset()
+
+
+def _is_address(name: str) -> bool:
+    try:
+        ip_address(name)
+    except ValueError:
+        return False
+    return True
 
 
 @dataclass(frozen=True)
@@ -27,12 +56,25 @@ class StateFolder:
     path: Path
     seal: Seal = PLAIN
     """The age recipients and the identity with which the CA's key is encrypted and decrypted."""
+    addresses: frozenset[str] = frozenset()
+    """The management addresses by which a default directory is told from those of other clusters of the same name."""
 
     @classmethod
-    def default(cls, cluster: str, seal: Seal = PLAIN) -> "StateFolder":
-        """Return the default state directory, `$XDG_STATE_HOME/meshctl/CLUSTER`, following the XDG specification."""
-        base = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state"
-        return cls(Path(base) / "meshctl" / cluster, seal)
+    def default(cls, cluster: str, seal: Seal = PLAIN, addresses: Collection[str] = ()) -> "StateFolder":
+        """Return the default state directory of the cluster with these management addresses.
+
+        That is `$XDG_STATE_HOME/meshctl/CLUSTER`, following the XDG specification. If that directory belongs to other
+        hosts, it is `CLUSTER@ADDRESS`, with one of the addresses that the cluster had when the directory was created.
+        """
+        first = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state") / "meshctl" / cluster
+        wanted = frozenset(addresses)
+        owners = {path: _owner_of(path) for path in (first, *sorted(first.parent.glob(f"{cluster}@*")))}
+        best = max(owners, key=lambda path: len(owners[path] & wanted))
+        if owners[best] & wanted:
+            return cls(best, seal, wanted)
+        if not wanted or not owners[first]:
+            return cls(first, seal, wanted)
+        return cls(first.with_name(f"{cluster}@{min(wanted)}"), seal, wanted)
 
     @property
     def known_hosts(self) -> Path:
@@ -49,6 +91,20 @@ class StateFolder:
         with _translate_os_errors(self.path, "created"):
             self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._refuse_loose(self.path)
+        if self.addresses and not self.known_hosts.exists():
+            self._take_known_hosts()
+
+    def record_addresses(self) -> None:
+        """Record that a default directory belongs to the cluster's present hosts, once they have answered."""
+        if self.addresses and set(_read_lines(self.path / _ADDRESSES)) != self.addresses:
+            self._write(_ADDRESSES, "".join(f"{address}\n" for address in sorted(self.addresses)).encode())
+
+    def _take_known_hosts(self) -> None:
+        """Copy this cluster's host keys from the directory that it has shared under meshctl 0.5.0 or earlier."""
+        shared = self.path.with_name(self.path.name.partition("@")[0]) / self.known_hosts.name
+        lines = [line for line in _read_lines(shared) if host_of(line) in self.addresses]
+        if lines:
+            self._write(self.known_hosts.name, "".join(f"{line}\n" for line in lines).encode())
 
     def read_secret(self, name: str) -> bytes | None:
         """Return the content of a secret file, or None if the file does not exist.
@@ -69,6 +125,9 @@ class StateFolder:
         Raises SecretsError if writing fails, for example on a full disk. The old content is then preserved.
         """
         self.ensure()
+        self._write(name, content)
+
+    def _write(self, name: str, content: bytes) -> None:
         target = self.path / name
         draft = target.with_name(f".{target.name}.{os.getpid()}")
         with _translate_os_errors(target, "written"):
@@ -87,8 +146,9 @@ class StateFolder:
 
     def remove_secret(self, name: str) -> None:
         """Remove a secret file if it exists."""
-        (self.path / name).unlink(missing_ok=True)
-        self._sync_directory()
+        if (self.path / name).exists():
+            (self.path / name).unlink()
+            self._sync_directory()
 
     def _sync_directory(self) -> None:
         """Flush the directory to disk, so that renames and removals survive a power loss."""

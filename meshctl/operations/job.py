@@ -80,6 +80,7 @@ async def run_job(job: Job) -> tuple[Report, tuple[Path, ...]]:
         job.options.say(f"connecting to {count} host{'s' * (count != 1)}")
         async with _connect(job, state) as hosts:
             await importing
+            state.record_addresses()
             reconnection = Reconnection(hosts if job.operation.resumable else {}, job.options.say, job.patience)
             cluster = Cluster(job.topology, hosts, state, wipe=job.wipe, reconnection=reconnection)
             return await Run(job, cluster, hosts, log, began).until_finished(), log.files

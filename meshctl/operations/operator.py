@@ -51,7 +51,7 @@ class Operator:
         if self.state_dir:
             return StateFolder(self.state_dir, seal)
         if self.lab is None:
-            return StateFolder.default(topology.cluster, seal)
+            return StateFolder.default(topology.cluster, seal, [node.management for node in topology.nodes])
         from meshctl.lab import requirements, running
         from meshctl.lab.names import paths
 
