@@ -23,9 +23,10 @@ from meshctl.host.base import Host
 from meshctl.services.apt.distributions import BOTO
 from meshctl.services.apt.software import installed
 from meshctl.services.ceph.gateway_hosts import runs_gateway
+from meshctl.services.ceph.gateway_scheme import gateway_in_effect
 from meshctl.services.ceph.usage import size, stored
 from meshctl.services.parsing import parse_output, parser
-from meshctl.services.tls import CA
+from meshctl.services.tls import https_paths
 from meshctl.services.together import together
 from meshctl.topology.cephpools import BUCKETS
 
@@ -63,7 +64,7 @@ class Gateway:
         await self.host.run(self.command(*words), stdin=json.dumps(given).encode(), reason=reason, timeout=_SECONDS)
 
 
-def _gateway(cluster: Cluster) -> Gateway | None:
+async def _gateway(cluster: Cluster) -> Gateway | None:
     """Return a reachable gateway, or None if the topology has no gateways.
 
     Raises HostError if no host with a gateway is reachable.
@@ -77,12 +78,15 @@ def _gateway(cluster: Cluster) -> Gateway | None:
         raise HostError(
             nodes[0].name, "no host with an S3 gateway answers", advice="Power on a host that has a gateway."
         )
-    return Gateway(cluster.host(node), section.endpoint(str(node.loopback)), CA if section.tls else "")
+    host = cluster.host(node)
+    section = await gateway_in_effect(host, section)
+    ca = (await https_paths(host)).trusted if section.tls else ""
+    return Gateway(host, section.endpoint(str(node.loopback)), ca)
 
 
 async def save(cluster: Cluster, stamp: str, base: str) -> AsyncIterator[Piece | Omission]:
     """Back up the S3 users, settings and objects. If one bucket fails, the remaining buckets are still saved."""
-    if (gateway := _gateway(cluster)) is None:
+    if (gateway := await _gateway(cluster)) is None:
         return
     if not await installed(gateway.host, BOTO):
         raise HostError(gateway.host.name, f"saving S3 needs {BOTO}", advice="Run bootstrap to install the package.")
@@ -117,7 +121,7 @@ def _omissions(buckets: Mapping[str, Any]) -> Iterator[Omission]:
 async def save_to_repository(upload: Upload, cluster: Cluster) -> None:
     """Back up the S3 users and the selected buckets."""
     only = upload.selection.only
-    if (only and not any(name.startswith(f"{S3}:") for name in only)) or (gateway := _gateway(cluster)) is None:
+    if (only and not any(name.startswith(f"{S3}:") for name in only)) or (gateway := await _gateway(cluster)) is None:
         return
     upload.configuration.files[FILE] = described = await _describe(gateway)
     buckets = json.loads(described)["buckets"]
@@ -163,7 +167,7 @@ async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) ->
     saved = json.loads(chain[-1].files.get(FILE, b'{"users": {}, "buckets": {}}'))
     names = restore_marks.chosen(S3, [one.partition("/")[2] for one in streams.directories(chain[-1], f"{S3}/")], only)
     users = {name: one for name, one in saved["users"].items() if not only or _owns(name, names, saved["buckets"])}
-    if not (users or names) or (gateway := _gateway(cluster)) is None:
+    if not (users or names) or (gateway := await _gateway(cluster)) is None:
         if users or names:
             cluster.note(
                 "the S3 users and buckets are not restored: add `ceph.gateway` to the topology, and run bootstrap"
@@ -226,7 +230,7 @@ async def _nothing(_cluster: Cluster) -> None:
 async def _restore(
     chain: Sequence[Saved], users: Mapping[str, Any], keys: str, buckets: Mapping[str, Any], cluster: Cluster
 ) -> None:
-    if not (users or buckets) or (gateway := _gateway(cluster)) is None:
+    if not (users or buckets) or (gateway := await _gateway(cluster)) is None:
         return
 
     async def load(name: str, stream: streams.Stream) -> None:

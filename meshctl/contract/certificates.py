@@ -19,16 +19,16 @@ class Certificates(Ability):
     found: Callable[[Host], Awaitable[dict[str, str]]]
     """Return every certificate on a host, keyed by path."""
     renewal: type[Role]
-    """The role that issues new certificates from the same CA."""
+    """The role that issues new certificates from the same CAs."""
     trust: type[Role]
-    """The role for the first phase of a CA rotation, in which hosts start to trust both CAs."""
+    """The role for the first phase of a CA rotation, in which hosts get new CAs and trust them too."""
     cross: type[Role]
-    """The role for the second phase of a CA rotation, in which hosts get certificates from the new CA."""
+    """The role for the second phase of a CA rotation, in which the HTTPS servers get new certificates."""
     clear: type[Role]
-    """The role for the last phase of a CA rotation, in which hosts remove the old CA."""
+    """The role for the last phase of a CA rotation, in which hosts stop trusting the old HTTPS CA."""
     served_by: str
     """The role whose daemons use the certificates. Its health check must pass before each host is changed."""
     copied_by: str
-    """The role that keeps a copy of the first host's certificate."""
+    """The role that keeps a copy of the first host's certificate, and therefore switches OVN to a new CA."""
     repair: Callable[[Cluster], Awaitable[None]] | None = None
     """Replace expired certificates that the cluster's CA did not issue, because they would make the renewal fail."""

@@ -8,14 +8,14 @@ from typing import Any
 from meshctl.operations.certificates import issuer
 from meshctl.operations.job import inspect_cluster
 from meshctl.operations.operator import Operator
-from meshctl.pki.ca import authorities
+from meshctl.pki.ca import operators_ca
 from meshctl.pki.certs import Facts, inspect
 from meshctl.topology import Topology
 
 SOON = timedelta(days=14)
 """The warning period: `certs list` exits with 4 if a certificate expires within this time.
 
-For comparison, `meshctl bootstrap` renews the certificates that it issued 60 days before they expire.
+The hosts renew their certificates 30 days before they expire, so this means that a renewal has failed.
 """
 
 
@@ -54,7 +54,8 @@ class Entry:
 
 async def list_certificates(topology: Topology, operator: Operator) -> list[Entry]:
     certificates = issuer(topology).found
-    own = {str(one.where): one.certificate for one in authorities(operator.state(topology))}
+    authority = operators_ca(operator.state(topology))
+    own = {str(authority.where): authority.certificate} if authority else {}
     async with inspect_cluster(operator, topology) as cluster:
         found = await cluster.each(lambda _node, host: certificates(host))
     return entries({"": own, **found}, datetime.now(UTC))

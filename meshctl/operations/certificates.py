@@ -20,51 +20,44 @@ def renewal_steps(topology: Topology, nodes: Sequence[Node]) -> list[Step]:
     """
     roles = {role.name: role for role in roles_of(topology)}
     pki = issuer(topology)
-    serves, copies, new = roles[pki.served_by], roles[pki.copied_by], pki.renewal(topology)
+    serves, copies = roles[pki.served_by], roles[pki.copied_by]
+    new, clear = pki.renewal(topology), pki.clear(topology)
     return in_turn(
         verify(serves),
-        prepare(new),
         [host_step(topology.nodes[0], "expired", for_cluster(pki.repair), shown="replace expired")]
         if pki.repair
         else [],
+        prepare(new),
         *(step for node in nodes for step in (apply(new, node), with_id_suffix(verify(serves), f" after {node.name}"))),
         apply(copies, topology.nodes[0]),
         verify(copies),
-        verify(new),
+        prepare(clear),
+        *(apply(clear, node) for node in topology.nodes),
+        verify(clear),
     )
 
 
 def replace_ca_steps(topology: Topology) -> list[Step]:
-    """Return the steps that replace the CA: trust both CAs, issue new certificates, then trust only the new CA.
+    """Return the steps that replace both CAs: trust the new CAs, issue new certificates, then trust only the new CAs.
 
-    The health of OVN is checked before each host gets its new certificate. Incus can trust only one CA at a time,
-    because it reads only the first entry of its CA bundle. Incus therefore switches to the new CA right after the first
-    host gets its new certificate, so that it can always connect to at least one OVN server. The copies of the
-    CA that other operators and the scheduled jobs use are replaced last.
+    The copies of the operator's own CA, which other operators and the scheduled backups use, are replaced last.
     """
     roles = {role.name: role for role in roles_of(topology)}
     pki = issuer(topology)
     serves, copies = roles[pki.served_by], roles[pki.copied_by]
     trust, cross, clear = (role(topology) for role in (pki.trust, pki.cross, pki.clear))
-    first, *others = topology.nodes
+    first = topology.nodes[0]
     return in_turn(
         verify(serves),
         prepare(trust),
         *(apply(trust, node) for node in topology.nodes),
-        with_id_suffix(verify(serves), f" before {first.name}"),
-        apply(cross, first),
-        with_id_suffix(apply(copies, first), " crosses over"),
-        *(
-            step
-            for node in others
-            for step in (with_id_suffix(verify(serves), f" before {node.name}"), apply(cross, node))
-        ),
+        apply(copies, first),
         with_id_suffix(verify(serves), " with new certificates"),
+        verify(copies),
+        prepare(cross),
+        *(apply(cross, node) for node in topology.nodes),
         prepare(clear),
         *(apply(clear, node) for node in topology.nodes),
-        with_id_suffix(verify(serves), " at the end"),
-        apply(copies, first),
-        verify(copies),
         verify(clear),
         host_step(first, "handover", for_cluster(handover.store_ca), shown="store the CA"),
         [host_step(node, "timers", timers.store_ca, shown="copy the CA") for node in topology.nodes],

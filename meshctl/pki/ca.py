@@ -1,18 +1,17 @@
-"""The cluster's certificate authority (CA), which is stored in the operator's state directory.
+"""Certificate authorities (CAs): the two that the hosts keep, and those in the operator's state directory.
 
-Each cluster needs its own CA, because OVN daemons accept any certificate from their CA, regardless of its name. The
-hosts receive the CA key only if the topology configures automatic certificate renewal (`renewal`).
+OVN's daemons accept any certificate from their CA, regardless of its name, so the OVN CA signs nothing else. The HTTPS
+CA signs the certificates of the status page and S3, and is valid only for the cluster's names. Neither expires.
 
-The CA key is decrypted only to issue certificates. Checking a healthy cluster therefore does not require the operator's
-decryption key (the `age` identity).
+The state directory can hold the operator's own CA, which then signs the HTTPS certificates. Its key never reaches a
+host, and is decrypted only to issue certificates.
 """
 
 import re
 import secrets as chance
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
-from ipaddress import IPv4Address, IPv6Address
+from datetime import UTC, datetime
 from pathlib import Path
 
 from cryptography import x509
@@ -21,44 +20,48 @@ from cryptography.hazmat.primitives import serialization
 
 from meshctl.errors import SecretsError
 from meshctl.pki import issuing
-from meshctl.pki.certs import same
-from meshctl.pki.issuing import CA_LIFE, Leaf, SigningKey
-from meshctl.secrets import BEGIN, END, Seal, encrypt_secret
+from meshctl.pki.certs import common_name, inspect
+from meshctl.pki.issuing import Leaf, Name, SigningKey
+from meshctl.secrets import BEGIN, END, PLAIN, Seal, encrypt_secret
 from meshctl.state import StateFolder
 
 CA_FILE = "ca.pem"
-"""The file with the CA's key and certificate.
+"""The file with the certificate of the operator's CA, and usually its key.
 
-Both are in one file, so that an interrupted run cannot write one without the other.
+meshctl 0.5.0 and earlier created a CA in this file. Such a CA signs nothing any more.
 """
 
 KEY_FILE = "ca.key"
-"""The separate key file of a CA that the operator supplied. The certificate is then in `ca.pem`."""
+"""The separate key file of the operator's CA. The certificate is then in `ca.pem`."""
 
 NEXT_FILE = "ca.new.pem"
-"""The file with the new CA's key and certificate while `certs renew --ca` is in progress."""
+"""The file with the key and certificate of the operator's next CA, which `certs renew --ca` puts in place."""
 
-_NAME_PREFIX = "meshctl CA of "
+RESTORED_FILE = "https-ca.pem"
+"""The file with the key and certificate of the HTTPS CA from a backup, which a rebuilt cluster takes over."""
+
+_OWN_NAME = re.compile(r"meshctl (OVN |HTTPS )?CA of ")
+_LONGEST_CLUSTER_NAME = 32  # A common name has at most 64 characters.
 _RECIPIENTS = "Recipients: "
 _ARMOR = re.compile(re.escape(BEGIN.encode()) + b".*?" + re.escape(END.encode()) + rb"\s", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
 class Authority:
-    """A certificate authority in the state directory."""
+    """A certificate authority with its key."""
 
     certificate: str
-    where: Path
     _key: bytes = field(repr=False)
     """File content that includes the private key, as PEM or encrypted with age. Surrounding text is ignored."""
-    _seal: Seal = field(repr=False)
+    where: Path = Path()
+    """The file in the state directory, if the CA is from there."""
+    _seal: Seal = field(default=PLAIN, repr=False)
 
     @classmethod
     def load(cls, state: StateFolder, file: str = CA_FILE) -> "Authority | None":
-        """Load the generated or operator-supplied CA, or return None if the state directory has none.
+        """Load a CA from the state directory, or return None if it has no such file.
 
-        Raises SecretsError if the certificate is unreadable, is not a CA, has expired, or does not match an unencrypted
-        key.
+        Raises SecretsError if the certificate is unreadable, is not a valid CA, or does not match an unencrypted key.
         """
         content = state.read_secret(file)
         separate_key = state.read_secret(KEY_FILE) if file == CA_FILE else None
@@ -68,22 +71,58 @@ class Authority:
             certificate = x509.load_pem_x509_certificate(content or b"")
         except ValueError as error:
             raise _damaged_ca_error(state.path / file) from error
-        _check_ca(state.path / file, certificate)
-        authority = cls(issuing.pem(certificate), state.path / file, separate_key or content or b"", state.seal)
+        authority = cls(issuing.pem(certificate), separate_key or content or b"", state.path / file, state.seal)
+        if not authority.made_here:
+            _check_ca(state.path / file, certificate)
         if not authority.sealed:
             authority.unlock()
         return authority
 
     @classmethod
-    def create(cls, state: StateFolder, cluster: str, *, life: timedelta = CA_LIFE, file: str = CA_FILE) -> "Authority":
-        """Create a CA in the state directory. Raises SecretsError if its key cannot be encrypted as configured."""
-        key = issuing.new_key()
-        # Both CAs are trusted during a rotation. Distinct names identify them in a server's certificate request.
-        name = f"{_NAME_PREFIX}{cluster}" + (f" {chance.token_hex(4)}" if file != CA_FILE else "")
-        pem = issuing.pem(issuing.root(key, name, life))
-        content = _content(pem, issuing.key_pem(key), state.seal)
-        state.write_secret(file, content)
-        return cls(pem, state.path / file, content, state.seal)
+    def parse(cls, text: str) -> "Authority | None":
+        """Return the CA in a text with an unencrypted key and its certificate, or None if it has no such pair."""
+        try:
+            authority = cls(issuing.pem(x509.load_pem_x509_certificate(text.encode())), text.encode())
+            authority.unlock()
+        except (ValueError, SecretsError):
+            return None
+        return authority
+
+    @classmethod
+    def for_ovn(cls, cluster: str) -> "Authority":
+        """Create a CA for OVN."""
+        return cls._self_signed(issuing.new_key(), _new_name("OVN", cluster))
+
+    @classmethod
+    def for_https(cls, cluster: str, names: Sequence[Name]) -> "Authority":
+        """Create a CA that is valid only for servers with these names."""
+        return cls._self_signed(issuing.new_key(), _new_name("HTTPS", cluster), names)
+
+    @classmethod
+    def _self_signed(cls, key: SigningKey, name: str, only_for: Sequence[Name] = ()) -> "Authority":
+        return cls(issuing.pem(issuing.root(key, name, only_for)), issuing.key_pem(key))
+
+    def valid_for(self, names: Sequence[Name]) -> "Authority":
+        """Return this CA with other name constraints.
+
+        The key and the subject stay, so a client with the earlier certificate still accepts the earlier names.
+        """
+        return self._self_signed(self.unlock(), common_name(self.certificate), names)
+
+    def plain_text(self) -> str:
+        """Return the unencrypted key and the certificate. Raises SecretsError if the key cannot be decrypted."""
+        return issuing.key_pem(self.unlock()).decode() + self.certificate
+
+    def save(self, state: StateFolder, file: str, *, only_copy: bool = True) -> None:
+        """Write the CA to the state directory, encrypted to its recipients if it has any.
+
+        If this is the only copy, raises SecretsError unless the operator's identity can decrypt the result.
+        """
+        key, seal = issuing.key_pem(self.unlock()), state.seal
+        if seal.recipients:
+            sealed = seal.encrypt(key) if only_copy else encrypt_secret(key, seal.recipients)
+            key = f"{_RECIPIENTS}{', '.join(seal.recipients)}\n".encode() + sealed
+        state.write_secret(file, key + self.certificate.encode())
 
     @property
     def sealed(self) -> bool:
@@ -99,12 +138,12 @@ class Authority:
     @property
     def made_here(self) -> bool:
         """Whether meshctl generated this CA, as opposed to the operator supplying it."""
-        return f"CN={_NAME_PREFIX}" in self._certificate().subject.rfc4514_string()
+        return is_made_here(self.certificate)
 
     @property
-    def ends(self) -> datetime:
-        """The time at which the CA expires, along with every certificate that it issued."""
-        return self._certificate().not_valid_after_utc
+    def begins(self) -> datetime:
+        """The time from which the CA is valid."""
+        return self._certificate().not_valid_before_utc
 
     def unlock(self) -> SigningKey:
         """Return the CA's private key.
@@ -119,31 +158,13 @@ class Authority:
             raise _damaged_ca_error(self.where)
         return key
 
-    def issue(self, name: str, addresses: Sequence[IPv4Address | IPv6Address | str]) -> Leaf:
-        """Issue a certificate for both server and client use. The certificate expires no later than the CA.
+    def issue_for_https(self, name: str, addresses: Sequence[Name]) -> Leaf:
+        """Issue a server certificate for two years. Raises SecretsError if the CA's key is unusable."""
+        return issuing.https_leaf(self._certificate(), self.unlock(), name, addresses)
 
-        Raises SecretsError if the CA's key is unusable.
-        """
-        return issuing.leaf(self._certificate(), self.unlock(), name, addresses)
-
-    def shared_with(self, recipient: str) -> bytes:
-        """Return the content of the CA file for a host that renews certificates automatically.
-
-        The CA key is encrypted to the host's public key, `recipient`, as well as to the configured recipients. Raises
-        SecretsError if the CA key is unusable.
-        """
-        sealed = encrypt_secret(issuing.key_pem(self.unlock()), (*self._seal.recipients, recipient))
-        return self._head(recipient).encode() + sealed + self.certificate.encode()
-
-    def is_shared(self, file: str, recipient: str) -> bool:
-        """Return whether the text `file` is a copy of this CA that was encrypted for `recipient`.
-
-        Only the header and the certificate are compared, because every encryption of the key gives a different result.
-        """
-        return file.startswith(self._head(recipient)) and file.endswith(self.certificate)
-
-    def _head(self, recipient: str) -> str:
-        return f"{_RECIPIENTS}{', '.join(self._seal.recipients)}\nAnd a host: {recipient}\n"
+    def issue_for_ovn(self, name: str, addresses: Sequence[Name]) -> Leaf:
+        """Issue a certificate for both server and client use, which lasts as long as the CA."""
+        return issuing.ovn_leaf(self._certificate(), self.unlock(), name, addresses)
 
     def _plain(self) -> bytes:
         armor = _ARMOR.search(self._key)
@@ -153,16 +174,35 @@ class Authority:
         return x509.load_pem_x509_certificate(self.certificate.encode())
 
 
-def authorities(state: StateFolder) -> tuple[Authority, ...]:
-    """Return the current CA and, during a rotation, the new CA. The result is empty before the first bootstrap."""
-    first, second = Authority.load(state), Authority.load(state, NEXT_FILE)
-    if first and second and same(first.certificate, second.certificate):
-        return (first,)
-    return tuple(one for one in (first, second) if one)
+def _new_name(purpose: str, cluster: str) -> str:
+    """Return a unique name. It tells two CAs apart in a server's certificate request and in a browser's list."""
+    return f"meshctl {purpose} CA of {cluster[:_LONGEST_CLUSTER_NAME]} {chance.token_hex(4)}"
+
+
+def is_made_here(ca: str) -> bool:
+    """Return whether meshctl generated the CA with this certificate."""
+    return _OWN_NAME.match(common_name(ca)) is not None
+
+
+def is_issuer_made_here(certificate: str) -> bool:
+    """Return whether meshctl generated the CA that has issued this certificate."""
+    facts = inspect(certificate)
+    return facts is not None and _OWN_NAME.match(facts.issuer.removeprefix("CN=")) is not None
+
+
+def is_for_ovn(ca: str) -> bool:
+    """Return whether the CA signs only for OVN, unlike the single CA of meshctl 0.5.0 and earlier."""
+    return common_name(ca).startswith("meshctl OVN CA of ")
+
+
+def operators_ca(state: StateFolder, file: str = CA_FILE) -> Authority | None:
+    """Return the CA that the operator has put into the state directory, or None."""
+    authority = Authority.load(state, file)
+    return authority if authority and not authority.made_here else None
 
 
 def succeed(state: StateFolder) -> None:
-    """Replace the current CA with the new CA, and delete the old key.
+    """Replace the operator's CA with the next one, and delete the old key.
 
     If this is interrupted, either the old CA or the new CA remains usable.
     """
@@ -182,7 +222,7 @@ def protect(state: StateFolder) -> list[str]:
     the operator supplied an identity.
     """
     notes = []
-    for file in (CA_FILE, NEXT_FILE) if state.seal.recipients else ():
+    for file in (CA_FILE, NEXT_FILE, RESTORED_FILE) if state.seal.recipients else ():
         authority = Authority.load(state, file)
         if authority is None or authority.recipients == state.seal.recipients:
             continue
@@ -192,7 +232,7 @@ def protect(state: StateFolder) -> list[str]:
                 "To re-encrypt it, run meshctl with an age identity that can decrypt it"
             )
             continue
-        state.write_secret(file, _content(authority.certificate, issuing.key_pem(authority.unlock()), state.seal))
+        authority.save(state, file)
         if file == CA_FILE:
             state.remove_secret(KEY_FILE)
         notes.append(_encryption_note(authority))
@@ -208,15 +248,8 @@ def _encryption_note(before: Authority) -> str:
     return f"{before.where}: the CA's key is now encrypted to the topology's secrets.age_recipients{rest}"
 
 
-def _content(certificate: str, key: bytes, seal: Seal) -> bytes:
-    if not seal.recipients:
-        return key + certificate.encode()
-    head = f"{_RECIPIENTS}{', '.join(seal.recipients)}\n"
-    return head.encode() + seal.encrypt(key) + certificate.encode()
-
-
 def _check_ca(file: Path, certificate: x509.Certificate) -> None:
-    """Raise SecretsError if OVN would reject the CA certificate. This check runs before any host receives the CA."""
+    """Raise SecretsError if clients would reject the CA certificate. This check runs before any host receives it."""
     faults = []
     try:
         if not certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca:
@@ -229,7 +262,7 @@ def _check_ca(file: Path, certificate: x509.Certificate) -> None:
     except x509.ExtensionNotFound:
         pass  # without it everything is allowed (RFC 5280, 4.2.1.3)
     if certificate.issuer != certificate.subject:
-        faults.append("was issued by another CA (OVN's daemons trust only root CAs)")
+        faults.append("was issued by another CA (the servers send no intermediate certificates)")
     now = datetime.now(UTC)
     if certificate.not_valid_after_utc <= now:
         faults.append(f"expired on {certificate.not_valid_after_utc:%Y-%m-%d}")
@@ -247,5 +280,5 @@ def _damaged_ca_error(file: Path) -> SecretsError:
     return SecretsError(
         f"the CA's key and certificate in {file}{beside} can't be read or don't match; "
         "the key must be EC or RSA, without a passphrase",
-        advice="Restore the file from a backup of the state directory, because the hosts trust only this CA.",
+        advice="Restore the file from a backup of the state directory, or remove it to use the cluster's own CA.",
     )

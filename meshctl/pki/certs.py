@@ -1,16 +1,18 @@
 """Functions that inspect X.509 certificates. All times are in UTC."""
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime
+from ipaddress import ip_network
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import serialization
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-RENEW_BEFORE = timedelta(days=60)
-"""The next run replaces a certificate if its remaining validity is shorter than this period."""
+NEVER = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
+"""The end of a certificate that does not expire (RFC 5280, 4.1.2.5)."""
 
 _CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----\n?", re.DOTALL)
 
@@ -56,6 +58,25 @@ def issued_by(certificate: str, ca: str) -> bool:
     except (ValueError, TypeError, InvalidSignature):
         return False
     return True
+
+
+def issuer_of(certificate: str, cas: Sequence[str]) -> str | None:
+    """Return the CA in `cas` that signed the certificate, or None."""
+    return next((ca for ca in cas if issued_by(certificate, ca)), None)
+
+
+def contains_ca(cas: Sequence[str], ca: str) -> bool:
+    """Return whether `cas` contains the given CA."""
+    return any(same(ca, one) for one in cas)
+
+
+def permitted_names(ca: str) -> frozenset[str]:
+    """Return the DNS names and addresses in the name constraints of an HTTPS CA that meshctl has created."""
+    extensions = x509.load_pem_x509_certificate(ca.encode()).extensions
+    subtrees = extensions.get_extension_for_class(x509.NameConstraints).value.permitted_subtrees or ()
+    return frozenset(
+        one.value if isinstance(one, x509.DNSName) else str(ip_network(one.value).network_address) for one in subtrees
+    )
 
 
 def bundle(text: str) -> tuple[str, ...]:

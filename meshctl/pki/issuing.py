@@ -6,7 +6,7 @@ Certificates are valid from one day before their creation, in case a host's cloc
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, ip_network
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -15,9 +15,15 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from meshctl.errors import SecretsError
+from meshctl.pki.certs import NEVER
 
-CA_LIFE = timedelta(days=3652)
-LEAF_LIFE = timedelta(days=730)
+INCUS_LIFE = timedelta(days=3652)
+"""The lifetime that Incus gives its own certificates."""
+HTTPS_LIFE = timedelta(days=730)
+"""The lifetime of a certificate for browsers. Apple's systems reject more than 825 days."""
+
+Name = IPv4Address | IPv6Address | str
+"""An address or a DNS name in a certificate."""
 
 SigningKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
@@ -32,22 +38,33 @@ class Leaf:
     key: str = field(repr=False)
 
 
-def leaf(
-    ca: x509.Certificate, signer: SigningKey, name: str, addresses: Sequence[IPv4Address | IPv6Address | str]
-) -> Leaf:
-    """Issue a certificate for both server and client use. The certificate expires no later than the CA."""
-    key = new_key()
-    now = datetime.now(UTC)
-    names = [
-        x509.DNSName(one) if isinstance(one, str) else x509.IPAddress(one) for one in dict.fromkeys([name, *addresses])
-    ]
+def https_leaf(ca: x509.Certificate, signer: SigningKey, name: str, addresses: Sequence[Name]) -> Leaf:
+    """Issue a server certificate for two years. The certificate expires no later than the CA."""
+    ends = min(datetime.now(UTC) + HTTPS_LIFE, ca.not_valid_after_utc)
+    return _leaf(ca, signer, [name, *addresses], [ExtendedKeyUsageOID.SERVER_AUTH], ends)
+
+
+def ovn_leaf(ca: x509.Certificate, signer: SigningKey, name: str, addresses: Sequence[Name]) -> Leaf:
+    """Issue a certificate for both server and client use, which lasts as long as the CA."""
     usages = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+    return _leaf(ca, signer, [name, *addresses], usages, ca.not_valid_after_utc)
+
+
+def _leaf(
+    ca: x509.Certificate,
+    signer: SigningKey,
+    names: Sequence[Name],
+    usages: Sequence[x509.ObjectIdentifier],
+    ends: datetime,
+) -> Leaf:
+    key = new_key()
+    alternatives = [x509.DNSName(one) if isinstance(one, str) else x509.IPAddress(one) for one in dict.fromkeys(names)]
     certificate = (
-        _builder(_name(name), ca.subject, key.public_key(), now, min(now + LEAF_LIFE, ca.not_valid_after_utc))
+        _builder(_name(str(names[0])), ca.subject, key.public_key(), datetime.now(UTC), ends)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(ca=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-        .add_extension(x509.SubjectAlternativeName(names), critical=False)
+        .add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
         .add_extension(_authority_key_id(ca), critical=False)
         .sign(signer, hashes.SHA256())
     )
@@ -58,7 +75,7 @@ def self_signed(name: str) -> Leaf:
     """Create a self-signed server certificate that is valid for ten years, like those that Incus generates."""
     key, now = new_key(), datetime.now(UTC)
     certificate = (
-        _builder(_name(name), _name(name), key.public_key(), now, now + CA_LIFE)
+        _builder(_name(name), _name(name), key.public_key(), now, now + INCUS_LIFE)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(ca=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
@@ -75,7 +92,7 @@ def browser_identity(name: str, password: str) -> tuple[bytes, bytes]:
     """
     key, now = new_key(), datetime.now(UTC)
     certificate = (
-        _builder(_name(name), _name(name), key.public_key(), now, now + CA_LIFE)
+        _builder(_name(name), _name(name), key.public_key(), now, now + INCUS_LIFE)
         .add_extension(_key_usage(ca=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CLIENT_AUTH]), critical=False)
         .sign(key, hashes.SHA256())
@@ -90,17 +107,32 @@ def browser_identity(name: str, password: str) -> tuple[bytes, bytes]:
     return certificate.public_bytes(serialization.Encoding.DER), bundle
 
 
-def root(key: ec.EllipticCurvePrivateKey, name: str, life: timedelta) -> x509.Certificate:
-    """Create the self-signed certificate of a new CA."""
-    now = datetime.now(UTC)
+def root(key: SigningKey, name: str, only_for: Sequence[Name] = (), ends: datetime = NEVER) -> x509.Certificate:
+    """Create the self-signed certificate of a CA. `only_for` restricts it to servers with these names."""
     subject = _name(name)
-    return (
-        _builder(subject, subject, key.public_key(), now, now + life)
+    builder = (
+        _builder(subject, subject, key.public_key(), datetime.now(UTC), ends)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_key_usage(ca=True), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
-        .sign(key, hashes.SHA256())
     )
+    if only_for:
+        builder = builder.add_extension(_name_constraints(only_for), critical=True)
+        builder = builder.add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
+    return builder.sign(key, hashes.SHA256())
+
+
+def _name_constraints(names: Sequence[Name]) -> x509.NameConstraints:
+    """Return the constraints for these names, which must include both a DNS name and an address.
+
+    A kind of name that is not listed would be unconstrained (RFC 5280, 4.2.1.10). A permitted DNS name includes its
+    subdomains, so a host called `app` would open a top-level domain. Subdomains are therefore excluded, unless another
+    of the names is among them.
+    """
+    domains = [name for name in dict.fromkeys(names) if isinstance(name, str)]
+    addresses = [x509.IPAddress(ip_network(name)) for name in dict.fromkeys(names) if not isinstance(name, str)]
+    subdomains = [f".{name}" for name in domains if not any(other.endswith(f".{name}") for other in domains)]
+    return x509.NameConstraints([*map(x509.DNSName, domains), *addresses], list(map(x509.DNSName, subdomains)))
 
 
 def new_key() -> ec.EllipticCurvePrivateKey:
@@ -139,7 +171,11 @@ def _supported_public_key(key: object) -> ec.EllipticCurvePublicKey | rsa.RSAPub
 
 
 def _builder(
-    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePublicKey, now: datetime, end: datetime
+    subject: x509.Name,
+    issuer: x509.Name,
+    key: ec.EllipticCurvePublicKey | rsa.RSAPublicKey,
+    now: datetime,
+    end: datetime,
 ) -> x509.CertificateBuilder:
     return (
         x509.CertificateBuilder()

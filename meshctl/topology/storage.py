@@ -144,8 +144,9 @@ class GatewaySection(Section):
     """S3 object storage, provided by the RADOS Gateway."""
 
     port: Port = Field(7480, description="The port on which each gateway listens, on all addresses of its host.")
-    tls: bool = Field(
-        False, description="Whether the gateways use HTTPS, with host certificates from the cluster's CA."
+    tls: bool | None = Field(
+        None,
+        description="Whether the gateways use HTTPS. Default: new gateways do, and existing ones stay as they are.",
     )
     names: list[AddressOrName] = Field(
         default_factory=list,
@@ -173,9 +174,14 @@ class GatewaySection(Section):
         """Return whether `nodes` allows a gateway on a host. `runs_gateway` also takes witnesses into account."""
         return not self.nodes or node in self.nodes
 
+    @property
+    def scheme(self) -> str:
+        """The scheme of the gateways' URLs. Without `tls`, it is that of new gateways."""
+        return "http" if self.tls is False else "https"
+
     def endpoint(self, name: str) -> str:
         """Return the URL of the gateway at a DNS name or address."""
-        return f"{'https' if self.tls else 'http'}://{f'[{name}]' if ':' in name else name}:{self.port}"
+        return f"{self.scheme}://{f'[{name}]' if ':' in name else name}:{self.port}"
 
 
 class Ceph(Section):
@@ -210,8 +216,8 @@ class Ceph(Section):
     )
     encryption: bool | None = Field(
         None,
-        description="Whether all traffic between Ceph daemons and clients is encrypted. By default it is only "
-        "checksummed.",
+        description="Whether all traffic between Ceph daemons and clients is encrypted, and not only checksummed. "
+        "Default: true with `segment`, and otherwise false.",
     )
     fast_failover: bool = Field(
         True,

@@ -9,7 +9,8 @@ from meshctl.errors import HostError, ParseError, UsageError
 from meshctl.host.base import Host
 from meshctl.pki.certs import inspect
 from meshctl.services.ceph.gateway_hosts import runs_gateway, shared_name
-from meshctl.services.tls import CA, CERTIFICATE
+from meshctl.services.ceph.gateway_scheme import gateway_in_effect
+from meshctl.services.tls import https_paths
 
 from .users import has_object_storage
 
@@ -40,9 +41,13 @@ async def credentials(cluster: Cluster, user: str) -> Credentials:
             "no host with an S3 gateway answers", advice=f"Power on a host that has a gateway, or run {bootstrap}."
         )
     name = shared_name(topology) or node.management
-    keys, ca, certificate = await asyncio.gather(_keys(host, user), host.read(CA), host.read(CERTIFICATE))
+    gateway = await gateway_in_effect(host, gateway)
+    paths = await https_paths(host)
+    keys, ca, certificate = await asyncio.gather(
+        _keys(host, user), host.read(paths.trusted), host.read(paths.certificate)
+    )
     if gateway.tls and not ((facts := inspect(certificate or "")) and name in facts.names):
-        advice = f"Run `meshctl certs renew {topology.source}`, then {bootstrap}."
+        advice = f"Run {bootstrap}. If the error stays, run `meshctl certs renew {topology.source}`."
         raise HostError(node.name, f"the host's certificate is not valid for {name}", advice=advice)
     return Credentials(gateway.endpoint(name), *keys, ca=ca or "" if gateway.tls else "")
 

@@ -26,7 +26,7 @@ async def existing(cluster: Cluster) -> Inventory:
     tls, port = next(iter(found.values())).groups()
     users = parse_output(cluster.leader.name, LIST, parse.users, (await cluster.leader.query(LIST)).stdout)
     section: dict[str, Any] = {"port": int(port)} if port != "7480" else {}
-    section |= {"tls": True} if tls else {}
+    section["tls"] = bool(tls)
     section |= {"nodes": list(found)} if len(found) < len(files) else {}
     section |= {"users": sorted(users - {USER})} if users - {USER} else {}
     return Inventory({("ceph", "gateway"): section})

@@ -5,17 +5,12 @@ import asyncio
 from meshctl.host.base import Files, Host, text
 from meshctl.services.ceph import start
 from meshctl.services.ceph.daemon_keys import ensure_key
+from meshctl.services.ceph.gateway_hosts import gateway_unit
 from meshctl.services.systemd.units import reload_if_stale, start_units, units
 from meshctl.services.templates import environment
-from meshctl.services.tls import CERTIFICATE, KEY
+from meshctl.services.tls import GATEWAY_COPY, HTTPS_CERTIFICATE, HTTPS_KEY
 from meshctl.topology import Node
 from meshctl.topology.storage import GatewaySection
-
-PEM = "/run/meshctl-gateway.pem"
-"""The path to a copy of the TLS certificate and key that the gateway read at startup.
-
-A running gateway never reloads its certificate or key.
-"""
 
 _CAPS = {"mon": "allow rw", "mgr": "allow rw", "osd": "allow rwx tag rgw *=*"}
 
@@ -33,11 +28,6 @@ def entity(node: Node) -> str:
     return f"client.rgw.{node.name}"
 
 
-def service(node: Node) -> str:
-    """Return the name of the gateway's systemd unit."""
-    return f"ceph-radosgw@rgw.{node.name}.service"
-
-
 def key_directory(node: Node) -> str:
     """Return the directory that holds the gateway's key. The gateway stores no other data on the host."""
     return f"/var/lib/ceph/radosgw/ceph-rgw.{node.name}"
@@ -45,26 +35,28 @@ def key_directory(node: Node) -> str:
 
 def drop_in(node: Node) -> str:
     """Return the path of the systemd drop-in that sets the gateway's port."""
-    return f"/etc/systemd/system/{service(node)}.d/50-meshctl.conf"
+    return f"/etc/systemd/system/{gateway_unit(node)}.d/50-meshctl.conf"
 
 
 def files(gateway: GatewaySection, node: Node) -> Files:
     """Return the systemd drop-in with the gateway's startup options."""
     template = environment(__package__).get_template("gateway.conf.j2")
-    read = [CERTIFICATE, KEY] if gateway.tls else []
-    content = template.render(option=_option(gateway), read=read, pem=PEM)
+    read = [] if gateway.tls is False else [HTTPS_CERTIFICATE, HTTPS_KEY]
+    content = template.render(option=_option(gateway), read=read, pem=GATEWAY_COPY)
     return {drop_in(node): text(content)}
 
 
 def _option(gateway: GatewaySection) -> str:
-    listens = f"ssl_port={gateway.port} ssl_certificate={PEM}" if gateway.tls else f"port={gateway.port}"
+    listens = (
+        f"port={gateway.port}" if gateway.tls is False else f"ssl_port={gateway.port} ssl_certificate={GATEWAY_COPY}"
+    )
     return f"--rgw-frontends=beast {listens}"
 
 
 async def run_gateway(gateway: GatewaySection, node: Node, host: Host) -> None:
-    """Start the gateway, or restart it if its port or certificate changed."""
+    """Start the gateway of a section from `gateway_in_effect`, or restart it if its port or certificate changed."""
     await host.put(files(gateway, node))
-    unit, copied = service(node), [PEM, CERTIFICATE, KEY] if gateway.tls else []
+    unit, copied = gateway_unit(node), [GATEWAY_COPY, HTTPS_CERTIFICATE, HTTPS_KEY] if gateway.tls else []
     seen, current, _ = await asyncio.gather(
         units(host, unit, "ceph-radosgw.target", "ceph.target"),
         host.query(["sh", "-c", _CURRENT, "sh", unit, _option(gateway), *copied], ok=None),

@@ -7,15 +7,16 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host
-from meshctl.services.ceph.gateway_hosts import runs_gateway
+from meshctl.services.ceph.gateway_hosts import gateway_unit, runs_gateway
+from meshctl.services.ceph.gateway_scheme import gateway_in_effect, record_scheme
 from meshctl.services.parsing import parse_output
 from meshctl.services.systemd.removal import present_anywhere, stop
 from meshctl.services.systemd.units import units
-from meshctl.services.tls import CA
+from meshctl.services.tls import https_paths
 from meshctl.topology import Node
 
 from . import parse
-from .gateways import files, key_directory, run_gateway, service
+from .gateways import files, key_directory, run_gateway
 from .probe import USER
 from .users import ROOT, create_users, has_object_storage
 
@@ -43,7 +44,7 @@ class CephGatewayRole(Role):
     def further_needs(self) -> frozenset[str]:
         """Return the `pki` role as an additional dependency if the gateways need certificates for HTTPS."""
         gateway = self.topology.ceph.gateway
-        return frozenset({"pki"} if gateway and gateway.tls else ())
+        return frozenset({"pki"} if gateway and gateway.tls is not False else ())
 
     def render(self, node: Node) -> Files:
         """Return the systemd drop-in with the gateway's startup options."""
@@ -58,15 +59,17 @@ class CephGatewayRole(Role):
             runs_gateway(old, one) for old in cluster.earlier for one in old.nodes if one.name == node.name
         )
         if stopping:
-            await stop(host, service(node), reason="the topology no longer has a gateway on this host")
+            await stop(host, gateway_unit(node), reason="the topology no longer has a gateway on this host")
         if gateway is None:
             return
+        gateway = await gateway_in_effect(host, gateway)
         if node == self.topology.nodes[0]:
+            await record_scheme(host, gateway)
             await create_users(host, gateway.users)
         if runs_gateway(self.topology, node):
             await run_gateway(gateway, node, host)
-        elif not stopping and (await units(host, service(node)))[service(node)].runs:
-            command = f"systemctl disable --now {service(node)}"
+        elif not stopping and (await units(host, gateway_unit(node)))[gateway_unit(node)].runs:
+            command = f"systemctl disable --now {gateway_unit(node)}"
             cluster.note(
                 f"{node.name} is no longer in ceph.gateway.nodes, but its gateway is still running; to stop it: "
                 f"{command}"
@@ -81,7 +84,8 @@ class CephGatewayRole(Role):
         if not await has_object_storage(host):
             what, advice = "there is no object storage", "Run bootstrap to create the object storage."
             return [Problem(host.name, what, f"a pool {ROOT}", "none", "ceph osd lspools", advice)]
-        seconds, ca = int(host.patience(_SECONDS)), CA if gateway.tls else ""
+        seconds = int(host.patience(_SECONDS))
+        ca = (await https_paths(host)).trusted if (await gateway_in_effect(host, gateway)).tls else ""
         options = {"gateways": addresses, "port": gateway.port, "ca": ca, "seconds": seconds}
         result = await host.query(["python3", "-", json.dumps(options)], stdin=_PROBE, ok=None)
         if not result.ok:
@@ -96,9 +100,9 @@ class CephGatewayRole(Role):
                 "the gateway doesn't store objects",
                 "an object written, read and deleted",
                 seen.faults[node.name],
-                f"systemctl status {service(node)}",
-                f"Check the gateway's log: journalctl -u {service(node)}",
-                unit=service(node),
+                f"systemctl status {gateway_unit(node)}",
+                f"Check the gateway's log: journalctl -u {gateway_unit(node)}",
+                unit=gateway_unit(node),
             )
             for node in self.topology.nodes
             if seen.faults.get(node.name)

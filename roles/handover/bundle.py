@@ -12,7 +12,7 @@ from typing import Any
 
 from meshctl.errors import SecretsError
 from meshctl.host.holder import Holder
-from meshctl.pki.ca import CA_FILE, KEY_FILE, NEXT_FILE, Authority
+from meshctl.pki.ca import CA_FILE, KEY_FILE, NEXT_FILE, operators_ca
 from meshctl.pki.certs import bundle as certificates
 from meshctl.pki.certs import same
 from meshctl.services.parsing import parser
@@ -83,12 +83,12 @@ def local_bundle(topology: Topology, state: StateFolder) -> Bundle:
 
 
 def encrypted_ca_files(state: StateFolder) -> dict[str, str]:
-    """Return the contents of the CA files by file name. Files with an unencrypted private key are never included."""
+    """Return the files of the operator's own CA by name. Files with an unencrypted private key are never included."""
     if state.read_secret(KEY_FILE) is not None:  # An operator-supplied CA has a separate, unencrypted key file.
         return {}
     files = {}
     for name in (CA_FILE, NEXT_FILE):
-        authority = Authority.load(state, name)
+        authority = operators_ca(state, name)
         content = (state.read_secret(name) or b"").decode(errors="replace")
         if authority and authority.sealed and _PRIVATE not in content:
             files[name] = content
@@ -105,7 +105,7 @@ def host_keys(topology: Topology, state: StateFolder) -> Iterator[str]:
 def merge_bundles(kept: Bundle | None, mine: Bundle, trusted: str) -> Bundle:
     """Merge the files stored in the cluster (`kept`) with this operator's files (`mine`), and return the result.
 
-    `trusted` contains the CA certificates that the hosts trust. The operator's CA replaces the stored CA only if the
+    `trusted` contains the CAs that the hosts trust for HTTPS. The operator's CA replaces the stored CA only if the
     hosts trust the operator's CA.
     """
     if kept is None:

@@ -8,8 +8,9 @@ from typing import ClassVar
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
+from meshctl.pki.ca import operators_ca
 from meshctl.services.ceph import HANDOVER, HANDOVER_KEY, keep, keep_copy, survey, topology_history
-from meshctl.services.tls import CA
+from meshctl.services.tls import HTTPS_TRUSTED
 from meshctl.topology import Node
 
 from .bundle import Bundle, bundle, local_bundle, merge_bundles, with_author
@@ -19,7 +20,7 @@ class HandoverRole(Role):
     """A role that copies the operator's local files into the cluster, so that another operator can take over."""
 
     name: ClassVar[str] = "handover"
-    summary: ClassVar[str] = "stores the topology and the encrypted CA in the cluster for another operator"
+    summary: ClassVar[str] = "stores the topology and the SSH host keys in the cluster for another operator"
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_mon", "pki"})
     scope: ClassVar[Scope] = Scope.CLUSTER
 
@@ -29,7 +30,7 @@ class HandoverRole(Role):
         The update is atomic. If only the topology differs, the update is not counted as a change in the run's summary,
         because the roles that apply the new topology already report their changes.
         """
-        stored, trusted = await asyncio.gather(read_bundle(host), host.read(CA))
+        stored, trusted = await asyncio.gather(read_bundle(host), host.read(HTTPS_TRUSTED))
         local = local_bundle(self.topology, cluster.state)
         wanted = merge_bundles(stored, local, trusted or "")
         if stored and wanted.content == stored.content:
@@ -41,10 +42,10 @@ class HandoverRole(Role):
                 cluster.pending()
                 await keep_copy(host, HANDOVER_KEY, with_author(wanted).encode())
                 return
-        if not wanted.authorities:
+        if not wanted.authorities and operators_ca(cluster.state):
             cluster.note(
-                f"the CA's key is not encrypted, so it is stored only in {cluster.state.path} and not in the cluster. "
-                "Back up that directory, or set secrets.age_recipients in the topology"
+                f"the key of your own CA is not encrypted, so it is stored only in {cluster.state.path} and not in the "
+                "cluster. Back up that directory, or set secrets.age_recipients in the topology"
             )
         reason = f"the cluster's copy of the topology and keys is {'outdated' if stored else 'missing'}"
         await keep(host, HANDOVER_KEY, with_author(wanted).encode(), reason=reason)
@@ -62,7 +63,7 @@ class HandoverRole(Role):
 async def store_ca(cluster: Cluster) -> None:
     """Update only the CA in the cluster's copy, because the operator's topology may have edits that are not applied."""
     host = cluster.leader
-    stored, trusted = await asyncio.gather(read_bundle(host), host.read(CA))
+    stored, trusted = await asyncio.gather(read_bundle(host), host.read(HTTPS_TRUSTED))
     if stored is None:
         return
     authorities = merge_bundles(stored, local_bundle(cluster.topology, cluster.state), trusted or "").authorities

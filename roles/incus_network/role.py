@@ -10,9 +10,11 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import CommandError, HostError
 from meshctl.host.base import Host
+from meshctl.pki.certs import bundle, issuer_of
 from meshctl.services import incus as incusapi
 from meshctl.services.incus import Resource, oversized_mtu, reconnection, unavailable
 from meshctl.services.network import arp
+from meshctl.services.ovn_tls.switch import switching_ca
 from meshctl.services.parsing import parser
 from meshctl.services.tls import CA, CERTIFICATE, KEY
 from meshctl.topology import Node
@@ -70,21 +72,15 @@ class IncusNetworkRole(Role):
         Raises RefusedError if an existing network has the same name but a different type, or is Errored and in use.
         """
         del node
-        (ca, client, key), missing, seen, outdated, unnumbered, _ = await asyncio.gather(
-            asyncio.gather(_pem(host, CA), _pem(host, CERTIFICATE), _pem(host, KEY)),
+        missing, seen, outdated, unnumbered, _ = await asyncio.gather(
             rebuilding.find_missing(host, self.topology),
             _read_state(host),
             certificate.outdated_members(cluster),
             sequence_number.is_zero(host, self.topology),
             oversized_mtu.note_restarts(cluster),
         )
-        settings = wanted.settings(self.topology, ca, client, key)
-        outdated = await certificate.record_change(cluster, seen.config, settings) or outdated
-        await self._connect(host, seen, settings)
-        if outdated:
-            async with reconnection.restarting(cluster, outdated):
-                for name in outdated:
-                    await certificate.restart(cluster.hosts[name])
+        async with switching_ca(cluster):
+            await self._hand_over_certificate(host, cluster, seen, outdated)
         gone = await deleted.delete_entries(host, cluster)
         await bgp.converge(host, cluster, seen.config)
         if served := wanted.name_servers(self.topology):
@@ -108,6 +104,17 @@ class IncusNetworkRole(Role):
         if unnumbered:
             await sequence_number.start(host, self.topology)
         await self._gateways(host, cluster)
+
+    async def _hand_over_certificate(self, host: Host, cluster: Cluster, seen: _Seen, outdated: list[str]) -> None:
+        """Give Incus the host's certificate for OVN, and restart the members that use an earlier one."""
+        cas, client, key = await asyncio.gather(_pem(host, CA), _pem(host, CERTIFICATE), _pem(host, KEY))
+        settings = wanted.settings(self.topology, issuer_of(client, bundle(cas)) or cas, client, key)
+        outdated = await certificate.record_change(cluster, seen.config, settings) or outdated
+        await self._connect(host, seen, settings)
+        if outdated:
+            async with reconnection.restarting(cluster, outdated):
+                for name in outdated:
+                    await certificate.restart(cluster.hosts[name])
 
     async def _gateways(self, host: Host, cluster: Cluster) -> None:
         if self.topology.uplink_network and (missing := await gateways.missing_members(self.topology, host)):

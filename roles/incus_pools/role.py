@@ -92,7 +92,8 @@ class IncusPoolsRole(Role):
             listed, endpoint_ca.accepted_pools(host, self.topology), unavailable.problems(host, further)
         )
         judged = [problem for pool in accepted for problem in judge.pool(host.name, pool, pools)]
-        return [*judged, *unusable, *await _bucket_problems(cluster, further)]
+        unreachable = await _bucket_problems(cluster, await endpoint_ca.pools_in_effect(host, self.topology))
+        return [*judged, *unusable, *unreachable]
 
 
 def _optional(pool: creation.Wanted) -> Declared:

@@ -65,7 +65,7 @@ class PageRole(Role):
         wanted = {files.LOGIN: await login.login_file(host, page.user, password)}
         wanted |= files.server_files(self.topology, page, await located(node, host))
         is_new = await resident.keep_running(host, UNIT, wanted)
-        if await unread(host, UNIT, tls.CERTIFICATE, tls.KEY, files.PROGRAM):
+        if await unread(host, UNIT, tls.HTTPS_CERTIFICATE, tls.HTTPS_KEY, files.PROGRAM):
             await start_units(host, UNIT, reason="the certificate or nginx has changed", restart=True)
         if is_new and node == page_servers(self.topology)[0]:
             cluster.note(f"the status page is at {_url(self.topology, page, node)}, for the user {page.user}")
@@ -79,7 +79,8 @@ class PageRole(Role):
         if not (page := self._page_on(node)):
             return None
         address, seconds = (await located(node, host)).management, self.topology.timeouts.stretched(_REPLY_SECONDS)
-        argv = ["python3", "-IS", "-", address, str(page.port), tls.CERTIFICATE, f"{seconds:g}"]
+        certificate = (await tls.https_paths(host)).certificate
+        argv = ["python3", "-IS", "-", address, str(page.port), certificate, f"{seconds:g}"]
         if not (seen := (await host.query(argv, stdin=_PROBE)).stdout):
             return None
         return Problem(

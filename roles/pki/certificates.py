@@ -5,9 +5,9 @@ OVN's servers present these certificates. Incus uses a copy of one as its client
 
 from meshctl.contract.certificates import Certificates
 
-from .ca_rotation import Clear, Cross, Trust
 from .incus_certificate import replace_expired
-from .renewal import Renewal, certificates
+from .reading import certificates
+from .renewal import Clear, Cross, Renewal, Trust
 
 CERTIFICATES = Certificates(
     found=certificates,

@@ -1,35 +1,37 @@
-"""The names and addresses in a host's certificate. The S3 gateway and the status page serve the same one as OVN."""
+"""The names and addresses in the certificates of the status page and S3."""
 
-from ipaddress import IPv4Address, IPv6Address
-
-from meshctl.pki.ca import Authority
-from meshctl.pki.issuing import Leaf
+from meshctl.pki.issuing import Name
 from meshctl.services.ceph.gateway_hosts import runs_gateway
 from meshctl.topology import Node, Topology
 from meshctl.topology.duties import page_servers
 
 
-def for_clients(topology: Topology, node: Node) -> list[IPv4Address | IPv6Address | str]:
-    """Return the names and addresses by which S3 clients and browsers reach the host over TLS."""
-    gateway, floating = topology.ceph.gateway, topology.floating.all_names if topology.floating else ()
-    addresses = [*floating, node.management_address or node.management]
-    if gateway and gateway.tls and runs_gateway(topology, node):
-        return [*gateway.names, *addresses]
-    return addresses if node in page_servers(topology) else []
-
-
-def required(topology: Topology, node: Node) -> set[str]:
-    """Return the names and addresses for clients that a host's certificate must contain.
-
-    A certificate that lacks any of them is replaced. The result is empty unless the topology sets `floating`, the
-    gateway's `names` or `monitoring.page`. Until then, certificates from earlier meshctl releases are kept, although
-    they lack the management address.
-    """
+def serves_s3(topology: Topology, node: Node) -> bool:
+    """Return whether the host runs a gateway that may use TLS."""
     gateway = topology.ceph.gateway
-    is_required = node in page_servers(topology) or (gateway and (gateway.names or topology.floating))
-    return set(map(str, for_clients(topology, node))) if is_required else set()
+    return gateway is not None and gateway.tls is not False and runs_gateway(topology, node)
 
 
-def issue(authority: Authority, topology: Topology, node: Node) -> Leaf:
-    """Issue a host's certificate. Raises SecretsError when the CA's key cannot be decrypted."""
-    return authority.issue(node.name, [node.loopback, *for_clients(topology, node)])
+def https_servers(topology: Topology) -> list[Node]:
+    """Return the hosts that need a certificate for browsers or S3 clients."""
+    return [node for node in topology.nodes if node in page_servers(topology) or serves_s3(topology, node)]
+
+
+def management_name(node: Node) -> Name:
+    """Return the host's management address, or its DNS name as certificates spell it."""
+    return node.management_address or node.management.lower().rstrip(".")
+
+
+def host_names(topology: Topology, node: Node) -> list[Name]:
+    """Return the names and addresses by which clients reach the host. The gates and backups use its loopback."""
+    names: list[Name] = [node.name, node.loopback, management_name(node)]
+    if topology.floating:
+        names += topology.floating.all_names
+    if topology.ceph.gateway and serves_s3(topology, node):
+        names += topology.ceph.gateway.names
+    return list(dict.fromkeys(names))
+
+
+def cluster_names(topology: Topology) -> list[Name]:
+    """Return the names and addresses for which the HTTPS CA is valid."""
+    return list(dict.fromkeys(name for node in topology.nodes for name in host_names(topology, node)))

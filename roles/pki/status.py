@@ -1,6 +1,7 @@
-"""Report when the cluster's certificates expire."""
+"""Report when the cluster's certificates expire, and what is left of less safe settings."""
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from meshctl.contract.cluster import Cluster
@@ -15,27 +16,22 @@ from meshctl.contract.condition import (
     no_answer,
     split,
 )
-from meshctl.pki.certs import inspect
+from meshctl.pki.certs import NEVER, inspect
+from meshctl.services.tls import HTTPS_CERTIFICATE
 from meshctl.topology import Topology
 
+from . import leftovers
 from .incus_certificate import CERTIFICATE as CLUSTER_CERTIFICATE
 from .member_certificates import CERTIFICATE as MEMBER_CERTIFICATE
-from .renewal import certificates
+from .reading import certificates
+from .timer import SERVICE
 
 SOON = timedelta(days=14)
-"""How long before its expiry a certificate is reported as expiring.
-
-`meshctl certs list` uses the same threshold. `meshctl bootstrap` renews certificates 60 days before they expire.
-"""
+"""How long before its expiry a certificate is reported. The hosts renew theirs 30 days ahead, so they have failed."""
 
 EXPIRING = KnownIssue(
-    "certificate-expiring", "A certificate has expired or expires soon. OVN, OVS or Incus then refuse every connection."
-)
-
-_SELF_SIGNED = (
-    "(cd $(mktemp -d) && openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -nodes -days 3650 "
-    "-subj /CN=incus -addext subjectAltName=DNS:incus -keyout key -out crt && "
-    "incus cluster update-certificate crt key && rm key crt)"
+    "certificate-expiring",
+    "A certificate has expired or expires soon. Its daemon or its clients then refuse every connection.",
 )
 
 
@@ -43,11 +39,12 @@ async def condition(cluster: Cluster) -> Condition:
     """Read all certificates on all hosts and return the condition of the pki layer."""
     by_host, silent = split(await cluster.each(lambda _node, host: answer_or_error(certificates(host))))
     expiry_dates = {name: dict(_expiry_dates(found)) for name, found in by_host.items()}
-    return (
-        derive_condition(cluster.topology, expiry_dates, silent, datetime.now(UTC))
-        if expiry_dates
-        else no_answer(silent)
-    )
+    if not expiry_dates:
+        return no_answer(silent)
+    found = derive_condition(cluster.topology, expiry_dates, silent, datetime.now(UTC))
+    others = (*leftovers.former_ca_findings(cluster.topology, by_host), *await leftovers.plain_s3_findings(cluster))
+    state = State.DEGRADED if others and found.state is State.HEALTHY else found.state
+    return replace(found, state=state, findings=(*found.findings, *others))
 
 
 def _expiry_dates(found: Mapping[str, str]) -> Iterator[tuple[str, datetime]]:
@@ -66,7 +63,7 @@ def derive_condition(
     state = State.BROKEN if expired else State.DEGRADED if soon or silent or first is None else State.HEALTHY
     return Condition(
         state,
-        f"the first certificate {_describe_expiry(first, now)}" if first else "no certificate was found",
+        _describe_first(first, now),
         nodes={**{host: _part(own, now) for host, own in ends.items()}, **silent},
         findings=tuple(_finding(topology, host, path, end, now) for host, path, end in soon),
     )
@@ -79,6 +76,12 @@ def _part(ends: Mapping[str, datetime], now: datetime) -> Part:
     if first - now < SOON:
         return Part(State.DEGRADED, f"a certificate {_describe_expiry(first, now)}")
     return Part(State.HEALTHY)
+
+
+def _describe_first(end: datetime | None, now: datetime) -> str:
+    if end is None:
+        return "no certificate was found"
+    return "no certificate expires" if end == NEVER else f"the first certificate {_describe_expiry(end, now)}"
 
 
 def _describe_expiry(end: datetime, now: datetime) -> str:
@@ -94,9 +97,11 @@ def _finding(topology: Topology, host: str, path: str, end: datetime, now: datet
         )
     elif path == CLUSTER_CERTIFICATE:
         fix = (
-            f"Install your own renewed certificate. To use a self-signed one, run this on any host: `{_SELF_SIGNED}`. "
+            "If your own CA has issued the certificate, install a new one with `incus cluster update-certificate`. "
+            f"Otherwise run `systemctl start {SERVICE}` on the host, and read its journal if that fails."
         )
-        fix += "Clients must accept the new certificate."
+    elif path == HTTPS_CERTIFICATE:
+        fix += " If your own CA has issued this one, use the machine that has its key."
     return Finding(
         EXPIRING.name,
         host,
@@ -106,4 +111,4 @@ def _finding(topology: Topology, host: str, path: str, end: datetime, now: datet
     ).with_alert(EXPIRING.name, path=path, host=host)
 
 
-STATUS = Status(condition=condition, known_issues=(EXPIRING,))
+STATUS = Status(condition=condition, known_issues=(EXPIRING, leftovers.FORMER_CA, leftovers.PLAIN_S3))

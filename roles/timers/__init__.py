@@ -1,1 +1,1 @@
-"""Scheduled reboots, backups, certificate renewals and examinations that run on the hosts."""
+"""Scheduled reboots, backups and examinations that run on the hosts."""

@@ -83,7 +83,7 @@ async def read_installation(host: Host) -> tuple[Platform | None, str]:
     result, mark = await asyncio.gather(host.query(argv, ok=(0, 127)), host.read(MARK))
     found = parse_output(host.name, argv, _platform, result.stdout) if result.ok else None
     if found and found.python < _OLDEST:
-        advice = "Remove any `reboot`, `backup` and `renewal` from the topology, and run them from another machine."
+        advice = "Remove any `reboot` and `backup` from the topology, and run them from another machine."
         raise RefusedError(
             host.name, f"timers need Python 3.{_OLDEST}, but the host has 3.{found.python}", advice=advice
         )

@@ -29,7 +29,7 @@ class TimersRole(Role):
     """The role that installs the scheduled jobs and the examiner, or removes those that the topology no longer has."""
 
     name: ClassVar[str] = "timers"
-    summary: ClassVar[str] = "scheduled reboots, backups, certificate renewals and examinations"
+    summary: ClassVar[str] = "scheduled reboots, backups and examinations"
     needs: ClassVar[frozenset[str]] = frozenset({"incus", "ceph_mon", "pki"})
     of_release: ClassVar[bool] = True
     poll: ClassVar[float] = 1.0

@@ -46,7 +46,7 @@ NO_PARSER = {
         "ceph_osd.parse.memory_target",
         "meshctl.services.incus.storagepools.parse.placeholder",
     ),
-    *("pki.parse.fault", "pki.parse.issuer_of", "pki.parse.contains_ca", "pki.parse.common_cas"),
+    *("pki.parse.fault", "pki.parse.common_cas"),
     *("incus_network.nb.command", "incus_network.nb.connection"),
 }
 """What reads no output: their parameters are facts already."""

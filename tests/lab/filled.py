@@ -23,7 +23,7 @@ S3 = """
 import boto3, hashlib, io, json, os, subprocess
 def ask(command): return json.loads(subprocess.check_output(command.split()))
 def client(key, secret):
-    return boto3.client("s3", "us-east-1", endpoint_url="https://node2:7480", verify="/etc/ovn/pki/ca.pem",
+    return boto3.client("s3", "us-east-1", endpoint_url="https://node2:7480", verify="/etc/ssl/meshctl/ca.crt",
                         aws_access_key_id=key, aws_secret_access_key=secret)
 def of(user):
     key = ask(f"radosgw-admin user info --uid={user}")["keys"][0]

@@ -4,7 +4,7 @@ SECTIONS = {"ceph": {"filesystems": {"shared": {}}, "gateway": {"users": ["app"]
 _MOUNTED = "set -e; ceph-fuse --client_fs shared /mnt </dev/null >/dev/null 2>&1; trap 'umount /mnt' EXIT; "
 _S3 = """import boto3, json, subprocess
 key = json.loads(subprocess.check_output("radosgw-admin user info --uid=app".split()))["keys"][0]
-s3 = boto3.client("s3", "us-east-1", endpoint_url="http://node2:7480",
+s3 = boto3.client("s3", "us-east-1", endpoint_url="https://node2:7480", verify="/etc/ssl/meshctl/ca.crt",
                   aws_access_key_id=key["access_key"], aws_secret_access_key=key["secret_key"])
 """
 

@@ -1,4 +1,4 @@
-"""A CA that no meshctl made."""
+"""CAs in the state directory: those of an owner, and the one that meshctl 0.5.0 created."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -7,7 +7,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.x509.oid import NameOID
 
-from meshctl.pki.ca import CA_FILE, KEY_FILE
+from meshctl.pki import issuing
+from meshctl.pki.ca import CA_FILE, KEY_FILE, Authority
 from meshctl.state import StateFolder
 
 
@@ -26,3 +27,16 @@ def owners(state: StateFolder, *, days: int = 3000, start: int = -1, ca: bool | 
     state.write_secret(CA_FILE, pem)
     form = serialization.PrivateFormat.TraditionalOpenSSL
     state.write_secret(KEY_FILE, key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption()))
+
+
+def former_ca(state: StateFolder, cluster: str, *, life: timedelta = timedelta(days=3652), file: str = CA_FILE):
+    """Create the single CA that meshctl 0.5.0 kept in the state directory."""
+    return stored_ca(state, f"meshctl CA of {cluster}", life=life, file=file)
+
+
+def stored_ca(state: StateFolder, name: str, *, life: timedelta = timedelta(days=3652), file: str = CA_FILE):
+    """Create a CA with this common name as one file, which is encrypted if the state directory has recipients."""
+    key = issuing.new_key()
+    certificate = issuing.root(key, name, ends=datetime.now(UTC) + life)
+    Authority(issuing.pem(certificate), issuing.key_pem(key)).save(state, file)
+    return Authority.load(state, file)

@@ -5,13 +5,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from cryptography import x509
 
 from meshctl.errors import SecretsError
 from meshctl.pki import certs
-from meshctl.pki.ca import CA_FILE, KEY_FILE, Authority
+from meshctl.pki.ca import CA_FILE, KEY_FILE, Authority, operators_ca
 from meshctl.state import StateFolder
-from tests.unit.owners import owners
+from tests.unit.owners import former_ca, owners
 
 ADDRESS = IPv4Address("10.50.1.1")
 
@@ -26,7 +25,7 @@ def test_a_fresh_folder_has_no_ca(state: StateFolder) -> None:
 
 
 def test_ca_is_kept_where_only_its_owner_can_read_it(state: StateFolder) -> None:
-    made = Authority.create(state, "triangle")
+    made = former_ca(state, "triangle")
     file = state.path / CA_FILE
     assert file.stat().st_mode & 0o777 == 0o600
     loaded = Authority.load(state)
@@ -34,34 +33,42 @@ def test_ca_is_kept_where_only_its_owner_can_read_it(state: StateFolder) -> None
     assert loaded.certificate == made.certificate
 
 
-def test_ca_lives_ten_years_and_names_its_cluster(state: StateFolder) -> None:
-    parsed = x509.load_pem_x509_certificate(Authority.create(state, "triangle").certificate.encode())
-    assert "triangle" in parsed.subject.rfc4514_string()
-    assert timedelta(days=3640) < parsed.not_valid_after_utc - datetime.now(UTC) < timedelta(days=3660)
+def test_a_ca_names_its_cluster_and_does_not_expire() -> None:
+    facts = certs.inspect(Authority.for_https("t" * 63, ["node1", ADDRESS]).certificate)
+    assert facts
+    assert (facts.subject.startswith("CN=meshctl HTTPS CA of ttt"), facts.not_after) == (True, certs.NEVER)
 
 
-def test_leaf_serves_and_calls_under_its_names(state: StateFolder) -> None:
-    leaf = Authority.create(state, "triangle").issue("node1", [ADDRESS])
+def test_the_ca_of_the_release_is_not_the_operators_even_after_its_end(state: StateFolder) -> None:
+    former_ca(state, "triangle", life=timedelta(hours=-1))
+    assert operators_ca(state) is None
+
+
+def test_a_leaf_for_https_serves_under_its_names(state: StateFolder) -> None:
+    leaf = former_ca(state, "triangle").issue_for_https("node1", [ADDRESS])
     facts = certs.inspect(leaf.certificate)
     assert facts
     assert facts.names == {"node1", "10.50.1.1"}
-    assert facts.usages == {"server", "client"}
+    assert facts.usages == {"server"}
     assert timedelta(days=720) < facts.not_after - datetime.now(UTC) <= timedelta(days=730)
     assert facts.not_before < datetime.now(UTC) - timedelta(hours=1)
 
 
 def test_leaf_never_outlives_its_ca(state: StateFolder) -> None:
-    authority = Authority.create(state, "triangle", life=timedelta(days=30))
-    facts, ca = certs.inspect(authority.issue("node1", [ADDRESS]).certificate), certs.inspect(authority.certificate)
+    authority = former_ca(state, "triangle", life=timedelta(days=30))
+    facts, ca = (
+        certs.inspect(authority.issue_for_https("node1", [ADDRESS]).certificate),
+        certs.inspect(authority.certificate),
+    )
     assert facts
     assert ca
     assert facts.not_after == ca.not_after
 
 
 def test_who_issued_what(state: StateFolder, tmp_path: Path) -> None:
-    ours = Authority.create(state, "triangle")
-    theirs = Authority.create(StateFolder(tmp_path / "other"), "triangle")
-    leaf = ours.issue("node1", [ADDRESS]).certificate
+    ours = former_ca(state, "triangle")
+    theirs = former_ca(StateFolder(tmp_path / "other"), "triangle")
+    leaf = ours.issue_for_https("node1", [ADDRESS]).certificate
     assert certs.issued_by(leaf, ours.certificate)
     assert not certs.issued_by(leaf, theirs.certificate)
     assert not certs.issued_by("", ours.certificate)
@@ -69,8 +76,8 @@ def test_who_issued_what(state: StateFolder, tmp_path: Path) -> None:
 
 
 def test_same_certificate_in_other_words(state: StateFolder, tmp_path: Path) -> None:
-    one = Authority.create(state, "triangle").certificate
-    other = Authority.create(StateFolder(tmp_path / "other"), "triangle").certificate
+    one = former_ca(state, "triangle").certificate
+    other = former_ca(StateFolder(tmp_path / "other"), "triangle").certificate
     assert certs.same(one, f"\n{one}\n")
     assert not certs.same(one, other)
     assert not certs.same(one, "")
@@ -82,8 +89,8 @@ def test_what_is_no_certificate() -> None:
 
 
 def test_keys_are_not_shown(state: StateFolder) -> None:
-    authority = Authority.create(state, "triangle")
-    assert "PRIVATE" not in repr(authority.issue("node1", [ADDRESS]))
+    authority = former_ca(state, "triangle")
+    assert "PRIVATE" not in repr(authority.issue_for_https("node1", [ADDRESS]))
     assert "EllipticCurve" not in repr(authority)
 
 
@@ -95,8 +102,8 @@ def test_damaged_file_is_an_error_not_a_new_ca(state: StateFolder) -> None:
 
 def test_key_of_another_ca_is_an_error(state: StateFolder, tmp_path: Path) -> None:
     other = StateFolder(tmp_path / "other")
-    Authority.create(state, "triangle")
-    Authority.create(other, "triangle")
+    former_ca(state, "triangle")
+    former_ca(other, "triangle")
     [key, certificate] = [
         (folder.read_secret(CA_FILE) or b"").split(b"-----BEGIN CERTIFICATE-----") for folder in (state, other)
     ]
@@ -109,7 +116,7 @@ def test_an_owners_ca_is_used(state: StateFolder, tmp_path: Path) -> None:
     owners(state)
     authority = Authority.load(state)
     assert authority
-    leaf = authority.issue("node1", [ADDRESS]).certificate
+    leaf = authority.issue_for_https("node1", [ADDRESS]).certificate
     assert certs.issued_by(leaf, authority.certificate)
     facts = certs.inspect(leaf)
     assert facts
@@ -168,11 +175,11 @@ def test_a_folder_that_others_may_enter_is_refused(state: StateFolder) -> None:
     with pytest.raises(SecretsError, match=r"has mode 0750"):
         state.write_secret("x", b"y")
     with pytest.raises(SecretsError, match=r"has mode 0750"):
-        Authority.create(state, "triangle")
+        former_ca(state, "triangle")
 
 
 def test_serial_is_as_openssl_prints_it(state: StateFolder, tmp_path: Path) -> None:
-    pem = Authority.create(state, "triangle").certificate
+    pem = former_ca(state, "triangle").certificate
     (tmp_path / "c.pem").write_text(pem)
     argv = ["openssl", "x509", "-noout", "-serial", "-in", str(tmp_path / "c.pem")]
     said = subprocess.run(argv, capture_output=True, text=True, check=True).stdout

@@ -10,7 +10,7 @@ from meshctl.errors import SecretsError
 from meshctl.pki.ca import CA_FILE, KEY_FILE, NEXT_FILE, Authority, protect
 from meshctl.secrets import BEGIN, Seal
 from meshctl.state import StateFolder
-from tests.unit.owners import owners
+from tests.unit.owners import former_ca, owners
 
 
 def identity(folder: Path, name: str = "identity") -> tuple[str, Path]:
@@ -23,7 +23,7 @@ def identity(folder: Path, name: str = "identity") -> tuple[str, Path]:
 
 def test_an_encrypted_ca_issues_with_its_identity_only(tmp_path: Path) -> None:
     public, file = identity(tmp_path)
-    made = Authority.create(StateFolder(tmp_path / "state", Seal((public,), file)), "triangle")
+    made = former_ca(StateFolder(tmp_path / "state", Seal((public,), file)), "triangle")
     content = (tmp_path / "state" / CA_FILE).read_text()
     assert "PRIVATE KEY" not in content
     assert BEGIN in content
@@ -31,11 +31,11 @@ def test_an_encrypted_ca_issues_with_its_identity_only(tmp_path: Path) -> None:
     assert blind
     assert blind.certificate == made.certificate
     with pytest.raises(SecretsError, match=r"ca\.pem is encrypted, but no identity was given to decrypt it") as caught:
-        blind.issue("node1", [])
+        blind.issue_for_https("node1", [])
     assert "--age-identity FILE" in caught.value.advice
     seeing = Authority.load(StateFolder(tmp_path / "state", Seal((), file)))
     assert seeing
-    assert "CERTIFICATE" in seeing.issue("node1", []).certificate
+    assert "CERTIFICATE" in seeing.issue_for_https("node1", []).certificate
 
 
 def test_any_recipient_opens_it_and_nobody_else(tmp_path: Path) -> None:
@@ -67,7 +67,7 @@ def test_what_nobody_here_can_open_is_not_encrypted(tmp_path: Path) -> None:
     for seal in (Seal((public,), stranger), Seal((public,))):
         state = StateFolder(tmp_path / "state", seal)
         with pytest.raises(SecretsError):
-            Authority.create(state, "triangle")
+            former_ca(state, "triangle")
         assert Authority.load(state) is None
 
 
@@ -101,7 +101,7 @@ def test_a_plain_key_is_encrypted_in_place(tmp_path: Path, *, owned: bool) -> No
     if owned:
         owners(state)
     else:
-        Authority.create(state, "triangle")
+        former_ca(state, "triangle")
     before = Authority.load(state)
     public, file = identity(tmp_path)
     with pytest.raises(SecretsError, match="no identity"):
@@ -133,7 +133,7 @@ def test_a_kill_between_the_two_files_of_an_owner(tmp_path: Path) -> None:
 
 def test_other_recipients_take_over_when_it_can_be_opened(tmp_path: Path) -> None:
     (one, mine), (two, theirs) = identity(tmp_path, "a"), identity(tmp_path, "b")
-    Authority.create(StateFolder(tmp_path / "state", Seal((one,), mine)), "triangle")
+    former_ca(StateFolder(tmp_path / "state", Seal((one,), mine)), "triangle")
     [said] = protect(StateFolder(tmp_path / "state", Seal((one, two))))
     assert "still encrypted to different recipients" in said
     protect(StateFolder(tmp_path / "state", Seal((one, two), mine)))
@@ -145,14 +145,14 @@ def test_other_recipients_take_over_when_it_can_be_opened(tmp_path: Path) -> Non
 def test_the_ca_that_takes_over_is_encrypted_as_well(tmp_path: Path) -> None:
     public, file = identity(tmp_path)
     plain = StateFolder(tmp_path / "state")
-    Authority.create(plain, "triangle")
-    Authority.create(plain, "triangle", file=NEXT_FILE)
+    former_ca(plain, "triangle")
+    former_ca(plain, "triangle", file=NEXT_FILE)
     assert len(protect(StateFolder(plain.path, Seal((public,), file)))) == 2
     assert not [path.name for path in plain.path.iterdir() if "PRIVATE KEY" in path.read_text()]
 
 
 def test_the_secret_is_shown_nowhere(tmp_path: Path) -> None:
     public, file = identity(tmp_path)
-    authority = Authority.create(StateFolder(tmp_path / "state", Seal((public,), file)), "triangle")
+    authority = former_ca(StateFolder(tmp_path / "state", Seal((public,), file)), "triangle")
     assert BEGIN not in repr(authority)
     assert file.read_text().splitlines()[-1] not in repr(authority)

@@ -27,7 +27,7 @@ _COLOURS = {"expired": "red", "expiring": "yellow"}
 
 @click.group("certs", cls=Group, short_help="List or renew the cluster's certificates.", epilog=examples("certs list"))
 def group() -> None:
-    """Manage the OVN and OVS certificates, which the cluster's CA issues, and the Incus certificates."""
+    """Manage the certificates of OVN, Incus, the status page and S3. The hosts renew them before they expire."""
 
 
 @group.command("list", short_help="List every certificate with its expiry date.", epilog=examples("certs list"))
@@ -51,15 +51,15 @@ def list_(options: Options, topology: Path) -> int:
 @group.command(short_help="Issue new certificates without an outage.", epilog=examples("certs renew --node node2"))
 @topology_argument
 @click.option("--node", "nodes", multiple=True, metavar="NODE", help="Renew only on this host; may be repeated.")
-@click.option("--ca", is_flag=True, help="Also replace the CA, or resume an interrupted replacement.")
+@click.option("--ca", is_flag=True, help="Also replace the CAs, or resume an interrupted replacement.")
 @yes_option
 @click.pass_obj
 def renew(options: Options, topology: Path, nodes: tuple[str, ...], *, ca: bool, yes: bool) -> int:
     """Issue a new certificate and key to every host, one host at a time.
 
     OVN must pass its health check at the start and after each host. Finally, Incus receives a copy of the first host's
-    new certificate, with which it connects to OVN. With --ca, the hosts trust both the old and the new CA during the
-    renewal, and only the new CA afterwards.
+    new certificate, with which it connects to OVN. With --ca, the hosts trust the old and the new CAs during the
+    renewal, and only the new ones afterwards. Browsers and S3 clients then need the new CA file.
     """
     import asyncio
 
@@ -71,7 +71,7 @@ def renew(options: Options, topology: Path, nodes: tuple[str, ...], *, ca: bool,
     names = [node.name for node in select_nodes(loaded, nodes)]
     if ca and nodes:
         raise UsageError("--ca applies to the whole cluster", advice="Omit --node or --ca.")
-    what = "Renew the CA and all certificates" if ca else f"Renew the certificates of {', '.join(names)}"
+    what = "Renew the CAs and all certificates" if ca else f"Renew the certificates of {', '.join(names)}"
     if must_ask(options, yes=yes):
         asyncio.run(_check_key(options, loaded, ca=ca))
         ask(options, loaded, f"{what} in")
@@ -79,7 +79,7 @@ def renew(options: Options, topology: Path, nodes: tuple[str, ...], *, ca: bool,
 
 
 async def _check_key(options: Options, topology: "Topology", *, ca: bool) -> None:
-    """Raise SecretsError if the renewal would fail because the CA's key is missing or cannot be decrypted."""
+    """Raise SecretsError if the renewal would fail because the key of the operator's CA cannot be decrypted."""
     from meshctl.operations.certificates import issuer
     from meshctl.operations.job import inspect_cluster
 
@@ -116,4 +116,8 @@ def _show(found: "Sequence[Entry]", options: Options) -> None:
 
 
 def _expiry_cells(entry: "Entry") -> list[str]:
+    from meshctl.pki.certs import NEVER
+
+    if entry.facts.not_after == NEVER:
+        return ["never", "", ""]
     return [f"{entry.facts.not_after:%Y-%m-%d}", str(entry.days_left), "" if entry.state == "ok" else entry.state]

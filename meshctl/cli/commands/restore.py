@@ -152,11 +152,11 @@ async def _show(options: Options, topology: "Topology", operation: "RestoreBacku
 
 
 def _unpack(options: Options, file: Path, saved: "Saved", words: str) -> int:
-    """Restore the topology file. Also restore the CA, unless the state directory already contains a CA.
+    """Restore the topology file. Also restore each CA, unless the state directory already contains it.
 
     SSH host keys are not restored, because new hosts have different keys.
     """
-    from meshctl.pki.ca import CA_FILE, KEY_FILE, NEXT_FILE
+    from meshctl.pki.ca import CA_FILE, KEY_FILE, NEXT_FILE, RESTORED_FILE, Authority
     from meshctl.textfile import decode
     from meshctl.topology import load
 
@@ -167,6 +167,10 @@ def _unpack(options: Options, file: Path, saved: "Saved", words: str) -> int:
         if content := saved.files.get(f"operator/{name}"):
             state.write_secret(name, content)
             written.append(str(state.path / name))
+    https_ca = Authority.parse(saved.files.get(f"operator/{RESTORED_FILE}", b"").decode())
+    if https_ca and not state.read_secret(RESTORED_FILE):
+        https_ca.save(state, RESTORED_FILE, only_copy=False)
+        written.append(str(state.path / RESTORED_FILE))
     if options.json:
         emit_json("restore-backup-files", {"written": written})
     skip = " --skip-instances" if topology.incus.instances else ""

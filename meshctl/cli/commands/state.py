@@ -84,7 +84,7 @@ def show(options: Options, topology: Path) -> int:
 def fetch(options: Options, /, host: str, out: Path, *, accept_new: bool, **login: Any) -> int:
     """Copy the stored topology to a new file, and the stored CA and SSH host keys to the local state directory.
 
-    With these files and an age identity that decrypts the CA key, you can manage the cluster from this machine.
+    With these files, you can manage the cluster from this machine. The stored CA is your own, if it is encrypted.
     """
     import asyncio
 
@@ -107,12 +107,6 @@ def fetch(options: Options, /, host: str, out: Path, *, accept_new: bool, **logi
         emit_json("state-fetch", {"file": str(out), "by": kept.by, "at": kept.at, "written": written})
     for path in [str(out), *written]:
         echo(f"written: {path}", err=True)
-    if not kept.authorities:
-        echo(
-            "the cluster does not store the CA because the CA's private key is not encrypted; "
-            "copy the CA files from the state directory of the machine that ran bootstrap",
-            err=True,
-        )
     return 0
 
 
@@ -172,7 +166,7 @@ def lines(kept: StoredState, here: str) -> Iterator[str]:
     else:
         same = "matches the local file" if kept.bundle.topology == here else "differs from the local file"
         yield f"topology  {same}; stored by {kept.bundle.by}, {kept.bundle.at}"
-        yield f"CA        {', '.join(kept.bundle.authorities) or 'not stored, because the CA key is not encrypted'}"
+        yield f"CA        {', '.join(kept.bundle.authorities) or 'on every host'}"
         yield f"SSH keys  of {len(kept.bundle.known_hosts.splitlines())} hosts"
     if kept.runs:
         yield ""

@@ -9,6 +9,11 @@ def runs_gateway(topology: Topology, node: Node) -> bool:
     return gateway is not None and gateway.on(node.name) and (bool(gateway.nodes) or not node.witness)
 
 
+def gateway_unit(node: Node) -> str:
+    """Return the name of the gateway's systemd unit."""
+    return f"ceph-radosgw@rgw.{node.name}.service"
+
+
 def shared_name(topology: Topology) -> str:
     """Return the name or address that leads to any working gateway, or "" if none is configured."""
     gateway, floating = topology.ceph.gateway, topology.floating

@@ -232,7 +232,7 @@ def test_access_hands_out_the_address(lab):
 
 def test_the_certificates_status_and_buckets_name_the_address(lab):
     await_holder_in_status(lab)
-    for port, ca in ((8443, "/var/lib/incus/cluster.crt"), (7480, "/etc/ovn/pki/ca.pem")):
+    for port, ca in ((8443, "/var/lib/incus/cluster.crt"), (7480, "/etc/ssl/meshctl/ca.crt")):
         for name in (FLOATING, NAME):
             handshake(lab, port, lab.ssh("node1", f"cat {ca}"), name)
     incus(lab, "storage", "bucket", "create", "floating:buckets", "mine")

@@ -6,7 +6,7 @@ import subprocess
 from contextlib import contextmanager
 
 from meshctl.lab.names import lab_namespace
-from meshctl.services.tls import CA
+from meshctl.services.tls import HTTPS_CA
 from tests.lab.browser import LAPTOP, PHONE, chromium
 from tests.lab.conftest import ROOT, TRIANGLE
 from tests.lab.guests import IMAGE, wait_for
@@ -53,7 +53,7 @@ def launch_guests(lab):
 
 @contextmanager
 def browser_in(lab, home):
-    with chromium(lab_namespace(lab.name), home, lab.ssh("node1", f"cat {CA}")) as browser:
+    with chromium(lab_namespace(lab.name), home, lab.ssh("node1", f"cat {HTTPS_CA}")) as browser:
         browser.login = login_of(lab)
         yield browser
 

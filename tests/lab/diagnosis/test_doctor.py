@@ -1,18 +1,10 @@
 """Each known issue is made on purpose on a running cluster, recognised, and fixed by what doctor says."""
 
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
-from ipaddress import IPv4Address
 from typing import Any
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.serialization import Encoding
 
-from meshctl.lab.names import paths
-from meshctl.pki.ca import Authority
-from meshctl.state import StateFolder
 from tests.lab.advice import follow
 from tests.lab.conftest import Lab
 from tests.lab.diagnosis.doctor_reports import healthy, until
@@ -227,27 +219,14 @@ def test_the_printed_fix_ends_the_issue(cluster: Lab, issue: Issue) -> None:
 
 
 def test_certificate_about_to_expire(cluster: Lab) -> None:
-    authority = Authority.load(StateFolder(paths(cluster.name).state))
-    assert authority
-    leaf = authority.issue("node2", [IPv4Address("10.50.1.2")])
-    cluster.ssh("node2", "cat >/etc/ovn/pki/key.pem", given=leaf.key)
-    cluster.ssh("node2", "cat >/etc/ovn/pki/cert.pem", given=shortened(leaf.certificate, authority, timedelta(days=5)))
+    shorten = "openssl x509 -in cert.pem -CA ca.pem -CAkey authority.pem -set_serial 1 -days 5 -out short"
+    cluster.ssh("node2", f"cd /etc/ovn/pki && {shorten} && mv short cert.pem")
     report = until(
         cluster,
         lambda report: finds(report, "certificate-expiring", "node2", "/etc/ovn/pki/cert.pem expires in 4 days"),
     )
     follow(cluster, "node2", report["issues"][0]["fix"])
     until(cluster, lambda report: not report["issues"])
-
-
-def shortened(certificate: str, authority: Authority, life: timedelta) -> str:
-    """The same certificate from the same CA, with another end."""
-    old, now = x509.load_pem_x509_certificate(certificate.encode()), datetime.now(UTC)
-    builder = x509.CertificateBuilder(old.issuer, old.subject, old.public_key(), x509.random_serial_number())
-    builder = builder.not_valid_before(now - timedelta(days=1)).not_valid_after(now + life)
-    for extension in old.extensions:
-        builder = builder.add_extension(extension.value, extension.critical)
-    return builder.sign(authority.unlock(), hashes.SHA256()).public_bytes(Encoding.PEM).decode()
 
 
 def test_half_joined_incus_member(cluster: Lab) -> None:

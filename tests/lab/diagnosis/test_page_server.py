@@ -23,7 +23,6 @@ from meshctl.roles.monitoring.activity import QUERY, parse_usage
 from meshctl.roles.page import files
 from meshctl.roles.pki import names
 from meshctl.services.page_server import UNIT
-from meshctl.state import StateFolder
 from meshctl.topology.monitoring import PROMETHEUS, Monitoring, Page
 from meshctl.topology.site import Floating
 from tests.lab.browser import chromium, needs_chromium
@@ -57,12 +56,13 @@ def root(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def authority(tmp_path_factory):
-    return Authority.create(StateFolder(tmp_path_factory.mktemp("state") / "state"), "triangle")
+def authority():
+    return Authority.for_https("triangle", names.cluster_names(TOPOLOGY))
 
 
 def write_server_files(root, authority):
-    leaf, hashed = names.issue(authority, TOPOLOGY, NODE1), run("openssl", "passwd", "-6", "-stdin", input=LOGIN[1])
+    leaf = authority.issue_for_https(NODE1.name, names.host_names(TOPOLOGY, NODE1))
+    hashed = run("openssl", "passwd", "-6", "-stdin", input=LOGIN[1])
     credentials = {"certificate": leaf.certificate, "key": leaf.key, "htpasswd": f"admin:{hashed}"}
     contents = {f"/run/credentials/{UNIT}/{name}": content for name, content in credentials.items()}
     contents |= {path: file.content.decode() for path, file in files.server_files(TOPOLOGY, PAGE, NODE1).items()}

@@ -10,7 +10,6 @@ from datetime import UTC, datetime
 
 import pytest
 
-from meshctl.lab.names import paths
 from tests.lab import incidents
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import until
@@ -84,7 +83,7 @@ def test_the_page_shows_the_timeline_as_text(lab, tmp_path):
 
 def test_the_archive_has_the_timeline_but_no_secrets_or_names(lab, tmp_path):
     keys = lab.ssh("node1", "cat /etc/ceph/*.keyring /etc/ovn/pki/key.pem /var/lib/incus/cluster.key")
-    keys += (paths(lab.name).state / "ca.pem").read_text()
+    keys += lab.ssh("node1", "openssl pkey -in /etc/ovn/pki/authority.pem")
     lab.ssh("node1", "logger -t meshctl-run", given=f"{keys}\nplanted-variable\nend of the secrets\n")
     until(lab, "node1", "journalctl -t meshctl-run | grep -q 'end of the secrets'", 30)
     archive, secrets = tmp_path / "support.tar.gz", needles([("keys", keys)])

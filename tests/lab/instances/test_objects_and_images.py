@@ -30,7 +30,7 @@ SERVED = """
 
 # After the gate's own client, and `keys`: access key and secret key.
 STORE = """
-options = {"port": 7480, "ca": "", "seconds": 20}
+options = {"port": 7480, "ca": "/etc/ssl/meshctl/ca.crt", "seconds": 20}
 one, other = (Client(f"10.50.1.{n}", options, *keys) for n in (1, 2))
 print(one.ask("PUT", "/mine")[0], one.ask("PUT", "/mine/file", b"x" * 5_000_000)[0])
 print(len(other.ask("GET", "/mine/file")[1]))
@@ -111,11 +111,12 @@ def test_a_gateway_stops_in_maintenance(lab: Lab) -> None:
 
 def test_gateways_restart_for_another_port_and_another_certificate(lab: Lab) -> None:
     everywhere = {f"ceph_gateway@{node}" for node in NODES}
-    edit(lab, "{users: [backup]}", "{users: [backup, media], port: 9443, tls: true}")
+    edit(lab, "{users: [backup]}", "{users: [backup, media], port: 9443}")
     opened = {f"firewall@{node}" for node in NODES} | {"smoke@node1"}
     assert changed(lab) == everywhere | opened
     lab.ok("certs", "renew", lab.topology, "--yes")
-    assert changed(lab) == everywhere
+    lab.ssh("node2", "cd /etc/ssl/meshctl && cat cert.pem key.pem | cmp - /run/meshctl-gateway.pem")
+    assert changed(lab) == set()
 
 
 def test_nothing_is_left_of_them(lab: Lab) -> None:

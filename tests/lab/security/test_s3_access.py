@@ -13,7 +13,7 @@ from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-TEXT = (ROOT / TRIANGLE).read_text() + "ceph: {gateway: {tls: true, users: [backup]NAMES}}\n"
+TEXT = (ROOT / TRIANGLE).read_text() + "ceph: {gateway: {users: [backup]NAMES}}\naccept: []\n"
 CLIENT = """
 import socket, sys
 from meshctl.roles.ceph_gateway.probe import Client
@@ -51,6 +51,9 @@ def test_the_management_address_is_in_the_certificate(lab):
 
 def test_a_name_that_is_added_later_works_on_every_host(lab):
     Path(lab.topology).write_text(TEXT.replace("NAMES", ", names: [s3.example.net]"))
+    refused = lab.call("bootstrap", lab.topology, "--yes")
+    assert (refused.returncode, "`new-https-ca`" in refused.stdout + refused.stderr) == (6, True)
+    Path(lab.topology).write_text(Path(lab.topology).read_text().replace("accept: []", "accept: [new-https-ca]"))
     assert lab.bootstrap()["ok"]
     assert all(stores(lab, "s3.example.net", f"172.31.0.1{number}") for number in (1, 2, 3))
     assert lab.bootstrap()["changed"] == 0

@@ -27,7 +27,8 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 NODES = ("node1", "node2", "node3")
 KEY_FILES = (
     "find /etc/ovn/pki /etc/ceph /var/lib/ceph /var/lib/incus /etc/ssh -xdev -type f "
-    r"\( -name '*.key' -o -name 'key.pem' -o -name '*keyring' -o -name 'ssh_host_*_key' \) 2>/dev/null"
+    r"\( -name '*.key' -o -name 'key.pem' -o -name authority.pem -o -name '*keyring' "
+    r"-o -name 'ssh_host_*_key' \) 2>/dev/null"
 )
 PASSWORD = f"zufrieden-{uuid.uuid4().hex}"
 """What the search is to find; new each time, or every other checkout on this machine would have it."""
@@ -114,7 +115,7 @@ def secrets_of(lab: Lab) -> Needles:
 def test_all_kinds_of_secrets_were_found(told: Told) -> None:
     names = " ".join(told.secrets.by_name)
     for kind in (
-        "here:ca.pem",
+        "node1:/etc/ovn/pki/authority.pem",
         "node3:/etc/ovn/pki/key.pem",
         "node1:/var/lib/incus/cluster.key",
         "client.admin.keyring",

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.contract.cluster import Cluster
+from meshctl.errors import CommandError
 from meshctl.roles.ceph_gateway.existing import EXISTING
 from meshctl.roles.ceph_gateway.gateways import drop_in
 from meshctl.roles.ceph_gateway.maintenance import drain, restore
@@ -40,6 +41,7 @@ def cluster() -> Cluster:
         there = partial(host.on, f"test -s {folder}/keyring")
         there(status=1).on(f"sh -c * sh {folder} client.rgw.{host.name} 10 {CAPS}", then=there)
         host.on(f"sh -c * sh {unit(host.name)} *").on(f"systemctl stop {unit(host.name)}")
+        host.on("rados * stat meshctl", status=1, stderr=" error stat-ing meshctl: (2) No such file or directory")
 
     def add(name: str) -> None:
         users.append(name)
@@ -75,6 +77,24 @@ async def test_made_once(cluster: Cluster) -> None:
         assert unit(host.name) in host.active & host.enabled
         host.forget()
     await bootstrap(cluster, mesh())
+    assert changes(cluster.hosts.values()) == []
+
+
+@pytest.mark.parametrize(("existing", "option"), [(False, "beast ssl_port=7480"), (True, "beast port=7480")])
+async def test_only_new_gateways_default_to_tls(cluster: Cluster, existing, option) -> None:
+    """The user `meshctl` shows that a release without a record of the scheme has run gateways."""
+    for user_exists in (existing, True):
+        for host in cluster.hosts.values() if user_exists else ():
+            host.on("rados * stat meshctl")
+        await bootstrap(cluster, mesh())
+        for node in cluster.topology.nodes:
+            assert option in cluster.host(node).files[drop_in(node)].content.decode()
+
+
+async def test_no_scheme_is_guessed_while_ceph_cannot_tell(cluster: Cluster) -> None:
+    cluster.leader.on("rados * stat meshctl", status=1, stderr="couldn't connect to cluster: (110) timed out")
+    with pytest.raises(CommandError):
+        await bootstrap(cluster, mesh())
     assert changes(cluster.hosts.values()) == []
 
 
@@ -121,7 +141,7 @@ def test_it_is_started_with_a_copy_of_the_certificate() -> None:
     topology = mesh("{tls: true, nodes: [node1]}")
     (file,) = CephGatewayRole(topology).render(topology.nodes[0]).values()
     before, _, start = file.content.decode().splitlines()[2:5]
-    read = "cat /etc/ovn/pki/cert.pem /etc/ovn/pki/key.pem >/run/meshctl-gateway.pem"
+    read = "cat /etc/ssl/meshctl/cert.pem /etc/ssl/meshctl/key.pem >/run/meshctl-gateway.pem"
     assert before == f"ExecStartPre=/bin/sh -c 'umask 077; {read}'"
     assert start.endswith('"--rgw-frontends=beast ssl_port=7480 ssl_certificate=/run/meshctl-gateway.pem"')
     assert CephGatewayRole(topology).render(topology.nodes[1]) == {}
@@ -160,14 +180,14 @@ async def test_it_is_stopped_in_maintenance(cluster: Cluster) -> None:
 
 
 async def test_what_was_made_is_written_by_import(cluster: Cluster) -> None:
-    topology = mesh("{users: [backup], port: 8080, nodes: [node1, node3]}")
+    topology = mesh("{users: [backup], port: 8080, tls: true, nodes: [node1, node3]}")
     await bootstrap(cluster, topology)
     found = await imported(EXISTING, cluster, TRIANGLE)
     assert (
         found.text.removeprefix(TRIANGLE)
         == """
 ceph:
-  gateway: {port: 8080, nodes: [node1, node3], users: [backup]}
+  gateway: {port: 8080, tls: true, nodes: [node1, node3], users: [backup]}
 """
     )
     assert found.topology.ceph == topology.ceph

@@ -109,7 +109,7 @@ async def test_maintenance_waits_for_another_holder():
 
 
 def test_the_gateways_certificate_must_cover_the_address():
-    assert {ADDRESS, "cluster.example.net"} <= names.required(TOPOLOGY, TOPOLOGY.nodes[1])
+    assert {ADDRESS, "cluster.example.net"} <= set(map(str, names.host_names(TOPOLOGY, TOPOLOGY.nodes[1])))
 
 
 def test_the_extended_incus_certificate_is_signed_by_the_one_that_clients_have():
@@ -121,7 +121,7 @@ def test_the_extended_incus_certificate_is_signed_by_the_one_that_clients_have()
 
 async def test_an_incus_certificate_from_the_owners_ca_is_kept():
     key, notes = issuing.new_key(), []
-    leaf = issuing.leaf(issuing.root(key, "owner", issuing.CA_LIFE), key, "incus.example.net", [])
+    leaf = issuing.https_leaf(issuing.root(key, "owner"), key, "incus.example.net", [])
     cluster = cluster_of(TOPOLOGY, note=notes.append)
     cluster.leader.files |= {CERTIFICATE: text(leaf.certificate), KEY: text(leaf.key)}
     await extend_certificate(cluster.leader, cluster)

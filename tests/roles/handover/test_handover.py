@@ -10,7 +10,7 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import ParseError, SecretsError
 from meshctl.host.base import text
-from meshctl.pki.ca import CA_FILE, KEY_FILE, NEXT_FILE, Authority
+from meshctl.pki.ca import CA_FILE, KEY_FILE, NEXT_FILE
 from meshctl.roles.handover.bundle import (
     LARGEST,
     Bundle,
@@ -23,11 +23,12 @@ from meshctl.roles.handover.bundle import (
 from meshctl.roles.handover.role import HandoverRole
 from meshctl.secrets import PLAIN, Seal
 from meshctl.services.ceph import HANDOVER_KEY as KEY
-from meshctl.services.tls import CA
+from meshctl.services.tls import HTTPS_TRUSTED
 from meshctl.state import StateFolder
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
 from tests.roles import golden
+from tests.unit.owners import stored_ca
 
 TRIANGLE = golden.topology("triangle")
 
@@ -43,13 +44,13 @@ def seal(tmp_path: Path) -> Seal:
 
 def sealed_state(tmp_path: Path, seal: Seal, folder: str = "state") -> StateFolder:
     state = StateFolder(tmp_path / folder, seal)
-    Authority.create(state, "triangle")
+    stored_ca(state, "Example Root")
     return state
 
 
 def keeping_cluster(tmp_path: Path, state: StateFolder, trusted: str = "") -> tuple[Cluster, CephHost]:
     hosts = [CephHost(name=node.name, world=World()) for node in TRIANGLE.nodes]
-    hosts[0].files[CA] = text(trusted)
+    hosts[0].files[HTTPS_TRUSTED] = text(trusted)
     return replace(cluster_of(TRIANGLE, hosts), state=state), hosts[0]
 
 
@@ -97,7 +98,7 @@ async def test_nothing_of_it_is_in_an_argument(tmp_path: Path, seal: Seal) -> No
 
 async def test_a_plain_key_is_never_kept(tmp_path: Path) -> None:
     state = StateFolder(tmp_path / "state", PLAIN)
-    Authority.create(state, "triangle")
+    stored_ca(state, "Example Root")
     notes: list[str] = []
     cluster, host = keeping_cluster(tmp_path, state)
     await apply(replace(cluster, note=notes.append), host)
@@ -110,7 +111,7 @@ def test_nor_one_beside_an_encrypted_one(tmp_path: Path, seal: Seal) -> None:
     state = sealed_state(tmp_path, seal)
     assert encrypted_ca_files(state)
     plain = StateFolder(tmp_path / "plain", PLAIN)
-    Authority.create(plain, "triangle")
+    stored_ca(plain, "Example Root")
     content = plain.read_secret(CA_FILE) or b""
     state.write_secret(NEXT_FILE, content)
     assert list(encrypted_ca_files(state)) == [CA_FILE]
@@ -137,7 +138,7 @@ def test_an_old_ca_never_replaces_the_one_that_is_kept(tmp_path: Path, seal: Sea
 
 def test_the_next_ca_stays_until_it_has_taken_over(tmp_path: Path, seal: Seal) -> None:
     state = sealed_state(tmp_path, seal)
-    following = Authority.create(state, "triangle", file=NEXT_FILE)
+    following = stored_ca(state, "Next Root", file=NEXT_FILE)
     both = local_bundle(TRIANGLE, state)
     assert set(both.authorities) == {CA_FILE, NEXT_FILE}
     first_only = replace(both, authorities={CA_FILE: both.authorities[CA_FILE]})

@@ -8,8 +8,7 @@ from meshctl.roles.page import files, packages
 from meshctl.roles.page.role import PageRole
 from meshctl.roles.pki import names
 from meshctl.services import tls
-from meshctl.services.page_server import UNIT, load_new_certificate
-from meshctl.services.systemd.resident import unit_file
+from meshctl.services.page_server import UNIT
 from meshctl.topology import TopologyError, loads
 from tests.clusters import cluster_of
 from tests.roles import golden
@@ -58,8 +57,10 @@ def test_a_witness_serves_nothing_and_no_host_does_without_the_key(topology_with
 def test_the_certificate_needs_the_addresses_of_the_page(topology_with):
     floating = "floating: {address: 172.31.0.10, names: [cluster.example.net]}\n"
     topology, without = topology_with(PAGE + floating), topology_with(floating)
-    assert names.required(topology, topology.nodes[0]) == {"172.31.0.11", "172.31.0.10", "cluster.example.net"}
-    assert names.required(without, without.nodes[0]) == set()
+    assert {"172.31.0.11", "172.31.0.10", "cluster.example.net"} <= set(
+        map(str, names.host_names(topology, topology.nodes[0]))
+    )
+    assert (names.https_servers(topology), names.https_servers(without)) == (list(topology.nodes), [])
 
 
 async def test_the_hosts_get_only_a_hash_of_the_password(topology_with):
@@ -82,10 +83,9 @@ async def test_a_second_run_keeps_the_salt_and_changes_nothing(topology_with):
 async def test_a_new_certificate_restarts_the_server(topology_with):
     cluster = prepared(topology_with())
     host = await apply(cluster)
-    host.on(f"sh -c * {UNIT} {tls.CERTIFICATE} *", tls.KEY).on(f"sh -c * sh {unit_file(UNIT)}", unit_file(UNIT))
+    host.on(f"sh -c * {UNIT} {tls.HTTPS_CERTIFICATE} *", tls.HTTPS_KEY)
     await apply(cluster)
-    await load_new_certificate(cluster.topology, host)
-    assert host.ran[-3:] == [RESTART, RESTART, f"systemctl try-restart {UNIT}"]
+    assert host.ran[-2:] == [RESTART, RESTART]
 
 
 @pytest.mark.parametrize("content", ["short", "x" * 300, "two\nlines of a password", None])

@@ -1,411 +1,273 @@
-"""The pki role against hosts whose openssl is python's cryptography."""
+"""The certificates for OVN: they never expire, need no state directory, and change their CA without an outage."""
 
-import re
+from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
-from pathlib import Path
+from datetime import timedelta
 
-import pyrage
 import pytest
-from cryptography.hazmat.primitives import serialization
 
-from meshctl.contract.cluster import Cluster
-from meshctl.errors import SecretsError
-from meshctl.host.base import Result, text
-from meshctl.host.fake import FakeHost
-from meshctl.pki import certs, issuing
-from meshctl.pki.ca import CA_FILE, KEY_FILE, NEXT_FILE, Authority, authorities
-from meshctl.roles.pki.ca_rotation import _ACCEPTED_CAS, Clear, Cross, Trust
-from meshctl.roles.pki.parse import HostCertificates, fault
-from meshctl.roles.pki.renewal import _SERIALS, Renewal
+from meshctl.errors import RefusedError, SecretsError
+from meshctl.host.base import text
+from meshctl.pki import certs
+from meshctl.pki.ca import CA_FILE, Authority, is_for_ovn, operators_ca
+from meshctl.roles.pki.removal import remove
+from meshctl.roles.pki.renewal import Renewal, Trust
 from meshctl.roles.pki.role import Pki
-from meshctl.secrets import Seal
-from meshctl.services.tls import CA, CERTIFICATE, KEY
+from meshctl.services.ovn_tls.switch import switching_ca
+from meshctl.services.tls import AUTHORITY, CA, CERTIFICATE, HTTPS_FOLDER, KEY
 from meshctl.state import StateFolder
-from meshctl.topology import Node, Topology
-from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.unit.owners import owners
+from tests.roles.pki.hosts import (
+    S3,
+    as_released,
+    bootstrap,
+    contents,
+    faults,
+    forget,
+    new_cluster,
+    run_role,
+    written,
+)
+from tests.unit.owners import former_ca, owners
 
 
-def fnmatch_literal(script: str) -> str:
-    return re.sub(r"([*?[])", r"[\1]", script)
-
-
-class PkiHost(FakeHost):
-    """Answers openssl and stat from the files it has."""
-
-    def _answer(self, argv: object, ok: object) -> Result:
-        key, ca, certificate = (self.files.get(path) for path in (KEY, CA, CERTIFICATE))
-        self.on("openssl pkey *", _public(key.content)) if key else self.on("openssl pkey *", status=1)
-        self.on("stat *", f"{key.mode:o} {key.owner}:{key.group}\n") if key else self.on("stat *", status=1)
-        trusted = certs.bundle(ca.content.decode()) if ca else ()
-        good = certificate and any(certs.issued_by(certificate.content.decode(), one) for one in trusted)
-        self.on("openssl verify *", status=0 if good else 2)
-        served = f"serial={certs.serial(certificate.content.decode())}" if certificate else ""
-        asked_for = "".join(f"{certs.common_name(one)}|" for one in certs.bundle(ca.content.decode())) if ca else ""
-        for script, said in ((_SERIALS, served), (_ACCEPTED_CAS, asked_for)):
-            self.on(f"sh -c {fnmatch_literal(script)} *", "".join(f"{port} {said}\n" for port in range(6641, 6645)))
-        return super()._answer(argv, ok)  # type: ignore[arg-type]
-
-
-def _public(key: bytes) -> str:
-    return (
-        serialization.load_pem_private_key(key, None)
-        .public_key()
-        .public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
-        .decode()
-    )
+class KilledError(Exception):
+    pass
 
 
 @pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
+def cluster(tmp_path):
+    return new_cluster(tmp_path)
 
 
-@pytest.fixture
-def hosts(mesh: Topology) -> dict[str, PkiHost]:
-    return {node.name: PkiHost(node.name) for node in mesh.nodes}
+def only_ca(cluster):
+    (ca,) = set(contents(cluster, CA))
+    assert len(certs.bundle(ca)) == 1
+    assert all(certs.issued_by(leaf, ca) for leaf in contents(cluster, CERTIFICATE))
+    return ca
 
 
-@pytest.fixture
-def cluster(mesh: Topology, hosts: dict[str, PkiHost], tmp_path: Path) -> Cluster:
-    return cluster_of(mesh, hosts, tmp_path / "state")
+def assert_all_accept_each_other(cluster):
+    for trusted in contents(cluster, CA):
+        assert all(certs.issuer_of(leaf, certs.bundle(trusted)) for leaf in contents(cluster, CERTIFICATE))
 
 
-async def bootstrap(cluster: Cluster) -> None:
-    role = Pki(cluster.topology)
-    await role.prepare(cluster)
-    await cluster.each(lambda node, host: role.apply(node, host, cluster))
+def kill_at_write(cluster, monkeypatch, number):
+    """Let the run die after this many files. Until then, every host must accept every other one."""
+    left = [number]
+
+    def dying(put):
+        async def put_singly(files):
+            for path, file in files.items():
+                if await put({path: file}):
+                    assert_all_accept_each_other(cluster)
+                    left[0] -= 1
+                    if not left[0]:
+                        raise KilledError
+            return frozenset()
+
+        return put_singly
+
+    for host in cluster.hosts.values():
+        monkeypatch.setattr(host, "put", dying(host.put))
 
 
-async def faults(cluster: Cluster) -> dict[str, str]:
-    return {p.host: p.seen for p in await Pki(cluster.topology).verify(cluster)}
+def test_files_are_as_reviewed():
+    golden.check(__file__, Pki, {"triangle": golden.topology("triangle")})
 
 
-def forget(hosts: dict[str, PkiHost]) -> None:
-    for host in hosts.values():
-        host.written.clear()
-
-
-async def test_first_run(cluster: Cluster, hosts: dict[str, PkiHost]) -> None:
+async def test_nothing_that_ovn_needs_expires(cluster):
     assert set(await faults(cluster)) == {"node1", "node2", "node3"}
     await bootstrap(cluster)
-    assert {name: host.written for name, host in hosts.items()} == {name: [CA, CERTIFICATE, KEY] for name in hosts}
-    assert hosts["node1"].files[KEY].secret
-    assert hosts["node1"].files[KEY].mode == 0o600
     assert await faults(cluster) == {}
+    ends = {certs.inspect(pem).not_after for pem in (only_ca(cluster), *contents(cluster, CERTIFICATE))}
+    assert ends == {certs.NEVER}
+    assert "meshctl-certificates.timer" in cluster.leader.enabled
 
 
-async def test_second_run_changes_nothing(cluster: Cluster, hosts: dict[str, PkiHost]) -> None:
+async def test_only_root_on_the_hosts_has_the_keys(cluster):
     await bootstrap(cluster)
-    forget(hosts)
-    await bootstrap(cluster)
-    assert [host.written for host in hosts.values()] == [[], [], []]
+    keys = {path: file for path, file in cluster.leader.files.items() if b"PRIVATE KEY" in file.content}
+    assert {path: (file.mode, file.secret) for path, file in keys.items()} == dict.fromkeys(
+        (AUTHORITY, KEY), (0o600, True)
+    )
+    assert not cluster.state.path.exists()
 
 
-@pytest.mark.parametrize("lost", [KEY, CERTIFICATE])
-async def test_killed_between_key_and_certificate(cluster: Cluster, hosts: dict[str, PkiHost], lost: str) -> None:
+async def test_a_second_run_changes_nothing(cluster):
     await bootstrap(cluster)
-    del hosts["node2"].files[lost]
-    assert set(await faults(cluster)) == {"node2"}
-    forget(hosts)
+    forget(cluster)
     await bootstrap(cluster)
-    assert await faults(cluster) == {}
-    assert hosts["node1"].written == []
+    assert written(cluster) == []
+
+
+async def test_two_clusters_with_one_state_directory_have_different_cas(cluster, tmp_path):
+    other = new_cluster(tmp_path)
+    await bootstrap(cluster)
+    await bootstrap(other)
+    assert only_ca(cluster) != only_ca(other)
+
+
+@pytest.mark.parametrize("lost", [KEY, CERTIFICATE, CA, AUTHORITY])
+async def test_a_lost_file_comes_back(cluster, lost):
+    await bootstrap(cluster)
+    ca = only_ca(cluster)
+    del cluster.hosts["node2"].files[lost]
+    forget(cluster)
+    await bootstrap(cluster)
+    assert written(cluster) == ([CERTIFICATE, KEY] if lost in {KEY, CERTIFICATE} else [lost])
+    assert (await faults(cluster), only_ca(cluster)) == ({}, ca)
+
+
+@pytest.mark.parametrize("node", ["node1", "node3"])
+async def test_another_machine_adds_a_host_and_renews(cluster, tmp_path, node):
+    await bootstrap(cluster)
+    ca, elsewhere = only_ca(cluster), replace(cluster, state=StateFolder(tmp_path / "elsewhere"))
+    cluster.hosts[node].files.clear()
+    await bootstrap(elsewhere)
+    before = contents(cluster, CERTIFICATE)
+    await run_role(Renewal, elsewhere)
+    assert not set(before) & set(contents(cluster, CERTIFICATE))
+    assert (await faults(cluster), only_ca(cluster)) == ({}, ca)
 
 
 @pytest.mark.parametrize("role", [Pki, Renewal])
-async def test_the_certificate_is_replaced_before_the_key(cluster, hosts, monkeypatch, role):
+async def test_the_certificate_is_replaced_before_the_key(cluster, monkeypatch, role):
     """A daemon of OVN that sees the new key beside the old certificate never loads the new pair."""
     await bootstrap(cluster)
-    host, order = hosts["node2"], []
+    host, order = cluster.hosts["node2"], []
     del host.files[KEY]
     put = host.put
     monkeypatch.setattr(host, "put", lambda files: order.extend(files) or put(files))
-    await role(cluster.topology).apply(cluster.topology.nodes[1], host, cluster)
-    assert order == [CA, CERTIFICATE, KEY]
+    await run_role(role, cluster)
+    assert [path for path in order if path in {CA, CERTIFICATE, KEY}] == [CA, CERTIFICATE, KEY]
 
 
-async def test_lost_ca_certificate_comes_back_alone(cluster: Cluster, hosts: dict[str, PkiHost]) -> None:
+async def test_a_readable_key_is_replaced(cluster):
     await bootstrap(cluster)
-    del hosts["node2"].files[CA]
-    forget(hosts)
+    files = cluster.hosts["node3"].files
+    old = files[KEY] = replace(files[KEY], mode=0o644)
+    assert "mode 644" in (await faults(cluster))["node3"]
     await bootstrap(cluster)
-    assert hosts["node2"].written == [CA]
-
-
-async def test_readable_key_is_replaced(cluster: Cluster, hosts: dict[str, PkiHost]) -> None:
-    await bootstrap(cluster)
-    hosts["node3"].files[KEY] = replace(hosts["node3"].files[KEY], mode=0o644)
-    old = hosts["node3"].files[KEY].content
-    await bootstrap(cluster)
-    assert hosts["node3"].files[KEY].content != old
+    assert files[KEY].content != old.content
     assert await faults(cluster) == {}
 
 
-async def test_certificates_of_an_unknown_ca_stay_while_they_are_good(
-    cluster: Cluster, hosts: dict[str, PkiHost], tmp_path: Path
-) -> None:
+@pytest.mark.parametrize("node", ["node1", "node3"])
+async def test_a_host_from_another_cluster_is_refused(cluster, tmp_path, node):
+    other = new_cluster(tmp_path)
     await bootstrap(cluster)
-    forget(hosts)
-    notes: list[str] = []
-    stranger = replace(cluster, state=StateFolder(tmp_path / "elsewhere"), note=notes.append)
-    await bootstrap(stranger)
-    assert [host.written for host in hosts.values()] == [[], [], []]
-    assert "can't renew" in notes[0]
-    assert Authority.load(stranger.state) is None
+    await bootstrap(other)
+    cluster.hosts[node].files |= other.hosts[node].files
+    assert "the host trusts a different CA than the other hosts" in (await faults(cluster)).values()
+    with pytest.raises(RefusedError, match="do not belong to this cluster") as caught:
+        await bootstrap(cluster)
+    assert caught.value.host == node
 
 
-@pytest.mark.parametrize("own_ca", [False, True])
-async def test_unknown_ca_is_never_replaced(
-    cluster: Cluster, hosts: dict[str, PkiHost], tmp_path: Path, *, own_ca: bool
-) -> None:
-    await bootstrap(cluster)
-    hosts["node2"].files.clear()
-    forget(hosts)
-    stranger = replace(cluster, state=StateFolder(tmp_path / "elsewhere"))
-    if own_ca:
-        Authority.create(stranger.state, "triangle")
-    with pytest.raises(SecretsError, match=r"certificates of node1, node3 .* \(node2: the host has no CA") as caught:
-        await bootstrap(stranger)
-    assert str(stranger.state.path / "ca.pem") in caught.value.advice
-    assert [host.written for host in hosts.values()] == [[], [], []]
-
-
-async def test_host_from_another_cluster(cluster: Cluster, hosts: dict[str, PkiHost], tmp_path: Path) -> None:
-    other = Authority.create(StateFolder(tmp_path / "other"), "other")
-    await bootstrap(cluster)
-    hosts["node3"].files[CA] = text(other.certificate)
-    with pytest.raises(SecretsError, match="the certificates of node3 are from"):
+async def test_the_certificate_of_another_program_is_refused(cluster):
+    theirs = Authority.for_ovn("other")
+    cluster.hosts["node2"].files[CERTIFICATE] = text(theirs.issue_for_ovn("gateway", []).certificate)
+    with pytest.raises(RefusedError, match="do not belong to this cluster"):
         await bootstrap(cluster)
 
 
-async def test_gate_sees_hosts_that_trust_different_cas(
-    cluster: Cluster, hosts: dict[str, PkiHost], tmp_path: Path
-) -> None:
+async def test_the_gate_believes_the_hosts_own_openssl(cluster, monkeypatch):
     await bootstrap(cluster)
-    hosts["node2"].files[CA] = text(Authority.create(StateFolder(tmp_path / "other"), "x").certificate)
-    assert await faults(cluster) == {"node2": "the host trusts a different CA than the other hosts"}
+    on = cluster.leader.on
+
+    def doubt(pattern, *arguments, **options):
+        return on(pattern, status=2) if pattern.startswith("openssl verify") else on(pattern, *arguments, **options)
+
+    monkeypatch.setattr(cluster.leader, "on", doubt)
+    assert await faults(cluster) == {"node1": "openssl on the host does not accept the certificate"}
 
 
-async def test_gate_believes_the_hosts_own_openssl(cluster: Cluster, hosts: dict[str, PkiHost]) -> None:
-    class Doubter(PkiHost):
-        def on(self, pattern: str, *args: object, **options: object) -> FakeHost:
-            if pattern.startswith("openssl verify"):
-                options["status"] = 2
-            return super().on(pattern, *args, **options)  # type: ignore[arg-type]
-
-    await bootstrap(cluster)
-    doubter = Doubter("node1", files=hosts["node1"].files)
-    assert await faults(replace(cluster, hosts={**hosts, "node1": doubter})) == {
-        "node1": "openssl on the host does not accept the certificate"
-    }
-
-
-# --- a key that is encrypted
-
-
-def sealed(cluster: Cluster, tmp_path: Path, *, opened: bool = True) -> Cluster:
-    """The same cluster with a recipient in its topology, and perhaps somebody who can open its key."""
-    file = tmp_path / "identity"
-    if not file.exists():
-        file.write_text(str(pyrage.x25519.Identity.generate()))
-        file.chmod(0o600)
-    public = str(pyrage.x25519.Identity.from_str(file.read_text()).to_public())
-    return replace(cluster, state=StateFolder(cluster.state.path, Seal((public,), file if opened else None)))
-
-
-async def test_a_converged_cluster_needs_no_identity(
-    cluster: Cluster, hosts: dict[str, PkiHost], tmp_path: Path
-) -> None:
-    await bootstrap(sealed(cluster, tmp_path))
-    forget(hosts)
-    blind = sealed(cluster, tmp_path, opened=False)
-    await Pki(blind.topology).foresee(blind)
-    await bootstrap(blind)
-    assert [host.written for host in hosts.values()] == [[], [], []]
-    assert await faults(blind) == {}
-
-
-@pytest.mark.parametrize("first", [True, False])
-async def test_no_identity_is_said_before_any_change(
-    cluster: Cluster, hosts: dict[str, PkiHost], tmp_path: Path, *, first: bool
-) -> None:
-    if not first:
-        await bootstrap(sealed(cluster, tmp_path))
-        del hosts["node2"].files[KEY]
-    forget(hosts)
-    blind = sealed(cluster, tmp_path, opened=False)
-    with pytest.raises(SecretsError, match="no identity"):
-        await Pki(blind.topology).foresee(blind)
-    assert [host.written for host in hosts.values()] == [[], [], []]
-    assert authorities(blind.state) == () or not first
-
-
-# --- another CA takes over
-
-
-async def take_over(cluster: Cluster, until: str = "") -> None:
-    """The steps of `certs renew --ca` that pki has, up to the one named."""
-    for role in (Trust(cluster.topology), Cross(cluster.topology), Clear(cluster.topology)):
-        if not isinstance(role, Cross):
-            await role.prepare(cluster)
-        for node in cluster.topology.nodes:
-            if f"{type(role).__name__}@{node.name}" == until:
-                return
-            await role.apply(node, cluster.host(node), cluster)
-            assert await faults(cluster) == {}, "a host would not be let in by another one"
-
-
-def trusts(host: PkiHost) -> list[str]:
-    return [
-        certs.common_name(one).removeprefix("meshctl CA of ") for one in certs.bundle(host.files[CA].content.decode())
-    ]
-
-
-async def test_another_ca_takes_over(cluster: Cluster, hosts: dict[str, PkiHost]) -> None:
-    await bootstrap(cluster)
-    old = hosts["node1"].files[CA].content
-    await take_over(cluster)
-    [new] = authorities(cluster.state)
-    assert {host.files[CA].content for host in hosts.values()} == {new.certificate.encode()} != {old}
-    assert not (cluster.state.path / NEXT_FILE).exists()
-    forget(hosts)
-    await bootstrap(cluster)
-    assert [host.written for host in hosts.values()] == [[], [], []]
-
-
-POINTS = [f"{role}@node{i}" for role in ("Trust", "Cross", "Clear") for i in (1, 2, 3)]
-
-
-@pytest.mark.parametrize("killed", POINTS)
-async def test_a_killed_takeover_goes_on(cluster: Cluster, hosts: dict[str, PkiHost], killed: str) -> None:
-    await bootstrap(cluster)
-    await take_over(cluster, until=killed)
-    last = authorities(cluster.state)[-1].certificate
-    await take_over(cluster)
-    [new] = authorities(cluster.state)
-    assert {host.files[CA].content for host in hosts.values()} == {new.certificate.encode()}
-    if killed != "Trust@node1":  # nothing had been made yet
-        assert new.certificate == last
-
-
-@pytest.mark.parametrize("killed", POINTS)
-async def test_a_bootstrap_meanwhile_takes_no_trust_away(
-    cluster: Cluster, hosts: dict[str, PkiHost], killed: str
-) -> None:
-    await bootstrap(cluster)
-    await take_over(cluster, until=killed)
-    certificates = {name: host.files[CERTIFICATE].content for name, host in hosts.items()}
-    del hosts["node3"].files[KEY]
-    await bootstrap(cluster)
-    assert await faults(cluster) == {}
-    assert {name: hosts[name].files[CERTIFICATE].content for name in ("node1", "node2")} == {
-        name: certificates[name] for name in ("node1", "node2")
-    }
-    pending = (cluster.state.path / NEXT_FILE).exists()
-    assert {len(trusts(host)) for host in hosts.values()} == {2 if pending else 1}
-    await take_over(cluster)
-    assert {len(trusts(host)) for host in hosts.values()} == {1}
-
-
-async def test_the_ca_of_a_hosts_own_certificate_comes_first(cluster: Cluster, hosts: dict[str, PkiHost]) -> None:
-    await bootstrap(cluster)
-    await take_over(cluster, until="Cross@node2")
-    old, new = (certs.common_name(one.certificate).removeprefix("meshctl CA of ") for one in authorities(cluster.state))
-    assert [trusts(host) for host in hosts.values()] == [[new, old], [old, new], [old, new]]
-
-
-async def test_another_operator_with_the_old_ca_changes_nothing(
-    cluster: Cluster, hosts: dict[str, PkiHost], tmp_path: Path
-) -> None:
-    await bootstrap(cluster)
-    other = replace(cluster, state=StateFolder(tmp_path / "elsewhere"))
-    other.state.write_secret(CA_FILE, cluster.state.read_secret(CA_FILE) or b"")
-    await take_over(cluster, until="Cross@node3")
-    forget(hosts)
-    await bootstrap(other)
-    assert [host.written for host in hosts.values()] == [[], [], []]
-
-
-async def test_certificates_alone_are_not_renewed_meanwhile(cluster: Cluster) -> None:
-    await bootstrap(cluster)
-    await take_over(cluster, until="Cross@node2")
-    with pytest.raises(SecretsError, match="a renewal of the CA is unfinished"):
-        await Renewal(cluster.topology).prepare(cluster)
-
-
-async def test_the_old_ca_stays_while_a_host_has_its_certificate(cluster: Cluster) -> None:
-    await bootstrap(cluster)
-    await take_over(cluster, until="Cross@node3")
-    with pytest.raises(SecretsError, match=r"certificate from the new CA \(node3: the certificate is not from"):
-        await Clear(cluster.topology).prepare(cluster)
-    assert len(authorities(cluster.state)) == 2
-
-
-async def test_an_owners_ca_is_not_replaced_by_one_of_ours(
-    cluster: Cluster, hosts: dict[str, PkiHost], tmp_path: Path
-) -> None:
-    owners(cluster.state)
-    await bootstrap(cluster)
-    with pytest.raises(SecretsError, match="supplied by the operator") as caught:
-        await take_over(cluster)
-    assert str(cluster.state.path / NEXT_FILE) in caught.value.advice
-    made = StateFolder(tmp_path / "made")
-    owners(made)
-    both = (made.read_secret(KEY_FILE) or b"") + (made.read_secret(CA_FILE) or b"")
-    cluster.state.write_secret(NEXT_FILE, both)
-    await take_over(cluster)
-    assert not (cluster.state.path / KEY_FILE).exists()
-    assert [certs.common_name(one.certificate) for one in authorities(cluster.state)] == ["Example Root"]
-
-
-async def test_a_ca_near_its_end_is_said_and_renews_nothing_for_ever(
-    cluster: Cluster, hosts: dict[str, PkiHost]
-) -> None:
-    Authority.create(cluster.state, "triangle", life=timedelta(days=30))
-    await bootstrap(cluster)
-    forget(hosts)
-    notes: list[str] = []
+@pytest.mark.parametrize("days", [3000, 10, -0.5])
+async def test_a_bootstrap_replaces_the_ca_of_the_release(cluster, days):
+    as_released(cluster, former_ca(cluster.state, "triangle", life=timedelta(days=days)))
+    stored, notes = cluster.state.read_secret(CA_FILE), []
+    assert bool(await faults(cluster)) == (days < 0)
     await bootstrap(replace(cluster, note=notes.append))
-    assert [host.written for host in hosts.values()] == [[], [], []]
-    assert "`meshctl certs renew --ca` creates a new CA" in notes[0]
+    assert is_for_ovn(only_ca(cluster))
+    assert await faults(cluster) == {}
+    assert "whose keys root on each host can read" in notes[0]
+    assert cluster.state.read_secret(CA_FILE) == stored
 
 
-# --- what makes a certificate unfit
+@pytest.mark.parametrize("existing", [False, True])
+async def test_ovn_does_not_trust_the_owners_ca(cluster, existing):
+    owners(cluster.state)
+    if existing:
+        as_released(cluster, operators_ca(cluster.state))
+    await bootstrap(cluster)
+    assert is_for_ovn(only_ca(cluster))
 
 
-@pytest.fixture
-def authority(tmp_path: Path) -> Authority:
-    return Authority.create(StateFolder(tmp_path), "triangle")
+async def test_incus_can_always_reach_a_server_whose_ca_it_has(cluster):
+    old = former_ca(cluster.state, "triangle")
+    as_released(cluster, old)
+    await run_role(Pki, cluster)
+    async with switching_ca(cluster):
+        assert [certs.issued_by(leaf, old.certificate) for leaf in contents(cluster, CERTIFICATE)] == [
+            False,
+            True,
+            True,
+        ]
+        assert [is_for_ovn(certs.bundle(cas)[0]) for cas in contents(cluster, CA)] == [True, False, False]
 
 
-def carried(authority: Authority, node: Node) -> HostCertificates:
-    leaf = authority.issue(node.name, [node.loopback])
-    return HostCertificates(
-        authority.certificate, leaf.certificate, _public(leaf.key.encode()), "600 root:root", trusted=True
-    )
+async def test_no_host_switches_before_all_trust_the_new_ca(cluster):
+    as_released(cluster, former_ca(cluster.state, "triangle"))
+    role, before = Pki(cluster.topology), contents(cluster, CERTIFICATE)
+    await role.prepare(cluster)
+    await role.apply(cluster.topology.nodes[0], cluster.leader, cluster)
+    async with switching_ca(cluster):
+        pass
+    assert contents(cluster, CERTIFICATE) == before
 
 
-def test_fit(mesh: Topology, authority: Authority) -> None:
-    node = mesh.nodes[0]
-    assert fault(carried(authority, node), node, [authority.certificate], datetime.now(UTC)) == ""
+@pytest.mark.parametrize("files", range(1, 28))
+async def test_a_killed_takeover_is_continued_with_the_same_ca(cluster, monkeypatch, files):
+    as_released(cluster, former_ca(cluster.state, "triangle"))
+    with monkeypatch.context() as patch, pytest.raises(KilledError):  # noqa: PT012
+        kill_at_write(cluster, patch, files)
+        await bootstrap(cluster)
+    authority = cluster.leader.content(AUTHORITY)
+    await bootstrap(cluster)
+    assert only_ca(cluster) in authority
+    assert await faults(cluster) == {}
 
 
-def test_unfit(mesh: Topology, authority: Authority, tmp_path: Path) -> None:
-    node, other = mesh.nodes[:2]
-    good, now = carried(authority, node), datetime.now(UTC)
-    stranger = Authority.create(StateFolder(tmp_path / "x"), "x").certificate
-    in_time = now + issuing.LEAF_LIFE - certs.RENEW_BEFORE
-    cases = {
-        "has no certificate": (replace(good, certificate=""), node, [authority.certificate], now),
-        "can't be read": (replace(good, certificate="rubbish"), node, [authority.certificate], now),
-        "not from this cluster's CA": (good, node, [stranger], now),
-        "is not valid for 10.50.1.2, node2": (good, other, [authority.certificate], now),
-        "expires on": (good, node, [authority.certificate], in_time + timedelta(hours=1)),
-        "belongs to a different": (replace(good, public_key=""), node, [authority.certificate], now),
-        "mode 644": (replace(good, key_mode="644 root:root"), node, [authority.certificate], now),
-    }
-    assert {part: part in fault(*case) for part, case in cases.items()} == dict.fromkeys(cases, True)
-    assert fault(good, node, [authority.certificate], in_time - timedelta(hours=1)) == ""
+@pytest.mark.parametrize("files", [2, 4, 7, 9, 13, 16, 99])
+async def test_the_ca_is_replaced_although_killed(cluster, monkeypatch, files):
+    async def replace_ca():
+        await run_role(Trust, cluster)
+        async with switching_ca(cluster):
+            pass
+
+    await bootstrap(cluster)
+    old = only_ca(cluster)
+    with monkeypatch.context() as patch, suppress(KilledError):
+        kill_at_write(cluster, patch, files)
+        await replace_ca()
+    await replace_ca()
+    assert only_ca(cluster) != old
+    assert await faults(cluster) == {}
+
+
+@pytest.mark.parametrize("role", [Renewal, Trust])
+async def test_a_cluster_of_the_release_needs_a_bootstrap_before_a_renewal(cluster, role):
+    as_released(cluster, former_ca(cluster.state, "triangle"))
+    with pytest.raises(SecretsError, match="have not finished changing") as caught:
+        await run_role(role, cluster)
+    assert "meshctl bootstrap" in caught.value.advice
+
+
+async def test_destroy_removes_the_keys_of_both_cas(tmp_path):
+    cluster = new_cluster(tmp_path, S3)
+    await bootstrap(cluster)
+    host = cluster.leader.on("systemctl stop *").on("systemctl disable *").on("sh -s -- *")
+    await remove(cluster.topology.nodes[0], host, cluster)
+    assert not [path for path in host.files if path == AUTHORITY or path.startswith(HTTPS_FOLDER)]
+    assert "systemctl stop -- meshctl-certificates.timer" in host.ran

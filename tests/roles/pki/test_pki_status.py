@@ -8,7 +8,7 @@ from meshctl.contract.condition import State
 from meshctl.errors import CommandTimeout
 from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
-from meshctl.roles.pki.renewal import certificates
+from meshctl.roles.pki.reading import certificates
 from meshctl.roles.pki.status import derive_condition
 from tests.roles import golden
 from tests.unit.topology.certificates import keyed

@@ -9,17 +9,17 @@ from meshctl.cli.main import run
 from meshctl.cli.options import Options
 from meshctl.errors import SecretsError
 from meshctl.operations.certificate_list import entries
-from meshctl.pki.ca import Authority
 from meshctl.state import StateFolder
 from tests.roles import golden
 from tests.unit.cli.schemas import check
+from tests.unit.owners import former_ca
 
 TRIANGLE = Path(__file__).resolve().parents[3] / "topologies" / "triangle.yaml"
 
 
 def leaf(tmp_path: Path, days: float) -> str:
-    authority = Authority.create(StateFolder(tmp_path / "state"), "triangle", life=timedelta(days=days))
-    return authority.issue("node1", [IPv4Address("10.50.1.1")]).certificate
+    authority = former_ca(StateFolder(tmp_path / "state"), "triangle", life=timedelta(days=days))
+    return authority.issue_for_https("node1", [IPv4Address("10.50.1.1")]).certificate
 
 
 @pytest.mark.parametrize(("days", "state", "left"), [(100.5, "ok", 100), (13.5, "expiring", 13), (-0.5, "expired", -1)])

@@ -3,6 +3,7 @@
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
+import pyrage
 import pytest
 
 from meshctl.cli.main import run
@@ -14,11 +15,22 @@ from meshctl.operations.bootstrap import Bootstrap
 from meshctl.roles.pki.role import Pki
 from meshctl.secrets import Seal
 from meshctl.state import StateFolder
+from meshctl.topology import loads
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.owners import stored_ca
 
-TRIANGLE = golden.topology("triangle")
-RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
+TEXT = (golden.TOPOLOGIES / "triangle.yaml").read_text() + "ceph: {gateway: {}}\n"
+TRIANGLE = loads(TEXT, golden.TOPOLOGIES / "triangle.yaml")
+IDENTITY = pyrage.x25519.Identity.generate()
+RECIPIENT = str(IDENTITY.to_public())
+
+
+@pytest.fixture(autouse=True)
+def encrypted_own_ca(tmp_path):
+    (file := tmp_path / "identity").touch(0o600)
+    file.write_text(str(IDENTITY))
+    stored_ca(StateFolder(tmp_path / "state", Seal((RECIPIENT,), file)), "Example Root")
 
 
 def new_hosts():
@@ -44,7 +56,7 @@ async def test_bootstrap_reports_a_missing_identity_before_it_asks(tmp_path):
         questions.append(preview)
 
     cluster = replace(cluster_of(TRIANGLE, new_hosts()), state=StateFolder(tmp_path / "state", Seal((RECIPIENT,))))
-    with pytest.raises(SecretsError, match="no identity file was given"):
+    with pytest.raises(SecretsError, match="no identity was given"):
         await PkiBootstrap(agree=agree).look(cluster, lambda _event: None)
     assert questions == []
 
@@ -59,6 +71,6 @@ def test_other_commands_report_a_missing_identity_before_they_ask(line, tmp_path
     monkeypatch.setattr(connection, "connect_for_job", connect)
     monkeypatch.setattr("sys.stdin.isatty", lambda: True)
     file = tmp_path / "my.yaml"
-    file.write_text(f"{TRIANGLE.source.read_text()}secrets: {{age_recipients: [{RECIPIENT}]}}\n")
+    file.write_text(f"{TEXT}secrets: {{age_recipients: [{RECIPIENT}]}}\n")
     assert run([f"--state-dir={tmp_path}/state", *(word.format(file) for word in line.split())]) == 1
-    assert "no identity file was given" in " ".join(capsys.readouterr().err.split())
+    assert "no identity was given" in " ".join(capsys.readouterr().err.split())

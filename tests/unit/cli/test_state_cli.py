@@ -19,6 +19,7 @@ from meshctl.state import StateFolder
 from tests.fakes.ceph import CephHost, World
 from tests.unit.cli.recorded import finished
 from tests.unit.cli.schemas import check
+from tests.unit.owners import former_ca
 
 RUN = Run("2026-11-20 11:40:51 UTC", "anna on laptop7", "bootstrap", ok=False, changed=3, wall_s=12.5, problems=("x",))
 HEAD = "STARTED                  BY               COMMAND    CHANGES  SECONDS"
@@ -49,7 +50,7 @@ def test_a_fetched_ca_is_the_one_that_was_kept(tmp_path: Path) -> None:
     file.write_text(str(identity))
     seal = Seal((str(identity.to_public()),), file)
     theirs, mine, other = (StateFolder(tmp_path / name, seal) for name in ("theirs", "mine", "other"))
-    certificate = Authority.create(theirs, "triangle").certificate
+    certificate = former_ca(theirs, "triangle").certificate
     content = (theirs.read_secret(CA_FILE) or b"").decode()
     kept = Bundle("t", "b k2\n", {CA_FILE: content})
     assert store(kept, mine, "a k1\n") == [str(mine.path / CA_FILE), str(mine.known_hosts)]
@@ -59,7 +60,7 @@ def test_a_fetched_ca_is_the_one_that_was_kept(tmp_path: Path) -> None:
     assert found.unlock()
     assert mine.read_secret("known_hosts") == b"a k1\nb k2\n"
     assert store(kept, mine, "") == []
-    Authority.create(other, "triangle")
+    former_ca(other, "triangle")
     before = other.read_secret(CA_FILE)
     with pytest.raises(SecretsError, match="differs from the CA that is stored in the cluster"):
         store(kept, other, "a k1\n")

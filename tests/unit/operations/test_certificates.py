@@ -10,21 +10,23 @@ TRIANGLE = golden.topology("triangle")
 def test_one_host_at_a_time_with_the_gate_in_between() -> None:
     plan = Plan(renewal_steps(TRIANGLE, [TRIANGLE.nodes[0], TRIANGLE.nodes[2]]))
     order = [step.id for step in plan.order()]
-    hosts = [step for step in order if step.startswith(("pki@", "ovn"))]
-    assert hosts == ["ovn.verify", "pki@node1", "ovn.verify after node1", "pki@node3", "ovn.verify after node3"]
+    hosts = [step for step in order if step.startswith(("pki_renewal@", "ovn"))]
+    assert hosts == [
+        "ovn.verify",
+        "pki_renewal@node1",
+        "ovn.verify after node1",
+        "pki_renewal@node3",
+        "ovn.verify after node3",
+    ]
     assert plan.ancestors("incus_network@node1") >= set(hosts)
-    assert plan.ancestors("pki@node1") == {"ovn.verify", "pki.prepare", "expired@node1"}
+    assert plan.ancestors("pki_renewal@node1") == {"ovn.verify", "pki_renewal.prepare", "expired@node1"}
 
 
 def test_every_host_trusts_both_cas_before_any_has_a_certificate_of_the_new_one() -> None:
     plan = Plan(replace_ca_steps(TRIANGLE))
+    assert plan.ancestors("incus_network@node1") >= {f"pki_trust@node{n}" for n in (1, 2, 3)}
     for node in ("node1", "node2", "node3"):
-        assert plan.ancestors(f"pki_cross@{node}") >= {f"pki_trust@node{n}" for n in (1, 2, 3)}
-        assert f"ovn.verify before {node}" in plan.ancestors(f"pki_cross@{node}")
-        assert plan.ancestors(f"pki@{node}") >= {f"pki_cross@node{n}" for n in (1, 2, 3)} | {
-            "ovn.verify with new certificates"
-        }
+        assert plan.ancestors(f"pki_cross@{node}") >= {"incus_network@node1", "ovn.verify with new certificates"}
+        assert plan.ancestors(f"pki@{node}") >= {f"pki_cross@node{n}" for n in (1, 2, 3)}
     order = [step.id for step in plan.order()]
-    crossing = order.index("incus_network@node1 crosses over")
-    assert order.index("pki_cross@node1") < crossing < order.index("pki_cross@node2")
     assert order[-5:] == ["pki.verify", "handover@node1", "timers@node1", "timers@node2", "timers@node3"]

@@ -10,6 +10,8 @@ from typing import Any
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
+from meshctl.services import tls
+from meshctl.services.ceph.gateway_scheme import gateway_in_effect
 from meshctl.services.incus.creation import Wanted
 from meshctl.services.parsing import parser
 from meshctl.topology import Topology
@@ -20,9 +22,24 @@ CA_TEXT = f"{ENDPOINT}_cert"
 _EXTENSION = "storage_cephobject_endpoint_cert"
 
 
+async def pools_in_effect(host: Host, topology: Topology) -> list[Wanted]:
+    """Return the additional storage pools of the topology, with the scheme and the CA file that the gateways have."""
+    pools, gateway = additional_pools(topology), topology.ceph.gateway
+    if gateway is None or not any(ENDPOINT in pool.config for pool in pools):
+        return pools
+    ceph = topology.ceph.model_copy(update={"gateway": await gateway_in_effect(host, gateway)})
+    trusted = (await tls.https_paths(host)).trusted
+    return [
+        replace(pool, config={**pool.config, CA_FILE: trusted})
+        if pool.config.get(CA_FILE) == tls.HTTPS_TRUSTED
+        else pool
+        for pool in additional_pools(replace(topology, ceph=ceph))
+    ]
+
+
 async def accepted_pools(host: Host, topology: Topology) -> list[Wanted]:
     """Return the additional storage pools of the topology, with the keys that the Incus on `host` accepts."""
-    pools = additional_pools(topology)
+    pools = await pools_in_effect(host, topology)
     if not any(CA_FILE in pool.config for pool in pools) or not await incusapi.read(host, "/1.0", _takes_text):
         return pools
     return [await _with_text(host, pool) for pool in pools]

@@ -3,7 +3,7 @@
 from meshctl.services.ceph.gateway_hosts import runs_gateway, shared_name
 from meshctl.services.incus import MARK
 from meshctl.services.incus.creation import Wanted
-from meshctl.services.tls import CA
+from meshctl.services.tls import HTTPS_TRUSTED
 from meshctl.topology import Topology
 from meshctl.topology.storage import GatewaySection
 
@@ -59,7 +59,7 @@ def _gateway_settings(topology: Topology) -> dict[str, str]:
     gateway = topology.ceph.gateway or GatewaySection()
     first = next((node for node in topology.nodes if runs_gateway(topology, node)), topology.nodes[0])
     name = shared_name(topology) or first.management
-    return {ENDPOINT: gateway.endpoint(name)} | ({CA_FILE: CA} if gateway.tls else {})
+    return {ENDPOINT: gateway.endpoint(name)} | ({} if gateway.tls is False else {CA_FILE: HTTPS_TRUSTED})
 
 
 def on_ceph(kind: str) -> dict[str, str]:

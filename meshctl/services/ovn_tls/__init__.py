@@ -1,0 +1,1 @@
+"""Replace the certificates and the CA of a running OVN without an outage."""
