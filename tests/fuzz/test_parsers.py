@@ -25,12 +25,12 @@ Parser = Callable[..., Any]
 ROLES = Path(__file__).resolve().parents[1] / "roles"
 ELSEWHERE = (
     "incus_network.nb",
-    "incusapi",
-    "ceph",
-    "distributions",
-    "fsid",
-    "units",
-    "vtysh",
+    "meshctl.services.incus",
+    "meshctl.services.ceph",
+    "meshctl.services.apt.distributions",
+    "meshctl.services.ceph.fsid",
+    "meshctl.services.systemd.units",
+    "meshctl.services.network.vtysh",
     "meshctl.services.disks.facts",
     "meshctl.services.disks.label",
     "meshctl.services.incus.storagepools.parse",
@@ -99,7 +99,7 @@ def _parameters(function: Parser) -> list[Any]:
 PARSERS = {
     name: parser
     for name, parser in found().items()
-    if name not in {"incusapi.query", "ceph.mon_socket", "distributions.find"}
+    if name.removeprefix("meshctl.services.") not in {"incus.query", "ceph.mon_socket", "apt.distributions.find"}
 }
 
 
