@@ -64,10 +64,10 @@ class Ospf(Section):
     hello: int = Field(1, ge=1, le=65535, description="The hello interval, in seconds.")
     dead: int = Field(4, ge=1, le=65535, description="The dead interval, in seconds.")
     retransmit: int = Field(1, ge=1, le=65535, description="The retransmit interval, in seconds.")
-    authentication: Literal["none", "hmac-sha-256"] = Field(
-        "none",
+    authentication: Literal["none", "hmac-sha-256"] | None = Field(
+        None,
         description="How OSPF packets are authenticated. meshctl generates a key for the cluster. `hmac-sha-256` "
-        "requires FRR 9.1 or later (Debian 13).",
+        "requires FRR 9.1 or later (Debian 13). Default: `hmac-sha-256` with `segment`, and otherwise `none`.",
     )
     redistribute: list[Network] = Field(
         default_factory=list,
@@ -76,9 +76,9 @@ class Ospf(Section):
     )
 
     @property
-    def signed(self) -> bool:
-        """Whether OSPF packets are authenticated."""
-        return self.authentication != "none"
+    def requires_signing(self) -> bool:
+        """Whether the topology itself asks for signed packets. `shared_network.signs_ospf` includes the default."""
+        return self.authentication == "hmac-sha-256"
 
     @property
     def missed(self) -> int:
@@ -134,18 +134,18 @@ class Ovn(Section):
 
 
 class Firewall(Section):
-    """The firewall for the cluster's services. It does not affect SSH or your own services."""
+    """The firewall for the cluster's services, which also limits what instances reach. See docs/reference/ports.md."""
 
     enabled: bool = Field(
         True,
-        description="Whether only cluster hosts may reach Ceph, OVN and Incus on the mesh. If false, meshctl "
-        "installs no rules. See docs/reference/ports.md.",
+        description="Whether only cluster hosts may reach Ceph, OVN and Incus on the mesh, and instances "
+        "are kept from the hosts. If false, meshctl installs no rules.",
     )
     clients: list[EitherNetwork] = Field(
         default_factory=list,
         max_length=MOST_ENTRIES,
         description="Additional networks that may reach these services, for example a CephFS client or a monitoring "
-        "server.",
+        "server. An instance or OVN router in this list is also exempt from the limits for instances.",
     )
     nas_clients: list[EitherNetwork] = Field(
         default_factory=list,

@@ -22,6 +22,7 @@ from meshctl.services.templates import environment, program
 from meshctl.services.voters import refuse_unsafe_change
 from meshctl.topology import Node, Topology, endpoint
 from meshctl.topology.duties import has_non_voters
+from meshctl.topology.shared_network import encrypts_ceph
 
 from . import parse
 from .identity import HostIdentity, Identity, entities, identify
@@ -249,7 +250,7 @@ class CephConfigRole(Role):
 
 def _map_options(topology: Topology, node: Node) -> Iterator[str]:
     """Yield the options of the kernel's RBD client."""
-    yield "ms_mode=prefer-crc"
+    yield "ms_mode=secure" if encrypts_ceph(topology) else "ms_mode=prefer-crc"
     if topology.fails_over_fast:
         yield "osdkeepalive=1"  # The client asks for a new OSD map only when a request is this old.
     if topology.ceph.local_reads:

@@ -7,6 +7,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.existing import NO_KEY, Existing, Inventory, Omission, Path
 from meshctl.services.ceph import CONFIG_DUMP, survey
 from meshctl.topology import Topology
+from meshctl.topology.shared_network import shares_network
 
 from .parse import settings
 from .settings import MANAGED, MODES, Present
@@ -22,7 +23,8 @@ async def existing(cluster: Cluster) -> Inventory:
 def topology_keys(topology: Topology, present: Present) -> dict[Path, Any]:
     """Return the topology keys for the network encryption and the scrub hours that are set in the cluster."""
     keys: dict[Path, Any] = {}
-    if topology.ceph.encryption is None and all(present.get(("global", name)) == "secure" for name in MODES):
+    is_encrypted = all(present.get(("global", name)) == "secure" for name in MODES)
+    if is_encrypted and topology.ceph.encryption is None and not shares_network(topology):
         keys["ceph", "encryption"] = True
     begin, end = (present.get(("osd", f"osd_scrub_{one}_hour"), "") for one in ("begin", "end"))
     if topology.ceph.scrub is None and begin and end and begin != end:

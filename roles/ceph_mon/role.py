@@ -28,7 +28,7 @@ from meshctl.services.ceph import (
 from meshctl.services.systemd.units import Unit, UnitFailure, units
 from meshctl.topology import Node, Topology, endpoint
 
-from . import demotion, parse, silence, timers
+from . import demotion, encryption, parse, silence, timers
 from .settings import FOUNDING, permanent_changes, reset_deleted_settings
 
 _DUPLICATE_UNIT = "ceph-mon.service"
@@ -183,6 +183,8 @@ class CephMonRole(Role):
             names = json.dumps([[s.who, s.name] for s in FOUNDING])
             first = [{"prefix": "config-key set", "key": FOUNDING_KEY, "val": names}] if wanted else []
             changes += wanted
+        if osds.read(parse.osd_count):
+            await encryption.request_reboots(cluster, changes)
         if changes:
             await tell(host, first, changes, reason="Ceph's configuration database differs from the required settings")
         await timers.equalize(cluster, before, present, changes)

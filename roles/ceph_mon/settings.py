@@ -7,6 +7,7 @@ from meshctl.agent.fencing import FENCED_FOR
 from meshctl.services import slow_hosts
 from meshctl.services.ceph import Command, Setting, read_lease
 from meshctl.topology import Topology
+from meshctl.topology.shared_network import encrypts_ceph
 
 # Unused manager modules. Each costs 0.1 s of CPU time whenever a manager starts, even if it is not enabled.
 _UNUSED = (
@@ -115,8 +116,10 @@ def reset_deleted_settings(topology: Topology, earlier: Iterable[Topology], pres
 def _configured_settings(topology: Topology) -> Iterator[Setting]:
     """Yield the settings that the topology configures. A change of encryption takes effect when a daemon restarts."""
     ceph = topology.ceph
-    if ceph.encryption is not None:
-        yield from (Setting("global", name, "secure" if ceph.encryption else "crc secure") for name in MODES)
+    if encrypts_ceph(topology):
+        yield from (Setting("global", name, "secure") for name in MODES)
+    elif ceph.encryption is not None:
+        yield from (Setting("global", name, "crc secure") for name in MODES)
     if ceph.scrub:
         begin, end = ceph.scrub
         yield Setting("osd", "osd_scrub_begin_hour", str(begin))

@@ -24,7 +24,7 @@ from meshctl.host.base import Host
 from meshctl.services.ceph import Command, ask, ask_monitor, mon_socket
 from meshctl.topology import Node, Topology
 
-from . import parse, silence, space, timers
+from . import encryption, parse, silence, space, timers
 
 NAME = "Ceph's monitors"
 
@@ -33,10 +33,11 @@ async def condition(cluster: Cluster) -> Condition:
     """Return the condition of the monitors, from each monitor's status and the free space for its store."""
     voters = cluster.topology.voters
     space_checks = cluster.each(lambda node, host: answer_or_error(_check_space(node, host)), voters)
-    answers, low_space, running = await asyncio.gather(
+    answers, low_space, running, unencrypted = await asyncio.gather(
         cluster.each(lambda node, host: answer_or_error(_read_status(node, host)), voters),
         space_checks,
         timers.read_all(cluster),
+        encryption.findings(cluster),
     )
     statuses, silent = split(answers)
     problems = [problem for some in low_space.values() if not isinstance(some, HostError) for problem in some]
@@ -51,6 +52,7 @@ async def condition(cluster: Cluster) -> Condition:
         if not isinstance(failure, HostError)
     ]
     found = quorum_condition(cluster.topology, statuses, silent) if statuses else no_answer(silent)
+    found = replace(found, findings=(*found.findings, *unencrypted))
     unequal = tuple(timers.problems(cluster.topology, running))
     return replace(found, state=worst(found.state, *[State.DEGRADED] * bool(unequal)), problems=(*problems, *unequal))
 
@@ -111,4 +113,4 @@ def _part(name: str, status: parse.MonStatus | None, quorum: Quorum) -> Part:
     return Part(State.HEALTHY, "monitor leader" if name == quorum.leader else "")
 
 
-STATUS = Status(condition=condition)
+STATUS = Status(condition=condition, known_issues=(encryption.PENDING,))

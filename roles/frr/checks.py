@@ -6,10 +6,11 @@ from dataclasses import dataclass, field
 from meshctl.contract.role import Problem
 from meshctl.services.network import policyrules
 from meshctl.topology import Node, Port, Topology
+from meshctl.topology.shared_network import signs_ospf
 
 from .igp import Igp, Interface
 from .igps import configured_protocols
-from .parse import Adjacency, BfdPeer, Route
+from .parse import HELD_METRIC, Adjacency, BfdPeer, Route
 from .reach import ROUTES, loopbacks
 
 LINK_LOCAL = "fe80:"
@@ -46,7 +47,7 @@ def routing_problems(topology: Topology, node: Node, look: RoutingState) -> Iter
             yield _no_answer_problem(node, igp.daemon, f"vtysh -c '{igp.neighbours}'")
         else:
             yield from _adjacencies(topology, node, igp, adjacencies)
-        if topology.ospf.signed and adjacencies is not None:
+        if topology.ospf.requires_signing and adjacencies is not None:
             yield from _unsigned(node, igp, look.interfaces.get(igp.label, {}))
     if look.bfd is None and topology.bfd.enabled:
         yield _no_answer_problem(node, "bfdd", "vtysh -c 'show bfd peers json'")
@@ -56,6 +57,8 @@ def routing_problems(topology: Topology, node: Node, look: RoutingState) -> Iter
         yield _no_answer_problem(node, "the kernel's routing table", " ".join(ROUTES))
     else:
         yield from _routes(topology, node, look)
+        if any(route.metric == HELD_METRIC for route in look.routes):
+            yield _held_routes_problem(node)
         yield from policyrules.detour_problems(
             topology, node, look.detours, {route.destination for route in look.routes}
         )
@@ -71,6 +74,17 @@ def _zebra_problem(node: Node) -> Problem:
         advice="Run bootstrap again to start FRR. `journalctl -u frr` shows why zebra stopped.",
         unit=_UNIT,
     ).with_alert("daemon-silent", subject="frr", host=node.name)
+
+
+def _held_routes_problem(node: Node) -> Problem:
+    return Problem(
+        node.name,
+        "a change of OSPF's authentication was interrupted, so the loss of a host would be noticed late",
+        expected="only OSPF's routes to the other hosts",
+        seen="temporary copies of these routes",
+        command=f"ip route show metric {HELD_METRIC}",
+        advice="Run bootstrap on all hosts to finish the change.",
+    )
 
 
 def unreachable_problem(topology: Topology, node: Node, address: str) -> Problem:
@@ -142,7 +156,7 @@ def _bad_adjacency(topology: Topology, node: Node, igp: Igp, port: Port, seen: A
     routers = igp.routers(topology, topology.node(port.peer))
     if seen is None:
         state = "no neighbour"
-        key = ", the authentication key" if topology.ospf.signed else ""
+        key = ", the authentication key" if signs_ospf(topology) else ""
         advice = (
             f"Check the cable, then the hello and dead intervals{key} and the area on both ends "
             f"({port.peer}:{port.peer_nic})."

@@ -6,6 +6,7 @@ roles/frr/README.md.
 """
 
 import asyncio
+import hashlib
 import re
 import secrets as chance
 from collections import Counter
@@ -14,6 +15,7 @@ from collections.abc import Mapping
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import SecretsError
 from meshctl.host.base import Host
+from meshctl.services.apt import distributions
 
 from . import parse
 
@@ -37,6 +39,36 @@ DIGEST = (
         "vtysh -c 'show running-config' | sed -n 's/^ *key-string //p' | sha256sum"
     ),
 )
+
+_SIGNING_LINE = "key-string |authentication key-?chain "
+SIGNING = (
+    "sh",
+    "-c",
+    (
+        "systemctl is-active --quiet frr.service || exit 0; "
+        f"vtysh -c 'show running-config' | grep -E '{_SIGNING_LINE}' | sort -u | sha256sum"
+    ),
+)
+"""The command that prints `signing_digest` of the running configuration."""
+
+
+def signing_digest(conf: str) -> str:
+    """Return a digest of the lines of a configuration that decide whether and with which key OSPF signs."""
+    lines = sorted({line for line in conf.splitlines() if re.search(_SIGNING_LINE, line)})
+    return hashlib.sha256("".join(f"{line}\n" for line in lines).encode()).hexdigest()
+
+
+async def signs_like(host: Host, conf: str) -> bool:
+    """Return whether the running FRR of a host signs its packets as the configuration `conf` does."""
+    return (await host.query(SIGNING, ok=None)).stdout.split()[:1] == [signing_digest(conf)]
+
+
+async def hosts_unable_to_sign(hosts: Mapping[str, Host]) -> list[str]:
+    """Return the hosts whose operating system has a version of FRR without key chains for OSPF."""
+    files = await asyncio.gather(*(host.read("/etc/os-release") for host in hosts.values()))
+    releases = (distributions.os_release(content or "") for content in files)
+    found = (distributions.find(one.get("ID", ""), distributions.version_of(one)) for one in releases)
+    return [name for name, one in zip(hosts, found, strict=True) if one and one.frr < distributions.SIGNED_OSPF]
 
 
 async def load_or_create(cluster: Cluster, conf: str) -> str:

@@ -36,7 +36,7 @@ def state_command(topology: Topology, *more: str) -> tuple[str, ...]:
     """
     igps = configured_protocols(topology)
     shows = [*(igp.neighbours for igp in igps), PEERS, *(show for igp in igps for show in igp.found)]
-    shows += [igp.interfaces for igp in igps if topology.ospf.signed and igp.interfaces not in more]
+    shows += [igp.interfaces for igp in igps if topology.ospf.requires_signing and igp.interfaces not in more]
     return vtysh.show_command(*RUNS, *shows, *more)
 
 

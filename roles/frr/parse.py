@@ -11,6 +11,9 @@ from meshctl.services.parsing import parser
 CHAIN = "meshctl"
 """The name of the FRR key chain that holds the cluster's OSPF authentication key."""
 
+HELD_METRIC = (254 << 24) + 89
+"""The metric of the routes of `held_routes.py`. zebra reads its first byte as the distance, so it prefers OSPF's."""
+
 _KEY_LINE = (f"key chain {CHAIN}", "key 1", "key-string ")
 
 # In a configuration line, the text after these keywords is a secret.
@@ -133,8 +136,9 @@ def enabled_daemons(text: str) -> frozenset[str]:
 
 @parser
 def sources(text: str) -> str:
-    """Extract zebra's part of a rendered frr.conf, which sets the loopback as the source address of routes."""
-    found = re.findall(r"^route-map meshctl-source.*?^exit$|^ip(?:v6)? protocol .*?$", text, re.MULTILINE | re.DOTALL)
+    """Extract zebra's part of a rendered frr.conf, which filters routes and sets the loopback as their source."""
+    pattern = r"^ip(?:v6)? prefix-list meshctl-m(?:esh|anagement).*?$|^route-map meshctl-source.*?^exit$"
+    found = re.findall(rf"{pattern}|^ip(?:v6)? protocol .*?$", text, re.MULTILINE | re.DOTALL)
     return "".join(f"{block}\n" for block in found)
 
 
@@ -230,6 +234,14 @@ def routes(text: str) -> tuple[Route, ...]:
         )
         for entry in _list(text)
     )
+
+
+@parser
+def next_hops(text: str) -> dict[Route, tuple[str, str]]:
+    """Map each route of `ip -j route show` that has a gateway to the address and the NIC of its first next hop."""
+    hops = (entry.get("nexthops", [entry])[0] for entry in _list(text))
+    pairs = zip(routes(text), hops, strict=True)
+    return {route: (str(hop["gateway"]), str(hop["dev"])) for route, hop in pairs if "gateway" in hop}
 
 
 @parser

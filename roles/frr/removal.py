@@ -12,7 +12,7 @@ from meshctl.services.systemd.removal import erase, present, stop
 from meshctl.services.templates import environment
 from meshctl.topology import Node
 
-from . import static
+from . import held_routes, static
 from .vty import CONF, DAEMONS, OURS, UNIT
 
 
@@ -32,11 +32,12 @@ async def holdings(node: Node, host: Host, cluster: Cluster) -> list[str]:
 
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Remove static routes, stop FRR (which withdraws its routes) and delete its configuration history."""
-    del node, cluster
+    del node
     if files := await static.leftovers(host):
         await static.remove_routes(host, files)
     if (await host.query(OURS, ok=None)).ok:
         reason = "the cluster is being destroyed"
+        await held_routes.delete(cluster.topology, host, reason=reason)
         await stop(host, UNIT, reason=reason)
         await erase(host, *await present(host, "/var/lib/frr/commit-*"), reason=reason)
 

@@ -14,8 +14,9 @@ from meshctl.services.systemd.removal import give_back, stop
 from meshctl.services.systemd.units import reload_if_stale
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
+from meshctl.topology.shared_network import signs_ospf
 
-from . import border, key, parse, route_retry, static, vty
+from . import accepted_routes, border, held_routes, key, parse, route_retry, static, vty
 from .checks import different_key_problem, routing_problems
 from .igp import Igp
 from .igps import ALL, configured_protocols
@@ -44,7 +45,7 @@ class Frr(Role):
         self._igps = configured_protocols(topology)
         self._border = border.daemons(topology)
         self._needed = frozenset({"zebra", "bfdd", *(igp.daemon for igp in self._igps), *self._border})
-        self._key = ""
+        self._signs, self._key = signs_ospf(topology), ""
 
     def further_needs(self) -> frozenset[str]:
         """Wait for the firewall if the mesh uses the management NIC, so that OSPF never listens to the whole LAN."""
@@ -63,12 +64,13 @@ class Frr(Role):
         facts = {"ospf": topology.ospf, "bfd": topology.bfd, "key_chain": self._key_chain(), "system_id": system_id}
         addressed = any(not igp.link_local for igp in igps)
         facts |= {"border": border.configuration(topology, node), "watched": watched and topology.bfd.enabled}
+        facts["topology"] = topology
         conf = env.get_template("frr.conf.j2").render(
-            topology=topology, node=node, igps=igps, addressed=addressed, **facts
+            node=node, igps=igps, addressed=addressed, accepted=accepted_routes.prefix_lists(topology), **facts
         )
         timers = slow_hosts.timers(topology)
         loader = text(env.get_template("vtysh.sh").render(timers=timers), mode=0o755)
-        files = {CONF: _file(conf, secret=topology.ospf.signed), DAEMONS: _file(self._daemons(igps)), VTYSH: loader}
+        files = {CONF: _file(conf, secret=self._signs), DAEMONS: _file(self._daemons(igps)), VTYSH: loader}
         unit = env.get_template("frr.service.j2").render(timers=timers, routes=route_retry.UNIT)
         return {**files, DROP_IN: text(unit), **route_retry.files(self.topology)}
 
@@ -78,17 +80,19 @@ class Frr(Role):
         return environment(__package__).get_template("daemons.j2").render(needed=needed, vtysh=VTYSH, timers=timers)
 
     def _key_chain(self) -> str:
-        if not self.topology.ospf.signed:
+        if not self._signs:
             return ""
         template = environment(__package__).get_template("key.j2")
         return template.render(chain=parse.CHAIN, key=self._key or key.PLACEHOLDER, algorithm=key.ALGORITHM)
 
     async def prepare(self, cluster: Cluster) -> None:
-        """Load or create the OSPF authentication key if the topology enables authentication.
+        """Load or create the OSPF authentication key if packets are signed. Raises SecretsError if it is damaged.
 
-        Raises SecretsError if the key file is damaged.
+        A running cluster whose FRR is too old for the default stays unsigned, and `doctor` reports that.
         """
-        if self.topology.ospf.signed:
+        if self._signs and not self.topology.ospf.requires_signing:
+            self._signs = not await key.hosts_unable_to_sign(cluster.hosts)
+        if self._signs:
             self._key = await key.load_or_create(cluster, CONF)
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
@@ -99,7 +103,7 @@ class Frr(Role):
         Raises RefusedError if FRR has a configuration that meshctl did not create, CommandError if FRR rejects the new
         configuration (which is then not installed), and WaitError if the other hosts do not switch to the new protocol.
         """
-        if self.topology.ospf.signed and not self._key:
+        if self._signs and not self._key:
             raise RuntimeError("prepare() must be called before apply()")
         if not self._igps:
             await static.apply(self.topology, node, host)
@@ -110,10 +114,20 @@ class Frr(Role):
         if seen.active and (former := self._replaced(seen)):
             await self._switch_protocol(node, cluster, seen, former)
             seen = await self._observe(host)
-        await self._converge(host, seen, self.render(node))
+        await self._converge_with_held_routes(node, cluster, seen)
         if seen.static:
             await self._wait_for_routes(node, cluster)
             await static.remove_routes(host, list(seen.static))
+
+    async def _converge_with_held_routes(self, node: Node, cluster: Cluster, seen: FrrState) -> None:
+        """Apply the configuration. If it changes OSPF's authentication, keep the routes until all hosts have it."""
+        files, holds = self.render(node), seen.holds_routes
+        conf = files[CONF].content.decode()
+        if key.signing_digest(seen.running) != key.signing_digest(conf):
+            holds |= await held_routes.hold(node, cluster, conf, self.patience)
+        await self._converge(cluster.host(node), seen, files)
+        if holds:
+            await held_routes.release(node, cluster, conf, self.patience, lambda: self._route_gaps(cluster))
 
     async def _remove_frr(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Stop FRR and remove its configuration once all other hosts have static routes to this host."""
@@ -142,7 +156,7 @@ class Frr(Role):
         host, alone = cluster.host(node), self._render(node, self._igps, watched=False)
         if self._lacking(seen):
             both = {
-                CONF: _file(_joined(alone[CONF], seen.saved or ""), secret=self.topology.ospf.signed),
+                CONF: _file(_joined(alone[CONF], seen.saved or ""), secret=self._signs),
                 DAEMONS: _file(self._daemons([*self._igps, *former])),
             }
             await self._converge(host, seen, both)
@@ -169,14 +183,14 @@ class Frr(Role):
 
         A route counts even if the host still prefers a different route.
         """
-
-        async def probe() -> str:
-            lacking = await cluster.each(self._missing_routes)
-            names = [f"{name} ({', '.join(targets)})" for name, targets in lacking.items() if targets]
-            return f"routes are missing on {'; '.join(names)} (run bootstrap on all hosts)" if names else ""
-
         what = f"{self._igps[0].label} routes on all hosts before continuing"
-        await cluster.host(node).until(what, probe, timeout=self.patience, every=0.3)
+        await cluster.host(node).until(what, lambda: self._route_gaps(cluster), timeout=self.patience, every=0.3)
+
+    async def _route_gaps(self, cluster: Cluster) -> str:
+        """Describe the routes that the hosts have not learned yet, or return "" if there are none."""
+        lacking = await cluster.each(self._missing_routes)
+        names = [f"{name} ({', '.join(targets)})" for name, targets in lacking.items() if targets]
+        return f"routes are missing on {'; '.join(names)} (run bootstrap on all hosts)" if names else ""
 
     async def _missing_routes(self, node: Node, host: Host) -> tuple[str, ...]:
         """Return the loopbacks to which the configured protocols have not yet learned any route."""
@@ -243,8 +257,8 @@ class Frr(Role):
     async def _prepare_reload(self, host: Host, wanted: str, seen: FrrState) -> None:
         """Apply the configuration changes that cannot be left to frr-reload.
 
-        frr-reload cannot remove the settings of an unwanted interface, sets the source address of routes too late, and
-        would write the OSPF authentication key to its log.
+        frr-reload cannot remove the settings of an unwanted interface, sets the source address of routes too late, may
+        use a prefix list before it exists, and would write the OSPF authentication key to its log.
         """
         await vty.remove_foreign_lines(host, parse.foreign_lines(wanted, seen.running))
         # A new daemon has routes before frr-reload configures zebra, and zebra does not update existing routes.
@@ -252,6 +266,8 @@ class Frr(Role):
             await vty.load_lines(
                 host, parse.sources(wanted), reason="the source address must be set before a new daemon adds routes"
             )
+        elif not parse.config_lines(parse.sources(wanted)) <= parse.config_lines(seen.running):
+            await vty.load_lines(host, parse.sources(wanted), reason="the list of accepted routes has changed")
         if self._key and parse.routing_key(seen.running) != self._key:
             reason = "the running configuration lacks the cluster's OSPF authentication key"
             await vty.load_lines(host, self._key_chain(), reason=reason)
@@ -271,7 +287,7 @@ class Frr(Role):
         return [p for node in self.topology.nodes for p in routing_problems(self.topology, node, looks[node.name][0])]
 
     async def _other_keys(self, cluster: Cluster) -> list[Problem]:
-        others = await key.other_keys(cluster.hosts) if self.topology.ospf.signed else {}
+        others = await key.other_keys(cluster.hosts) if self._signs else {}
         return [different_key_problem(name, same) for name, same in others.items()]
 
 

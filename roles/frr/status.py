@@ -22,6 +22,7 @@ from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.services.network import firewall
 from meshctl.topology import Node, Port, Topology
+from meshctl.topology.shared_network import signs_ospf
 
 from . import key, observing, parse, static
 from .checks import RoutingState, routing_problems
@@ -42,6 +43,9 @@ TRAFFIC_KEPT_AWAY = KnownIssue(
 OTHER_KEY = KnownIssue(
     "other-routing-key",
     "A host signs OSPF packets with a different key, so the other hosts drop its packets and it learns no routes.",
+)
+NOT_SIGNING = KnownIssue(
+    "ospf-not-signed", "OSPF is not signed on a shared switch, so other machines there can divert the mesh's traffic."
 )
 _STUCK = frozenset({"ExStart", "Exchange"})
 
@@ -71,6 +75,7 @@ async def condition(cluster: Cluster) -> Condition:
     if not answers:
         return no_answer(silent)
     found = derive_condition(topology, answers, silent, await _keys(cluster, answers))
+    found = replace(found, findings=(*found.findings, *await _unsigned_by_default(cluster, answers)))
     return found if found.problems else await _with_ping_problems(cluster, answers, found)
 
 
@@ -108,9 +113,34 @@ async def _static(cluster: Cluster) -> Condition:
 
 
 async def _keys(cluster: Cluster, answers: Mapping[str, HostStatus]) -> Mapping[str, tuple[str, ...]]:
-    if not cluster.topology.ospf.signed:
+    if not signs_ospf(cluster.topology):
         return {}
     return await key.other_keys({name: cluster.hosts[name] for name in answers})
+
+
+async def _unsigned_by_default(cluster: Cluster, answers: Mapping[str, HostStatus]) -> list[Finding]:
+    """Report hosts that do not sign although that is the default. This fails no gate, so maintenance stays possible."""
+    topology = cluster.topology
+    if not signs_ospf(topology) or topology.ospf.requires_signing:
+        return []
+    unsigned = [name for name, status in answers.items() if _lacks_key_chain(topology.node(name), status)]
+    if not unsigned:
+        return []
+    fix = f"Run `meshctl bootstrap {topology.source}`. It interrupts no traffic."
+    if old := await key.hosts_unable_to_sign({name: cluster.hosts[name] for name in answers}):
+        fix = (
+            f"FRR on {', '.join(old)} is too old to sign. Upgrade to Debian 13 or Ubuntu 26.04 "
+            f"(docs/how-to/upgrade.md), and run `meshctl bootstrap {topology.source}`. To stay unsigned, write "
+            "`ospf: {authentication: none}` and `accept: [unsigned-ospf]` in the topology."
+        )
+    evidence = f"OSPF packets are not signed on {', '.join(unsigned)}"
+    return [NOT_SIGNING.on(unsigned[0], evidence, fix, "vtysh -c 'show ip ospf interface'")]
+
+
+def _lacks_key_chain(node: Node, status: HostStatus) -> bool:
+    nics = {port.nic for port in node.ports}
+    interfaces = (entry for speaker in status.speakers.values() if speaker for entry in speaker.interfaces.items())
+    return any(nic in nics and not interface.signed for nic, interface in interfaces)
 
 
 async def _read_status(topology: Topology, node: Node, host: Host) -> HostStatus:
@@ -284,4 +314,6 @@ def default_cost(interface: Interface) -> int:
     return interface.cost if interface.bandwidth is None else max(1, 100_000 // max(1, interface.bandwidth))
 
 
-STATUS = Status(condition=condition, known_issues=(UNEQUAL_MTU, DUPLICATE_ROUTER_ID, TRAFFIC_KEPT_AWAY, OTHER_KEY))
+STATUS = Status(
+    condition=condition, known_issues=(UNEQUAL_MTU, DUPLICATE_ROUTER_ID, TRAFFIC_KEPT_AWAY, OTHER_KEY, NOT_SIGNING)
+)

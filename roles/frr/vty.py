@@ -56,6 +56,8 @@ class FrrState:
     """The routing protocols, as `ip route` names them, that have a route for which zebra set no source address."""
     refused: frozenset[str]
     """The destinations of the routes that the kernel refused, or installed without the source address set by zebra."""
+    holds_routes: bool
+    """Whether the kernel has the temporary routes of `held_routes.py`."""
     attendant: Unit
     """The state of meshctl-frr-routes.service, which reinstalls routes that the kernel refused."""
 
@@ -81,8 +83,10 @@ async def observe(host: Host, routes: Iterable[Sequence[str]], asking: Sequence[
     routes_chosen = vtysh.answers(running.stdout)
     sourced = parse.destinations_with_source(routes_chosen)
     bare: dict[str, str] = {}
+    metrics: set[int] = set()
     for table in (table for table in tables if table.ok):
         bare |= parse_output(host.name, table.argv, parse.unsourced, table.stdout)
+        metrics |= {route.metric for route in parse_output(host.name, table.argv, parse.routes, table.stdout)}
     return FrrState(
         active=found[UNIT].active,
         enabled=found[UNIT].enabled,
@@ -94,6 +98,7 @@ async def observe(host: Host, routes: Iterable[Sequence[str]], asking: Sequence[
         static=tuple(left),
         unsourced=frozenset(protocol for to, protocol in bare.items() if to not in sourced),
         refused=parse.refused_destinations(routes_chosen) | (bare.keys() & sourced),
+        holds_routes=parse.HELD_METRIC in metrics,
         attendant=found[route_retry.UNIT],
     )
 

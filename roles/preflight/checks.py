@@ -6,6 +6,7 @@ from meshctl.contract.role import Problem
 from meshctl.services.apt import distributions
 from meshctl.topology import Node, Topology
 from meshctl.topology.duties import manager_hosts
+from meshctl.topology.shared_network import shares_network, signs_ospf
 
 from .parse import HostFacts, Space
 
@@ -105,11 +106,12 @@ def _distribution(topology: Topology, node: Node, facts: HostFacts) -> Iterator[
             "cat /etc/os-release", "Install one of the supported operating systems.", final=True,
         )  # fmt: skip
     # An existing node's FRR version is already known, so only new hosts are checked by distribution.
-    elif topology.ospf.signed and found.frr < distributions.SIGNED_OSPF and not facts.ours:
+    elif signs_ospf(topology) and found.frr < distributions.SIGNED_OSPF and not facts.ours:
+        accept = " and `accept: [unsigned-ospf]`" if shares_network(topology) else ""
         yield Problem(
             node.name, "this FRR version cannot sign OSPF packets", "FRR 9.1 or later, as in Debian 13",
             f"FRR {found.frr[0]}.{found.frr[1]} in {found.title}", "apt-cache policy frr",
-            "Remove `ospf.authentication` from the topology, or install Debian 13.", final=True,
+            f"Install Debian 13, or write `ospf: {{authentication: none}}`{accept} in the topology.", final=True,
         )  # fmt: skip
 
 

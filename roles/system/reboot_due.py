@@ -1,33 +1,22 @@
-"""Request a reboot after changes to settings that Ceph's daemons read only at startup.
-
-The request is recorded in Debian's /run/reboot-required, which disappears at the next boot. Both `meshctl status` and
-`meshctl reboot --if-needed` read that file.
-"""
+"""Request a reboot after a change of `timeouts.slow`, because Ceph's daemons read its timers only at startup."""
 
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import slow_hosts
+from meshctl.services.systemd import reboot_request
 from meshctl.topology import Topology
 
-REASONS = "/run/reboot-required.pkgs"
-_REQUEST = f'echo "*** System restart required ***" >/run/reboot-required && printf "%s\\n" "$@" >>{REASONS}'
+_KEY = "timeouts.slow"
 
 
-def _read_at_start(topology: Topology) -> dict[str, object]:
+def _ceph_timers(topology: Topology) -> tuple[float, float]:
     timers = slow_hosts.timers(topology)
-    return {
-        "ceph.encryption": bool(topology.ceph.encryption),
-        "timeouts.slow": (timers.ceph_heartbeat, timers.ceph_lease),
-    }
+    return timers.ceph_heartbeat, timers.ceph_lease
 
 
 async def request(host: Host, cluster: Cluster) -> None:
-    """Mark the host as needing a reboot if settings that Ceph reads at startup changed, and notify the operator."""
-    topology, now = cluster.topology, _read_at_start(cluster.topology)
-    if not (keys := [key for key in now if any(_read_at_start(old)[key] != now[key] for old in cluster.earlier)]):
-        return
-    how = f"`meshctl reboot {topology.source} --if-needed`" if len(topology.nodes) > 1 else "`reboot` on the host"
-    cluster.note(f"Ceph's daemons apply {' and '.join(keys)} only after a restart; run {how}")
-    recorded = (await host.read(REASONS) or "").split()
-    if missing := [key for key in keys if key not in recorded]:
-        await host.run(["sh", "-c", _REQUEST, "sh", *missing], reason="the changed Ceph settings need a reboot")
+    """Mark the host as needing a reboot if Ceph's timers have changed, and notify the operator."""
+    topology = cluster.topology
+    if any(_ceph_timers(old) != _ceph_timers(topology) for old in cluster.earlier):
+        cluster.note(f"Ceph's daemons apply {_KEY} only after a restart; run {reboot_request.command(topology)}")
+        await reboot_request.request(host, [_KEY])

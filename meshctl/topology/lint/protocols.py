@@ -1,10 +1,11 @@
-"""Lint rules for routing protocols and BFD."""
+"""Lint rules for routing protocols, BFD, and the protection of a mesh on a shared switch."""
 
 from collections.abc import Iterator
 from itertools import combinations
 
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
+from meshctl.topology.shared_network import encrypts_ceph, shares_network, signs_ospf
 
 
 @rule(Severity.ERROR)
@@ -74,7 +75,7 @@ def routing_options(topology: Topology) -> Iterator[Hit]:
     unsupported setting would silently have no effect.
     """
     protocol = topology.routing.protocol
-    if topology.loopbacks6 and any(cable.shared for cable in topology.cables):
+    if topology.loopbacks6 and shares_network(topology):
         yield (
             ("mesh", "loopbacks6"),
             "only IPv4 is routed over a shared switch; use direct cables to route IPv6 as well",
@@ -91,7 +92,7 @@ def routing_options(topology: Topology) -> Iterator[Hit]:
         )
     if protocol == "openfabric" and (topology.ospf.hello > 600 or topology.ospf.missed > 100):  # noqa: PLR2004
         yield ("ospf", "hello"), "fabricd's hello interval is at most 600 s, and at most 100 hellos may be missed"
-    if topology.ospf.signed:
+    if topology.ospf.requires_signing:
         yield (
             ("ospf", "authentication"),
             f"{protocol} does not support this authentication; use `routing: {{protocol: ospf}}`",
@@ -179,9 +180,29 @@ def segment_protocol(topology: Topology) -> Iterator[Hit]:
     OSPF's point-to-multipoint mode supports many neighbours on one NIC without a designated router. meshctl configures
     the other protocols, including OSPFv3, only for point-to-point links.
     """
-    if not any(cable.shared for cable in topology.cables):
+    if not shares_network(topology):
         return
     if topology.routing.protocol != "ospf":
         yield ("segment",), f"routing.protocol is {topology.routing.protocol}, but a segment requires ospf"
     if topology.loopbacks6:
         yield ("mesh", "loopbacks6"), "IPv6 is not routed between hosts on one switch; remove this key"
+
+
+@rule(Severity.RISK)
+def unsigned_ospf(topology: Topology) -> Iterator[Hit]:
+    """Check that OSPF packets are signed if the mesh uses a shared switch (`segment`).
+
+    Otherwise any machine on that switch can announce a host's loopback address, and receives that host's traffic.
+    """
+    if shares_network(topology) and not signs_ospf(topology):
+        yield ("ospf", "authentication"), "other machines on the switch can divert the mesh's traffic; delete this key"
+
+
+@rule(Severity.RISK)
+def unencrypted_ceph(topology: Topology) -> Iterator[Hit]:
+    """Check that Ceph's traffic is encrypted if the mesh uses a shared switch (`segment`).
+
+    Otherwise a machine on that switch that forges ARP replies can read and change the contents of the instances' disks.
+    """
+    if shares_network(topology) and not encrypts_ceph(topology):
+        yield ("ceph", "encryption"), "other machines on the switch can read the instances' disks; delete this key"

@@ -6,7 +6,7 @@ set -u
 vtysh=/usr/bin/vtysh conf=/etc/frr/frr.conf
 case " $* " in *" -b "*) ;; *) exec "$vtysh" "$@" ;; esac
 
-lines() { sed -n '/^route-map meshctl-source/,/^exit/p; /^ip protocol /p; /^ipv6 protocol /p' "$conf"; }
+lines() { sed -n '/^ip.* prefix-list meshctl-m/p; /^route-map meshctl-source/,/^exit/p; /^ip protocol /p; /^ipv6 protocol /p' "$conf"; }
 asked() { timeout {{ timers.vtysh_answer }} "$vtysh" -d zebra -c 'show route-map' -c 'show ip protocol' -c 'show ipv6 protocol' 2>/dev/null; }
 wanted=$(lines | grep -cE '^ set src |protocol ')
 arrived() { [ "$(asked | grep -cE '^ +src |: meshctl-source')" -ge "$wanted" ]; }

@@ -34,8 +34,8 @@ def conf(mesh: Topology, node: int = 0) -> str:
 
 
 def test_what_frr_shows_is_what_was_rendered(mesh: Topology) -> None:
-    """FRR 10.3 in a network namespace, which has no hostname of its own."""
-    assert parse.differences(conf(mesh), RUNNING.read_text().replace("hostname vm", "hostname node1")) == ""
+    """The output is that of FRR 10.3 in a network namespace."""
+    assert parse.differences(conf(mesh), RUNNING.read_text()) == ""
 
 
 def test_the_same_with_ipv6_to_the_provider() -> None:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from meshctl.roles.frr import parse
 from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF, VTYSH
 from tests.roles import golden
@@ -46,7 +47,8 @@ def test_zebra_knows_the_source_before_the_rest_is_loaded(
     subprocess.run([tmp_path / "loader", *argv], check=True, timeout=30)
     assert (tmp_path / "calls").read_text().splitlines() == calls
     if "-f" in calls:
-        told = (
-            "route-map meshctl-source permit 10\n set src 10.50.1.1\nexit\nip protocol ospf route-map meshctl-source\n"
+        told = parse.sources(files[CONF].content.decode())
+        assert (
+            told.index("ip prefix-list meshctl-mesh") < told.index(" set src 10.50.1.1\n") < told.index("ip protocol")
         )
         assert (tmp_path / "first").read_text() == told * calls.count("-f")
