@@ -170,6 +170,16 @@ UPLINK_CLAIMS = " UNION ALL ".join(
     )
 )
 """The query for the project, kind and name of each object that may use uplink addresses, with a key and its value."""
+ROUTER_SETTINGS = " UNION ALL ".join(
+    (
+        f"SELECT n.id, p.name, n.name, x.key, x.value {_OF_NETWORK.format('config')} WHERE x.node_id IS NULL",
+        *(
+            f"SELECT n.id, p.name, n.name, 'listen_address', x.listen_address {_OF_NETWORK.format(table)}"
+            for table in ("forwards", "load_balancers")
+        ),
+    )
+)
+"""The query for the id, project and name of each network, with a key and its value. The API does not show the id."""
 _HAS_PORTS = "x.ports NOT IN ('', 'null', '[]')"
 OVN_OBJECTS = " UNION ALL ".join(
     f"SELECT DISTINCT n.id, p.name, n.name, {columns} {_OF_NETWORK.format(table)} "

@@ -47,3 +47,32 @@ def known_neighbours(topology: Topology, node: Node, attachment: Attachment) -> 
     if not loopbacks and untagged == node.management_device and all(other.management_address for other in others):
         return [other.management for other in others]
     return loopbacks
+
+
+def may_be_management_network(topology: Topology, node: Node, attachment: Attachment) -> bool:
+    """Return whether a `lan` or `macvlan` network is, or can be, the network of a host's management address."""
+    if _interface(attachment) in {node.management_nic, node.management_device}:
+        return True
+    network, address = topology.incus.networks[attachment.network], node.management_address
+    subnets = [one.network for one in (network.gateway, network.gateway6) if one]
+    if subnets and address:
+        return any(address in subnet for subnet in subnets)
+    return attachment.vlan is None
+
+
+def reaches_segment(topology: Topology, node: Node, attachment: Attachment) -> bool:
+    """Return whether the instances of a `lan` or `macvlan` network can send frames into the mesh's `segment`.
+
+    An instance on an untagged interface can tag its frames itself, so it also reaches the VLANs of that interface.
+    """
+    port = next((one for one in node.ports if one.shared), None)
+    if port is None:
+        return False
+    if port.in_lan:
+        return may_be_management_network(topology, node, attachment)
+    interface = _interface(attachment)
+    return interface in {port.nic, port.under} or (port.on_management and interface == node.management_bridge)
+
+
+def _interface(attachment: Attachment) -> str:
+    return f"{attachment.parent}.{attachment.vlan}" if attachment.vlan else attachment.parent

@@ -97,22 +97,30 @@ SERVED = Direction(
 )
 
 _REACH_OF_INSTANCES = """\
-What an instance reaches depends on the [uplink](../how-to/uplink.md) of its OVN network. The row for a NAT bridge also
-applies to instances that are directly on a `bridge` network. "Open ports" are those that this page does not mark as
-closed, such as SSH and the Incus API.
+Instances on an OVN network, or on a `bridge` network with NAT, reach neither the hosts, nor the BMCs, nor link-local
+addresses. Only the hosts' "published ports" stay open: DNS, S3, zone transfers, the status page, and an Incus API with
+`incus.api: all`. The rest depends on the [uplink](../how-to/uplink.md) of an OVN network. The row for a NAT bridge also
+applies to instances that are directly on it.
 
 | uplink | source address | management addresses | mesh addresses | ports of `shares` |
 |---|---|---|---|---|
-| separate network | the OVN router's | nothing | nothing | open |
-| management network | the OVN router's | open ports | nothing | open |
-| NAT bridge | a host's | open ports | nothing | closed |
+| separate network | the OVN router's | published ports | published ports | open |
+| management network | the OVN router's | published ports | published ports | open |
+| NAT bridge | a host's | published ports | published ports | closed |
 
-* If your router forwards packets from the uplink to these addresses, instances reach the open ports there. An instance
-  on a `lan` or `macvlan` network reaches what any machine in that LAN reaches.
-* Behind a NAT bridge, S3, zone transfers and an Incus API with `incus.api: all` are also open at the mesh addresses.
-  The host that has the bridge offers only these, DHCP and DNS, unless the bridge has a `nic`.
-* `firewall.clients` admits an instance behind a NAT bridge to all ports at the mesh addresses. With one port, also list
-  the hosts' management addresses, because the instance arrives at the other hosts with one of them.
+* **Tenants** also reach no private address outside their own networks, apart from the uplink's name servers and their
+  project's forwards. This covers 10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16, fc00::/7, and the `gateway6`
+  subnet of a network whose `gateway` is private. All instances on a network count as tenants if a project owns it or
+  lists it in `networks`, so give your own instances another network.
+* `firewall.clients` exempts an instance from these limits, and admits it to the mesh's services. Behind a NAT bridge
+  with one port, it needs the hosts' management addresses in that list too, because it arrives at other hosts with one
+  of them.
+* An instance on a `lan` or `macvlan` network reaches what any machine in that LAN reaches. A `lan` network drops its
+  frames if they claim to come from a host, or have two VLAN tags. A router may still pass the hosts' packets on to
+  other networks.
+* The limits of a new OVN network take effect within seconds. They do not end TCP connections that are open. In an OVN
+  network without NAT, they stop only TCP and pings.
+* On a `bridge` network, the limits cover only those addresses of the other hosts that are in the topology.
 * Behind a NAT bridge, the firewall closes TCP and UDP ports 111 and 2049 of an NFS server, 139 and 445 of an SMB
   server, and the `port` and `mountport` in a share's `options`. The other services of that machine stay reachable. If a
   share's `source` has a name, these ports are closed **for all destinations**. If it has an IPv4 address, they are also
@@ -121,14 +129,16 @@ closed, such as SSH and the Incus API.
   contains `uplink.range`.
 
 The firewall sees all instances of an OVN network with the address of its router, which
-`incus network get NETWORK volatile.network.ipv4.address` prints. To admit all networks, list the bridge's subnet:
+`incus network get NETWORK volatile.network.ipv4.address` prints. This example admits one network to everything, and all
+networks behind a bridge to the NAS:
 
 ```yaml
-firewall: {nas_clients: [172.20.20.0/24]}
+firewall: {clients: [192.168.1.200], nas_clients: [172.20.20.0/24]}
 ```
 
 From outside, instances are reachable through network forwards, load balancers and addresses in
-`uplink.bgp.announce`."""
+`uplink.bgp.announce`. A machine that has a route to a NAT bridge reaches only the forwards of Incus on that bridge, and
+the addresses that the topology publishes there, unless it is in `firewall.clients`."""
 
 DIRECTIONS = (
     Direction(

@@ -4,7 +4,7 @@ if [ ! -e "$2" ]; then
     echo absent
 elif ! now=$(nft -s list table inet meshctl 2>/dev/null); then
     echo "not loaded"
-elif ! printf '%s\n' "$now" | cat - "$2" | cmp -s - "$1"; then
+elif ! (printf '%s\n' "$now" && nft -s list table bridge meshctl 2>/dev/null) | cat - "$2" | cmp -s - "$1"; then
     echo "others than meshctl wrote"
 elif [ ! -L "$3" ]; then
     echo "not loaded at the next boot"

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from meshctl.topology import Topology
-from meshctl.topology.networks import NetworkSection
+from meshctl.topology.instance_reach import nat_bridges
 from meshctl.topology.ports import SHARE_PORTS
 from meshctl.topology.shares import Share
 
@@ -37,18 +37,10 @@ def nas_rules(topology: Topology) -> list[NasRule]:
     shares = (topology.shares or {}).values()
     found: list[NasRule] = []
     for version in (4, 6):
-        bridges = tuple(name for name, one in topology.incus.networks.items() if _is_nat_bridge(one, version))
+        bridges = tuple(nat_bridges(topology, version))
         if bridges:
             found += [NasRule(version, bridges, _server_address(one, version), _server_ports(one)) for one in shares]
     return list(dict.fromkeys(found))
-
-
-def _is_nat_bridge(network: NetworkSection, version: int) -> bool:
-    if network.type != "bridge":
-        return False
-    if configured := network.config.get(f"ipv{version}.nat"):
-        return configured.lower() in {"true", "1", "yes", "on"}
-    return {4: network.nat, 6: network.translated6}[version]
 
 
 def _server_address(share: Share, version: int) -> IPv4Address | IPv6Address | None:

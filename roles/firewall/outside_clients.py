@@ -5,10 +5,11 @@ from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Node, Topology
+from meshctl.topology.instance_reach import mesh_prefixes
 from meshctl.topology.ports import closed, numbers, served
 
 from .parse import Connection, connections
-from .rules import LINK_LOCAL, by_family, mesh_prefixes, providers
+from .rules import LINK_LOCAL, by_family, providers
 
 SOCKETS = ("ss", "-Htan")
 

@@ -13,6 +13,7 @@ from meshctl.services.systemd.units import reload_if_stale, units
 from meshctl.services.templates import environment
 from meshctl.topology import Node
 
+from .announcements import announce_limits
 from .nas_clients import refuse_nas_clients
 from .outside_clients import refuse_outside_clients
 from .rules import rules
@@ -36,7 +37,7 @@ _UNITS = (UNIT, "nftables.service")
 
 
 class Firewall(Role):
-    """The role that manages meshctl's nftables table and leaves all other tables unchanged."""
+    """The role that manages meshctl's nftables tables and leaves all other tables unchanged."""
 
     name: ClassVar[str] = "firewall"
     summary: ClassVar[str] = "Only the cluster's hosts can reach Ceph, OVN and Incus on the mesh."
@@ -63,6 +64,7 @@ class Firewall(Role):
         if not files:
             await remove_firewall(host, reason="the topology disables the firewall")
             return
+        await announce_limits(node, host, cluster)
         differing, fault, seen = await asyncio.gather(host.differing(files), _fault(host), units(host, *_UNITS))
         if not differing and not fault:
             if any(unit.stale for unit in seen.values()):
@@ -82,17 +84,13 @@ class Firewall(Role):
         if not self.topology.firewall.enabled:
             return []
         found = await cluster.each(lambda _node, host: _fault(host))
-        if open_ := [name for name, fault in found.items() if fault == _ABSENT]:
-            cluster.note(
-                f"{', '.join(open_)}: no firewall protects Ceph, OVN and Incus on the mesh; bootstrap installs one"
-            )
         return [
             Problem(
                 name, "the packet filter lets outside machines into the mesh", "meshctl's rules", fault,
                 "nft list table inet meshctl", "Run bootstrap to load the rules again.",
             )
             for name, fault in found.items()
-            if fault not in {"", _ABSENT}
+            if fault
         ]  # fmt: skip
 
 
@@ -101,7 +99,7 @@ async def _fault(host: Host) -> str:
 
 
 async def remove_firewall(host: Host, *, reason: str) -> None:
-    """Remove the firewall's files and stop its unit, which deletes the nftables table."""
+    """Remove the firewall's files and stop its unit, which deletes the nftables tables."""
     if found := await present(host, RULES, UNIT_FILE, BESIDE_NFTABLES):
         await stop(host, UNIT, reason=reason)
         await erase(host, RULES, reason=reason)

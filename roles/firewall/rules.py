@@ -7,28 +7,29 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, collap
 from meshctl.services.network.routers import vrrp_device
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
+from meshctl.topology import instance_reach as reach
+from meshctl.topology.instance_reach import Prefix
+from meshctl.topology.lans import lan_attachments, may_be_management_network, patch_port
 from meshctl.topology.ports import closed, served
 
 from .nas import nas_rules
-
-Prefix = IPv4Network | IPv6Network
 
 LINK_LOCAL = IPv6Network("fe80::/10")
 
 
 def rules(topology: Topology, node: Node) -> str:
-    """Render meshctl's nftables table as a file for `nft -f`."""
-    own = mesh_prefixes(topology)
+    """Render meshctl's nftables tables as a file for `nft -f`."""
+    own = reach.mesh_prefixes(topology)
     uplink, instances = _uplink_nics(topology, node), _instance_bridges(topology)
-    peers = _peer_prefixes(topology)
+    peers = [*reach.outer_addresses(topology), *map(ip_network, providers(topology))]
     api = [topology.incus.port] if node.single_address and topology.incus.api == "management" else []
     return environment(__package__).get_template("firewall.nft.j2").render(
-        nics=sorted({port.nic for port in node.own_ports}),
         lan=node.lan_ports,
         lan_nics=node.lan_interfaces,
         mesh=by_family(own),
-        sources=by_family([*own, LINK_LOCAL]),
-        clients=by_family([*topology.firewall.clients, *_osd_vm_prefixes(topology)]),
+        sources=_host_sources(topology, node),
+        # Incus chooses the names of the NICs of the OSDs' virtual machines, so only their addresses identify them.
+        clients=by_family([*topology.firewall.clients, *reach.osd_vm_prefixes(topology)]),
         served=[*served(topology), *api],
         closed=partial(closed, topology),
         uplink=uplink,
@@ -42,33 +43,60 @@ def rules(topology: Topology, node: Node) -> str:
         providers=providers(topology),
         management=node.management_address,
         ssh=topology.ssh.port,
+        **_instance_facts(topology, node),
     )  # fmt: skip
 
 
-def mesh_prefixes(topology: Topology) -> list[Prefix]:
-    """Return all prefixes of the mesh, including those of individual cables and of OSD virtual machines."""
-    cables = (cable.prefix for cable in topology.cables if cable.prefix)
-    prefixes = [*topology.prefixes.values(), topology.loopbacks, *cables, *_osd_vm_prefixes(topology)]
-    if topology.nodes[0].single_address:  # Other machines of the LAN have addresses in the loopbacks' prefix.
-        return [*(one for one in prefixes if one != topology.loopbacks), *map(ip_network, topology.loopback_addresses)]
-    return prefixes
+def _host_sources(topology: Topology, node: Node) -> list[tuple[list[str], Mapping[str, Sequence[Prefix]]]]:
+    """Return the mesh's NICs with the source addresses that identify a host on them.
 
-
-def _peer_prefixes(topology: Topology) -> list[Prefix]:
-    """Return the known addresses of the hosts outside the mesh, and those of their BGP peers."""
-    addresses = [node.management_address for node in topology.nodes if node.management_address]
-    addresses += [one.ip for node in topology.nodes for one in node.uplink_addresses]
-    if topology.floating:
-        addresses.append(topology.floating.address)
-    return [ip_network(address) for address in (*addresses, *providers(topology))]
-
-
-def _osd_vm_prefixes(topology: Topology) -> list[Prefix]:
-    """Return the addresses of the virtual machines that run OSDs.
-
-    The firewall cannot match these machines by interface name, because Incus chooses the names of their host-side NICs.
+    A switch can have other machines, so only the hosts' own addresses count there, and not their whole subnets.
     """
-    return [IPv4Network(disk.vm) for disk in topology.vm_disks if disk.vm]
+    cabled = sorted({port.nic for port in node.own_ports if not port.shared})
+    switched = [port for port in node.own_ports if port.shared]
+    peers = [ip_network(address) for port in switched for address in (port.peer_ip, str(port.peer_loopback))]
+    cables = [cable.prefix for cable in topology.cables if cable.prefix and not cable.shared]
+    found = [
+        (cabled, by_family([*reach.mesh_prefixes(topology), LINK_LOCAL])),
+        (sorted({port.nic for port in switched}), by_family([*peers, *cables])),
+    ]
+    return [(nics, sources) for nics, sources in found if nics]
+
+
+def _instance_facts(topology: Topology, node: Node) -> dict[str, object]:
+    """Return the template's values for the rules that limit instances behind NAT, tenants and instances in a LAN."""
+    networks = topology.incus.networks
+    nat = {version: bridges for version in (4, 6) if (bridges := reach.nat_bridges(topology, version))}
+    tenants = [name for name in reach.tenant_networks(topology) if name in networks and networks[name].type == "bridge"]
+    lans = lan_attachments(topology, node)
+    return {
+        "nat": nat,
+        "tenants": tenants,
+        "limited": sorted({*nat.get(4, ()), *nat.get(6, ()), *tenants}),
+        "hosts": by_family(reach.host_prefixes(topology)),
+        "outer": by_family(reach.outer_addresses(topology)),
+        "forbidden": by_family(reach.closed_prefixes(topology)),
+        "private": by_family(reach.private_prefixes(topology)),
+        "published": reach.published_ports(topology),
+        "nas_ports": reach.NAS_PORTS,
+        "offered": by_family(_offered_behind_bridges(topology)),
+        "routers": reach.router_ranges(topology),
+        "patches": [patch_port(one.network) for one in lans],
+        "home_patches": [patch_port(one.network) for one in lans if may_be_management_network(topology, node, one)],
+    }
+
+
+def _offered_behind_bridges(topology: Topology) -> list[Prefix]:
+    """Return the addresses that are published on an uplink, which can be a NAT bridge."""
+    networks = topology.incus.networks.values()
+    offered = [ip_network(listen) for one in networks for listen in (*one.forwards, *one.load_balancers)]
+    offered += [prefix for project in topology.incus.projects.values() for prefix in project.addresses or ()]
+    for one in networks:
+        if one.type == "ovn" and one.address and not one.nat:
+            offered.append(one.address.network)
+        if one.type == "ovn" and one.address6 and not one.translated6:
+            offered.append(one.address6.network)
+    return offered
 
 
 def providers(topology: Topology) -> list[IPv4Address | IPv6Address]:
@@ -97,8 +125,9 @@ def _uplink_nics(topology: Topology, node: Node) -> list[str]:
 
 
 def _instance_bridges(topology: Topology) -> list[str]:
-    """Return the bridges that connect only a host's own instances.
+    """Return the bridges that connect only a host's own instances, or whose machines are all behind NAT.
 
     OVN networks are not included, because they have no route to the host.
     """
-    return [name for name, network in topology.incus.networks.items() if network.type == "bridge" and not network.nic]
+    bridges = {name: one for name, one in topology.incus.networks.items() if one.type == "bridge"}
+    return [name for name, one in bridges.items() if not one.nic or reach.is_nat_bridge(one, 4)]

@@ -1,7 +1,7 @@
 """Run the observer (`meshctl/agent/observer/`) on every host."""
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import ClassVar
 
 from meshctl.agent.observer.peers import PORT
@@ -14,6 +14,7 @@ from meshctl.services.observations import Observation, read_observation
 from meshctl.services.systemd import agent, resident
 from meshctl.services.templates import environment
 from meshctl.topology import Node
+from meshctl.topology import instance_reach as reach
 from meshctl.topology.monitoring import ALERTMANAGER, NODE_EXPORTER, PROMETHEUS
 
 from . import issues
@@ -54,8 +55,27 @@ class ObserverRole(Role):
             },
             "uplink": self._uplink(node),
             "nbctl": remote_options(topology, node),
+            "limits": self._limits(),
             "lans": [name for name, one in topology.incus.networks.items() if one.type in {"lan", "macvlan"}],
         }
+
+    def _limits(self) -> dict[str, list[str]] | None:
+        """Return what the ACLs of OVN's routers close and admit, or None if the firewall is off."""
+        topology = self.topology
+        if not topology.firewall.enabled:
+            return None
+        limits: dict[str, Iterable[object]] = {
+            "hosts": reach.host_prefixes(topology),
+            "closed": reach.closed_prefixes(topology),
+            "private": reach.private_prefixes(topology),
+            "published": reach.published_ports(topology),
+            "tenant_networks": reach.tenant_networks(topology),
+            "projects_with_networks": [name for name, one in topology.incus.projects.items() if one.uplinks],
+            "clients": topology.firewall.clients,
+            "nas_clients": topology.firewall.nas_clients,
+            "nas_ports": reach.NAS_PORTS,
+        }
+        return {key: list(dict.fromkeys(map(str, values))) for key, values in limits.items()}
 
     def _uplink(self, node: Node) -> dict[str, object] | None:
         """Return None if the hosts are the uplink's routers themselves. BGP then watches the uplink."""

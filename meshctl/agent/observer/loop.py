@@ -11,7 +11,7 @@ from typing import Any
 
 from meshctl.agent.system import System
 
-from . import daemons, files, guest_disks, guests, networks, probation
+from . import daemons, files, guest_disks, guests, networks, packet_filter, probation, router_filter
 from .osds import OsdProbe
 from .peers import Peers
 from .record import Fault, ObserverRecord, Reading
@@ -111,6 +111,10 @@ def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Prob
         "failed services": Probe(partial(daemons.failed_units, system), 10, lasting=12, gap=7),
         "the configuration files": Probe(partial(files.read, system, uses_frr=settings["frr"]), 5, lasting=3),
     }
+    routers = router_filter.RouterFilter(system, settings)
+    probes["the limits of OVN's routers"] = Probe(routers.read, routers.every)
+    if settings["limits"]:
+        probes["the firewall"] = Probe(partial(packet_filter.read, system), packet_filter.EVERY)
     if settings["uplink"]:
         probes["the uplink"] = Probe(UplinkProbe(system, settings["uplink"], peers).read, 1)
     if settings["pool"]:

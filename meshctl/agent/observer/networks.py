@@ -36,11 +36,12 @@ class Missing:
         return f"the {f'{self.kind} {self.address}'.strip()} of the network {network}"
 
 
-def _tables(listing: str) -> list[list[Any]]:
+def tables(listing: str) -> list[list[Any]]:
+    """Return the rows of each table that `ovn-nbctl --format=json` has printed."""
     return [json.loads(line)["data"] for line in listing.splitlines() if line.strip()]
 
 
-def _elements(value: Any) -> list[Any]:
+def elements(value: Any) -> list[Any]:
     """Return the elements of an OVSDB set, which is written without the set if it has one."""
     return list(value[1]) if value[0] == "set" else [value]
 
@@ -50,9 +51,9 @@ def missing_objects(rows: Iterable[Sequence[Any]], listing: str) -> Iterator[Mis
 
     Incus 7.0.2 implements a forward without ports as a NAT rule, and Incus 6.0.4 as a load balancer.
     """
-    routers, balancers, rules, _ = _tables(listing)
+    routers, balancers, rules, _ = tables(listing)
     names = {uuid: name for (_, uuid), name in (*balancers, *rules)}
-    attached = {router: [names.get(uuid, "") for one in own for _, uuid in _elements(one)] for router, *own in routers}
+    attached = {router: [names.get(uuid, "") for one in own for _, uuid in elements(one)] for router, *own in routers}
     for number, project, network, kind, has_ports, address in rows:
         own = attached.get(f"incus-net{number}-lr")
         balanced = any(name.startswith(f"incus-net{number}-lb-{address}-") for name in own or ())
@@ -68,12 +69,12 @@ def read(system: System, settings: Mapping[str, Any]) -> Reading:
     causes = (one for one in missing if not one.address or (one.project, one.network) not in unrouted)
     faults = [Fault(INCOMPLETE, str(one), f"OVN lacks {one}") for one in causes]
     if (uplink := settings["uplink"]) and has_carrier(system, uplink["plug"]):
-        faults += _conflicts(system, uplink, [row[-1] for row in rows if row[-1]], _tables(listing)[-1])
+        faults += _conflicts(system, uplink, [row[-1] for row in rows if row[-1]], tables(listing)[-1])
     return Reading(faults)
 
 
 def _conflicts(system: System, uplink: Mapping[str, Any], forwards: list[str], ports: list[Any]) -> Iterator[Fault]:
-    outside = (one for name, _, addresses in ports if name.endswith("-lrp-ext") for one in _elements(addresses))
+    outside = (one for name, _, addresses in ports if name.endswith("-lrp-ext") for one in elements(addresses))
     used = {ip_interface(one).ip for one in (*forwards, *outside)}
     local = [str(one) for one in used if any(one in ip_interface(router).network for router in uplink["routers"])]
     for address, mac in sorted(set(neighbours.ask(system, uplink["nic"], local, 0.5))):

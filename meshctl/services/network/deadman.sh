@@ -262,6 +262,7 @@ ifupdown() {
 # The packet filter has the rules that their file has, and none without it.
 restore_filter() {
 	grep -qxF "${FILTER#"$R"}" "$D/before/paths" || return 0
+	nft delete table bridge meshctl 2>/dev/null # An earlier file may not mention this table.
 	if [ -e "$FILTER" ]; then nft -f "$FILTER"; else nft delete table inet meshctl; fi
 }
 

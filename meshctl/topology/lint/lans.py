@@ -1,8 +1,9 @@
-"""Lint rules for networks that put instances into a LAN, and for the NICs of profiles."""
+"""Lint rules for networks that put instances into a LAN or behind NAT, and for the NICs of profiles."""
 
 from collections.abc import Iterator, Mapping
 
-from meshctl.topology.lans import known_neighbours, lan_attachments
+from meshctl.topology.instance_reach import bmc_address, nat_bridges, router_ranges
+from meshctl.topology.lans import known_neighbours, lan_attachments, reaches_segment
 from meshctl.topology.lint.networks import NETWORKS
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
@@ -31,6 +32,40 @@ def lan_network(topology: Topology) -> Iterator[Hit]:
                 yield (*where, "bridge"), f"this network uses {one.parent}; delete this key"
             if not known_neighbours(topology, node, one):
                 yield where, "set `gateway` to this network's router, such as 192.168.20.1/24, for the health check"
+
+
+@rule(Severity.RISK)
+def tenant_in_mesh(topology: Topology) -> Iterator[Hit]:
+    """Check that no project may use a `lan` or `macvlan` network that also carries the mesh.
+
+    The tunnels between the hosts are neither signed nor encrypted. An instance in the same network can disturb the
+    mesh, and can attract the traffic of other tenants with forged frames.
+    """
+    hosts = topology.instance_hosts
+    shared = {one.network for node in hosts for one in node.attachments if reaches_segment(topology, node, one)}
+    for name, project in topology.incus.projects.items():
+        for network in sorted(shared.intersection(project.networks)):
+            text = f"{network} also carries the mesh; give {name} an OVN network, or a `lan` network in another VLAN"
+            yield ("incus", "projects", name, "networks"), text
+
+
+@rule(Severity.RISK)
+def unfiltered_name(topology: Topology) -> Iterator[Hit]:
+    """Check that BMCs, and the hosts of a cluster with a NAT bridge, are given by address if instances use NAT.
+
+    The firewall loads before the network is up, so it cannot resolve names. Instances would reach these machines.
+    """
+    bridges = nat_bridges(topology, 4) + nat_bridges(topology, 6)
+    has_nat = bool(bridges or topology.uplink or router_ranges(topology))
+    for node in topology.nodes if topology.firewall.enabled else ():
+        if has_nat and node.bmc and not bmc_address(node):
+            yield (
+                ("nodes", node.name, "bmc", "url"),
+                "instances can reach this BMC; write its address instead of a name",
+            )
+        if bridges and not node.management_address and not topology.is_single_host:
+            text = f"instances behind {bridges[0]} can reach this host; write its address instead of a name"
+            yield ("nodes", node.name, "address"), text
 
 
 @rule(Severity.ERROR)

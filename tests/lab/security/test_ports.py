@@ -19,6 +19,7 @@ from tests.lab.security.port_survey import (
     MESH,
     NAS,
     SHARE_PORTS,
+    Row,
     Survey,
     all_rows,
 )
@@ -68,7 +69,7 @@ def apply_firewall(survey, layout, **firewall):
     """Load the rules for an NFS and an SMB share. The NAS only listens, so the shares are not mounted."""
     shares = {"films": f"{survey.nas}:/films", "documents": f"//{survey.nas}/documents"}
     write(survey.lab.topology, CLUSTERS[layout] | {"shares": shares, "firewall": firewall})
-    return survey.lab.call("bootstrap", survey.lab.topology, "--yes", "--only", "firewall")
+    return survey.lab.call("bootstrap", survey.lab.topology, "--yes", "--only", "firewall", "observer")
 
 
 def is_open(row):
@@ -93,12 +94,12 @@ def promised_to_host(layout):
 
 def promised_to_instance(uplink):
     promise = reach_of_instances(uplink)
-    hosts = HOSTS - 1 if uplink == NAT_BRIDGE else HOSTS  # The host that has the bridge offers nothing.
 
     def count(row):
         if row.place == NAS:
             return {"open": 1, "closed": 0}[promise["ports of `shares`"]] if row.port in SHARE_PORTS else 1
-        return {"open ports": hosts if is_open(row) else 0, "nothing": 0}[promise[f"{row.place} addresses"]]
+        assert promise[f"{row.place} addresses"] == "published ports"
+        return 0  # These clusters publish none of the probed ports.
 
     return {row: count(row) for row in all_rows()}
 
@@ -136,6 +137,7 @@ def test_admitted_senders_reach_every_probed_port(survey, layout):
     done = apply_firewall(survey, layout, clients=clients, nas_clients=[BRIDGE_SUBNET])
     assert done.returncode == 0, done
     everything = {row: 1 if row.place == NAS else HOSTS for row in all_rows()}
+    everything[Row(MANAGEMENT, Port("udp", 6081))] = 0  # Only hosts may send Geneve.
     expected = dict.fromkeys((*NAT_GUESTS, LAN_DEVICE), everything)
     counts = survey.measure(expected)
     print(table(f"Control, {layout}: the senders are in `firewall.clients` and `firewall.nas_clients`", counts))

@@ -3,8 +3,8 @@
     unshare -mn python3 nat_scan.py <request.json
 
 The addresses are those of topologies/one-port.yaml. A guest is on node1's bridge `nat0`, which masquerades as Incus
-does. One namespace at the other end of node1's LAN port stands for node2, the NAS and another server. The request has
-the `rules` of both hosts, and `probes` as lists of source address, protocol, address and port. The output is a JSON
+does. One namespace at the other end of node1's LAN port stands for node2, the NAS and all other machines. The request
+has the `rules` of both hosts, and `probes` as lists of source address, protocol, address and port. The output is a JSON
 list with the source address that the receiver saw for each probe, or null if the probe did not arrive.
 """
 
@@ -22,6 +22,9 @@ GUEST, OTHER_GUEST, GUEST6, FORGED_LOOPBACK = "172.20.20.10", "172.20.20.11", "f
 NODE1, NODE1_LOOPBACK, NODE1_6, LAN_DEVICE = "172.31.21.11", "10.50.21.1", "fd00:21::11", "172.31.21.77"
 NODE2, NODE2_LOOPBACK, FLOATING, NODE2_UNLISTED = "172.31.21.12", "10.50.21.2", "172.31.21.50", "172.31.21.99"
 NAS, NAS6, SERVER, SERVER6 = "172.31.21.5", "fd00:21::5", "172.31.21.6", "fd00:21::6"
+BMC, LINK_LOCAL, INTERNET, OVN_ROUTER = "172.31.21.7", "169.254.77.7", "198.51.100.7", "172.31.21.200"
+FORWARDED_PORT = 8080
+"""The port of node1's address that is forwarded to the same port of the guest."""
 OSPF = 89
 SECONDS = 1
 """The time in which the probes must arrive. The kernel usually delivers them before the sender's call returns."""
@@ -38,15 +41,16 @@ LINKS = {
     "guest": [],
 }
 ADDRESSES = {
-    "node1": [f"{NODE1}/24", f"{LAN_DEVICE}/24", f"{NODE1_LOOPBACK}/32", f"{NODE1_6}/64"],
+    "node1": [f"{NODE1}/24", f"{LAN_DEVICE}/24", f"{OVN_ROUTER}/24", f"{NODE1_LOOPBACK}/32", f"{NODE1_6}/64"],
     "node2": [
-        *(f"{address}/24" for address in (NODE2, FLOATING, NODE2_UNLISTED, NAS, SERVER)),
+        *(f"{address}/24" for address in (NODE2, FLOATING, NODE2_UNLISTED, NAS, SERVER, BMC)),
+        *(f"{LINK_LOCAL}/32", f"{INTERNET}/32"),
         *(f"{NODE2_LOOPBACK}/32", f"{NAS6}/64", f"{SERVER6}/64"),
     ],
     "guest": [f"{GUEST}/24", f"{OTHER_GUEST}/24", f"{FORGED_LOOPBACK}/32", f"{GUEST6}/64"],
 }
 ROUTES = {
-    "node1": [f"10.50.21.0/24 via {NODE2}"],
+    "node1": [f"{prefix} via {NODE2}" for prefix in ("10.50.21.0/24", LINK_LOCAL, INTERNET)],
     "node2": [f"default via {NODE1}", f"default via {NODE1_6}"],
     "guest": ["default via 172.20.20.1", "default via fd00:20::1"],
 }
@@ -58,6 +62,10 @@ SYSCTLS = {
 }
 MASQUERADE = """
 table inet incus {
+    chain fwdprert.nat0 {
+        type nat hook prerouting priority -100
+        ip daddr 172.31.21.11 tcp dport 8080 dnat to 172.20.20.10
+    }
     chain pstrt.nat0 {
         type nat hook postrouting priority 100
         ip saddr 172.20.20.0/24 ip daddr != 172.20.20.0/24 masquerade
@@ -74,7 +82,7 @@ def enter(name):
             raise OSError(ctypes.get_errno(), name)
 
 
-def wire(rules):
+def wire():
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
     subprocess.run(["mount", "-t", "tmpfs", "none", "/run"], check=True)
     for name in LINKS:
@@ -88,6 +96,9 @@ def wire(rules):
         commands += [f"address add {address} dev eth0" for address in ADDRESSES[name]]
         commands += [f"route add {route}" for route in ROUTES[name]]
         subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
+
+
+def load(rules):
     for name, text in {"node1": rules["node1"] + MASQUERADE, "node2": rules["node2"]}.items():
         enter(name)
         subprocess.run(["nft", "-f", "-"], input=text, text=True, check=True)
@@ -109,7 +120,14 @@ def open_socket(protocol, address, port):
     return opened
 
 
+def enter_owner(address):
+    """Move this process into the namespace that has an address."""
+    enter(next(name for name, own in ADDRESSES.items() if any(one.startswith(f"{address}/") for one in own)))
+
+
 def listen(protocol, address, port):
+    address = GUEST if (address, port) == (NODE1, FORWARDED_PORT) else address
+    enter_owner(address)
     listener = open_socket(protocol, address, port)
     if protocol == "tcp":
         listener.listen()
@@ -117,7 +135,7 @@ def listen(protocol, address, port):
 
 
 def send(source, protocol, address, port):
-    enter("guest" if source in {GUEST, OTHER_GUEST, GUEST6, FORGED_LOOPBACK} else "node1")
+    enter_owner(source)
     sender = open_socket(protocol, source, 0)
     sender.connect_ex((address, port))
     if protocol != "tcp":
@@ -134,9 +152,9 @@ def source_seen(listener):
 
 def scan(rules, probes):
     """Send the probes, of which each needs a target of its own."""
-    wire(rules)
+    wire()
     wait_for_routes()
-    enter("node2")
+    load(rules)
     listeners = [listen(*target) for _source, *target in probes]
     senders = [send(*probe) for probe in probes]
     time.sleep(SECONDS)

@@ -17,11 +17,12 @@ def triangle(**more) -> Topology:
     return loads(yaml.safe_dump(text), TRIANGLE)
 
 
-def behind_nat(bridge=None, **sections) -> Topology:
+def behind_nat(bridge=None, projects=None, **sections) -> Topology:
     """Return the example with one port and further sections. Its only network is the NAT bridge `nat0`."""
     path = golden.TOPOLOGIES / "one-port.yaml"
     networks = {"nat0": {"type": "bridge", "address": "172.20.20.1/24", "address6": "fd00:20::1/64", **(bridge or {})}}
-    return loads(yaml.safe_dump(yaml.safe_load(path.read_text()) | {"incus": {"networks": networks}} | sections), path)
+    incus = {"networks": networks, "projects": projects or {}}
+    return loads(yaml.safe_dump(yaml.safe_load(path.read_text()) | {"incus": incus} | sections), path)
 
 
 real = pytest.mark.needs("root", "nft")

@@ -24,7 +24,7 @@ SERVICES = {
 PLACES = {
     "lan": ("eth0", f"{MANAGEMENT}/24", "172.31.0.99", (MANAGEMENT, LOOPBACK)),
     "node2": ("eth1", "192.168.11.1/30", "192.168.11.2", (LOOPBACK,)),
-    "uplink": (sys.argv[1], f"{UPLINK}/24", "203.0.113.100", (UPLINK, LOOPBACK, MANAGEMENT)),
+    "uplink": (sys.argv[1], f"{UPLINK}/24", "203.0.113.50", (UPLINK, LOOPBACK, MANAGEMENT)),
     "provider": (sys.argv[1], "", "203.0.113.2", (UPLINK,)),
     "instance": ("lan0", f"{BRIDGE}/24", "10.9.0.5", (BRIDGE, LOOPBACK)),
 }

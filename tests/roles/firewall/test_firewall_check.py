@@ -14,6 +14,7 @@ WAYS = {
     "": "",
     "nft flush ruleset": "not loaded",
     "nft add rule inet meshctl others accept": "others than meshctl wrote",
+    "nft delete table bridge meshctl": "others than meshctl wrote",
     "echo '# other rules' >>rules": "others than meshctl wrote",
     "rm link": "not loaded at the next boot",
     "nft flush ruleset; sh load": "",

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.errors import RefusedError
+from meshctl.host.base import text
 from meshctl.host.fake import FakeHost
 from meshctl.roles.firewall.parse import connections
 from meshctl.roles.firewall.removal import REMOVAL
@@ -130,14 +131,15 @@ def test_sockets_are_read() -> None:
 
 
 async def test_the_gate_says_what_is_amiss() -> None:
-    mesh, notes = triangle(), []
+    mesh = triangle()
     hosts = [FakeHost(node.name).on(LOOK) for node in mesh.nodes]
     hosts[1].on(LOOK, "changed since they were loaded\n")
     hosts[2].on(LOOK, "absent\n")
-    [problem] = await Firewall(mesh).verify(cluster_of(mesh, hosts, note=notes.append))
-    assert (problem.host, problem.seen) == ("node2", "changed since they were loaded")
-    assert [note.partition(":")[0] for note in notes] == ["node3"]
-    """A cluster of an earlier version works as before until its next bootstrap."""
+    problems = await Firewall(mesh).verify(cluster_of(mesh, hosts))
+    assert [(one.host, one.seen) for one in problems] == [
+        ("node2", "changed since they were loaded"),
+        ("node3", "absent"),
+    ]
 
 
 async def test_the_rules_go_with_their_key_and_with_the_cluster() -> None:
@@ -167,3 +169,21 @@ async def test_a_change_of_another_layer_is_awaited() -> None:
     await apply(host)
     assert len([line for line in host.safeguards if " arm " in line]) == 2
     assert host.ran[-1] == LOAD
+
+
+async def test_a_running_cluster_is_told_once_which_traffic_of_instances_stops() -> None:
+    mesh = triangle(incus={"projects": {"shop": {"pools": ["remote"], "networks": ["overlay"]}}})
+    host = host_with("", f"{BARE}ESTAB 0 0 172.31.0.11:22 203.0.113.100:4000\n")
+    host.files[RULES] = text("table inet meshctl {}\n")
+    tenants, everybody, connected = await apply(host, mesh)
+    assert "all instances in overlay count as tenants" in tenants
+    assert "will no longer reach the BMCs, link-local addresses, or the hosts" in everybody
+    assert 'port 22 of node1, and could not connect again; `firewall: {clients: ["203.0.113.100"]}`' in connected
+    assert await apply(host, mesh) == []
+
+
+async def test_a_network_that_a_project_gets_later_is_announced() -> None:
+    mesh, host, notes = triangle(incus={"projects": {"shop": {"networks": ["overlay"]}}}), host_with(), []
+    await apply(host)
+    await Firewall(mesh).apply(mesh.nodes[0], host, cluster_of(mesh, [host], note=notes.append, earlier=(triangle(),)))
+    assert ["all instances in overlay count as tenants" in note for note in notes] == [True]

@@ -3,20 +3,26 @@
 import json
 import subprocess
 import sys
+from dataclasses import replace
 
 import pytest
 import yaml
 
 from meshctl.roles.firewall.rules import rules
 from meshctl.topology import loads
+from meshctl.topology.machines import Bmc
 from tests.ports_page import host_ports
 from tests.roles.firewall import nat_scan
 from tests.roles.firewall.nat_scan import (
+    BMC,
     FLOATING,
     FORGED_LOOPBACK,
+    FORWARDED_PORT,
     GUEST,
     GUEST6,
+    INTERNET,
     LAN_DEVICE,
+    LINK_LOCAL,
     NAS,
     NAS6,
     NODE1,
@@ -26,6 +32,7 @@ from tests.roles.firewall.nat_scan import (
     NODE2_LOOPBACK,
     NODE2_UNLISTED,
     OTHER_GUEST,
+    OVN_ROUTER,
     SERVER,
     SERVER6,
 )
@@ -84,13 +91,64 @@ def test_a_host_is_recognised_by_its_mesh_address_and_the_nic(topology, is_mesh_
     assert list(arrived) == ([with_mesh_address] if is_mesh_nic else [])
 
 
-def test_a_guest_reaches_the_open_ports_of_another_host_and_only_s3_in_the_mesh():
-    outside_mesh = probes_of_documented_ports(GUEST, NODE2) | probes_of_documented_ports(GUEST, FLOATING)
-    probes = [*outside_mesh, *probes_of_documented_ports(GUEST, NODE2_LOOPBACK), (GUEST, "tcp", NODE2_LOOPBACK, 80)]
-    topology = behind_nat(**OPTIONAL_SERVICES, floating=FLOATING)
+def test_a_guest_reaches_only_the_published_services_of_another_host(tmp_path):
+    addresses = (NODE2, FLOATING, NODE2_LOOPBACK)
+    probes = [probe for address in addresses for probe in probes_of_documented_ports(GUEST, address)]
+    probes += [(GUEST, "tcp", NODE2_LOOPBACK, 80), (GUEST, "tcp", NODE2, 8444)]
+    probes += [(GUEST, "tcp", NODE2, 53), (GUEST, "tcp", FLOATING, 53)]
+    (password := tmp_path / "password").touch(0o600)
+    password.write_text("a long password\n")
+    services = OPTIONAL_SERVICES | {"monitoring": {"page": {"secret": str(password)}}}
+    topology = behind_nat(**services, floating=FLOATING)
     assert arrivals(topology, probes, filtering=()) == dict.fromkeys(probes, NODE1)
-    expected = {probe for probe, closed in outside_mesh.items() if closed != "all"}
-    assert arrivals(topology, probes, filtering=["node1"]).keys() == {*expected, (GUEST, "tcp", NODE2_LOOPBACK, 7480)}
+    expected = {(GUEST, *service) for address in (NODE2, FLOATING) for service in published(address)}
+    expected |= {(GUEST, "tcp", NODE2_LOOPBACK, 7480), (GUEST, "tcp", NODE2, 8444)}
+    assert arrivals(topology, probes, filtering=["node1"]).keys() == expected
+
+
+def published(address):
+    return [("tcp", address, 7480), ("tcp", address, 53), ("udp", address, 53)]
+
+
+def with_bmc(topology):
+    bmc = Bmc(url=f"https://{BMC}", user="admin", secret=__file__)
+    return replace(topology, nodes=(*topology.nodes[:2], replace(topology.nodes[2], bmc=bmc)))
+
+
+def both(source, *addresses):
+    return [(source, protocol, address, 7000) for protocol in ("tcp", "udp") for address in addresses]
+
+
+def test_a_guest_reaches_no_bmc_and_no_link_local_address():
+    topology, probes = with_bmc(behind_nat()), both(GUEST, BMC, LINK_LOCAL, SERVER, INTERNET)
+    assert arrivals(topology, probes, filtering=()).keys() == set(probes)
+    assert arrivals(topology, probes).keys() == set(both(GUEST, SERVER, INTERNET))
+
+
+def test_a_tenant_reaches_no_private_address_unless_it_is_a_client():
+    topology = behind_nat(projects={"shop": {"networks": ["nat0"]}}, firewall={"clients": [OTHER_GUEST]})
+    probes = [*both(GUEST, SERVER, INTERNET), *both(GUEST6, SERVER6), *both(OTHER_GUEST, NAS)]
+    assert arrivals(topology, probes).keys() == {*both(GUEST, INTERNET), *both(OTHER_GUEST, NAS)}
+
+
+def test_a_neighbour_reaches_a_guest_only_through_a_forward_or_as_a_client():
+    admitted = [(SERVER, "tcp", NODE1, FORWARDED_PORT), *both(NAS, OTHER_GUEST)]
+    probes = [*admitted, *both(SERVER, GUEST), *both(SERVER6, GUEST6)]
+    topology = behind_nat(firewall={"clients": [NAS]})
+    assert arrivals(topology, probes, filtering=()).keys() == set(probes)
+    assert arrivals(topology, probes).keys() == set(admitted)
+
+
+def test_an_ovn_router_reaches_only_published_services_at_any_address_of_a_host():
+    uplink = {"bridge": "br-lan", "gateway": "172.31.21.1/24", "range": "172.31.21.200-172.31.21.239"}
+    admitted = [(OVN_ROUTER, *service) for service in published(NODE2)]
+    probes = [*admitted, (OVN_ROUTER, "tcp", NODE2, 22), *both(OVN_ROUTER, NODE2_UNLISTED)]
+    assert arrivals(behind_nat(uplink=uplink, ceph={"gateway": {}}), probes).keys() == set(admitted)
+
+
+def test_only_hosts_send_tunnel_packets_although_a_client_reaches_the_mesh():
+    probes = [(LAN_DEVICE, "udp", NODE2_LOOPBACK, 6081), (LAN_DEVICE, "udp", NODE2_LOOPBACK, 123)]
+    assert list(arrivals(behind_nat(firewall={"clients": [LAN_DEVICE]}), probes)) == probes[1:]
 
 
 def test_a_guest_sends_no_beacon_ospf_or_tunnel_packet_as_a_host():

@@ -356,7 +356,7 @@ def test_the_packet_filter_has_its_former_rules(root: Root, before: str | None, 
     root.ok("arm", "t1", "15", deadman.FILTER, "--")
     root.write(deadman.FILTER, "new rules\n")
     root.ok("rollback", "t1")
-    assert root.asked("nft") == [asked.format(root.file(deadman.FILTER))]
+    assert root.asked("nft") == ["nft delete table bridge meshctl", asked.format(root.file(deadman.FILTER))]
     assert root.file(deadman.FILTER).exists() is bool(before)
 
 
