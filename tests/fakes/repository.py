@@ -140,6 +140,10 @@ class Repository:
             run_restic(store, "backup", "--stdin", "--stdin-filename=password.age", password=_PUBLIC, input=sealed)
         return repository
 
+    def add_empty_spare_store(self):
+        """Save a test the time that the key file of restic's own `init` would cost at each use of the store."""
+        create_empty(self.directory / "meshctl-spare", _PUBLIC)
+
     def copy(self, home):
         shutil.copytree(self.home, home, dirs_exist_ok=True)
         return Repository(home, self.recipients)

@@ -115,7 +115,7 @@ def _run(disk: IO[bytes], *argv: str, out: IO[bytes] | None = None) -> "subproce
         return sandbox.run(argv, disk, out=out)
     except TaskError as error:
         advice = (
-            "Reading a disk image needs Linux 5.13 and the packages e2fsprogs, util-linux and libseccomp2. "
-            "Without them, omit the path to extract the whole disk."
+            "Reading a disk image needs the packages e2fsprogs, util-linux and libseccomp2, and either Landlock or "
+            "root. Without them, omit the path to extract the whole disk."
         )
         raise UsageError(str(error), advice=advice) from None

@@ -2,7 +2,8 @@
 
 Such a program reads the system's libraries, and reads and writes that one disk. Landlock closes all other files to it,
 and a seccomp filter allows no socket, no signal and no change of a file's owner or mode. That also protects an ordinary
-user, whose keys give root on the hosts. If root starts the program, it also runs as nobody.
+user, whose keys give root on the hosts. If root starts the program, it also runs as nobody, which is enough
+where the kernel lacks Landlock.
 """
 
 import ctypes
@@ -83,14 +84,15 @@ def _allow(ruleset: int, path: str, access: int) -> None:
 
 
 @contextmanager
-def _file_rules(disk: int) -> Iterator[int]:
-    """Yield a Landlock ruleset."""
+def _file_rules(disk: int) -> Iterator[int | None]:
+    """Yield a Landlock ruleset. Without Landlock, as in a container, only root can take the privileges away."""
     try:
         ruleset = _system_call(_CREATE_RULESET, struct.pack("Q", _ALL_ACCESS), 8, 0)
     except OSError as error:
-        raise TaskError(
-            f"a guest's file system is read only under Landlock, which this kernel lacks ({error})"
-        ) from None
+        if os.geteuid() != 0:
+            raise TaskError(f"only root can read a guest's file system without Landlock ({error.strerror})") from None
+        yield None
+        return
     try:
         _allow(ruleset, f"/proc/self/fd/{disk}", _READ_FILE | _WRITE_FILE)
         _allow(ruleset, os.devnull, _READ_FILE | _WRITE_FILE)
@@ -117,9 +119,10 @@ def _call_filter() -> ctypes.c_void_p:
     return context
 
 
-def _confine(ruleset: int, call_filter: ctypes.c_void_p) -> None:
+def _confine(ruleset: int | None, call_filter: ctypes.c_void_p) -> None:
     _checked(_library("libc.so.6").prctl(_SET_NO_NEW_PRIVS, *map(ctypes.c_ulong, (1, 0, 0, 0))))
-    _system_call(_RESTRICT_SELF, ruleset, 0)
+    if ruleset is not None:
+        _system_call(_RESTRICT_SELF, ruleset, 0)
     _checked(_library("libseccomp.so.2").seccomp_load(call_filter))
 
 

@@ -22,6 +22,7 @@ pytestmark = pytest.mark.needs("restic", "rclone")
 
 @pytest.fixture
 def cluster(repository):
+    repository.add_empty_spare_store()
     with rest_server(repository.home) as location:
         yield BackupCluster(location, repository.seal)
 

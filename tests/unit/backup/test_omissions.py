@@ -192,6 +192,7 @@ async def test_objects_that_cannot_be_saved_make_an_archive_incomplete(
 @pytest.mark.parametrize(("add_data", "kind", "message"), CASES[:3])
 def test_a_repository_deletes_nothing_after_a_backup_that_lacks_data(repository, add_data, kind, message):
     repository.backup("20260101T020000Z").record()
+    repository.add_empty_spare_store()
     before = set(repository.directory.glob("snapshots/*"))
     add_data(host := Host())
     with repository_cluster.rest_server(repository.home) as location:

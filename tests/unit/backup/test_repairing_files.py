@@ -13,7 +13,7 @@ from meshctl.backup.repository.access import Access
 from meshctl.backup.repository.workers import Worker
 from meshctl.errors import MeshctlError
 from meshctl.secrets import encrypt_secret
-from tests.fakes.repository import PASSWORD, Repository, create_empty, is_old_restic, new_key, overwrite, run_restic
+from tests.fakes.repository import PASSWORD, Repository, is_old_restic, new_key, overwrite, run_restic
 from tests.fakes.repository_cluster import BackupCluster, BackupHost, rest_server
 
 pytestmark = pytest.mark.needs("restic", "rclone")
@@ -26,7 +26,7 @@ def original(tmp_path_factory):
     """Return a repository of an earlier release after its next backup, and the config-key store of the cluster."""
     repository = Repository.create(tmp_path_factory.mktemp("original"))
     repository.backup("20260101T020000Z").container("web", os.urandom(90000)).record()
-    create_empty(repository.directory / "meshctl-spare", PUBLIC)  # Its key file is cheap to open.
+    repository.add_empty_spare_store()
     with rest_server(repository.home) as location, pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
         cluster = BackupCluster(location, repository.seal)

@@ -1,5 +1,6 @@
 """The programs that parse a guest's disk reach nothing else, for root and for an ordinary user."""
 
+import ctypes
 import multiprocessing
 import os
 import tempfile
@@ -8,8 +9,10 @@ from pathlib import Path
 import pytest
 
 from meshctl.backup.worker import sandbox
+from meshctl.backup.worker.events import TaskError
 
 USER = 4321
+ALLOW, EPERM = 0x7FFF0000, 0x00050001
 ATTEMPTS = r"""
 my ($disk, $secret, $parent) = @ARGV;
 print "disk " if open(my $file, "+<", $disk);
@@ -42,9 +45,36 @@ def attempt_as(user, directory):
     return (result.stdout + result.stderr).decode()
 
 
-@pytest.mark.needs("root")
-@pytest.mark.parametrize(("user", "expected"), [(0, sandbox.NOBODY), (USER, USER)])
-def test_a_parser_opens_only_its_disk(user, expected):
+def attempt_without_landlock(user, directory):
+    """Let Landlock's calls fail, as they do in a container of systemd-nspawn."""
+    seccomp = ctypes.CDLL("libseccomp.so.2")
+    seccomp.seccomp_init.restype = ctypes.c_void_p
+    context = ctypes.c_void_p(seccomp.seccomp_init(ALLOW))
+    call = seccomp.seccomp_syscall_resolve_name(b"landlock_create_ruleset")
+    assert (seccomp.seccomp_rule_add_array(context, EPERM, call, 0, None), seccomp.seccomp_load(context)) == (0, 0)
+    return attempt_as(user, directory)
+
+
+@pytest.fixture
+def in_new_process():
+    """Return a function that calls another with a user and a directory that is open to all users."""
     with tempfile.TemporaryDirectory(dir="/tmp") as directory, multiprocessing.get_context("fork").Pool(1) as pool:
         Path(directory).chmod(0o777)
-        assert pool.apply(attempt_as, (user, directory)) == f"disk {expected} LC_ALL"
+        yield lambda function, user: pool.apply(function, (user, directory))
+
+
+@pytest.mark.needs("root")
+def test_without_landlock_root_still_gives_up_its_privileges(in_new_process):
+    assert in_new_process(attempt_without_landlock, 0) == f"disk read append create {sandbox.NOBODY} LC_ALL"
+
+
+@pytest.mark.needs("root")
+def test_without_landlock_an_ordinary_user_parses_nothing(in_new_process):
+    with pytest.raises(TaskError, match="only root can"):
+        in_new_process(attempt_without_landlock, USER)
+
+
+@pytest.mark.needs("root")
+@pytest.mark.parametrize(("user", "expected"), [(0, sandbox.NOBODY), (USER, USER)])
+def test_a_parser_opens_only_its_disk(in_new_process, user, expected):
+    assert in_new_process(attempt_as, user) == f"disk {expected} LC_ALL"
