@@ -28,7 +28,7 @@ from .files import SERVICE
 from .record import TimerRecord
 from .role import TimersRole, read_records
 
-FAILED = KnownIssue("timer-failed", "A scheduled backup, reboot or certificate renewal failed or was refused.")
+FAILED = KnownIssue("timer-failed", "A scheduled backup or reboot failed or was refused.")
 LEFT_OUT = KnownIssue("not-in-backup", "The topology excludes some data from the nightly backup.", advisory=True)
 MISSED = KnownIssue("timer-missed", "A scheduled job did not finish within its time window.")
 OUTDATED = KnownIssue("backup-outdated", "A guest's last backup in a repository is overdue by more than a day.")

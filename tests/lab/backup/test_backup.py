@@ -11,7 +11,6 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from meshctl.lab.names import paths
 from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -51,19 +50,16 @@ def lab(topology: Path, identity: Path) -> Iterator[Lab]:
 
 def test_the_cluster_keeps_what_another_operator_needs(lab: Lab, identity: Path, folder: Path) -> None:
     kept = lab.report("state", "show", lab.topology)
-    assert (kept["kept"], kept["same_topology"], kept["authorities"]) == (True, True, ["ca.pem"])
+    assert (kept["kept"], kept["same_topology"], kept["authorities"]) == (True, True, [])
     assert [run["command"] for run in kept["runs"]] == ["bootstrap"]
     raw = lab.ssh("node2", "ceph config-key get meshctl/handover")
     assert "PRIVATE KEY" not in raw
-    assert "BEGIN AGE ENCRYPTED FILE" in raw
 
     # Another machine: nothing but SSH access, an age identity, and the address of one host.
     other, copy = ("--state-dir", str(folder / "elsewhere")), folder / "fetched.yaml"
     address = json.loads(lab.ssh("node2", "ip -j -4 address show dev eth0"))[0]["addr_info"][0]["local"]
     lab.ok(*other, "state", "fetch", "--host", address, "--out", str(copy))
     assert copy.read_text() == Path(lab.topology).read_text()
-    mine = paths(lab.name).state / "ca.pem"
-    assert (folder / "elsewhere/ca.pem").read_bytes() == mine.read_bytes()
     lab.ssh("node3", "rm /etc/ovn/pki/cert.pem")
     report = lab.report(*other, "--age-identity", str(identity), "bootstrap", str(copy), "--yes")
     assert report["ok"]
@@ -84,7 +80,7 @@ def test_a_backup_is_whole_and_what_is_in_it_can_be_used(lab: Lab, identity: Pat
     assert min(sizes.values()) > 0, sizes
     assert sizes.keys() >= {
         "ceph/auth.keyring", "ceph/monmap", "ceph/osdmap", "ceph/crushmap", "ovn/OVN_Northbound.db",
-        "ovn/OVN_Southbound.db", "incus/global.sql", "operator/ca.pem", "topology/triangle.yaml",
+        "ovn/OVN_Southbound.db", "incus/global.sql", "operator/known_hosts", "topology/triangle.yaml",
         *(f"hosts/{node}/etc/ceph/ceph.conf" for node in NODES),
         *(f"hosts/{node}/var/lib/incus/cluster.key" for node in NODES),
     }  # fmt: skip

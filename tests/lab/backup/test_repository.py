@@ -190,7 +190,7 @@ def test_the_comparison_finds_a_change_that_was_skipped(nas):
 def test_a_repository_can_be_on_s3(nas, tmp_path, monkeypatch):
     printing = "(s3 := of('app')).create_bucket(Bucket='backups')\n"
     printing += "print(*s3._request_signer._credentials.get_frozen_credentials()[:2])"
-    (tmp_path / "ca").write_text(nas.lab.ssh("node1", "cat /etc/ovn/pki/ca.pem"))
+    (tmp_path / "ca").write_text(nas.lab.ssh("node1", "cat /etc/ssl/meshctl/ca.crt"))
     values = [*nas.lab.ssh("node1", "python3 -", given=filled.S3 + printing).split(), str(tmp_path / "ca")]
     for name, value in zip(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "RESTIC_CACERT"), values, strict=True):
         monkeypatch.setenv(name, value)

@@ -62,11 +62,13 @@ def test_a_file_or_directory_is_fetched(nas, saved, tmp_path, name, path, file, 
 
 def test_the_repository_and_the_key_restore_the_same_cluster(nas, saved):
     lab, (everything, machine, state) = nas.lab, saved
+    ca = lab.ssh("node1", "cat /etc/ssl/meshctl/ca.crt")
     for change in ("down", "up"):
         lab.ok("lab", change, lab.topology)
     Path(lab.topology).unlink()
     nas.run("restore-backup", f"restic:{nas.path('home')}")
     nas.run("bootstrap", "--yes")
+    assert lab.ssh("node2", "cat /etc/ssl/meshctl/ca.crt") == ca
     with nas.serving():
         assert "lacks the password" in lab.call("backup", lab.topology, f"--out={nas.url('home')}").stderr
         nas.run("restore-backup", nas.url("home"))

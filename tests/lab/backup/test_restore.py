@@ -8,7 +8,6 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from meshctl.lab.names import paths
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import IMAGE, until
 from tests.lab.maintenance.reboots import process
@@ -161,13 +160,11 @@ def test_an_instance_that_was_renamed_runs_beside_its_backup(lab, saved):
 def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
     """Also when the run is killed while an instance has no data yet."""
     before, command = saved
-    authority = (paths(lab.name).state / "ca.pem").read_text()
     for change in ("down", "up"):
         lab.ok("lab", change, lab.topology)
     Path(lab.topology).unlink()
     check(lab.ok("-o", "json", *command), "meshctl/restore-backup-files/1")
     lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
-    assert lab.ssh("node2", "cat /etc/ovn/pki/ca.pem") in authority
     with process(lab, *command) as run:
         until(lab, "node1", "incus config get web user.meshctl.restoring | grep true", 300)
         run.send_signal(signal.SIGKILL)

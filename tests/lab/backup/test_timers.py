@@ -92,7 +92,7 @@ def test_the_backup_is_written_once_its_place_is_there(lab, inbox, tmp_path):
     assert (size[-5:], mine, archive[-13:]) == (".size", "mine", ".full.tar.age")
     (tmp_path / archive).write_bytes(bytes.fromhex(lab.ssh("node2", f"basenc --base16 {folder}/{archive}")))
     told = lab.report("backup", lab.topology, f"--verify={tmp_path / archive}", f"--age-identity={key(lab)}")
-    assert {"ca.pem", "objects.json", "image.json"} <= {Path(one["name"]).name for one in told["members"]}
+    assert {"https-ca.pem", "objects.json", "image.json"} <= {Path(one["name"]).name for one in told["members"]}
     awaited(inbox, began, ["timer-failed"], "resolved")
     notes = json.loads(lab.call("-o", "json", "status", lab.topology, "--timeout=30").stdout)["notes"]
     assert "the data of cache on the pool local (" in {one["issue"]: one["evidence"] for one in notes}["not-in-backup"]

@@ -86,7 +86,7 @@ def test_verify_fails_and_names_the_last_complete_archive(meshctl, archives):
 
 def test_extract_gives_the_real_reason_and_its_advice_works(meshctl, archives, tmp_path):
     code, _, err = meshctl("extract", archives[2], "web", "/f", "--out", tmp_path / "f")
-    assert (code, "without --volumes" in err, archives[0].name in err) == (4, False, True)
+    assert (code, "only the configuration" in err, archives[0].name in err) == (4, False, True)
     assert meshctl("extract", archives[0], "web", "/f", "--out", tmp_path / "f")[0] == 0
 
 
