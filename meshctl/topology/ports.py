@@ -108,10 +108,10 @@ applies to instances that are directly on it.
 | management network | the OVN router's | published ports | published ports | open |
 | NAT bridge | a host's | published ports | published ports | closed |
 
-* **Tenants** also reach no private address outside their own networks, apart from the uplink's name servers and their
-  project's forwards. This covers 10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16, fc00::/7, and the `gateway6`
-  subnet of a network whose `gateway` is private. All instances on a network count as tenants if a project owns it or
-  lists it in `networks`, so give your own instances another network.
+* **Tenants** also reach no private address outside their own networks, apart from the uplink's name servers, their
+  project's forwards, and pings to the gateway. This covers 10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16,
+  fc00::/7, and the `gateway6` subnet of a network whose `gateway` is private. All instances on a network count as
+  tenants if a project owns it or lists it in `networks`, so give your own instances another network.
 * `firewall.clients` exempts an instance from these limits, and admits it to the mesh's services. Behind a NAT bridge
   with one port, it needs the hosts' management addresses in that list too, because it arrives at other hosts with one
   of them.

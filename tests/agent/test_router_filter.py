@@ -64,6 +64,10 @@ def test_a_tenant_reaches_its_name_server_and_only_its_own_forwards():
     assert "192.168.1.9" not in matches("allow", name="shop")
 
 
+def test_a_tenant_may_ping_the_gateway_as_the_smoke_test_does():
+    assert "(ip4.dst == {172.31.21.1/32}) && icmp" in matches("allow", name="shop")
+
+
 def test_an_ipv4_address_in_the_form_of_ipv6_is_limited_too():
     assert "ip4.src == {172.31.21.200/32}" in matches("drop", address="::ffff:172.31.21.200")
 

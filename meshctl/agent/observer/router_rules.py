@@ -106,6 +106,8 @@ def _openings(network: Network, uplink: Network, others: Iterable[Network], limi
     yield _published([*limits["hosts"], *uplink.addresses("ipv4.address", "ipv6.address")], limits)
     if servers := uplink.addresses("dns.nameservers") or uplink.addresses("ipv4.gateway", "ipv6.gateway"):
         yield f"{_among('dst', servers)} && (tcp.dst == 53 || udp.dst == 53)"
+    if gateways := uplink.addresses("ipv4.gateway", "ipv6.gateway", "ipv4.address", "ipv6.address"):
+        yield f"{_among('dst', gateways)} && icmp"  # The smoke test pings the gateway.
     if limits["clients"]:
         yield _among("src", limits["clients"])
     if limits["nas_clients"]:

@@ -109,7 +109,7 @@ def test_plan_announces_it_and_bootstrap_changes_nothing_else(open_cluster: Lab)
     announcement = "will close Ceph, OVN and Incus on the mesh to machines outside the cluster"
     assert any(announcement in note for note in planned["notes"]), planned
     layers = {change["step"].partition("@")[0] for change in planned["changes"]}
-    assert layers == {"firewall", "smoke"}, "the smoke test is of this configuration"
+    assert layers == {"firewall", "observer", "smoke"}, "the smoke test is of this configuration"
     assert open_cluster.bootstrap()["ok"]
     assert open_cluster.bootstrap()["changed"] == 0
 

@@ -239,6 +239,8 @@ def test_guests_reach_neither_hosts_nor_bmcs_and_tenants_no_private_address(lab)
     expected |= {"tenant": OPEN, "tenant-on-bridge": OPEN - both(ROUTER, 53)}  # A bridge has its own name server.
     assert {name: reached(lab, name) for name in GUESTS} == expected
     assert (reached(lab, "owner", OVER_IPV6), reached(lab, "tenant", OVER_IPV6)) == (both(NAS6), set())
+    pings = (lab.there("node1", f"{inside(lab, 'tenant')} ping -c1 -w3 {address}") for address in (ROUTER, NAS))
+    assert [one.returncode for one in pings] == [0, 1]
 
 
 def test_the_lan_reaches_a_forward_but_does_not_route_into_a_bridge(lab):
