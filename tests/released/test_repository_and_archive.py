@@ -1,4 +1,4 @@
-"""The repository and the archive that release 0.4.0 wrote still open, with their data. `archive.py` records them."""
+"""The repository and the archive that each release wrote still open, with their data. `archive.py` records them."""
 
 import json
 import os
@@ -10,15 +10,18 @@ import pytest
 
 from tests.released.archive import ARCHIVES, FILES, LINES
 
-RECORDED = ARCHIVES / "0.4.0"
+
+@pytest.fixture(params=["0.4.0", "0.5.0"])
+def recorded(request):
+    return ARCHIVES / request.param
 
 
 @pytest.fixture
-def meshctl(tmp_path):
+def meshctl(recorded, tmp_path):
     """Return a function that runs a command in a directory without a topology, so that no host is tried."""
     key = tmp_path / "identity"
     key.touch(0o600)
-    key.write_text((RECORDED / "identity").read_text())
+    key.write_text((recorded / "identity").read_text())
     command = [sys.executable, "-m", "meshctl", "-o", "json", f"--age-identity={key}", f"--state-dir={tmp_path}/state"]
     environment = os.environ | {"XDG_CACHE_HOME": str(tmp_path / "cache")}
 
@@ -29,15 +32,15 @@ def meshctl(tmp_path):
 
 
 @pytest.fixture
-def archive():
-    (file,) = RECORDED.glob("*.age")
+def archive(recorded):
+    (file,) = recorded.glob("*.age")
     return file
 
 
 @pytest.fixture
-def repository(tmp_path):
+def repository(recorded, tmp_path):
     """Return a copy of the repository, because restic writes its locks there."""
-    return f"restic:{shutil.copytree(RECORDED / 'repository', tmp_path / 'repository')}"
+    return f"restic:{shutil.copytree(recorded / 'repository', tmp_path / 'repository')}"
 
 
 def test_the_archive_is_complete_and_has_its_topology(meshctl, archive):
@@ -57,8 +60,8 @@ def test_the_repository_has_its_topology(meshctl, repository):
     assert meshctl("validate")["ok"]
 
 
-@pytest.mark.needs("restic", "fuse2fs")
-@pytest.mark.skipif(not os.access("/dev/fuse", os.W_OK), reason="fuse2fs cannot run")
+@pytest.mark.needs("restic")
+@pytest.mark.skipif(not os.access("/dev/fuse", os.W_OK), reason="FUSE cannot mount")
 @pytest.mark.parametrize(("number", "file"), [(0, FILES[0]), (1, FILES[1])])
 def test_a_file_in_the_repository_has_the_lines_of_its_backup(meshctl, repository, tmp_path, number, file):
     dates = sorted(backup["at"] for backup in meshctl("repository", "list", repository, "web")["backups"])
