@@ -60,6 +60,7 @@ def tagged(one: str, two: str) -> str:
 
 TWO_IN_BOND = ", bond: {strands: [eth1 <-> eth1, eth2 <-> eth2]}"
 
+WITH_LAN = TRIANGLE + "segment: {nic: eth0}\n"
 SWITCHED = (TOPOLOGIES / "switched.yaml").read_text()
 ONLY_SIX = (TOPOLOGIES / "ipv6-only.yaml").read_text()
 
@@ -214,6 +215,11 @@ CASES = {
     "gateway6-scope": TRIANGLE.replace("nic: eth3", "nic: eth3\n  gateway6: fe80::1/64"),
     "network-without-nat": TRIANGLE + "incus: {networks: {web: {address: 198.51.100.1/24, nat: false}}}\n",
     "one-switch": SWITCHED,
+    "unsigned-ospf": WITH_LAN + "ospf: {authentication: none}\n",
+    "unencrypted-ceph": WITH_LAN + "ceph: {encryption: false}\n",
+    "tenant-in-mesh": WITH_LAN
+    + "incus: {networks: {home: {type: lan, nic: eth0}}, projects: {shop: {pools: [remote], networks: [home]}}}\n",
+    "unfiltered-name": lan_bonded("bmc: {url: 'https://bmc1.example.net', user: admin, secret: token}"),
     "segment-protocol": SWITCHED.replace(
         "segment:", "cables: ['node1:eth7 <-> node2:eth7', 'node2:eth8 <-> node3:eth7']\n\nsegment:"
     ).replace("nic: eth1", "nic: eth1\n  prefix: 192.168.18.0/24")
