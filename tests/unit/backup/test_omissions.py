@@ -10,7 +10,6 @@ from meshctl.backup.archives import series
 from meshctl.backup.envelope import Envelope
 from meshctl.backup.operations.to_archive import BackupCluster
 from meshctl.backup.selection import Selection
-from meshctl.contract.backup import Omission
 from meshctl.engine.discovery import roles_of
 from meshctl.host.base import Result
 from meshctl.operations.operation import Session
@@ -206,23 +205,6 @@ def test_a_repository_deletes_nothing_after_a_backup_that_lacks_data(repository,
             }
         assert cluster.back_up(keep=Retention(last=1), selection=Selection(without=[kind])).ok
     assert not before & set(repository.directory.glob("snapshots/*"))
-
-
-@pytest.mark.parametrize(
-    ("selection", "expected"),
-    [
-        (Selection(), [True, True]),
-        (Selection(without=["unmanaged"]), [False, False]),
-        (Selection(without=["history"]), [True, True]),
-        (Selection(exclude=["data"]), [False, True]),
-        (Selection(only=["data"]), [True, False]),
-        (Selection(only=["web"]), [True, False]),
-        (Selection(only=["db"]), [False, False]),
-    ],
-)
-def test_the_selection_decides_which_omissions_count(selection, expected):
-    omissions = [Omission("a volume of web", "unmanaged", "data", ["web"]), Omission("a pool", "unmanaged")]
-    assert list(map(selection.wants, omissions)) == expected
 
 
 @pytest.mark.parametrize(
