@@ -39,7 +39,7 @@ def _risk_findings(topology: Topology) -> Iterator[Finding]:
 
 def _instance_findings(topology: Topology) -> Iterator[Finding]:
     source = topology.source
-    if not any(timer.is_repository or timer.volumes for timer in topology.backup_timers.values()):
+    if not any(timer.volumes for timer in topology.backup_timers.values()):
         fix = (
             f"Add a `backup` section to {source}, as docs/how-to/timers.md shows, and run "
             f"`meshctl bootstrap {source}`. {acceptance(NO_BACKUP, source)}"
