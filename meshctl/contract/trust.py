@@ -18,8 +18,10 @@ class Entrance:
     """The fingerprint of the server certificate that all hosts present."""
     web: str = ""
     """The URL of the web interface, if it is installed."""
-    needs_bootstrap: bool = False
-    """Whether a newly trusted client gets its rights only from the next bootstrap."""
+    tenants_need_bootstrap: bool = False
+    """Whether a new client with a list of projects gets its rights only from the next bootstrap."""
+    administrators_need_bootstrap: bool = False
+    """Whether the same holds for a new client with full access."""
 
     def as_json(self) -> dict[str, Any]:
         """Return the `access` object that several commands include in their JSON output."""

@@ -50,11 +50,18 @@ def from_servers(topology: Topology, servers: Mapping[str, Server], web: Collect
     shared = [endpoint(topology.floating.address, topology.incus.port)] if topology.floating else []
     if shared and shown and all(node.name in web for node in nodes if node.name in servers and not node.witness):
         shown = shared[0]
-    needs_bootstrap = any(
-        server.config.get("authorization.scriptlet") and not server.scriptlet_reads_trust_store
-        for server in servers.values()
+    scripted = [server for server in servers.values() if server.config.get("authorization.scriptlet")]
+    return Entrance(
+        (*shared, *at.values()),
+        fingerprint,
+        f"https://{shown}/ui/" if shown else "",
+        tenants_need_bootstrap=bool(scripted),
+        administrators_need_bootstrap=any(map(_asks_scriptlet_for_administrators, scripted)),
     )
-    return Entrance((*shared, *at.values()), fingerprint, f"https://{shown}/ui/" if shown else "", needs_bootstrap)
+
+
+def _asks_scriptlet_for_administrators(server: Server) -> bool:
+    return not server.routes_clients or server.config.get("authorization.client.tls") == "scriptlet"
 
 
 def _address(topology: Topology, node: Node, server: Server | None) -> str:

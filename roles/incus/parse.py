@@ -25,8 +25,8 @@ class Server:
     extensions: int = 0
     """The number of API extensions, which must be the same on all members."""
     runs_vms: bool = False
-    scriptlet_reads_trust_store: bool = False
-    """Whether an authorization scriptlet gets the current rights of a client's certificate from Incus."""
+    routes_clients: bool = False
+    """Whether the server chooses the authorization method by the class of the client, as Incus 7.0.2 does."""
 
     @property
     def joined_before(self) -> bool:
@@ -58,7 +58,7 @@ def server(data: Any) -> Server:
         version=environment["server_version"],
         extensions=len(data["api_extensions"]),
         runs_vms="qemu" in environment.get("driver", ""),
-        scriptlet_reads_trust_store="authorization_scriptlet_cert" in data["api_extensions"],
+        routes_clients="authorization_client_routing" in data["api_extensions"],
     )
 
 

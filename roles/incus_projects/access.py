@@ -6,7 +6,6 @@ Connect user is an administrator.
 """
 
 import json
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -24,10 +23,7 @@ HEADER = "# Who may do what, by fingerprint or name. meshctl writes it from its 
 TLS, OIDC = "tls", "oidc"
 STRANGER = "meshctl: not a user"
 """A name that no user of a topology can have."""
-READS_TRUST_STORE = "authorization_scriptlet_cert"
-"""The API extension with which the scriptlet gets a certificate's current rights from Incus. Incus 6.0.4 lacks it."""
 
-_UNLISTED = re.compile(r"^UNLISTED = \{\n.*?^\}\n", re.DOTALL | re.MULTILINE)
 _FUNCTION = Path(__file__).with_name("authorize.star").read_text()
 _SHARED = {
     "features.images": ("image", "image_alias"),
@@ -90,11 +86,6 @@ def scriptlet(rows: Table, projects: Projects) -> str:
         "PROJECTS": {name: _project_row(projects[name]) for name in sorted(projects)},
     }
     return HEADER + "".join(_dictionary(name, entries) for name, entries in tables.items()) + _FUNCTION
-
-
-def differ_only_in_unlisted(one: str, other: str) -> bool:
-    """Return whether two scriptlets are the same, apart from their copies of the trust store."""
-    return _UNLISTED.sub("", one) == _UNLISTED.sub("", other)
 
 
 def _dictionary(name: str, entries: Mapping[str, str]) -> str:

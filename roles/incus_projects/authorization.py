@@ -23,20 +23,24 @@ from .tenants import Tenants, read_tenants
 
 SETTING = "authorization.scriptlet"
 ISSUER = "oidc.issuer"
-ROUTES = tuple(f"authorization.client.{kind}" for kind in ("tls", "tls-restricted", "oidc"))
-"""The settings without which Incus 7.0.2 never asks the scriptlet. Without a scriptlet, they refuse every client."""
+ROUTES = ("authorization.client.tls-restricted", "authorization.client.oidc")
+"""The settings without which Incus 7.0.2 never asks the scriptlet. Without a scriptlet, they refuse those clients."""
+ADMINISTRATORS_ROUTE = "authorization.client.tls"
+"""The route of unrestricted certificates, which need no scriptlet. The upgrade from Incus 6.0 sets it nevertheless."""
 
 _ROUTING, _SCRIPTLET = "authorization_client_routing", "scriptlet"
 _OPENFGA = ("openfga.api.url", "authorization.openfga.api.url")
 _WATCHDOG = "authorization"
 
 
-def _table(topology: Topology, there: Tenants) -> tuple[Table, access.Projects]:
-    """Return the access rights and project settings as they will be after the topology is applied."""
-    replaced = [
-        one["fingerprint"] for one in wanted.replaced_certificates(topology.incus.certificates, there.certificates)
-    ]
-    rows = access.table(topology, (one for one in there.certificates if one["fingerprint"] not in replaced))
+def _table(topology: Topology, there: Tenants, *, has_administrators: bool) -> tuple[Table, access.Projects]:
+    """Return the access rights and project settings as they will be after the topology is applied.
+
+    Unrestricted certificates outside the topology are included only with `has_administrators`.
+    """
+    replaced = wanted.replaced_certificates(topology.incus.certificates, there.certificates)
+    rows = access.table(topology, (one for one in there.certificates if one not in replaced))
+    rows = {who: may for who, may in rows.items() if has_administrators or may.is_listed or not may.everything}
     used = {name for may in rows.values() for name in may.use} - {wanted.DEFAULT}
     others = {name: one["config"] for name, one in there.projects.items() if name in used}
     return rows, others | {one.name: one.fields["config"] for one in wanted.projects(topology, there.pools)}
@@ -55,17 +59,19 @@ def _wants_scriptlet(topology: Topology, there: Tenants) -> bool:
     return incus.needs_scriptlet or (incus.uses_scriptlet and not _owners_method(there))
 
 
-def _scriptlet_settings(topology: Topology, there: Tenants) -> dict[str, str]:
-    """Return the scriptlet and its routes. If they must be removed, the values are empty, which unsets them."""
-    installed = there.config.get(SETTING, "")
-    if _wants_scriptlet(topology, there):
-        text = access.scriptlet(*_table(topology, there))
-        if access.READS_TRUST_STORE in there.extensions and access.differ_only_in_unlisted(installed, text):
-            text = installed
-        return {SETTING: text, **dict.fromkeys(ROUTES if _ROUTING in there.extensions else (), _SCRIPTLET)}
-    if _owners_method(there) == SETTING:
-        return {}
-    return {SETTING: "", **{key: "" for key in ROUTES if there.config.get(key) == _SCRIPTLET}}
+def _scriptlet_settings(topology: Topology, there: Tenants, *, keeps_upgraded_route: bool = False) -> dict[str, str]:
+    """Return the scriptlet and its routes. If they must be removed, the values are empty, which unsets them.
+
+    With `keeps_upgraded_route`, administrators stay routed to the scriptlet if the upgrade from Incus 6.0 left them so.
+    """
+    routed = [key for key in (*ROUTES, ADMINISTRATORS_ROUTE) if there.config.get(key) == _SCRIPTLET]
+    if not _wants_scriptlet(topology, there):
+        return {} if _owners_method(there) == SETTING else dict.fromkeys([SETTING, *routed], "")
+    if _ROUTING not in there.extensions:
+        return {SETTING: access.scriptlet(*_table(topology, there, has_administrators=True))}
+    is_kept = keeps_upgraded_route and ADMINISTRATORS_ROUTE in routed
+    text = access.scriptlet(*_table(topology, there, has_administrators=is_kept))
+    return {SETTING: text, **dict.fromkeys([] if is_kept else routed, ""), **dict.fromkeys(ROUTES, _SCRIPTLET)}
 
 
 def _login_settings(topology: Topology, there: Tenants) -> dict[str, str]:
@@ -112,7 +118,7 @@ async def _set(host: Host, settings: Mapping[str, str]) -> None:
 
 async def _install(host: Host, topology: Topology, there: Tenants, settings: Mapping[str, str]) -> None:
     """Set the scriptlet and its routes in one request, and restore the earlier values if a probe fails."""
-    rows, projects = _table(topology, there)
+    rows, projects = _table(topology, there, has_administrators=True)
     if wrong := access.faults(access.scriptlet(rows, projects), rows, projects):
         raise HostError(host.name, f"the authorization scriptlet is wrong and was not installed: {wrong[0]}")
     before = json.dumps({"config": {key: there.config.get(key, "") for key in settings}})
@@ -163,8 +169,8 @@ async def _probe_problems(cluster: Cluster, there: Tenants) -> list[Problem]:
 
 
 def _setting_problems(host: str, topology: Topology, there: Tenants) -> Iterator[Problem]:
-    """Yield the settings that differ. On Incus 6.0, the scriptlet also differs if a certificate was added by hand."""
-    settings = _scriptlet_settings(topology, there) | _login_settings(topology, there)
+    """Yield the settings that differ. The scriptlet also differs if it lacks a certificate that was added by hand."""
+    settings = _scriptlet_settings(topology, there, keeps_upgraded_route=True) | _login_settings(topology, there)
     for key, value in _differing(settings, there).items():
         seen, command = there.config.get(key, "") or "unset", f"incus config get {key}"
         yield Problem(

@@ -1,17 +1,12 @@
 def rights_of(details):
     """Return the rights of the client, or None. A user's name never counts as a certificate's fingerprint."""
     may = MAY.get(details.Username) or UNLISTED.get(details.Username)
-    if may and may["protocol"] != details.Protocol:
-        may = None
-    trusted = getattr(details, "Certificate", None)
-    if details.Protocol == "tls" and trusted:
-        return {"all": not trusted.restricted, "use": trusted.projects, "view": may["view"] if may else []}
-    return may
+    return may if may and may["protocol"] == details.Protocol else None
 
 
 def is_shared(may, kind, name):
     """Return whether one of the client's projects uses this object of the project default."""
-    for project in list(may["use"]) + list(may["view"]):
+    for project in may["use"] + may["view"]:
         uses = PROJECTS.get(project)
         if uses and (kind in uses["shared"] or (kind == "network" and name in uses["networks"])):
             return True

@@ -14,7 +14,7 @@ from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 
 Json = Any
-_AUTHORIZATION_EXTENSIONS = ["authorization_scriptlet_cert", "authorization_client_routing"]
+_AUTHORIZATION_EXTENSIONS = ["authorization_client_routing"]
 
 
 @dataclass
@@ -48,7 +48,6 @@ class Tenancy(FakeHost):
             is_asked = bool(scriptlet)
         else:
             is_asked = self.config.get(f"authorization.client.{kind}") == "scriptlet"
-            details.Certificate = trusted and SimpleNamespace(**trusted)
         if not is_asked:
             project = thing.partition(":")[2].partition("/")[0]
             return kind != "tls-restricted" or thing.startswith("certificate:") or project in trusted["projects"]

@@ -233,8 +233,8 @@ def _lines(
 
 
 def _bootstrap_lines(topology: "Topology", client: "Client", entrance: "Entrance") -> Iterator[str]:
-    if entrance.needs_bootstrap:
-        yield f"Then run `meshctl bootstrap {topology.source}`. On Incus 6.0, {client.name} has no rights until then."
+    if entrance.administrators_need_bootstrap if client.projects is None else entrance.tenants_need_bootstrap:
+        yield f"Then run `meshctl bootstrap {topology.source}`. {client.name} has no rights until then."
 
 
 def _allowed_projects(client: "Client") -> str:

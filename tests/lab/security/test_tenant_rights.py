@@ -103,7 +103,10 @@ def test_certificates_keep_their_rights_when_the_scriptlet_becomes_the_default(s
 
 
 def test_a_tenants_guest_does_not_take_over_the_owners_name(site):
-    assert site.tenant.may("PATCH", "/1.0/networks/lan?project=bakery", {"config": {"dns.zone.forward": ZONE}})
+    ((status, _, _),) = site.tenant.ask(
+        ("PATCH", "/1.0/networks/lan?project=bakery", {"config": {"dns.zone.forward": ZONE}})
+    )
+    assert (status == 200) == site.is_incus_6, "only Incus 6.0 lets a tenant's network name the owner's zone"
     guest = {"name": "nas", "start": True, "source": {"type": "image", "alias": "small"}}
     for project in ("shop", "bakery"):
         assert site.tenant.may("POST", f"/1.0/instances?project={project}", guest)
@@ -134,6 +137,8 @@ def test_access_still_invites_a_laptop(site):
     assert ("meshctl bootstrap" in told) == site.is_incus_6
     assert (lab.bootstrap()["changed"] > 0) == site.is_incus_6
     assert lab.ssh("node1", f"{laptop} list home: -f csv -c n") == "nas\n"
+    assert site.tenant.may("GET", "/1.0/resources?target=node2"), "another member also admits a forwarded request"
+    lab.ssh("node1", f"{laptop} query home:/1.0/resources?target=node2")
 
 
 def test_the_gate_notices_that_incus_does_not_ask_the_scriptlet(site, log_in):

@@ -18,7 +18,7 @@ from tests.clusters import cluster_of
 DATA = Path(__file__).parent / "data"
 PLACES = ("172.31.0.11:8443", "172.31.0.12:8443", "172.31.0.13:8443")
 TRUSTED = "9ccc60cb4080eb00ccff83fc8969d4b6c00e7c13e18d34fae396675acc217217"
-EXTENSIONS = {"6.0.4": [], "7.0.2": ["authorization_scriptlet_cert"]}
+EXTENSIONS = {"6.0.4": [], "7.0.2": ["authorization_client_routing"]}
 ADD = "incus config trust add -q"
 DELETE = "incus query --wait -X DELETE /1.0"
 
@@ -98,7 +98,8 @@ async def test_a_client_is_invited_despite_the_scriptlet(triangle, version, need
     host = member("node1", version, **{"authorization.scriptlet": "x"})
     cluster = cluster_of(triangle, {"node1": host})
     assert await trust.invite(Client("mine"), cluster)
-    assert (await entrance.entrance(cluster)).needs_bootstrap is needs_bootstrap
+    found = await entrance.entrance(cluster)
+    assert (found.administrators_need_bootstrap, found.tenants_need_bootstrap) == (needs_bootstrap, True)
 
 
 async def test_a_restricted_client_on_an_unpatched_incus_needs_the_accepted_risk(triangle):

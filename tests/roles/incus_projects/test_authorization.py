@@ -7,7 +7,7 @@ import pytest
 from meshctl.errors import HostError, RefusedError
 from meshctl.roles.incus_projects import access
 from meshctl.roles.incus_projects.access import Rights
-from meshctl.roles.incus_projects.authorization import ROUTES, SETTING
+from meshctl.roles.incus_projects.authorization import ADMINISTRATORS_ROUTE, ROUTES, SETTING
 from meshctl.roles.incus_projects.role import IncusProjectsRole
 from tests.clusters import cluster_of
 from tests.fakes.incus_tenancy import Tenancy
@@ -68,13 +68,26 @@ async def test_certificates_that_were_added_by_hand_keep_their_rights(host):
     assert host.allows("tls", "9a9", "instance:lab/web")
 
 
-async def test_on_incus_7_a_change_of_the_trust_store_needs_no_bootstrap():
+async def test_on_incus_7_adding_or_restricting_an_administrator_needs_no_bootstrap():
     host = Tenancy(certificates={"f00": trusted("ops")})
     await apply(topology(), host)
-    host.certificates |= {"f00": trusted("ops", "shop"), "1a9": trusted("laptop")}
+    host.certificates["1a9"] = trusted("laptop")
     assert host.allows("tls", "1a9", "server:incus", "can_edit")
-    assert not host.allows("tls", "f00", "server:incus", "can_edit")
     assert await apply(topology(), host) == []
+    host.certificates["f00"] = trusted("ops", "shop")
+    assert not host.allows("tls", "f00", "server:incus", "can_edit")
+
+
+@pytest.mark.parametrize("incus", [{}, {"authorization": "certificates"}], ids=["kept", "removed"])
+async def test_the_routes_of_an_upgrade_pass_the_gate_and_lock_nobody_out_later(incus):
+    host = Tenancy(certificates={"f00": trusted("ops")}, version="6.0.4")
+    await apply(accepted(), host)
+    host.version = "7.0.2"
+    host.config |= dict.fromkeys([*ROUTES, ADMINISTRATORS_ROUTE], "scriptlet")
+    assert await problems(topology(), host) == []
+    await apply(topology(**incus), host)
+    assert host.config[ADMINISTRATORS_ROUTE] == ""
+    assert host.allows("tls", "f00", "server:incus", "can_edit")
 
 
 async def test_on_incus_6_a_new_certificate_gets_its_rights_from_the_next_bootstrap():
@@ -116,7 +129,9 @@ async def test_its_removal_ends_the_login_and_locks_no_certificate_out(host):
 
 
 async def test_routes_that_were_left_without_a_scriptlet_are_removed():
-    host = Tenancy(certificates={"f00": trusted("ops")}, config=dict.fromkeys(ROUTES, "scriptlet"))
+    host = Tenancy(
+        certificates={"f00": trusted("ops")}, config=dict.fromkeys([*ROUTES, ADMINISTRATORS_ROUTE], "scriptlet")
+    )
     assert not host.allows("tls", "f00", "server:incus")
     await apply(topology(authorization="certificates"), host)
     assert host.allows("tls", "f00", "server:incus", "can_edit")
