@@ -53,7 +53,7 @@ class HttpsCertificates:
         inherited = {
             node.name: ovn[node.name]
             for node in names.https_servers(topology)
-            if not carried[node.name].certificate and _must_inherit(topology, node, ovn[node.name])
+            if not carried[node.name].certificate and await _must_inherit(cluster, node, ovn[node.name])
         }
         stored = await read_authority(cluster, tls.HTTPS_AUTHORITY) or Authority.load(cluster.state, RESTORED_FILE)
         authority = stored or Authority.for_https(topology.cluster, wanted)
@@ -173,16 +173,22 @@ class HttpsCertificates:
         return sorted(set(map(str, names.host_names(self.topology, node))) - known)
 
 
-def _must_inherit(topology: Topology, node: Node, ovn: HostCertificates) -> bool:
+async def _must_inherit(cluster: Cluster, node: Node, ovn: HostCertificates) -> bool:
     """Return whether clients depend on the certificate that the host shared with OVN under meshctl 0.5.0 or earlier.
 
     S3 clients fail with an unknown CA, and an operator's own CA was chosen on purpose. A browser only warns, and should
     stop trusting the CA that those releases created, which is valid for every site.
     """
-    issuer, gateway = issuer_of(ovn.certificate, ovn.trusts), topology.ceph.gateway
-    if issuer is None or is_for_ovn(issuer):
+    issuer, facts = issuer_of(ovn.certificate, ovn.trusts), inspect(ovn.certificate)
+    if issuer is None or facts is None or is_for_ovn(issuer):
         return False
-    return not is_made_here(issuer) or bool(gateway and gateway.tls and names.serves_s3(topology, node))
+    if not is_made_here(issuer):
+        return True
+    gateway = cluster.topology.ceph.gateway
+    if not (gateway and gateway.tls and names.serves_s3(cluster.topology, node)):
+        return False
+    # A gateway that this run changes to TLS has no such clients, and its certificate may lack the host's address.
+    return str(names.management_name(node)) in facts.names or bool(await present(cluster.host(node), tls.GATEWAY_COPY))
 
 
 def _extensions(topology: Topology, node: Node) -> str:

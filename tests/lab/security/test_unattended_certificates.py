@@ -80,9 +80,9 @@ def s3_access(lab):
     return lab.report("access", lab.topology, "--s3", "app")
 
 
-def assert_certificate_gates_pass(lab):
+def assert_certificate_gates_pass(lab, *more_roles):
     report = json.loads(lab.call("-o", "json", "verify", lab.topology).stdout)
-    gates = {f"{role}.verify" for role in ("pki", "ovn", "page", "ceph_gateway", "incus_pools")}
+    gates = {f"{role}.verify" for role in ("pki", "ovn", "ceph_gateway", "incus_pools", *more_roles)}
     states = {step["id"]: step["state"] for step in report["steps"] if step["id"] in gates}
     assert states == dict.fromkeys(gates, "ok"), report["problems"]
 
@@ -104,7 +104,7 @@ class TestThreeHosts:
 
     def test_a_bootstrap_changes_the_ca_while_guests_and_clients_work(self, lab):
         assert is_admitted(lab, "node2", f"{PAGE_CREDENTIALS}/certificate", f"{PAGE_CREDENTIALS}/key")
-        assert_certificate_gates_pass(lab)
+        assert_certificate_gates_pass(lab, "page")
         former_ca, daemons = s3_access(lab)["ca"], [lab.ssh(node, OVN_DAEMONS) for node in NODES]
         with working(lab) as load, asked_all_the_while(lab):
             assert lab.bootstrap()["ok"]

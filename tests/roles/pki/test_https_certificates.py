@@ -177,6 +177,20 @@ async def test_the_gateways_of_the_release_keep_their_certificates_until_a_renew
     assert await former_ca_evidence(cluster) == set()
 
 
+@pytest.mark.parametrize("had_tls", [False, True])
+async def test_a_certificate_without_the_hosts_address_stays_only_for_existing_clients(tmp_path, had_tls):
+    cluster = new_cluster(tmp_path, S3)
+    old = former_ca(cluster.state, "triangle")
+    as_released(cluster, old)
+    for node in cluster.topology.nodes:
+        leaf, files = old.issue_for_ovn(node.name, [node.loopback]), cluster.host(node).files
+        files |= {tls.CERTIFICATE: text(leaf.certificate), tls.KEY: text(leaf.key, mode=0o600)}
+        if had_tls:
+            files[tls.GATEWAY_COPY] = text("")
+    await bootstrap(cluster)
+    assert all_from(cluster, old.certificate if had_tls else browsers_ca(cluster))
+
+
 async def test_the_page_of_the_release_leaves_its_ca_at_once(tmp_path):
     cluster = new_cluster(tmp_path, PAGE)
     as_released(cluster, former_ca(cluster.state, "triangle"))
