@@ -2,13 +2,20 @@
 
 import pytest
 
+from meshctl.topology.projects import CertificateSection
 from tests.lab.in_lan import example, write
 from tests.lab.security.clients import OIDC, Client, provider
 
 pytestmark = pytest.mark.lab
 
-_REMOVE = "incus config trust list -f csv -c tf | sed -n 's/^client,//p' | xargs -rn1 incus config trust remove; "
-_REMOVE += "incus config set oidc.client.id= && incus project delete shop"
+
+def restore(cluster, clients):
+    """Leave the shared cluster as it was. Only a complete bootstrap forgets the topologies of this test."""
+    for client in clients:
+        fingerprint = CertificateSection(certificate=client.certificate).fingerprint
+        cluster.ssh("node1", f"incus config trust remove {fingerprint}")
+    cluster.ssh("node1", "incus project delete shop")
+    cluster.bootstrap()
 
 
 def apply(cluster, path, **incus):
@@ -33,5 +40,5 @@ def test_incus_refuses_strangers_and_admits_the_owner_again_without_the_scriptle
         finally:
             apply(cluster, tmp_path / "without.yaml", **tenants, authorization="certificates")
             is_admitted = owner.is_administrator()
-            cluster.ssh("node1", _REMOVE)
+            restore(cluster, [owner, alice])
     assert is_admitted
