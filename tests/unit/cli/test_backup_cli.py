@@ -2,13 +2,12 @@
 
 from pathlib import Path
 
-import pyrage
 import pytest
 
 from meshctl.cli.main import run
 from tests.unit.cli.recorded import UNREACHABLE
 
-RECIPIENT = pyrage.x25519.Identity.generate().to_public()
+RECIPIENT = "age1jysr4nsa8x6u38yzfs97dul0kmrc98ud9keu8gtv0s0x4j82rp7q9l4dr6"
 
 
 @pytest.fixture
