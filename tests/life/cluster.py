@@ -55,11 +55,18 @@ class Cluster:
         for alias in self.memory.topology["incus"]["images"]:
             self.workload.image(virtual=alias.endswith("-vm"))
         self.owner.operate("bootstrap")
+        self._admit_tenant()
         options = f"--network home -d root,size=1GiB --target {self.servers[0]}"
         self.workload.launch("files", options, volumes={"data": "remote"})
         self.workload.launch("shop-app", project="shop")
         for name in self.memory.topology["incus"]["instances"]:
             self.workload.adopt(name)
+
+    def _admit_tenant(self):
+        """Let the tenant's guest report to this machine, whose private address is closed to tenants."""
+        router = self.workload.incus("network get shopnet volatile.network.ipv4.address").strip()
+        self.memory.topology["firewall"] = {"clients": [router]}
+        self.apply_topology()
 
     def apply_topology(self):
         self.memory.write_topology(self.lab)
