@@ -29,7 +29,7 @@ _PULSE, _STARTING, _ENDING = 10, 120, 15
 FULL = r"no space left|\b507\b|quota exceeded|QuotaExceeded"
 LOCKED = "already locked"
 _ADVICE = {
-    "is not installed|executable file not found": f"Run: apt-get install {' '.join(RESTIC)} e2fsprogs rclone",
+    "is not installed|executable file not found": f"Run: apt-get install {' '.join(RESTIC)} rclone",
     "without Landlock": "Run this command as root, or omit the path to extract the whole disk.",
     FULL: "Free some space on the destination, or keep fewer backups with `meshctl repository prune`.",
     LOCKED: "Try again when that run of restic has ended. If it was killed, meshctl removes its lock after 30 minutes.",

@@ -20,7 +20,10 @@ _START_SECONDS = 120
 _STOP_SECONDS = 30
 
 # Debian's systemd, Incus, Ceph and OVS need these system calls, which nspawn blocks by default.
-_SYSCALLS = "@clock @keyring @mount bpf perf_event_open"
+# `extract` confines the parsers of a guest's disk with Landlock.
+_SYSCALLS = (
+    "@clock @keyring @mount bpf perf_event_open landlock_add_rule landlock_create_ruleset landlock_restrict_self"
+)
 
 # These capabilities would affect the machine's clock and kernel modules. Open vSwitch's scripts unload modules.
 _WITHHELD = "CAP_SYS_TIME,CAP_SYS_MODULE"

@@ -37,6 +37,7 @@ STACK = (
     *("openvswitch-switch", "ovn-central", "ovn-host"),
     *("ceph-mon", "ceph-mgr", "ceph-osd", "ceph-mds", "ceph-volume", "ceph-common", "lvm2"),
     *("radosgw", FUSE, BOTO, RCLONE, *RESTIC),
+    "fuse2fs",  # A lab host cannot mount a block device, so this stands in for the file system of a USB disk.
     *("python3", "python3-bcrypt", "python3-cherrypy3", "python3-dateutil", "python3-openssl"),
     *("python3-prettytable", "python3-requests", "python3-yaml"),
     *("incus", "incus-client", "dnsmasq-base", "btrfs-progs"),

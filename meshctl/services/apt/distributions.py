@@ -113,7 +113,7 @@ FUSE, BOTO = "ceph-fuse", "python3-boto3"
 """Backups read CephFS with ceph-fuse and S3 buckets with boto3."""
 RCLONE = "rclone"
 """The package for hosts that write scheduled backups to S3 or SFTP."""
-RESTIC = ("fuse2fs", "fuse3", "python3-pyfuse3", "restic")
+RESTIC = ("e2fsprogs", "fuse3", "python3-pyfuse3", "restic")
 """The packages for hosts that write to a restic repository or read from one."""
 MONITORING = ("prometheus-node-exporter", "prometheus", "prometheus-alertmanager")
 """The packages for clusters with built-in monitoring."""
