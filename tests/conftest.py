@@ -1,10 +1,12 @@
-"""Select the tests that this machine can run."""
+"""Select the tests that this machine can run, and end a file of stages at its first failure."""
 
 import os
 import shutil
 from pathlib import Path
 
 import pytest
+
+_FAILED_STAGE = pytest.StashKey[str]()
 
 
 def pytest_collection_modifyitems(config, items):
@@ -19,7 +21,18 @@ def pytest_collection_modifyitems(config, items):
 
 
 def pytest_runtest_setup(item):
-    """Skip a test that lacks root or a program. CI must have both."""
+    """Fail a stage after a failed one, and skip a test that lacks root or a program. CI must have both."""
+    if failed := item.parent.stash.get(_FAILED_STAGE, None):
+        pytest.fail(f"not run, because {failed} has failed", pytrace=False)
     needs = [name for mark in item.iter_markers("needs") for name in mark.args]
     if lacking := [name for name in needs if (os.geteuid() if name == "root" else not shutil.which(name))]:
         (pytest.fail if os.environ.get("CI") else pytest.skip)(f"needs {' and '.join(lacking)}")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    """Remember the first stage of a file that has failed."""
+    report = yield
+    if report.failed and item.get_closest_marker("stages"):
+        item.parent.stash.setdefault(_FAILED_STAGE, item.name)
+    return report
