@@ -26,21 +26,18 @@ class State:
     previous_boot: str
 
 
-def wait_for(what, check, seconds):
-    """Return the first result of `check` that is true."""
+def wait_for(what, check, seconds, *, accept=bool, pause=0.5):
+    """Return the first result of `check` that `accept` approves. After a timeout, fail with the last result."""
     deadline = time.monotonic() + seconds
-    while not (found := check()):
-        assert time.monotonic() < deadline, f"waited {seconds} s for {what}"
-        time.sleep(0.5)
+    while not accept(found := check()):
+        assert time.monotonic() < deadline, f"waited {seconds} s for {what}; the last result was {found!r}"
+        time.sleep(pause)
     return found
 
 
 def until(lab, node, command, seconds):
     """Wait until a command on a host succeeds."""
-    deadline = time.monotonic() + seconds
-    while (done := lab.there(node, command)).returncode:
-        assert time.monotonic() < deadline, f"{command}: {done.stdout}{done.stderr}"
-        time.sleep(1)
+    wait_for(command, lambda: lab.there(node, command), seconds, accept=lambda done: not done.returncode, pause=1)
 
 
 def runs(lab, node, name):
