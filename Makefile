@@ -20,9 +20,9 @@ READY := $(VENV)/.ready-$(shell { echo $(CURDIR); cat requirements.lock pyprojec
 PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 nftables apt-utils busybox-static \
 	debian-archive-keyring openssh-client iputils-ping procps util-linux mount
 TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso e2fsprogs \
-	rclone restic fuse3 python3-pyfuse3 chromium libnss3-tools
+	git rclone restic fuse3 python3-pyfuse3 chromium libnss3-tools
 
-.PHONY: help setup packages images demo test test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
+.PHONY: help setup packages images demo test test-all test-results test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
 	site lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock test-mutation
 
 help: ## Show this list
@@ -111,9 +111,21 @@ test: lab-packages test-packages $(READY) ## Run the linters and the unit tests,
 	    printf '\n%s\n' "LEFT OUT: all tests with real daemons, and the short life. The other checks have passed." "$$reason"; \
 	fi
 
-test-long: setup ## Run or resume the lab tests that take hours; LONG="--list" or LONG="healing witness" (root)
-	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev age strace"
-	$(BIN)/python -m tests.long $(LONG)
+# The runner takes names and options; `set -f` keeps the shell from expanding a pattern among them.
+RUNNER = set -f; $(BIN)/python -m tests.runner $(if $(HOURS),--hours=$(HOURS))
+LONG_PACKAGES := $(TEST_PACKAGES) gcc libc6-dev age strace
+
+test-all: setup vagrant-packages ## Run or resume all tests, for 14 hours; HOURS=8, ONLY="crashes lab/backup" (root)
+	@$(MAKE) packages PACKAGES="$(LONG_PACKAGES)"
+	$(if $(ONLY),,$(MAKE) -j -Otarget lint typecheck site images test-unit)
+	$(RUNNER) $(ONLY)
+
+test-results: $(READY) ## Print all tests on real daemons with their durations and results; ONLY=--not-run
+	@$(RUNNER) $(if $(findstring --not-run,$(ONLY)),,--list) $(ONLY)
+
+test-long: setup ## Run or resume the tests on container hosts, for ten hours; LONG="crashes witness" (root)
+	@$(MAKE) packages PACKAGES="$(LONG_PACKAGES)"
+	$(RUNNER) $(or $(LONG),containers)
 
 test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)
 	@$(MAKE) packages PACKAGES="mtools qemu-utils rclone strace"
