@@ -31,6 +31,7 @@ async def test_a_blocked_client_is_reported_on_its_host(listed, blocklist, evide
     cluster.hosts["node3"].on("sh -s *", listed)
     found = await kernel_clients.blocked_clients(cluster, frozenset(blocklist))
     assert [(one.host, one.evidence) for one in found] == [("node3", text) for text in evidence]
+    assert all(one.issue == "blocked-ceph-client" for one in found)
 
 
 def test_only_a_mount_that_refuses_access_counts_as_evicted(tmp_path):

@@ -127,7 +127,7 @@ def test_damage_gives_no_wrong_data_and_is_repaired(original, meshctl, verify, t
     repaired = meshctl("repository repair", repository)
     if is_old_restic() and "restic 0.17 or later" in repaired.text:
         assert (repaired.code, kind in {"data", "tree"}, how != "deleted") == (1, True, True)
-        return
+        pytest.skip("the repair of a damaged pack needs restic 0.17; the reads and the refusal were right")
     assert repaired.code == 0, repaired.text
     lost = unreadable_guests(meshctl, repository, original[1]) if failed else set()
     assert [guest for guest in lost if f"{guest} (" not in repaired.text] == [], repaired.text
