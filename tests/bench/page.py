@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 from tests.bench.drain import compare
 from tests.bench.status import seconds as status_seconds
 from tests.lab.conftest import running_lab
-from tests.lab.diagnosis.examiner_cost import cpu_shares
+from tests.lab.diagnosis.examinations import cpu_shares
 from tests.lab.diagnosis.page_reading import browser_in, launch_guests, write_topology
 from tests.lab.guests import wait_for
 

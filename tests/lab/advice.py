@@ -1,6 +1,7 @@
 """Read what status and doctor report, and run their advice as it is printed."""
 
 import json
+import re
 import shlex
 
 from tests.lab.guests import wait_for
@@ -49,6 +50,16 @@ def issues(lab, seconds=30):
 def issue(lab, name):
     """Wait until `doctor` finds an issue, and return it."""
     return wait_for(name, lambda: next((one for one in doctor(lab)["issues"] if one["issue"] == name), None), 120)
+
+
+def advised(lab, command, pattern):
+    """Wait until a meshctl command advises a command that matches the pattern, and return that."""
+
+    def output():
+        done = lab.call(command[0], lab.topology, *command[1:])
+        return done.stdout + done.stderr
+
+    return re.search(pattern, wait_for(pattern, output, 90, accept=re.compile(pattern).search))[0]
 
 
 def refusal(lab, *options):

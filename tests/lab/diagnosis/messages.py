@@ -5,6 +5,7 @@ import time
 from urllib.parse import quote
 
 from meshctl.roles.monitoring.rules import RECENT
+from tests.lab.guests import wait_for
 
 WITHIN = 120
 _SUPPRESSED = " or ".join(f"max_over_time(meshctl:{state}[{RECENT}])" for state in ("quiet", "operated", "host_away"))
@@ -17,10 +18,18 @@ def query(lab, expression, node="node1"):
 
 def wait_for_calm(lab):
     """Wait until no alert but the heartbeat is pending or firing, and nothing would suppress a new one."""
-    began = time.monotonic()
-    while left := query(lab, f'ALERTS{{alertname!="heartbeat"}} or {_SUPPRESSED}'):
-        assert time.monotonic() - began < 420, left
-        time.sleep(5)
+    active = f'ALERTS{{alertname!="heartbeat"}} or {_SUPPRESSED}'
+    wait_for("the end of all alerts", lambda: query(lab, active), 420, accept=lambda found: not found, pause=5)
+
+
+def sent_alerts(inbox, since):
+    """Return the alerts of all notifications of the webhook, with the `seconds` after which each has arrived."""
+    hooks = [one for one in inbox.received if one.path == "/hook" and one.at > since]
+    return [{**alert, "seconds": hook.at - since} for hook in hooks for alert in hook.body["alerts"]]
+
+
+def heartbeats(inbox, since):
+    return [one.at for one in inbox.received if one.path == "/alive" and one.at > since]
 
 
 def told(inbox, since, status="firing"):
@@ -30,7 +39,5 @@ def told(inbox, since, status="firing"):
 
 
 def awaited(inbox, since, names, status="firing"):
-    while not set(names) <= told(inbox, since, status).keys():
-        assert time.monotonic() - since < 2 * WITHIN, told(inbox, since, status)
-        time.sleep(1)
-    return told(inbox, since, status)
+    seconds = since + 2 * WITHIN - time.monotonic()
+    return wait_for(list(names), lambda: told(inbox, since, status), seconds, accept=set(names).issubset)

@@ -5,14 +5,15 @@ import subprocess
 import time
 from contextlib import ExitStack
 from dataclasses import replace
-from functools import partial
 
 import pytest
 
 from meshctl.lab.network.netns import call_in
 from meshctl.topology.monitoring import ALERTMANAGER, Monitoring
 from tests.fakes.inbox import Inbox
+from tests.lab.diagnosis.messages import heartbeats, sent_alerts
 from tests.lab.diagnosis.watchers import Watcher, unpack
+from tests.lab.guests import wait_for
 from tests.roles import golden
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -51,31 +52,19 @@ def watchers(programs, inbox, tmp_path_factory):
         for watcher in found.values():
             running.callback(watcher.stop)
             call_in(NAMESPACE, watcher.start)
-        wait_for(partial(heartbeats, inbox, 0))
+        wait_for("a heartbeat", lambda: heartbeats(inbox, 0), 300)
         yield found
 
 
-def wait_for(condition):
-    deadline = time.monotonic() + 300
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(1)
-
-
-def heartbeats(inbox, since):
-    return [one.at for one in inbox.received if one.path == "/alive" and one.at > since]
-
-
 def messages(inbox, since):
-    hooks = [one.body for one in inbox.received if one.path == "/hook" and one.at > since]
-    return [f"{alert['labels']['host']} {alert['status']}" for hook in hooks for alert in hook["alerts"]]
+    return [f"{alert['labels']['host']} {alert['status']}" for alert in sent_alerts(inbox, since)]
 
 
 def test_each_outage_sends_one_alert_and_one_resolution(watchers, inbox):
     began = time.monotonic()
     for name in ("node1", "node3"):
         watchers[name].stop()
-        wait_for(lambda name=name: f"{name} firing" in messages(inbox, began))
+        wait_for("the alert", lambda name=name: f"{name} firing" in messages(inbox, began), 300)
         time.sleep(25)
         call_in(NAMESPACE, watchers[name].start)
         time.sleep(ECHO)
@@ -90,11 +79,11 @@ def test_a_silence_on_one_host_holds_on_all_and_leaves_the_heartbeat_alone(watch
         return subprocess.run(argv, capture_output=True, text=True, check=True).stdout
 
     silence = amtool("node2", "silence", "add", "alertname=host-down", "--duration=2d", "--comment=ordered").strip()
-    wait_for(lambda: silence in amtool("node1", "silence", "query") and silence in amtool("node3", "silence", "query"))
+    wait_for("the silence", lambda: all(silence in amtool(one, "silence", "query") for one in ("node1", "node3")), 300)
     watchers["node2"].stop()
     began = time.monotonic()
-    wait_for(lambda: "host-down" in amtool("node1", "alert", "query", "--silenced"))
-    wait_for(lambda: len(heartbeats(inbox, began)) >= 2)
+    wait_for("the silenced alert", lambda: "host-down" in amtool("node1", "alert", "query", "--silenced"), 300)
+    wait_for("two heartbeats", lambda: len(heartbeats(inbox, began)) >= 2, 300)
     assert not messages(inbox, began)
     amtool("node1", "silence", "expire", silence)
-    wait_for(lambda: "node2 firing" in messages(inbox, began))
+    wait_for("the alert", lambda: "node2 firing" in messages(inbox, began), 300)

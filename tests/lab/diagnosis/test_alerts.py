@@ -1,4 +1,7 @@
-"""Faults that are made on purpose become messages; a healthy cluster is silent. MESHCTL_ROUNDS: rolling reboots."""
+"""The hosts examine the cluster by themselves. Faults become messages, and a healthy cluster is silent.
+
+MESHCTL_ROUNDS is the number of rolling reboots.
+"""
 
 import json
 import os
@@ -7,28 +10,30 @@ from pathlib import Path
 
 import pytest
 
+from meshctl.agent.examination import FILE, UNIT
 from meshctl.lab.hosts.cgroups import host_cgroup
-from meshctl.lab.names import lab_namespace
-from meshctl.lab.network.netns import call_in
 from meshctl.roles.monitoring.files import SERVICES, unit
-from tests.fakes.inbox import Inbox
+from meshctl.topology import load
+from tests.lab.advice import doctor
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.diagnosis.messages import WITHIN, awaited, query, told, wait_for_calm
-from tests.lab.guests import launch_containers
-from tests.lab.healing.outages import NODES, restored, taken_over, without_power
+from tests.lab.diagnosis.examinations import cpu_shares, result
+from tests.lab.diagnosis.messages import WITHIN, awaited, heartbeats, query, sent_alerts, told, wait_for_calm
+from tests.lab.guests import launch_containers, wait_for
+from tests.lab.healing.outages import restored, taken_over
 from tests.lab.maintenance.reboots import reboot
+from tests.lab.steps import CONTROLLER, NODES, open_inbox, without_power, write_triangle
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-HERE = "172.31.0.254"
 SECTION = f"""
 monitoring:
-  mail: {{to: me@example.net, server: {HERE}, port: 25, tls: none, secret: token}}
-  ntfy: {{url: "http://{HERE}/topic", secret: token}}
-  matrix: {{url: "http://{HERE}", room: "!room:example.net", secret: token}}
+  mail: {{to: me@example.net, server: {CONTROLLER}, port: 25, tls: none, secret: token}}
+  ntfy: {{url: "http://{CONTROLLER}/topic", secret: token}}
+  matrix: {{url: "http://{CONTROLLER}", room: "!room:example.net", secret: token}}
   webhook: {{url_file: hook}}
-  prometheus: http://{HERE}/api/v1/write
+  heartbeat: {{url: "http://{CONTROLLER}/alive"}}
+  prometheus: http://{CONTROLLER}/api/v1/write
 """
 SLOW_MAIL = 6
 """The seconds before the mail server greets. The next host must not send the same mail meanwhile."""
@@ -36,6 +41,8 @@ STALE = "time() - timestamp(meshctl_ceph_placement_groups) > 90"
 """What a Prometheus saw before its host went down."""
 OSPF = "vtysh -c configure -c '{}' -c '{}'"
 AVOID = "max-metric router-lsa administrative"
+LOSSY_CABLE = "table netdev loss { chain in { type filter hook ingress device eth1 priority -500; %s; }; }\n"
+LOSSY_CABLE %= "icmp type echo-request numgen random mod 100 < 20 drop"
 
 
 def stopped(name):
@@ -70,24 +77,43 @@ FAULTS = {
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    topology = tmp_path_factory.mktemp("alerts") / "my.yaml"
-    topology.write_text((ROOT / TRIANGLE).read_text() + SECTION)
-    topology.with_name("token").write_text("s3cret\n")
-    topology.with_name("hook").write_text(f"http://{HERE}/hook\n")
-    yield from running_lab(f"alert{os.getpid()}", topology=str(topology))
+    directory = tmp_path_factory.mktemp("alerts")
+    (directory / "token").write_text("s3cret\n")
+    (directory / "hook").write_text(f"http://{CONTROLLER}/hook\n")
+    yield from running_lab(f"alert{os.getpid()}", topology=write_triangle(directory, SECTION))
 
 
 @pytest.fixture(scope="module")
 def inbox(lab):
-    with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25), SLOW_MAIL)) as made:
+    with open_inbox(lab, SLOW_MAIL) as made:
         assert lab.bootstrap()["ok"]
         launch_containers(lab, **{f"on-{node}": f"--target {node}" for node in NODES})
         yield made
 
 
+def next_result(lab, node="node2"):
+    before = result(lab, node)
+    return wait_for("a new result", lambda: (found := result(lab, node)) != before and found, 240)
+
+
+def notes(lab):
+    return [note["issue"] for note in doctor(lab, 60)["notes"]]
+
+
+def summaries(inbox, since):
+    return [alert["annotations"]["summary"] for alert in sent_alerts(inbox, since) if alert["status"] == "firing"]
+
+
+def test_every_host_has_the_result_from_which_the_page_is_rendered(lab, inbox):
+    wait_for("the first result", lambda: all(result(lab, node) for node in NODES), 180)
+    found = result(lab, "node3")
+    assert (found.examiner, found.verdict, found.faults) == ("node1", "healthy", ())
+    assert "triangle is healthy" in found.page(load(lab.topology))
+
+
 def test_a_test_message_leaves_every_host_by_every_channel(lab, inbox):
     assert lab.bootstrap()["changed"] == 0
-    assert len(lab.report("alerts", "test", lab.topology)["messages"]) == 12
+    assert len(lab.report("alerts", "test", lab.topology)["messages"]) == 15
     assert [one.secret for one in inbox.received].count("s3cret") == 9
     assert lab.there("node1", "systemctl is-enabled prometheus prometheus-node-exporter").stdout.count("disabled") == 2
 
@@ -95,12 +121,14 @@ def test_a_test_message_leaves_every_host_by_every_channel(lab, inbox):
 def test_a_healthy_cluster_is_watched_cheaply(lab, inbox):
     groups = [host_cgroup(lab.name, "node2") / "payload/system.slice" / unit(name) for name in SERVICES[:4]]
     wait_for_calm(lab)
-    before = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
-    time.sleep(60)  # the time that is measured
-    after = [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
+    began, before = time.monotonic(), [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
+    examining = cpu_shares(lab)
+    seconds, after = time.monotonic() - began, [int((one / "cpu.stat").read_text().split()[1]) for one in groups]
     pages = [Path("/proc", (one / "cgroup.procs").read_text().split()[0], "statm").read_text() for one in groups]
     megabytes = sum(int(one.split()[1]) for one in pages) * os.sysconf("SC_PAGE_SIZE") / 1e6
-    print(f"% of a core: {[round((b - a) / 6e5, 2) for a, b in zip(before, after, strict=True)]}, {megabytes:.0f} MB")
+    watching = [round((b - a) / 1e4 / seconds, 2) for a, b in zip(before, after, strict=True)]
+    print(f"% of a core: {watching} for the services, {examining} for the examinations; {megabytes:.0f} MB")
+    assert sum(examining) / len(examining) <= 3
     assert megabytes < 300
     assert told(inbox, 0).keys() <= {"test"}
     assert any(one.path == "/api/v1/write" for one in inbox.received)
@@ -129,14 +157,37 @@ def test_each_fault_is_told_and_so_is_its_end(lab, inbox, kind):
     wait_until_healthy(lab, 120)
 
 
-def test_a_host_that_is_down_is_one_message(lab, inbox):
+def test_faults_that_only_doctor_knew_become_alerts(lab, inbox):
+    wait_for_calm(lab)
+    began = time.monotonic()
+    lab.ssh("node1", "nft -f -", given=LOSSY_CABLE)
+    lab.ssh("node3", "systemd-run -q sh -c 'sleep 1; ip link set eth0 down'")
+    try:
+        for words in ("lan-port-dead on node3: node3 runs", "node1:eth1 <-> node2:eth2 loses packets"):
+            wait_for(words, lambda words=words: any(words in summary for summary in summaries(inbox, began)), 240)
+            print(f"{words}: {time.monotonic() - began:.0f} s")
+    finally:
+        lab.ssh("node1", "nft delete table netdev loss")
+        lab.ssh("node1", "ssh -F /usr/local/lib/meshctl/timers/ssh_config node3 ip link set eth0 up")
+    assert len(summaries(inbox, began)) == 2
+
+
+def result_after_boot(lab, node):
+    return lab.there(node, "true").returncode == 0 and result(lab, node)
+
+
+def test_a_host_that_is_down_is_one_message_and_another_host_examines(lab, inbox):
     launch_containers(lab, web="--target node1")
     wait_for_calm(lab)
     time.sleep(30)  # until the exporter has looked, and Prometheus has asked it
     with without_power(lab, "node1"):
         began = time.monotonic()
         print(awaited(inbox, began, ["host-down"]))
+        wait_for("the next examiner", lambda: result(lab, "node3").examiner == "node2", 240)
+        assert list(result(lab, "node3").unreachable) == ["node1"]
+        wait_for("a heartbeat", lambda: heartbeats(inbox, began), 120)
         taken_over(lab, "node1")
+    wait_for("a result on node1", lambda: (found := result_after_boot(lab, "node1")) and not found.unreachable, 240)
     restored(lab, "node1")
     wait_for_calm(lab)
     mails = [one.body["Subject"] for one in inbox.received if one.path == "mail" and one.at > began]
@@ -156,7 +207,45 @@ def test_reboots_are_no_message(lab, inbox):
         print(f"{left} rounds left", flush=True)
 
 
+def test_a_second_bootstrap_changes_nothing_unless_an_examiner_is_missing(lab, inbox):
+    wait_for("a healthy cluster", lambda: result(lab, "node2").verdict == "healthy", 600)
+    assert lab.bootstrap()["changed"] == 0
+    for node in NODES:
+        lab.ssh(node, f"systemctl stop {UNIT} && touch -d -1hour {FILE} /etc/systemd/system/{UNIT}")
+    assert "examination-overdue" in notes(lab)
+    for node in NODES:
+        lab.ssh(node, f"rm {FILE} /etc/systemd/system/{UNIT}")
+    assert "examiner-missing" in notes(lab)
+    assert lab.bootstrap()["changed"] > 0
+    next_result(lab)
+
+
+def test_an_examination_does_not_start_a_stopped_incus(lab, inbox):
+    lab.ssh("node3", "incus delete -f on-node3")
+    lab.ssh("node3", "systemctl kill --kill-who=main -s KILL incus; systemctl stop incus.service")
+    try:
+        next_result(lab)
+        assert next_result(lab).layers["incus"].nodes["node3"].state == "broken"
+        assert lab.there("node3", "systemctl is-active incus.service").returncode
+    finally:
+        lab.ssh("node3", "systemctl start incus.service")
+
+
+def test_a_nearly_full_disk_of_an_instance_is_a_note_and_an_alert(lab, inbox):
+    began = time.monotonic()
+    launch_containers(lab, filled="--target node1 -d root,size=200MiB")
+    lab.ssh(
+        "node1",
+        "! dd if=/dev/zero of=$(echo /var/lib/incus/storage-pools/*/containers/filled)/rootfs/fill bs=1M count=300",
+    )
+    summary = "a file system of the instance filled is nearly full"
+    wait_for("the alert", lambda: summary in summaries(inbox, began), 300)
+    assert "instance-disk-full" in notes(lab)
+    lab.ssh("node1", "incus delete -f filled")
+
+
 def test_without_the_section_nothing_is_left(lab, inbox):
+    wait_for_calm(lab)
     began = time.monotonic()
     lab.ok("bootstrap", TRIANGLE, "--yes")
     lab.ssh("node2", "! ss -Hltn | grep :948 && ! ls -d /var/lib/meshctl-* && ! ls /usr/local/lib/meshctl/monitoring")

@@ -4,10 +4,7 @@ import asyncio
 import json
 import os
 import re
-import signal
 import subprocess
-import sys
-import time
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,8 +17,10 @@ from meshctl.lab.names import host_namespace, lab_namespace
 from meshctl.lab.plan import LabPlan
 from meshctl.topology import load
 from tests.lab import routing
-from tests.lab.conftest import ROOT, TRIANGLE, Lab
+from tests.lab.conftest import Lab
 from tests.lab.diagnosis.certifying import WISHES, certify, failed, failures
+from tests.lab.guests import wait_for
+from tests.lab.steps import process, write_triangle
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -32,8 +31,7 @@ THERE, BACK = "node1:eth1 → node2:eth2", "node2:eth2 → node1:eth1"
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """Hosts that route and do nothing else."""
-    file = tmp_path_factory.mktemp("certify") / "triangle.yaml"
-    file.write_text(Path(ROOT, TRIANGLE).read_text() + WISHES)
+    file = Path(write_triangle(tmp_path_factory.mktemp("certify"), WISHES))
     made = Lab(f"ce{os.getpid()}", str(file))
     try:
         asyncio.run(running.up(load(file), name=made.name))
@@ -157,29 +155,15 @@ def test_one_direction_is_dead(lab: Lab) -> None:
     assert report["failover"][2]["down"] is None
 
 
-def test_killed_in_the_middle_of_a_cut(lab: Lab, tmp_path: Path) -> None:
+def test_killed_in_the_middle_of_a_cut(lab: Lab) -> None:
     """The host itself puts everything back; here its timer is told not to wait."""
-    command = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "certify", lab.topology, "--failover", "--yes"]
-    said = tmp_path / "said"
-    with (
-        said.open("w") as output,
-        subprocess.Popen(command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as run,
-    ):
-        try:
-            deadline = time.monotonic() + 600
-            while nic_is_up(lab):
-                assert run.poll() is None, f"it ended without a cut: {said.read_text()}"
-                assert time.monotonic() < deadline, f"no cut yet: {said.read_text()}"
-                time.sleep(0.05)
-        finally:
-            run.send_signal(signal.SIGKILL)
+    with process(lab, "certify", lab.topology, "--failover", "--yes") as run:
+        wait_for("the cut", lambda: run.poll() is not None or not nic_is_up(lab), 600, pause=0.05)
+        assert run.poll() is None, "certify has ended without a cut"
     for node, nic in (("node1", "eth1"), ("node2", "eth2")):
         assert f"meshctl-recable-{nic}.timer" in lab.ssh(node, "systemctl list-timers --no-legend 'meshctl-recable-*'")
         lab.ssh(node, f"systemctl start meshctl-recable-{nic}.service")
-    deadline = time.monotonic() + 30  # a unit has started when its shell has, and not when that is done
-    while not nic_is_up(lab):
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
+    wait_for("the NIC", lambda: nic_is_up(lab), 30)  # A unit counts as started before its shell has finished.
     asyncio.run(routing.route(lab.name, Path(lab.topology)))
     assert "ip ospf cost" not in lab.ssh("node1", "vtysh -c 'show running-config'")
 

@@ -89,15 +89,6 @@ def test_disks_in_use_are_left_alone_and_pools_measured(lab: Lab, smaller: str) 
     assert lab.report("bootstrap", smaller, "--yes")["changed"] == 0
 
 
-def test_plan_says_that_a_storage_pool_keeps_its_source(lab: Lab, smaller: str, tmp_path: Path) -> None:
-    later = tmp_path / "later.yaml"
-    later.write_text(Path(smaller).read_text().replace("/srv/fast", "/srv/other"))
-    done = lab.call("plan", str(later))
-    assert done.returncode == 4, done.stdout + done.stderr
-    said = "the storage pool fast is on /srv/fast, which can't be changed to /srv/other"
-    assert said in " ".join((done.stdout + done.stderr).split())
-
-
 def test_plan_says_what_an_added_disk_moves(lab: Lab, larger: str) -> None:
     lab.ssh("node1", "rados --pool incus bench 3 write --no-cleanup")
     changes = json.loads(lab.call("--output", "json", "plan", larger).stdout)["changes"]

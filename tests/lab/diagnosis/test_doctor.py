@@ -1,16 +1,22 @@
-"""Each known issue is made on purpose on a running cluster, recognised, and fixed by what doctor says."""
+"""`doctor` recognises each known issue on a running cluster, and its fix works.
 
+While daemons hang, the other commands end by their deadlines and name the silent hosts.
+"""
+
+import re
 from dataclasses import dataclass
-from typing import Any
 
 import pytest
 
-from tests.lab.advice import follow
-from tests.lab.conftest import Lab
-from tests.lab.diagnosis.doctor_reports import healthy, until
+from tests.lab.advice import doctor, follow, wait_for_doctor
+from tests.lab.failing import failing, stopped
+from tests.lab.guests import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+LONGEST = 400
+"""Seconds for any command: more than twice a gate's deadline, for a machine that does much else."""
+MAIN_PROCESS = ("systemctl", "show", "--property=MainPID", "--value", "incus")
 STALE = """
 set -e
 cd /root; rm -f stale.db
@@ -32,129 +38,77 @@ CHRONY = "/etc/chrony/conf.d/meshctl.conf"
 
 @dataclass(frozen=True)
 class Issue:
-    """How to make an issue and how to fix it: shell commands on a host each."""
+    """The commands `make` and `undo` run on `host`. `evidence` is a part of what `doctor` must say."""
 
     name: str
-    host: str
-    """The host that doctor names; empty for whichever."""
-    make: tuple[tuple[str, str], ...]
-    fix: tuple[tuple[str, str], ...]
     evidence: str
-    """A part of it."""
+    host: str
+    make: str
+    undo: str
+    names_host: bool = True
+
+    def find(self, report):
+        return find_issue(report, self.name, self.host if self.names_host else "", self.evidence)
 
 
-def ospf(*lines: str) -> str:
-    return "vtysh -c 'configure terminal' " + " ".join(f"-c '{line}'" for line in lines)
+def find_issue(report, name, host, evidence):
+    """Return the matching issue of a report, or None. An empty `host` matches any host."""
+    found = (one for one in report["issues"] if one["issue"] == name and host in {"", one["host"]})
+    return next((one for one in found if evidence in one["evidence"]), None)
 
+
+def ospf(section, line):
+    return f"vtysh -c 'configure terminal' -c '{section}' -c '{line}'"
+
+
+def changed(command, wrong, right):
+    """Return a command with the wrong value, and with the right one."""
+    return command.format(wrong), command.format(right)
+
+
+MTU = "ip link set eth1 mtu {} && vtysh -c 'clear ip ospf neighbor 10.50.1.2'"
+ROUTER_ID = ospf("router ospf", "ospf router-id {}") + " && vtysh -c 'clear ip ospf process'"
+MAX_METRIC = ospf("router ospf", "{}max-metric router-lsa administrative")
+COST = changed(ospf("interface eth2", "{}"), "ip ospf cost 5000", "no ip ospf cost")
+SKEW = (
+    f"cp {CHRONY} /root/ && sed -i '/^peer/s/$/ offset 0.3/' {CHRONY} && systemctl restart chrony",
+    f"cp /root/meshctl.conf {CHRONY} && systemctl restart chrony",
+)
+SYSTEM_ID = "ovs-vsctl set open . external_ids:system-id={}"
+OLD_CHASSIS = (
+    f"{SBCTL} chassis-add old-node2 geneve 10.50.1.92 -- set Chassis old-node2 hostname=node2",
+    f"{SBCTL} chassis-del old-node2",
+)
+TUNNEL = changed("ovs-vsctl set open . external_ids:ovn-encap-ip={}", "192.168.11.1", "10.50.1.1")
+NOOUT = changed("ceph osd {}-group noout node2", "set", "unset")
+OSD = "$(ls /var/lib/ceph/osd | cut -d- -f2)"
+RENAMED = (
+    "hostname x; systemctl restart 'ceph-osd@*'; sleep 5; hostname node3",
+    f"ceph osd crush move osd.{OSD} host=node3 root=default",
+)
+NEARFULL = changed("ceph osd set-nearfull-ratio {}", 0.0001, 0.85)
+EVACUATED = changed("incus cluster {} node2 --force -q", "evacuate", "restore")
+DEAD_RESOLVER = ("echo nameserver 172.31.0.99 >/etc/resolv.conf", "rm /etc/resolv.conf")
+PENDING = changed("mkdir -p /var/lib/meshctl/rollback && {} /var/lib/meshctl/rollback/pending", "touch", "rm")
 
 ISSUES = (
-    Issue(
-        "unequal-mtu",
-        "node1",
-        (("node1", "ip link set eth1 mtu 1400 && vtysh -c 'clear ip ospf neighbor 10.50.1.2'"),),
-        (("node1", "ip link set eth1 mtu 1500 && vtysh -c 'clear ip ospf neighbor 10.50.1.2'"),),
-        "ExStart and is stuck",
-    ),
-    Issue(
-        "duplicate-router-id",
-        "node3",
-        (("node3", ospf("router ospf", "ospf router-id 10.50.1.1") + " && vtysh -c 'clear ip ospf process'"),),
-        (("node3", ospf("router ospf", "ospf router-id 10.50.1.3") + " && vtysh -c 'clear ip ospf process'"),),
-        "the OSPF router id is 10.50.1.1",
-    ),
-    Issue(
-        "traffic-kept-away",
-        "node2",
-        (("node2", ospf("router ospf", "max-metric router-lsa administrative")),),
-        (("node2", ospf("router ospf", "no max-metric router-lsa administrative")),),
-        "max-metric",
-    ),
-    Issue(
-        "traffic-kept-away",
-        "node1",
-        (("node1", ospf("interface eth2", "ip ospf cost 5000")),),
-        (("node1", ospf("interface eth2", "no ip ospf cost")),),
-        "a raised cost on eth2",
-    ),
-    Issue(
-        "clock-skew",
-        "node2",
-        (("node2", f"cp {CHRONY} /root/ && sed -i '/^peer/s/$/ offset 0.3/' {CHRONY} && systemctl restart chrony"),),
-        (("node2", f"cp /root/{CHRONY.rpartition('/')[2]} {CHRONY} && systemctl restart chrony"),),
-        "chronyd estimates that node2's clock is off by",
-    ),
-    Issue("stale-raft-member", "", (("node3", STALE),), (("node1", KICK),), "10.50.1.3:7644 is not a host"),
-    Issue(
-        "chassis-twice",
-        "node3",
-        (("node3", "ovs-vsctl set open . external_ids:system-id=old-node3"),),
-        (("node3", "ovs-vsctl set open . external_ids:system-id=node3"),),
-        "the system-id is old-node3",
-    ),
-    Issue(
-        "chassis-twice",
-        "",
-        (("node1", f"{SBCTL} chassis-add old-node2 geneve 10.50.1.92 -- set Chassis old-node2 hostname=node2"),),
-        (("node1", f"{SBCTL} chassis-del old-node2"),),
-        "the chassis old-node2",
-    ),
-    Issue(
-        "wrong-encapsulation-address",
-        "node1",
-        (("node1", "ovs-vsctl set open . external_ids:ovn-encap-ip=192.168.11.1"),),
-        (("node1", "ovs-vsctl set open . external_ids:ovn-encap-ip=10.50.1.1"),),
-        "the tunnel address is 192.168.11.1",
-    ),
-    Issue(
-        "flag-left-behind",
-        "",
-        (("node1", "ceph osd set-group noout node2"),),
-        (("node1", "ceph osd unset-group noout node2"),),
-        "noout is set on node2",
-    ),
-    Issue("paused-ceph", "", (("node1", "ceph osd pause"),), (("node1", "ceph osd unpause"),), "pauserd and pausewr"),
-    Issue(
-        "osd-of-no-host",
-        "node3",
-        (("node3", "hostname x; systemctl restart 'ceph-osd@*'; sleep 5; hostname node3"),),
-        (("node3", "ceph osd crush move osd.$(ls /var/lib/ceph/osd | cut -d- -f2) host=node3 root=default"),),
-        "under the host x",
-    ),
-    Issue(
-        "stopped-osd",
-        "node1",
-        (("node1", "systemctl stop 'ceph-osd@*'"),),
-        (("node1", "systemctl start ceph-osd@$(ls /var/lib/ceph/osd | cut -d- -f2)"),),
-        "is not running",
-    ),
-    Issue(
-        "full-osd",
-        "",
-        (("node1", "ceph osd set-nearfull-ratio 0.0001"),),
-        (("node1", "ceph osd set-nearfull-ratio 0.85"),),
-        "OSD_NEARFULL",
-    ),
-    Issue(
-        "evacuated-member",
-        "node2",
-        (("node2", "incus cluster evacuate node2 --force -q"),),
-        (("node2", "incus cluster restore node2 --force -q"),),
-        "as Evacuated",
-    ),
-    Issue(
-        "dns-stalls",
-        "node2",
-        (("node2", "echo nameserver 172.31.0.99 >/etc/resolv.conf"),),
-        (("node2", "rm /etc/resolv.conf"),),
-        "172.31.0.99",
-    ),
-    Issue(
-        "unconfirmed-network-change",
-        "node3",
-        (("node3", "mkdir -p /var/lib/meshctl/rollback && touch /var/lib/meshctl/rollback/pending"),),
-        (("node3", "rm /var/lib/meshctl/rollback/pending"),),
-        "rollback/pending",
-    ),
+    Issue("unequal-mtu", "ExStart and is stuck", "node1", *changed(MTU, 1400, 1500)),
+    Issue("duplicate-router-id", "OSPF router id is 10.50.1.1", "node3", *changed(ROUTER_ID, "10.50.1.1", "10.50.1.3")),
+    Issue("traffic-kept-away", "max-metric", "node2", *changed(MAX_METRIC, "", "no ")),
+    Issue("traffic-kept-away", "a raised cost on eth2", "node1", *COST),
+    Issue("clock-skew", "chronyd estimates that node2's clock is off by", "node2", *SKEW),
+    Issue("stale-raft-member", "10.50.1.3:7644 is not a host", "node3", STALE, KICK, names_host=False),
+    Issue("chassis-twice", "the system-id is old-node3", "node3", *changed(SYSTEM_ID, "old-node3", "node3")),
+    Issue("chassis-twice", "the chassis old-node2", "node1", *OLD_CHASSIS, names_host=False),
+    Issue("wrong-encapsulation-address", "the tunnel address is 192.168.11.1", "node1", *TUNNEL),
+    Issue("flag-left-behind", "noout is set on node2", "node1", *NOOUT, names_host=False),
+    Issue("paused-ceph", "pauserd and pausewr", "node1", "ceph osd pause", "ceph osd unpause", names_host=False),
+    Issue("osd-of-no-host", "under the host x", "node3", *RENAMED),
+    Issue("stopped-osd", "is not running", "node1", "systemctl stop 'ceph-osd@*'", f"systemctl start ceph-osd@{OSD}"),
+    Issue("full-osd", "OSD_NEARFULL", "node1", *NEARFULL, names_host=False),
+    Issue("evacuated-member", "as Evacuated", "node2", *EVACUATED),
+    Issue("dns-stalls", "172.31.0.99", "node2", *DEAD_RESOLVER),
+    Issue("unconfirmed-network-change", "rollback/pending", "node3", *PENDING),
 )
 
 DISRUPTIVE = {"unequal-mtu", "duplicate-router-id", "evacuated-member", "stopped-osd"}
@@ -162,80 +116,122 @@ NOT_FOLLOWED = {"clock-skew", "full-osd", "dns-stalls", "unconfirmed-network-cha
 """The lab's hosts cannot set the clock, two fixes have no command, and test_deadman.py has a real pending change."""
 
 
-def on(lab: Lab, *commands: tuple[str, str]) -> None:
-    """All commands, each host's in one go, the later ones also when an earlier one fails."""
+def run_all(lab, commands):
+    """Run pairs of a host and a command in one login for each host, even if some of them fail."""
     for host in sorted({node for node, _ in commands}):
         tries = [f"( {command}\n) || bad=1" for node, command in commands if node == host]
         lab.ssh(host, "\n".join(["bad=0", *tries, "exit $bad"]))
 
 
-def finds(report: dict[str, Any], name: str, host: str, evidence: str) -> bool:
-    found = (one for one in report["issues"] if one["issue"] == name and host in {"", one["host"]})
-    return any(evidence in one["evidence"] for one in found)
+def wait_for_issue(lab, name, host, evidence):
+    return wait_for(name, lambda: find_issue(doctor(lab, 60), name, host, evidence), 120)
 
 
-def recognised(report: dict[str, Any], issue: Issue) -> bool:
-    return finds(report, issue.name, issue.host, issue.evidence)
+def wait_for_no_issue(lab):
+    """Ceph's warnings about slow heartbeats outlast the faults, so the cluster need not be healthy yet."""
+    wait_for_doctor(lab, lambda report: not report["issues"])
 
 
-def test_a_healthy_cluster_has_no_issue_and_survives_any_host(cluster: Lab) -> None:
-    report = until(cluster, healthy)
+def test_a_healthy_cluster_has_no_issue_and_survives_any_host(cluster):
+    report = wait_for_doctor(cluster)
     margin = report["margin"]
     assert margin["hosts"] == 1
     assert [node["may_fail"] for node in margin["nodes"].values()] == [True] * 3
     assert [cable["may_fail"] for cable in margin["cables"].values()] == [True] * 3
 
 
-def test_many_issues_at_once(cluster: Lab) -> None:
+@pytest.mark.parametrize(
+    ("daemon", "nodes", "gate"),
+    [
+        ("ceph-mon", ("node2", "node3"), "ceph_mon"),
+        ("ovsdb-server", ("node2", "node3"), "ovn"),
+        ("incusd", ("node1", "node2"), "incus"),
+        ("zebra", ("node2", "node3"), "frr"),
+    ],
+)
+def test_looking_ends_and_names_who_is_silent(cluster, daemon, nodes, gate):
+    with stopped(cluster, nodes, daemon):
+        verified = cluster.call("verify", cluster.topology, timeout=LONGEST)
+        planned = cluster.call("plan", cluster.topology, timeout=LONGEST)
+    assert verified.returncode == 4, verified.stdout + verified.stderr
+    for node in nodes:
+        assert re.search(rf"^.*{gate}.verify on .*{node}", verified.stdout, re.MULTILINE), verified.stdout
+    assert planned.returncode in {0, 2, 4}, planned.stdout + planned.stderr
+    assert "defect" not in verified.stderr + planned.stderr
+
+
+def test_bootstrap_without_a_quorum_ends_and_names_the_silent(cluster):
+    with stopped(cluster, ("node2", "node3"), "ceph-mon"):
+        failed = failing(cluster)
+    assert "waited 60 s for a quorum of monitors" in failed.said, failed.said
+    assert re.search(r"node2: .*timed out.*ceph-mon@node2.* is active", failed.said), failed.said
+    assert failed.done("frr", "ovn", "incus"), failed.states
+
+
+def test_an_incus_that_ends_while_it_waits_for_its_cluster_is_started_again(cluster):
+    with stopped(cluster, ("node2", "node3"), "incusd"):
+        kill_incus(cluster, "node1")
+        assert cluster.there("node1", "systemctl", "is-active", "incus").stdout == "activating\n"
+        kill_incus(cluster, "node1")
+
+
+def kill_incus(lab, node):
+    """End Incus' main process, and wait for the next one. The package's unit starts it after ten minutes."""
+    before = lab.ssh(node, *MAIN_PROCESS)
+    lab.ssh(node, "systemctl", "kill", "--kill-whom=main", "--signal=KILL", "incus")
+    wait_for("a new Incus", lambda: lab.ssh(node, *MAIN_PROCESS) not in {before, "0\n"}, 60)
+
+
+def test_the_hangs_leave_nothing_behind(cluster):
+    assert cluster.ok("verify", cluster.topology, "--wait", "120", timeout=LONGEST)
+    assert cluster.bootstrap()["ok"]
+    assert cluster.bootstrap()["changed"] == 0
+
+
+def test_many_issues_at_once(cluster):
     """Those that leave the layers below alone: each is recognised among all others."""
     together = [issue for issue in ISSUES if issue.name not in DISRUPTIVE]
     try:
-        on(cluster, *(step for issue in together for step in issue.make))
-        until(cluster, lambda report: all(recognised(report, issue) for issue in together))
-        until(cluster, margin_is_gone)
+        run_all(cluster, [(issue.host, issue.make) for issue in together])
+        wait_for_doctor(cluster, lambda report: all(issue.find(report) for issue in together))
+        wait_for_doctor(cluster, margin_is_gone)
     finally:
-        on(cluster, *(step for issue in together for step in issue.fix))
-    until(cluster, lambda report: not report["issues"])
+        run_all(cluster, [(issue.host, issue.undo) for issue in together])
+    wait_for_no_issue(cluster)
 
 
-def margin_is_gone(report: dict[str, Any]) -> bool:
+def margin_is_gone(report):
     """With a fourth voter that is dead, nobody may fail any more."""
     reasons = [reason for node in report["margin"]["nodes"].values() for reason in node["reasons"]]
     wanted = {"about": "OVN's southbound database", "text": "2 of 4 voters would be left, 3 are needed"}
-    return bool(report["margin"]["hosts"] == 0 and wanted in reasons)
+    return report["margin"]["hosts"] == 0 and wanted in reasons
 
 
 @pytest.mark.parametrize("issue", [one for one in ISSUES if one.name not in NOT_FOLLOWED], ids=lambda one: one.name)
-def test_the_printed_fix_ends_the_issue(cluster: Lab, issue: Issue) -> None:
-    on(cluster, *issue.make)
+def test_the_printed_fix_ends_the_issue(cluster, issue):
+    cluster.ssh(issue.host, issue.make)
     try:
-        report = until(cluster, lambda report: recognised(report, issue))
-        found = next(one for one in report["issues"] if recognised({"issues": [one]}, issue))
+        found = issue.find(wait_for_doctor(cluster, issue.find))
         follow(cluster, found["host"], found["fix"].partition(" If it stops again")[0])
-        until(cluster, lambda report: not report["issues"])
+        wait_for_no_issue(cluster)
     except AssertionError:
-        on(cluster, *issue.fix)
+        cluster.ssh(issue.host, issue.undo)
         raise
 
 
-def test_certificate_about_to_expire(cluster: Lab) -> None:
+def test_certificate_about_to_expire(cluster):
     shorten = "openssl x509 -in cert.pem -CA ca.pem -CAkey authority.pem -set_serial 1 -days 5 -out short"
     cluster.ssh("node2", f"cd /etc/ovn/pki && {shorten} && mv short cert.pem")
-    report = until(
-        cluster,
-        lambda report: finds(report, "certificate-expiring", "node2", "/etc/ovn/pki/cert.pem expires in 4 days"),
-    )
-    follow(cluster, "node2", report["issues"][0]["fix"])
-    until(cluster, lambda report: not report["issues"])
+    found = wait_for_issue(cluster, "certificate-expiring", "node2", "/etc/ovn/pki/cert.pem expires in 4 days")
+    follow(cluster, "node2", found["fix"])
+    wait_for_no_issue(cluster)
 
 
-def test_half_joined_incus_member(cluster: Lab) -> None:
+def test_half_joined_incus_member(cluster):
     """Removed while its Incus is down: one that answers leaves the cluster whole."""
     cluster.ssh("node3", "systemctl stop incus.service incus.socket")
     cluster.ssh("node1", "incus cluster remove node3 --force --yes")
     cluster.ssh("node3", "systemctl --no-block start incus.socket incus.service")
-    report = until(
-        cluster, lambda report: finds(report, "half-joined-incus-member", "node3", "node1 does not list the host")
-    )
-    follow(cluster, "node3", next(one["fix"] for one in report["issues"] if one["issue"] == "half-joined-incus-member"))
-    until(cluster, lambda report: not report["issues"])  # Ceph still tells of the slow heartbeats of tests before
+    found = wait_for_issue(cluster, "half-joined-incus-member", "node3", "node1 does not list the host")
+    follow(cluster, "node3", found["fix"])
+    wait_for_no_issue(cluster)

@@ -1,102 +1,34 @@
 """Advice that names a command of Ceph, Incus or the system is run as printed, in the situation that it is for."""
 
 import json
-import os
 import re
-import subprocess
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from pyrage import x25519
 
 from meshctl.lab.names import lab_namespace, paths
 from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
-from tests.lab.advice import follow, refusal
+from tests.lab.advice import advised, follow, refusal
 from tests.lab.backup.windows import window
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import launch_containers, wait_for
+from tests.lab.nas import write_key
+from tests.lab.steps import CONTROLLER, NODES, TRIANGLE_TEXT, apply, hardware, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-TEXT = (ROOT / TRIANGLE).read_text() + "incus: {virtual_machines: false}\n"
+TEXT = TRIANGLE_TEXT + "incus: {virtual_machines: false}\n"
 TWO_DISKS = TEXT.replace("13, disks: [/dev/sdb", "13, disks: [/dev/sdb, /dev/sdc")
-PREFLIGHT = ("bootstrap", "--yes", "--only=preflight")
 DOCTOR = ("doctor", "--timeout=20")
-CONTROLLER = "172.31.0.254"
-
-
-def advised(lab, command, pattern):
-    """Wait until a meshctl command advises a command that matches the pattern, and return that."""
-    outputs = []
-
-    def find():
-        done = lab.call(command[0], lab.topology, *command[1:])
-        outputs[:] = [done.stdout + done.stderr]
-        return re.search(pattern, outputs[0])
-
-    try:
-        return wait_for(pattern, find, 90)[0]
-    except AssertionError as error:
-        raise AssertionError(f"{error}; the last output was:\n{outputs[0]}") from error
-
-
-class TestNewHosts:
-    @pytest.fixture(scope="class")
-    @classmethod
-    def lab(cls):
-        yield from running_lab(f"new{os.getpid()}", "--image", "bare")
-
-    @pytest.mark.parametrize(
-        ("cause", "pattern"),
-        [
-            ("hostname old; mkdir -p /var/lib/kubelet/pki", r"hostnamectl set-hostname \w+"),
-            ("dpkg -r --force-depends iproute2; apt-get update", "apt-get install iproute2"),
-        ],
-    )
-    def test_a_command_on_the_host(self, lab, cause, pattern):
-        lab.ssh("node3", cause)
-        lab.ssh("node3", advised(lab, PREFLIGHT, pattern), given="y\n")
-        lab.ok(*PREFLIGHT, "--", lab.topology)
-
-    def test_a_cloned_disk(self, lab):
-        machine = lab.ssh("node1", "cat /etc/machine-id")
-        lab.ssh("node2", "mkdir -p /var/lib/dbus; cd /var/lib/dbus; rm -f machine-id")
-        lab.ssh("node2", "tee /etc/machine-id /var/lib/dbus/machine-id", given=machine)  # Debian's installer has both.
-        lab.ssh("node2", advised(lab, PREFLIGHT, r"rm [\w/ -]+ && systemd-machine-id-setup"))
-        lab.ok(*PREFLIGHT, "--", lab.topology)
-
-    def test_a_state_directory_that_others_can_read(self, lab):
-        state = paths(lab.name).state
-        next((file.parent for file in state.rglob("known_hosts")), state).chmod(0o755)
-        subprocess.run(["sh", "-ec", advised(lab, PREFLIGHT, r"chmod go= [\w/-]+")], check=True)
-        lab.ok(*PREFLIGHT, "--", lab.topology)
-
-    def test_a_package_conflict(self, lab):
-        control = "Package: router\nVersion: 1\nArchitecture: all\nMaintainer: me\nDescription: test\nConflicts: frr\n"
-        lab.ssh("node1", "mkdir -p router/DEBIAN && cat >router/DEBIAN/control", given=control)
-        lab.ssh("node1", "dpkg-deb --build router && dpkg -i router.deb && apt-get update")
-        remove, explain = re.findall(r"apt-get .*?(?=\. |$)", refusal(lab)["advice"])
-        assert "Remv router" in lab.ssh("node1", explain)
-        lab.ssh("node1", remove, given="y\n")
-        lab.ok("bootstrap", lab.topology, "--yes", "--only", "wiring", "system")
-        assert lab.ssh("node1", "dpkg-query -W -f '${Status}' frr") == "install ok installed"
-
-    def test_a_reinstalled_host(self, lab):
-        lab.ok("lab", "renew", lab.topology, "node3")
-        subprocess.run(["sh", "-ec", advised(lab, PREFLIGHT, r"(for host in|mkdir -p) .*known_hosts")], check=True)
-        lab.ok(*PREFLIGHT, "--", lab.topology)
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     topology = tmp_path_factory.mktemp("remedies") / "my.yaml"
     topology.write_text(TWO_DISKS)
-    for lab in running_lab(f"man{os.getpid()}", topology=str(topology)):
-        assert lab.bootstrap()["ok"]
-        yield lab
+    yield from running_cluster("man", topology=str(topology))
 
 
 def wait_for_ceph(lab):
@@ -178,26 +110,23 @@ def test_a_missing_host_key(lab, node, suffix):
     assert problem["host"] == node
     follow(lab, node, problem["advice"])
     assert lab.bootstrap()["ok"]  # The gate of the timers logs in with the key.
-    Path(lab.topology).write_text(TWO_DISKS)
-    assert lab.bootstrap()["ok"]
+    assert apply(lab, TWO_DISKS)["ok"]
 
 
 def test_time_sources_that_are_offline(lab):
-    for node in ("node1", "node2", "node3"):
+    for node in NODES:
         lab.ssh(node, "systemctl restart chrony; chronyc offline")
     command = advised(lab, ("verify",), "chronyc online")
-    for node in ("node1", "node2", "node3"):
+    for node in NODES:
         lab.ssh(node, command)
     wait_until_healthy(lab, 180)
 
 
 def test_a_disk_that_incus_has_forgotten(lab, tmp_path):
-    identity, key, archives = x25519.Identity.generate(), tmp_path / "key", tmp_path / "archives"
-    key.touch(0o600)
-    key.write_text(f"{identity}\n")
+    key, archives = tmp_path / "key", tmp_path / "archives"
     archives.mkdir()
     launch_containers(lab, lost="--target node1")
-    lab.ok("backup", lab.topology, "--without=unmanaged", f"--to={identity.to_public()}", f"--out={archives}")
+    lab.ok("backup", lab.topology, "--without=unmanaged", f"--to={write_key(tmp_path)}", f"--out={archives}")
     lab.ssh("node1", "echo newer | incus file push -q - lost/root/note && incus stop lost")
     for table in ("instances", "storage_volumes"):
         lab.ssh("node1", f"incus admin sql global \"DELETE FROM {table} WHERE name = 'lost'\"")  # noqa: S608
@@ -225,7 +154,7 @@ def test_a_failed_disk_that_the_topology_no_longer_has(lab):
 
 
 def test_a_database_member_that_the_topology_no_longer_has(lab):
-    lab.ok("lab", "power-off", lab.topology, "node3")
+    hardware(lab, "power-off", "node3")
     Path(lab.topology).write_text("\n".join(line for line in TEXT.splitlines() if "node3" not in line))
     lab.ssh("node1", advised(lab, DOCTOR, r"incus admin cluster remove-raft-node [\d.:]+"), given="yes\n")
     wait_for("two members", lambda: "10.50.1.3" not in lab.ssh("node1", "incus admin cluster list-database"), 60)

@@ -1,58 +1,44 @@
 """For ten cells of the table of faults, `doctor`, the page and the alert name the same part within two minutes."""
 
 import html
-import json
 import os
 import time
 from types import SimpleNamespace
 
 import pytest
 
-from meshctl.lab.names import lab_namespace
-from meshctl.lab.network.netns import call_in
 from meshctl.topology import load
-from tests.fakes.inbox import Inbox
 from tests.faults.table import CELLS
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.diagnosis.messages import WITHIN, wait_for_calm
+from tests.lab.advice import doctor
+from tests.lab.conftest import running_lab
+from tests.lab.diagnosis.examinations import result
+from tests.lab.diagnosis.messages import WITHIN, sent_alerts, wait_for_calm
 from tests.lab.diagnosis.named_parts import NAMED_PARTS
-from tests.lab.diagnosis.results import result
 from tests.lab.guests import wait_for
-from tests.lab.healing.outages import NODES
+from tests.lab.steps import CONTROLLER, NODES, open_inbox, write_triangle
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-HERE = "172.31.0.254"
-SECTION = f"""
-monitoring:
-  webhook: {{url: "http://{HERE}/hook"}}
-"""
+SECTION = f'monitoring: {{webhook: {{url: "http://{CONTROLLER}/hook"}}}}\n'
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    topology = tmp_path_factory.mktemp("parts") / "my.yaml"
-    topology.write_text((ROOT / TRIANGLE).read_text() + SECTION)
-    yield from running_lab(f"parts{os.getpid()}", topology=str(topology))
+    yield from running_lab(f"parts{os.getpid()}", topology=write_triangle(tmp_path_factory.mktemp("parts"), SECTION))
 
 
 @pytest.fixture(scope="module")
 def inbox(lab):
-    with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25))) as inbox:
+    with open_inbox(lab) as inbox:
         assert lab.bootstrap()["ok"]
         wait_for("the first result", lambda: result(lab, "node3"), 180)
         wait_for_calm(lab)
         yield inbox
 
 
-def sent_alerts(inbox, since):
-    hooks = [one for one in inbox.received if one.path == "/hook" and one.at > since]
-    return [{**alert, "seconds": hook.at - since} for hook in hooks for alert in hook.body["alerts"]]
-
-
 def words_of_doctor(lab, fault):
     """Return the beginning of each sentence in which `doctor` names the part and its host."""
-    report = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--timeout=15").stdout)
+    report = doctor(lab, 15)
     sentences = [(one["host"], one["evidence"]) for one in report["issues"]]
     sentences += [(one["host"], one["what"]) for one in report["problems"]]
     return [text.partition(". ")[0][:40] for host, text in sentences if host == fault.host and fault.part in text]

@@ -27,7 +27,7 @@ from tests.lab.diagnosis.page_reading import (
     write_topology,
 )
 from tests.lab.guests import SMALL, wait_for
-from tests.lab.healing.outages import NODES, without_power
+from tests.lab.steps import NODES, hardware, without_power
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, needs_chromium]
 
@@ -72,11 +72,7 @@ def browser(lab, tmp_path):
 def wait_for_text(browser, *words, seconds=240):
     """Wait until the page, which refreshes itself, shows all these words."""
     began = time.monotonic()
-    try:
-        wait_for(words, lambda: all(word in browser.text() for word in words), seconds)
-    except AssertionError as error:
-        error.add_note(browser.text())
-        raise
+    wait_for(words, browser.text, seconds, accept=lambda text: all(word in text for word in words))
     print(f"{words}: {time.monotonic() - began:.0f} s")
 
 
@@ -167,7 +163,7 @@ def test_the_file_has_the_figures_and_asks_a_guest_for_an_address_that_incus_has
 
 def test_a_pulled_cable_is_named_and_marked(lab, browser):
     browser.open(NODE1)
-    lab.ok("lab", "cut", lab.topology, "node1", "node2")
+    hardware(lab, "cut", "node1", "node2")
     try:
         wait_for_text(browser, "triangle is degraded", "no carrier on node1:eth1 <-> node2:eth2", "needs node3")
         wait_for(
@@ -175,7 +171,7 @@ def test_a_pulled_cable_is_named_and_marked(lab, browser):
         )
         photograph(browser, PICTURES, "cable")
     finally:
-        lab.ok("lab", "heal", lab.topology, "node1", "node2")
+        hardware(lab, "heal", "node1", "node2")
     wait_for_text(browser, "triangle is healthy")
     graphs(browser)
     browser.screenshot(PICTURES / "first-screen.png", whole=False)

@@ -1,6 +1,7 @@
-"""Failures that owners report: each is recognised, and ends by itself or with the remedy as doctor prints it."""
+"""Each fault is recognised, and ends by itself or with the commands that doctor, a gate or a refusal advises."""
 
-import os
+import json
+import re
 import time
 
 import pytest
@@ -8,27 +9,72 @@ import pytest
 from meshctl.operations.power import REASONS
 from tests.lab.advice import doctor, follow, issue
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import running_lab
 from tests.lab.guests import launch_containers, wait_for
+from tests.lab.network.outside_network import outside
 from tests.lab.servers import launch_servers, succeeds
+from tests.lab.steps import NODES, TRIANGLE_TEXT, apply, output_of, running_cluster, write_triangle
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-NODES = ("node1", "node2", "node3")
+CONTAINERS_ONLY = "incus: {virtual_machines: false}\n"
+PING = "ping -c 1 -W 1 203.0.113.1"
+STORE = "/var/lib/ceph/mon/ceph-node3"
+STOP_MONITOR = "systemctl stop ceph-mon@node3; systemctl reset-failed"
+FAULTS = {
+    "up and out": ("verify", "ceph osd out 1"),
+    "has a CRUSH weight of 0": ("verify", "ceph osd crush reweight osd.1 0"),
+    "ovs-vswitchd": ("verify", "systemctl stop ovs-vswitchd"),
+    "chassis in the southbound": ("verify", "ovn-sbctl --no-leader-only chassis-add old geneve 10.50.1.92"),
+    "receives packets meant for": (
+        "verify",
+        "ovn-nbctl --no-leader-only lr-add old -- lrp-add old old-lrp-ext 02:00:00:00:00:01 203.0.113.100/24",
+    ),
+    "address of monitor": ("verify", "ceph mon set-addrs node3 '[v2:10.50.1.3:3300,v1:10.50.1.3:6789]'"),
+    "masked": ("plan", "systemctl mask --now ovn-controller"),
+    "belongs to a cluster and is damaged": (
+        "plan",
+        "systemctl stop ovn-ovsdb-server-nb; fallocate -p -o 200 -l 2000 /var/lib/ovn/ovnnb_db.db",
+    ),
+    "nor a complete monitor store": ("plan", f"{STOP_MONITOR}; rm -r {STORE}/*; touch {STORE}/x"),
+    "the monitor does not answer": (
+        "doctor",
+        f"{STOP_MONITOR}; truncate -s 100 {STORE}/store.db/*.sst; systemctl start ceph-mon@node3; sleep 5",
+    ),
+}
+"""A part of the message, with the command that prints it and what causes it on node3."""
+TIME_SERVER = "192.0.2.2"
+# A network of its own behind a NIC of node1: it knows 192.0.2.0/30 and nothing else.
+START_TIME_SERVER = f"""
+set -eu
+ip netns add outside
+ip link add out0 type veth peer name in0 netns outside
+ip address add 192.0.2.1/30 dev out0
+ip link set out0 up
+ip -n outside address add {TIME_SERVER}/30 dev in0
+ip -n outside link set in0 up
+printf 'local stratum 3\\nallow\\ncmdport 0\\nbindcmdaddress /\\npidfile /run/outside.pid\\n' > /run/outside.conf
+ip netns exec outside chronyd -x -u root -f /run/outside.conf
+echo 'server {TIME_SERVER} iburst minpoll 0 maxpoll 2' > /etc/chrony/sources.d/outside.sources
+chronyc reload sources
+"""
+STOP_TIME_SERVER = """
+rm -f /etc/chrony/sources.d/outside.sources
+chronyc reload sources
+kill "$(cat /run/outside.pid)"
+ip link delete out0
+ip netns delete outside
+"""
 
 
 @pytest.fixture(scope="module")
-def lab():
-    for lab in running_lab(f"cure{os.getpid()}"):
-        assert lab.bootstrap()["ok"]
+def lab(tmp_path_factory):
+    for lab in running_cluster("cure", topology=write_triangle(tmp_path_factory.mktemp("remedies"), CONTAINERS_ONLY)):
+        launch_servers(lab, **{f"on-{host}": f"--target {host}" for host in NODES})
         yield lab
 
 
-@pytest.fixture(scope="module")
-def server(lab):
-    lab.there("node1", "incus delete -f server")
-    launch_servers(lab, server="--target node1")
-    return "server"
+def wait_for_router(lab, instance="on-node1", seconds=30):
+    wait_for("the uplink's router", lambda: succeeds(lab, instance, PING), seconds)
 
 
 def gateway(lab):
@@ -36,38 +82,78 @@ def gateway(lab):
     return lab.ssh("node1", f"ovn-sbctl --no-leader-only get Chassis $({chassis}) name").strip()
 
 
-def test_the_gateway_leaves_a_host_without_an_uplink_and_returns(lab, server):
-    ping, host = "ping -c 1 -W 1 203.0.113.1", gateway(lab)
-    wait_for("the outside", lambda: succeeds(lab, server, ping), 30)
+def test_all_hosts_follow_a_time_server_that_has_no_route_to_the_mesh(lab):
+    def sources():
+        return [lab.ssh(node, "chronyc -c -n tracking").split(",")[1] for node in NODES]
+
+    expected = [TIME_SERVER, "10.50.1.1", "10.50.1.1"]
+    lab.ssh("node1", "sh -s", given=START_TIME_SERVER)
+    try:
+        wait_for("the hosts to follow it", sources, 90, accept=lambda found: found == expected)
+        lab.ok("verify", lab.topology)
+    finally:
+        lab.ssh("node1", "sh -s", given=STOP_TIME_SERVER)
+
+
+def test_the_switch_sees_the_ovn_router_only_at_the_gateway(lab):
+    """Inbound packets go to the port on which the switch last saw the router's MAC address."""
+    mac = lab.ssh("node1", "ovn-nbctl --no-leader-only get Logical_Router_Port incus-net2-lr-lrp-ext mac").strip('"\n')
+    ports = set()
+    for _ in range(3):
+        for host in NODES:
+            wait_for_router(lab, f"on-{host}")
+        ports |= set(re.findall(f"{mac} dev (\\S+)", outside(lab, "bridge", "fdb").stdout))
+        moves = outside(lab, "timeout", "50", "bridge", "monitor", "fdb").stdout
+        ports |= set(re.findall(f"{mac} dev (\\S+)", moves))
+    assert len(ports) == 1
+
+
+def test_the_gateway_leaves_a_host_without_an_uplink_and_returns(lab):
+    host = gateway(lab)
+    wait_for_router(lab)
     lab.ssh(host, "ip link set eth3 down")
     began = time.monotonic()
-    wait_for("the outside through another host", lambda: succeeds(lab, server, ping), 60)
+    wait_for_router(lab, seconds=60)
     print(f"the instance reaches the outside again after {time.monotonic() - began:.1f} s")
     assert issue(lab, "uplink-down")["host"] == host != gateway(lab)
     lab.ssh(host, "ip link set eth3 up")
     wait_for("the gateway's return", lambda: gateway(lab) == host, 60)
-    wait_for("the outside", lambda: succeeds(lab, server, ping), 30)
+    wait_for_router(lab)
+
+
+def test_instances_find_a_replaced_router(lab):
+    """The new one has another MAC address, and does not announce it."""
+    wait_for_router(lab)
+    assert outside(lab, "ip", "link", "set", "uplink", "address", "02:00:00:00:99:01").returncode == 0
+    wait_for_router(lab, seconds=240)
+    wait_until_healthy(lab, 120)
 
 
 def test_a_cable_that_loses_packets_is_named_at_every_look(lab):
     chain = "chain in { type filter hook ingress device eth1 priority -500; numgen random mod 100 < 10 drop; }"
     lab.ssh("node1", "nft -f -", given=f"table netdev loss {{ {chain}; }}\n")
     try:
-        found = [[one["what"] for one in doctor(lab)["problems"] if one["layer"] == "links"] for _ in range(5)]
+        found = [[one["what"] for one in doctor(lab, 60)["problems"] if one["layer"] == "links"] for _ in range(5)]
     finally:
         lab.ssh("node1", "nft delete table netdev loss")
     assert found == [["node1:eth1 <-> node2:eth2 loses packets"]] * 5
-    assert [doctor(lab)["problems"] for _ in range(3)][1:] == [[], []]
+    assert [doctor(lab, 60)["problems"] for _ in range(3)][1:] == [[], []]
 
 
-def test_an_expired_cluster_certificate_is_replaced_while_instances_run(lab, server):
-    process = f"incus info {server} | grep ^PID"
+@pytest.mark.parametrize(
+    ("end", "pause", "host"),
+    [("-days 3", 0, "node2"), ("-not_after $(date -u -d +20sec +%Y%m%d%H%M%SZ)", 25, "node1")],
+    ids=["expires soon", "expired"],
+)
+def test_the_cluster_certificate_is_replaced_while_instances_run(lab, end, pause, host):
+    process = "incus info on-node1 | grep ^PID"
     before = lab.ssh("node1", process)
     request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -nodes -keyout k -out c -subj /CN=x"
-    request += " -addext subjectAltName=DNS:x -not_after $(date -u -d +20sec +%Y%m%d%H%M%SZ)"
-    lab.ssh("node1", f"{request} && incus cluster update-certificate c k && sleep 25")
-    follow(lab, "node1", issue(lab, "certificate-expiring")["fix"])
+    request += f" -addext subjectAltName=DNS:x {end}"
+    lab.ssh("node1", f"{request} && incus cluster update-certificate c k && sleep {pause}")
+    follow(lab, host, issue(lab, "certificate-expiring")["fix"])
     wait_until_healthy(lab, 120)
+    assert doctor(lab, 60)["issues"] == []
     assert lab.ssh("node2", process) == before
 
 
@@ -110,3 +196,40 @@ def test_a_replaced_library_in_a_container_is_no_reason_to_reboot_its_host(lab):
         counts.append(lab.ssh("node1", "sh -s", given=REASONS).strip())
     lab.ssh("node1", "pkill -KILL -x busybox.so")
     assert counts == ["", "processes that use replaced libraries: 1"]
+
+
+def problem(lab, command, said):
+    def look():
+        told = json.loads(lab.call("-o", "json", command, lab.topology).stdout)
+        return next((one for one in told["problems"] if said in one["what"]), None)
+
+    return wait_for(said, look, 90)
+
+
+@pytest.mark.parametrize("said", FAULTS)
+def test_the_advice_repairs_the_fault(lab, said):
+    command, cause = FAULTS[said]
+    lab.ssh("node3", cause)
+    found = problem(lab, command, said)
+    follow(lab, found["host"], found["advice"].partition(" Without a quorum")[0])
+    if command == "plan":
+        assert lab.bootstrap()["ok"]
+    wait_until_healthy(lab, 120)
+
+
+def test_a_pool_at_its_quota_is_named_and_gets_a_larger_one(lab):
+    launch_containers(lab, writer="--target node1")
+    lab.ssh("node1", "ceph osd pool set-quota incus max_bytes 1M")
+    assert "reached its quota" in issue(lab, "full-osd")["fix"]
+    assert doctor(lab)["state"] == "broken"
+    assert apply(lab, TRIANGLE_TEXT + CONTAINERS_ONLY + "ceph: {pools: {incus: {quota: 5GiB}}}\n")["ok"]
+    assert succeeds(lab, "writer", "echo >/root/a; timeout 20 sync /root/a")
+
+
+def test_a_deleted_host_is_refused_without_advice_that_loses_its_instances(lab, tmp_path):
+    file = tmp_path / "two.yaml"
+    file.write_text(re.sub(".*node3.*\n", "", TRIANGLE_TEXT) + CONTAINERS_ONLY)
+    done = lab.call("bootstrap", str(file), "--yes", "--only", "links")
+    assert done.returncode == 6
+    assert f"meshctl remove {file} node3" in output_of(done)
+    lab.ok("verify", lab.topology)

@@ -7,17 +7,17 @@ import time
 
 import pytest
 
+from tests.lab.advice import is_healthy, layer, status, wait_for_status
 from tests.lab.conftest import ROOT, Lab
-from tests.lab.diagnosis.status_reports import PATIENT, healthy, layer, status, until
 
 pytestmark = pytest.mark.lab
 
 LONGEST = 60.0
-"""Seconds that the default patience of 5 may turn into on a busy machine; without a quorum `ceph` alone takes 300."""
+"""Seconds that the default timeout of 5 may turn into on a busy machine; without a quorum `ceph` alone takes 300."""
 
 
 def test_a_healthy_cluster(cluster: Lab) -> None:
-    report = until(cluster, healthy)
+    report = wait_for_status(cluster)
     assert {part["state"] for part in report["layers"].values()} == {"healthy"}
     assert layer(report, "links") == "healthy: 3 of 3 cables carry their MTU"
     assert layer(report, "frr") == "healthy: 6 of 6 adjacencies Full"
@@ -34,7 +34,7 @@ def test_the_page_has_what_goes_on(cluster: Lab, tmp_path) -> None:
     cluster.ssh("node1", "incus create -q --empty shown -s local --target node2 </dev/null")
     try:
         cluster.ssh("node3", "systemd-run -q --wait --unit=nightly false; systemctl reset-failed nightly")
-        status(cluster, *PATIENT, "--html", str(tmp_path / "page.html"))
+        status(cluster, "--timeout=60", "--html", str(tmp_path / "page.html"))
     finally:
         cluster.ssh("node1", "incus delete shown")
     html = (tmp_path / "page.html").read_text()
@@ -49,20 +49,20 @@ def test_the_page_has_what_goes_on(cluster: Lab, tmp_path) -> None:
 def test_what_verify_finds_status_says(cluster: Lab) -> None:
     """Ceph is content with one manager, and only the gate of the standby ones isn't."""
     spare = next(
-        node for node in ("node2", "node3") if "active mgr" not in str(status(cluster, *PATIENT)["nodes"][node])
+        node for node in ("node2", "node3") if "active mgr" not in str(status(cluster, "--timeout=60")["nodes"][node])
     )
     cluster.ssh(spare, f"systemctl stop ceph-mgr@{spare}")
     try:
-        report = until(cluster, lambda seen: not healthy(seen))  # Ceph notices after half a minute
+        report = wait_for_status(cluster, lambda seen: not is_healthy(seen))  # Ceph notices after half a minute
         assert report["layers"]["ceph_standby"]["state"] == "degraded"
         assert cluster.call("verify", cluster.topology, "--wait", "1").returncode == 4
     finally:
         cluster.ssh(spare, f"systemctl start ceph-mgr@{spare}")
-    until(cluster, healthy)
+    wait_for_status(cluster)
 
 
 def test_watching(cluster: Lab) -> None:
-    options = ["--output", "json", "status", cluster.topology, "--watch", "--every", "0.5", *PATIENT]
+    options = ["--output", "json", "status", cluster.topology, "--watch", "--every", "0.5", "--timeout=60"]
     # Under a runner in the background SIGINT is ignored, and children inherit that.
     argv = ["env", "--default-signal=INT", sys.executable, "-m", "meshctl", f"--lab={cluster.name}", *options]
     watch = subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.PIPE, text=True)
@@ -82,11 +82,11 @@ def test_watching(cluster: Lab) -> None:
 
 @pytest.mark.long
 def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
-    until(cluster, healthy)
+    wait_for_status(cluster)
     cluster.ok("lab", "power-off", cluster.topology, "node3")
     try:
         # On a busy machine OVN may still be electing when the monitors are done, and until then it is broken.
-        report = until(
+        report = wait_for_status(
             cluster,
             lambda report: report["state"] == "degraded" and "2 of 3 monitors in quorum" in layer(report, "ceph_mon"),
         )
@@ -100,7 +100,7 @@ def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
         began = time.monotonic()
         status(cluster)
         assert time.monotonic() - began < LONGEST
-        report = until(cluster, lambda report: "0 of 3 monitors in quorum" in layer(report, "ceph_mon"))
+        report = wait_for_status(cluster, lambda report: "0 of 3 monitors in quorum" in layer(report, "ceph_mon"))
         assert report["state"] == "broken"
         assert layer(report, "ceph_health") == "broken: no reachable monitor has a quorum"
         assert layer(report, "ovn").startswith(
@@ -109,4 +109,4 @@ def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
     finally:
         cluster.ssh("node2", "systemctl start ovn-ovsdb-server-nb ovn-ovsdb-server-sb ovn-northd ceph-mon@node2")
         cluster.ok("lab", "power-on", cluster.topology, "node3")
-    until(cluster, healthy)
+    wait_for_status(cluster)

@@ -11,9 +11,10 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.lab import incidents
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.guests import until
 from tests.lab.needles import needles
+from tests.lab.steps import write_triangle
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -28,10 +29,9 @@ MARKUP = "<img src=x onerror=alert(1)>"
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    topology = tmp_path_factory.mktemp("why") / "topology.yaml"
-    topology.write_text((ROOT / TRIANGLE).read_text() + SETTINGS)
+    topology = write_triangle(tmp_path_factory.mktemp("why"), SETTINGS)
     release = os.environ.get("MESHCTL_RELEASE", "trixie")
-    yield from running_lab(f"why{os.getpid()}", "--release", release, topology=str(topology))
+    yield from running_lab(f"why{os.getpid()}", "--release", release, topology=topology)
 
 
 def new_incidents(lab, since, *options):

@@ -1,31 +1,81 @@
-"""A package is removed from one host, or an OSD may not open its disk. `doctor` names the cause, and its advice works.
+"""The advice works for faults of hosts before their first bootstrap, and then for packages that are removed.
 
-The hosts are bare, because only that image has a repository from which a package can be installed again.
+The hosts are bare, because only that image has a repository from which a package can be installed.
 """
 
 import os
 import re
 import shlex
+import subprocess
 
 import pytest
 
-from tests.lab.advice import doctor, follow, issue, refusal
+from meshctl.lab.names import paths
+from tests.lab.advice import advised, doctor, follow, issue, refusal
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import running_lab
 from tests.lab.guests import instances, launch_containers, runs, wait_for
+from tests.lab.steps import boot_id
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 APT = "DEBIAN_FRONTEND=noninteractive apt-get -y"
-BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
+PREFLIGHT = ("bootstrap", "--yes", "--only=preflight")
 OSDS = "ceph osd dump | grep -o '[0-9a-f-]\\{36\\}$' | sort"
 
 
 @pytest.fixture(scope="module")
 def lab():
-    for lab in running_lab(f"rm{os.getpid()}", "--image", "bare"):
-        lab.ok("bootstrap", lab.topology, "--yes", timeout=1500)
-        yield lab
+    yield from running_lab(f"bare{os.getpid()}", "--image", "bare")
+
+
+@pytest.mark.parametrize(
+    ("cause", "pattern"),
+    [
+        ("hostname old; mkdir -p /var/lib/kubelet/pki", r"hostnamectl set-hostname \w+"),
+        ("dpkg -r --force-depends iproute2; apt-get update", "apt-get install iproute2"),
+    ],
+)
+def test_a_command_on_the_host(lab, cause, pattern):
+    lab.ssh("node3", cause)
+    lab.ssh("node3", advised(lab, PREFLIGHT, pattern), given="y\n")
+    lab.ok(*PREFLIGHT, "--", lab.topology)
+
+
+def test_a_cloned_disk(lab):
+    machine = lab.ssh("node1", "cat /etc/machine-id")
+    lab.ssh("node2", "mkdir -p /var/lib/dbus; cd /var/lib/dbus; rm -f machine-id")
+    lab.ssh("node2", "tee /etc/machine-id /var/lib/dbus/machine-id", given=machine)  # Debian's installer has both.
+    lab.ssh("node2", advised(lab, PREFLIGHT, r"rm [\w/ -]+ && systemd-machine-id-setup"))
+    lab.ok(*PREFLIGHT, "--", lab.topology)
+
+
+def test_a_state_directory_that_others_can_read(lab):
+    state = paths(lab.name).state
+    next((file.parent for file in state.rglob("known_hosts")), state).chmod(0o755)
+    subprocess.run(["sh", "-ec", advised(lab, PREFLIGHT, r"chmod go= [\w/-]+")], check=True)
+    lab.ok(*PREFLIGHT, "--", lab.topology)
+
+
+def test_a_package_conflict(lab):
+    control = "Package: router\nVersion: 1\nArchitecture: all\nMaintainer: me\nDescription: test\nConflicts: frr\n"
+    lab.ssh("node1", "mkdir -p router/DEBIAN && cat >router/DEBIAN/control", given=control)
+    lab.ssh("node1", "dpkg-deb --build router && dpkg -i router.deb && apt-get update")
+    remove, explain = re.findall(r"apt-get .*?(?=\. |$)", refusal(lab)["advice"])
+    assert "Remv router" in lab.ssh("node1", explain)
+    lab.ssh("node1", remove, given="y\n")
+    lab.ok("bootstrap", lab.topology, "--yes", "--only", "wiring", "system")
+    assert lab.ssh("node1", "dpkg-query -W -f '${Status}' frr") == "install ok installed"
+
+
+def test_a_reinstalled_host(lab):
+    lab.ok("lab", "renew", lab.topology, "node3")
+    subprocess.run(["sh", "-ec", advised(lab, PREFLIGHT, r"(for host in|mkdir -p) .*known_hosts")], check=True)
+    lab.ok(*PREFLIGHT, "--", lab.topology)
+
+
+def test_the_repaired_hosts_become_a_cluster(lab):
+    lab.ok("bootstrap", lab.topology, "--yes", timeout=1500)
 
 
 def test_a_removed_chrony_is_named_and_installed_again(lab):
@@ -65,7 +115,7 @@ def test_a_host_whose_incus_was_purged_returns_in_one_step_with_all_guests(lab):
     launch_containers(lab, moves="-s remote --target node2", stays="-s remote --target node1")
     for name in ("moves", "stays"):
         lab.ssh("node1", f"incus exec -T {name} -- sh -c 'echo {name} >/root/kept && busybox sync' </dev/null")
-    process, osds, boot = "incus info stays | grep ^PID", lab.ssh("node1", OSDS), lab.ssh("node2", BOOT_ID)
+    process, osds, boot = "incus info stays | grep ^PID", lab.ssh("node1", OSDS), boot_id(lab, "node2")
     untouched = lab.ssh("node1", process)
 
     lab.ssh("node2", f"{APT} purge incus incus-base </dev/null")
@@ -84,6 +134,6 @@ def test_a_host_whose_incus_was_purged_returns_in_one_step_with_all_guests(lab):
     assert not runs(lab, "node2", "moves")
     for name in placed:
         assert lab.ssh("node2", f"incus exec -T {name} -- busybox cat /root/kept </dev/null") == f"{name}\n"
-    assert (lab.ssh("node1", process), lab.ssh("node1", OSDS), lab.ssh("node2", BOOT_ID)) == (untouched, osds, boot)
+    assert (lab.ssh("node1", process), lab.ssh("node1", OSDS), boot_id(lab, "node2")) == (untouched, osds, boot)
     launch_containers(lab, again="-s remote --target node2")
     assert instances(lab)["again"] == ("node2", "RUNNING")
