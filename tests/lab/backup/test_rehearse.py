@@ -10,7 +10,6 @@ import subprocess
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-import pyrage
 import pytest
 
 from meshctl.cli.commands.rehearse import lab_twin
@@ -30,7 +29,9 @@ from meshctl.operations.rehearsal.stalls import WRITES, Series
 from meshctl.operations.rehearsal.twin import topology_file
 from meshctl.state import StateFolder
 from meshctl.topology import load, loads, read
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import Lab, running_lab
+from tests.lab.nas import write_key
+from tests.lab.steps import write_triangle
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -50,6 +51,7 @@ incus:
   instances:
     web: {image: httpd, port: 80}
 """
+WITHOUT_MACHINES = "incus: {virtual_machines: false}\n"
 INIT = """#!/bin/busybox sh
 trap 'exit 0' PWR
 ip link set lo up
@@ -150,18 +152,16 @@ def write_image(directory):
 @pytest.fixture(scope="module")
 def owner(tmp_path_factory):
     """A cluster with an outdated Incus and two backups. The second has an instance that needs a host's directory."""
-    directory, identity = tmp_path_factory.mktemp("owner"), pyrage.x25519.Identity.generate()
-    (directory / "key").touch(0o600)
-    (directory / "key").write_text(str(identity))
+    directory = tmp_path_factory.mktemp("owner")
     (directory / "backups").mkdir()
-    (directory / "my.yaml").write_text(TOPOLOGY.replace("RECIPIENT", str(identity.to_public())))
+    (directory / "my.yaml").write_text(TOPOLOGY.replace("RECIPIENT", write_key(directory)))
     for lab in running_lab("owner", topology=str(directory / "my.yaml")):
         write_image(directory)
         found = Owner(lab, directory)
         lab.ok(found.key, "bootstrap", lab.topology, "--yes", f"--report={directory}/bootstrap.html", timeout=1200)
         for script in (BY_HAND, BROKEN):
             lab.ssh("node1", f"set -e{script}")
-            lab.ok(found.key, "backup", lab.topology, "--volumes", f"--out={directory}/backups")
+            lab.ok(found.key, "backup", lab.topology, f"--out={directory}/backups")
         version = lab.ssh("node1", "dpkg-query -W incus").split()[1]
         status = relabel_packages(lab.ssh("node1", "cat /var/lib/dpkg/status"), "incus", version, f"{version}~old")
         lab.ssh("node1", "cat >/var/lib/dpkg/status", given=status)
@@ -264,15 +264,8 @@ def test_an_instance_that_cannot_be_restored_fails(owner):
     assert "<img" not in page
 
 
-@pytest.fixture
-def three(tmp_path):
-    """The topology of a cluster with three hosts. The cluster itself does not exist."""
-    (tmp_path / "my.yaml").write_text((ROOT / TRIANGLE).read_text() + "incus: {virtual_machines: false}\n")
-    return Lab("three", str(tmp_path / "my.yaml"))
-
-
-def test_three_hosts_get_an_update(three, tmp_path):
-    topology = load(three.topology)
+def test_three_hosts_get_an_update(tmp_path):
+    topology = load(write_triangle(tmp_path, f"{WITHOUT_MACHINES}incus_series: 6.0\n"))
     outdated = replace(from_file(topology, ()), versions={node.name: {"incus": "6.0.4-1"} for node in topology.nodes})
     twin = lab_twin("twin-update", topology, len)
     result = asyncio.run(run.rehearse(outdated, run.Request(upgrade=[]), twin, print)).as_json()
@@ -281,15 +274,12 @@ def test_three_hosts_get_an_update(three, tmp_path):
     assert "incus: 6.0.4-1 -> " in " ".join(result["phases"][-2]["details"])
 
 
-def test_three_hosts_get_the_next_release(three, tmp_path):
-    result = rehearse(three, tmp_path / "release.html", 0, "--offline", "--host-release=bookworm", "--release=trixie")
-    assert "ceph-mon: 16." in " ".join(result["phases"][-2]["details"])
-    assert result["restarted"] == [f"meshctl-load/on-node{number}" for number in (1, 2, 3)]
-
-
-def test_three_hosts_survive_each_failure(three, tmp_path):
-    trials = ("--offline", "--host-release=bookworm", "--failures")
+def test_three_hosts_get_the_next_release_and_survive_each_failure(tmp_path):
+    """Only the topology of this cluster exists."""
+    three = Lab("three", write_triangle(tmp_path, WITHOUT_MACHINES))
+    trials = ("--offline", "--host-release=bookworm", "--release=trixie", "--failures")
     result = rehearse(three, tmp_path / "three.html", 0, *trials)
+    assert "ceph-mon: 16." in " ".join(line for phase in result["phases"] for line in phase["details"])
     assert [(claim["may_fail"], claim["survived"]) for claim in result["claims"]] == [(True, True)] * 6
     assert result["restarted"] == [f"meshctl-load/on-node{number}" for number in (1, 2, 3)]
     assert result["writes"]["lost"] == 0

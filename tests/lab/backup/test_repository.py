@@ -9,7 +9,6 @@ import subprocess
 import time
 from pathlib import Path
 
-import pyrage
 import pytest
 
 from meshctl.backup.envelope import Envelope
@@ -23,7 +22,7 @@ from meshctl.topology import load
 from tests.lab import filled
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import IMAGE, until, wait_for
-from tests.lab.nas import Nas, write_topology
+from tests.lab.nas import Nas, write_key, write_topology
 from tests.life.topologies import window
 from tests.unit.cli.schemas import check
 
@@ -54,7 +53,7 @@ def nas(tmp_path_factory):
 
 
 def back_up(nas, *options, name="home"):
-    return nas.run("backup", "--volumes", f"--out={nas.url(name)}", *options)
+    return nas.run("backup", f"--out={nas.url(name)}", *options)
 
 
 def in_web(nas, command):
@@ -147,14 +146,15 @@ def test_damage_costs_only_its_guests_and_is_healed(nas, first):
 
 
 def test_a_wrong_key_and_an_unusable_destination_are_explained(nas, first, tmp_path):
-    (key := tmp_path / "key").touch(0o600)
-    key.write_text(str(pyrage.x25519.Identity.generate()))
+    write_key(tmp_path)
+    key = tmp_path / "key"
     assert "cannot decrypt the password" in nas.failure("restore-backup", nas.url("home"), f"--age-identity={key}")[1]
     assert "connection refused" in nas.failure("backup", f"--out={nas.url('home', 8009)}")[1]
     assert "no external storage is mounted" in nas.failure("backup", "--out=restic:/mnt/nas/home")[1]
 
 
 def test_a_full_directory_on_one_host_keeps_its_earlier_backup(nas, tmp_path):
+    nas.lab.ssh("node1", "apt-get -qy install fuse2fs </dev/null")  # The lab's hosts cannot mount a USB disk.
     mount = "fuse2fs /var/tmp/usb /mnt"
     nas.lab.ssh("node1", f"truncate -s 80M /var/tmp/usb && mkfs.ext2 -q /var/tmp/usb && {mount} >/dev/null 2>&1")
     assert nas.run("backup", "--out=restic:/mnt/usb", "--only=idle", "--only=raw")["complete"]

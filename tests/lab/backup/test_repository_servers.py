@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import random
 import re
 import subprocess
 from pathlib import Path
@@ -22,11 +23,16 @@ from tests.lab.backup.servers import LOGIN, USER, USER_ID, Servers
 from tests.lab.conftest import running_lab
 from tests.lab.guests import IMAGE, until, wait_for
 from tests.lab.nas import REST, Nas, write_topology
+from tests.lab.steps import NODES, without_power
 from tests.life.topologies import window
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 APPEND_ONLY = 8001
+SEED, ROUNDS, KEPT = os.environ.get("SEED", "1"), 8, 5
+DISKS = [f"disk{number}" for number in range(4)]
+ONLY_DISKS = [f"--only={name}" for name in DISKS]
+DISK_CHANGES = Path(__file__).with_name("disk_changes.py").read_text()
 SECTIONS = "ceph: {filesystems: {shared: {}}, gateway: {tls: true, users: [app]}}\n"
 WEB = """set -e; exec </dev/null
 incus storage volume create remote data size=400MiB
@@ -129,7 +135,7 @@ def test_the_append_only_rest_server_resumes_and_is_pruned_by_root(nas):
     overwrite_web(nas, 150)
     with nas.started("backup", f"--out={url}", "--only=web", "--limit=64Mbit"):
         wait_for("the upload", lambda: any(pack.stat().st_size > 15e6 for pack in packs(nas, LOGIN)), 400)
-    for node in ("node1", "node2", "node3"):
+    for node in NODES:
         until(nas.lab, node, "! pgrep -x restic", 200)
     assert "uploaded again" not in str(back_up_web(nas, url)["notes"])
     (first,) = nas.run("repository list", directory)["backups"]
@@ -228,6 +234,46 @@ def test_a_vanished_repository_is_replaced_only_on_request_and_gets_a_new_passwo
     assert restore_web(nas, url, f"--at={first['at']}") == expected
 
 
+def change_disks(lab, seed, count):
+    images = (f"custom_default_{name}.block" for name in DISKS)
+    print(output := lab.ssh("node1", f"python3 - {seed} {count}", *images, given=DISK_CHANGES))
+    return json.loads(output.splitlines()[-1])
+
+
+def for_all_disks(lab, command):
+    lab.ssh("node1", f"xargs -P4 -I@ sh -ec '{command}'", given="\n".join(DISKS))
+
+
+def kill_a_backup(nas, written):
+    """Kill a backup when it has written this many files."""
+
+    def files():
+        return {*nas.path("seeded").glob("data/*/*"), *nas.path("seeded").glob("snapshots/*")}
+
+    before = files()
+    with nas.started("backup", f"--out={nas.url('seeded')}", *ONLY_DISKS):
+        wait_for("the upload", lambda: len(files() - before) >= written, 300)
+
+
+def test_every_retained_backup_restores_to_its_checksum(nas):
+    """The disks change at random, and some backups are killed. $SEED chooses the events."""
+    lab, url, chance, checksums = nas.lab, nas.url("seeded"), random.Random(SEED), []  # noqa: S311  (it must repeat)
+    image = "incus/custom_default_@.block"  # The lab's images have larger objects than real ones.
+    for_all_disks(lab, f"incus storage volume create remote @ --type block size=24MiB; rbd unmap {image} || true")
+    for_all_disks(lab, f"rbd rm --no-progress {image}; rbd create -s 24M {image}")
+    for number in range(ROUNDS):
+        if number % 3 == 1:
+            change_disks(lab, f"{SEED}-killed-{number}", 10)
+            kill_a_backup(nas, chance.randint(1, 4))
+        checksums.append(change_disks(lab, f"{SEED}-{number}", 10 if number else 30))
+        nas.run("backup", f"--out={url}", f"--keep={KEPT}", *ONLY_DISKS)
+    backups = nas.run("repository list", url)["backups"][:KEPT]  # A recreated volume keeps older ones too.
+    for backup, expected in zip(reversed(backups), checksums[-KEPT:], strict=True):
+        for_all_disks(lab, f"rbd snap purge --no-progress {image}; incus storage volume delete remote @")
+        nas.run("restore-backup", url, f"--at={backup['at']}", *ONLY_DISKS)
+        assert change_disks(lab, 0, 0) == expected, f"the backup of {backup['at']} with the seed {SEED}"
+
+
 def describe_cold(lab):
     """Return the settings and the snapshots of the container and of its volume."""
     instance = json.loads(lab.ssh("node1", "incus query /1.0/instances/cold"))
@@ -243,12 +289,11 @@ def test_a_stopped_guest_of_a_lost_host_is_saved_with_its_snapshots(nas):
     lab, url = nas.lab, nas.url("lost")
     lab.ssh("node1", COLD)
     expected = describe_cold(lab)
-    lab.ok("lab", "power-off", lab.topology, "node3")
-    until(lab, "node1", "incus cluster list -f csv | grep -E '^node3,.*(OFFLINE|EVACUATED)'", 200)
-    done = lab.call("-ojson", *nas.words("backup", f"--out={url}", "--only=cold"))
-    assert json.loads(done.stdout)["guests"] == ["attic", "cold"], done
-    assert lab.ssh("node1", "incus list cold -f csv -c sL") == "ERROR,node3\n"
-    lab.ok("lab", "power-on", lab.topology, "node3")
+    with without_power(lab, "node3"):
+        until(lab, "node1", "incus cluster list -f csv | grep -E '^node3,.*(OFFLINE|EVACUATED)'", 200)
+        done = lab.call("-ojson", *nas.words("backup", f"--out={url}", "--only=cold"))
+        assert json.loads(done.stdout)["guests"] == ["attic", "cold"], done
+        assert lab.ssh("node1", "incus list cold -f csv -c sL") == "ERROR,node3\n"
     until(lab, "node1", "incus cluster list -f csv | grep '^node3,.*ONLINE'", 400)
     lab.ssh("node1", "incus delete cold && incus storage volume delete remote attic")
     nas.run("restore-backup", url, "--only=cold")

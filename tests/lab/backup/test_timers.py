@@ -3,6 +3,7 @@
 import json
 import os
 import time
+from functools import partial
 from pathlib import Path
 
 import pyrage
@@ -13,18 +14,16 @@ from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
 from tests.lab.backup.windows import window
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.diagnosis.messages import awaited
-from tests.lab.guests import until
-from tests.lab.healing.outages import without_power
-from tests.lab.maintenance.reboots import boot
+from tests.lab.guests import until, wait_for
+from tests.lab.steps import NODES, TRIANGLE_TEXT, boot_id, without_power
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-NODES = ("node1", "node2", "node3")
 HERE = "172.31.0.253"
 IDENTITY = pyrage.x25519.Identity.generate()
-CLUSTER = f"""{(ROOT / TRIANGLE).read_text().replace("172.31.0.13", "node3.example.net")}
+CLUSTER = f"""{TRIANGLE_TEXT.replace("172.31.0.13", "node3.example.net")}
 secrets: {{age_recipients: [{IDENTITY.to_public()}]}}
 """
 ALWAYS = f'{CLUSTER}monitoring: {{webhook: {{url: "http://{HERE}/hook"}}}}\n'
@@ -99,8 +98,8 @@ def test_the_backup_is_written_once_its_place_is_there(lab, inbox, tmp_path):
 
 
 def test_the_backup_goes_to_s3_with_the_remote_of_the_topology(lab):
-    """The cluster's own gateway stands in for a provider's."""
-    gateway = "ceph: {gateway: {users: [safe], nodes: [node1]}}\n"
+    """The cluster's own gateway stands in for a provider's. It has no TLS, because rclone does not trust its CA."""
+    gateway = "ceph: {gateway: {users: [safe], nodes: [node1], tls: false}}\n"
     stated(lab, gateway)
     Path(lab.topology).with_name("rclone.conf").write_text(remote := lab.ok("access", lab.topology, "--s3=safe"))
     name = remote.split("[")[1].split("]")[0]
@@ -124,17 +123,17 @@ def test_a_host_that_is_off_is_no_fault_of_the_other_hosts_timers(lab):
 
 def test_the_hosts_reboot_each_other_once(lab):
     """Started by systemd alone."""
-    before, began = {boot(lab, node) for node in NODES}, time.monotonic()
+    before, began = {boot_id(lab, node) for node in NODES}, time.monotonic()
     stated(lab, f"reboot: {{{window()}}}\n")
-    while '"over": true' not in lab.there("node1", "timeout 9 ceph config-key get meshctl/timers/reboot").stdout:
-        assert time.monotonic() - began < 1500, record(lab, "reboot")
-        time.sleep(10)  # each look is a login and a client of Ceph, on hosts that boot
+    read = partial(lab.there, "node1", "timeout 9 ceph config-key get meshctl/timers/reboot")
+    # The pause is long, because each look is a login and a client of Ceph, on hosts that boot.
+    wait_for("the reboots", read, 1500, accept=lambda done: '"over": true' in done.stdout, pause=10)
     print(kept := record(lab, "reboot"), f"{time.monotonic() - began:.0f} s")
     assert (sorted(kept["done"]), kept["failure"]) == (list(NODES), "")
-    after = {boot(lab, node) for node in NODES}
+    after = {boot_id(lab, node) for node in NODES}
     lab.ssh("node2", f"{NOW} && ! test -e /var/lib/meshctl-timers/ca.pem")
     assert before.isdisjoint(after)
-    assert after == {boot(lab, node) for node in NODES}
+    assert after == {boot_id(lab, node) for node in NODES}
 
 
 def test_with_monitoring_alone_the_timers_go_and_the_examiner_stays(lab):

@@ -1,43 +1,74 @@
-"""From hosts that have nothing but sshd: the packages are installed for real, from a repository inside the lab."""
+"""Hosts that have nothing but sshd install the packages for real, and then run virtual machines.
+
+The tests share one lab, and run in this order.
+"""
 
 import os
-from collections.abc import Iterator
+import re
 
 import pytest
 
-from tests.lab.conftest import Lab, running_lab
-from tests.lab.maintenance.reboots import process, until
+from meshctl.lab.image.build import image_path
+from tests.lab.conftest import ROOT, running_lab
+from tests.lab.guests import Guest, wait_for
+from tests.lab.maintenance.reboots import reboot
+from tests.lab.steps import NODES, hardware, process
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+# The programs that Incus 6.0 and 7.0 start for instances on Ceph, directories and OVN, read in their source.
+INCUS_CALLS = """blkid bridge ceph chattr dnsmasq e2fsck fsfreeze genisoimage getfattr gzip ip losetup mkfs.ext4
+mksquashfs modinfo modprobe newuidmap nft ping qemu-img qemu-nbd qemu-system-x86_64.real rbd.real resize2fs rsync
+setfacl setfattr sgdisk swtpm swtpm_setup tar tc unsquashfs xz"""
+CEPH_CALLS = "blkid cryptsetup findmnt lsblk lvs nvme smartctl udevadm wipefs"
+ON_DEMAND = {"btrfs", "ceph-fuse", "radosgw", "radosgw-admin", "rclone"}
+"""These are installed where the topology has a pool with that driver, CephFS, object storage or an rclone remote."""
+
 
 @pytest.fixture(scope="module")
-def bare() -> Iterator[Lab]:
-    yield from running_lab(f"bare{os.getpid()}", "--image", "bare")
+def bare():
+    yield from running_lab(f"packages{os.getpid()}", "--image", "bare")
 
 
-def unpacked(lab: Lab, node: str) -> int:
-    """Packages that dpkg has yet to configure."""
+def unpacked(lab, node):
+    """Return the number of packages that dpkg has yet to configure."""
     return lab.ssh(node, "dpkg-query", "-W", "-f", "'${db:Status-Status}\\n'").split().count("unpacked")
 
 
-def test_an_installation_ends_with_its_host(bare: Lab) -> None:
+def test_an_installation_ends_with_its_host(bare):
     """The power goes in the middle of Ceph's packages, when links and routes are there already."""
     assert "not found" in bare.call("lab", "ssh", bare.topology, "node1", "vtysh", "-c", "exit").stderr
     with process(bare, "bootstrap", bare.topology, "--yes") as run:
-        until(lambda: "FRRouting" in bare.there("node2", "vtysh", "-c", "'show version'").stdout, "FRR", 900)
-        until(lambda: bare.there("node2", "test", "-e", "/usr/bin/ceph-mon").returncode == 0, "Ceph's programs", 900)
-        bare.ok("lab", "power-off", bare.topology, "node2")
+        wait_for("FRR", lambda: "FRRouting" in bare.there("node2", "vtysh -c 'show version'").stdout, 900)
+        wait_for("Ceph", lambda: bare.there("node2", "test -e /usr/bin/ceph-mon").returncode == 0, 900, pause=0.3)
+        hardware(bare, "power-off", "node2")
         assert run.wait(900) != 0
-    bare.ok("lab", "power-on", bare.topology, "node2")
+    hardware(bare, "power-on", "node2")
     assert unpacked(bare, "node2") > 1
 
 
-def test_the_next_run_continues_and_makes_the_cluster(bare: Lab) -> None:
-    report = bare.bootstrap()
-    assert report["ok"]
+def test_the_next_run_makes_the_cluster_and_a_third_installs_nothing(bare):
+    assert bare.bootstrap()["ok"]
     assert unpacked(bare, "node2") == 0
-
-
-def test_second_run_installs_nothing(bare: Lab) -> None:
     assert bare.bootstrap()["changed"] == 0
+
+
+def test_no_program_that_is_called_comes_with_the_full_image_alone(bare):
+    installed = set(bare.ssh("node1", "ls /usr/bin /usr/sbin").split())
+    assert {*INCUS_CALLS.split(), *CEPH_CALLS.split()} - installed == set()
+    image = image_path("full") / "rootfs/usr"
+    only_there = {path.name for part in ("bin", "sbin") for path in (image / part).iterdir()} - installed
+    sources = (path for top in ("meshctl", "roles") for path in (ROOT / top).rglob("*") if "lab" not in path.parts)
+    text = "".join(path.read_text() for path in sources if path.suffix in {".py", ".sh", ".pl", ".j2"})
+    assert only_there & set(re.findall(r"[\w.+-]+", text)) <= ON_DEMAND
+
+
+def test_a_machine_without_options_survives_the_reboot_of_all_hosts(bare):
+    guest = Guest.launch(bare, "vm", "")
+    before = guest.state()
+    report = reboot(bare)
+    assert [done["host"] for done in report["rebooted"]] == list(NODES)
+    assert [one["action"] for one in report["instances"]] == ["live"]
+    guest.assert_kept_running(before)
+    guest.assert_clean_volume()
+    bare.ssh("node1", "incus config device add vm init disk source=cloud-init:config && incus start vm")

@@ -1,16 +1,24 @@
-"""Instances and volumes into archives that build on each other, and back: into the same cluster, and onto new hosts."""
+"""Archives of a running cluster: what they hold, and their restore into the same cluster and onto new hosts.
+
+The tests share one cluster and run in this order. It has no guests until the fixture `saved` creates them.
+"""
 
 import json
 import os
 import signal
+import sqlite3
+import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pyrage
 import pytest
 
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.backup.total_loss import lose_everything
+from tests.lab.conftest import running_lab
 from tests.lab.guests import IMAGE, until
-from tests.lab.maintenance.reboots import process
+from tests.lab.nas import write_topology
+from tests.lab.steps import NODES, process, without_power
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -74,36 +82,103 @@ def contents(lab):
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    made, identity = tmp_path_factory.mktemp("restore"), pyrage.x25519.Identity.generate()
-    (made / "key").touch(0o600)
-    (made / "key").write_text(str(identity))
-    (made / "my.yaml").write_text(
-        f"{(ROOT / TRIANGLE).read_text()}secrets: {{age_recipients: [{identity.to_public()}]}}\n{TENANT}"
-    )
-    return made
+    return tmp_path_factory.mktemp("archives")
+
+
+@pytest.fixture(scope="module")
+def identity(folder):
+    return folder / "key"
 
 
 @pytest.fixture(scope="module")
 def lab(folder):
-    for lab in running_lab(f"rest{os.getpid()}", topology=str(folder / "my.yaml")):
+    for lab in running_lab(f"arch{os.getpid()}", topology=write_topology(folder, TENANT)):
         lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
-        lab.ssh("node1", "sh -s default box box", given=IMAGE)
-        lab.ssh("node1", MADE)
         yield lab
+
+
+def test_the_cluster_keeps_what_another_operator_needs(lab, identity, tmp_path):
+    kept = lab.report("state", "show", lab.topology)
+    assert (kept["kept"], kept["same_topology"], kept["authorities"]) == (True, True, [])
+    assert [run["command"] for run in kept["runs"]] == ["bootstrap"]
+    raw = lab.ssh("node2", "ceph config-key get meshctl/handover")
+    assert "PRIVATE KEY" not in raw
+
+    # Another machine: nothing but SSH access, an age identity, and the address of one host.
+    other, copy = ("--state-dir", str(tmp_path / "elsewhere")), tmp_path / "fetched.yaml"
+    address = json.loads(lab.ssh("node2", "ip -j -4 address show dev eth0"))[0]["addr_info"][0]["local"]
+    lab.ok(*other, "state", "fetch", "--host", address, "--out", str(copy))
+    assert copy.read_text() == Path(lab.topology).read_text()
+    lab.ssh("node3", "rm /etc/ovn/pki/cert.pem")
+    report = lab.report(*other, "--age-identity", str(identity), "bootstrap", str(copy), "--yes")
+    assert report["ok"]
+    assert report["changed"] > 0
+    again = lab.report(*other, "--age-identity", str(identity), "bootstrap", str(copy), "--yes")
+    assert (again["ok"], again["changed"]) == (True, 0)
+    assert [run["command"] for run in lab.report("state", "show", lab.topology)["runs"]] == ["bootstrap"] * 2
+
+
+def test_a_backup_is_whole_and_what_is_in_it_can_be_used(lab, identity, tmp_path):
+    path = tmp_path / "b.tar.age"
+    lab.ssh("node1", "ceph auth get-or-create client.mine mon 'allow r' -o /root/mine.keyring")
+    report = lab.report("backup", lab.topology, "--no-volumes", "--out", str(path))
+    assert (report["ok"], report["complete"], report["changed"]) == (True, True, 0)
+    opened = ("--age-identity", str(identity))
+    listed = lab.report(*opened, "backup", lab.topology, "--verify", str(path))
+    sizes = {one["name"]: one["size"] for one in listed["members"]}
+    assert min(sizes.values()) > 0, sizes
+    assert sizes.keys() >= {
+        "ceph/auth.keyring", "ceph/monmap", "ceph/osdmap", "ceph/crushmap", "ovn/OVN_Northbound.db",
+        "ovn/OVN_Southbound.db", "incus/global.sql", "operator/known_hosts", "topology/my.yaml",
+        *(f"hosts/{node}/etc/ceph/ceph.conf" for node in NODES),
+        *(f"hosts/{node}/var/lib/incus/cluster.key" for node in NODES),
+    }  # fmt: skip
+
+    plain = tmp_path / "plain"
+    plain.mkdir(mode=0o700)
+    opening = pyrage.x25519.Identity.from_str(identity.read_text())
+    tar = pyrage.decrypt(path.read_bytes(), [opening])
+    subprocess.run(["tar", "-x", "-C", str(plain)], input=tar, check=True)
+    lab.ssh("node1", "ceph auth rm client.mine && ! ceph --id mine --keyring /root/mine.keyring health")
+    lab.ssh("node1", "ceph auth import -i -", given=(plain / "ceph/auth.keyring").read_bytes())
+    lab.ssh("node1", "ceph --id mine --keyring /root/mine.keyring health")
+    with closing(sqlite3.connect(":memory:")) as database:
+        database.executescript((plain / "incus/global.sql").read_text())
+        assert sorted(name for (name,) in database.execute("SELECT name FROM nodes")) == list(NODES)
+    # The databases are standalone ones that ovsdb takes, with the networks in them.
+    lab.ssh("node1", "cat >/root/nb.db", given=(plain / "ovn/OVN_Northbound.db").read_bytes())
+    assert lab.ssh("node1", "ovsdb-tool db-name /root/nb.db").strip() == "OVN_Northbound"
+    lab.ssh("node1", "cat >/root/monmap", given=(plain / "ceph/monmap").read_bytes())
+    assert lab.ssh("node1", "monmaptool --print /root/monmap").count("mon.node") == 3
+    lab.ssh("node1", "ovsdb-client restore unix:/run/ovn/ovnnb_db.sock OVN_Northbound </root/nb.db")
+    lab.ok("verify", lab.topology)
+
+
+def test_a_monitors_store_is_copied_while_the_others_go_on(lab, identity, tmp_path):
+    path = tmp_path / "store.tar.age"
+    options = ("--no-volumes", "--mon-store", "--out", str(path))
+    report = lab.report("--age-identity", str(identity), "backup", lab.topology, *options)
+    assert report["complete"]
+    sizes = {one["name"]: one["size"] for one in report["members"]}
+    assert sizes["ceph/mon-store-node3.tar.gz"] > 100_000
+    assert not lab.ssh("node3", "ls /var/lib/ceph/meshctl").split().count("mon-store.tar.gz")
+    lab.ok("verify", lab.topology)
 
 
 @pytest.fixture(scope="module")
 def saved(lab, folder):
     """What the instances have, and the command that restores it."""
+    lab.ssh("node1", "sh -s default box box", given=IMAGE)
+    lab.ssh("node1", MADE)
     write(lab, "web", "/root/a", 150)
     write(lab, "web", "/data/a", 10)
     write(lab, "till --project shop", "/root/a", 1)
-    full = lab.report("backup", lab.topology, "--volumes", *WITHOUT, f"--out={folder}")
+    full = lab.report("backup", lab.topology, *WITHOUT, f"--out={folder}")
     write(lab, "web", "/root/b", 2)
     write(lab, "web", "/data/a", 1)
     lab.ssh("node1", "incus storage volume set remote raw size=150MiB")
     lab.ssh("node1", "rbd bench --io-type write --io-pattern rand --io-total 400K incus/custom_default_raw.block")
-    more = lab.report("backup", lab.topology, "--volumes", *WITHOUT, f"--out={folder}")
+    more = lab.report("backup", lab.topology, *WITHOUT, f"--out={folder}")
     print(*(f"{one['size'] / 1e6:.1f} MB in {one['wall_s']:.0f} s" for one in (full, more)), sep=", then ")
     print(*more["left_out"], sep="\n")
     assert [line.split(" (")[0] for line in more["left_out"]] == [
@@ -160,9 +235,7 @@ def test_an_instance_that_was_renamed_runs_beside_its_backup(lab, saved):
 def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
     """Also when the run is killed while an instance has no data yet."""
     before, command = saved
-    for change in ("down", "up"):
-        lab.ok("lab", change, lab.topology)
-    Path(lab.topology).unlink()
+    lose_everything(lab)
     check(lab.ok("-o", "json", *command), "meshctl/restore-backup-files/1")
     lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
     with process(lab, *command) as run:
@@ -180,3 +253,12 @@ def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
     assert contents(lab) == before
     assert json.loads(lab.ssh("node1", "incus query /1.0/networks/inner"))["config"]["security.acls"] == "web"
     assert lab.report(*command)["changed"] == 0
+
+
+def test_a_host_that_is_off_is_missing_in_a_backup(lab, tmp_path):
+    with without_power(lab, "node3"):
+        done = lab.call("-o", "json", "backup", lab.topology, "--no-volumes", f"--out={tmp_path}/less.tar.age")
+    report = json.loads(done.stdout)
+    assert (done.returncode, report["complete"]) == (4, False)
+    assert "node3 could not be reached" in report["missing"]
+    assert "ceph/auth.keyring" in {one["name"] for one in report["members"]}
