@@ -16,6 +16,7 @@ from meshctl.certify.host_loss import OBSERVED
 from tests.lab import stalls
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.steps import NODES, others, without_power
 
 SETTLE = 20
 """The seconds after which a read lease of the previous length has ended."""
@@ -33,8 +34,8 @@ def configure(lab, *, fast):
 
 def lose(lab, failure, node, *, fast):
     """Return the stall, and the time until the host's container writes again. Only a power loss measures that."""
-    survivors, heals = stalls.others(node), failure is stalls.power_loss
-    with stalls.writing(lab, stalls.NODES if heals else survivors):
+    survivors, heals = others(node), failure is without_power
+    with stalls.writing(lab, NODES if heals else survivors):
         macs = [one.mac for one in stalls.reports(lab, node, "1")]
         with failure(lab, node):
             began = time.monotonic()
@@ -54,7 +55,7 @@ def measure(lab, rounds):
     for number, fast in itertools.product(range(rounds), (False, True)):
         configure(lab, fast=fast)
         for index, failure in enumerate(stalls.FAILURES):
-            node = stalls.NODES[(number + index) % len(stalls.NODES)]
+            node = NODES[(number + index) % len(NODES)]
             stall, restart = lose(lab, failure, node, fast=fast)
             print(f"{failure.__name__} of {node}, fast {fast}: stall {stall:.1f} s, restart {restart}", flush=True)
             results[f"longest write, {failure.__name__}"][fast].append(stall)

@@ -15,9 +15,9 @@ from tempfile import TemporaryDirectory
 
 from tests.bench.bench import source_of, timed
 from tests.bench.host_loss import topology_text
-from tests.lab import stalls
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import launch_containers, runs, until
+from tests.lab.steps import others, without_power
 
 RELEASE = "e3c7514b"
 LOST = "node3"
@@ -50,8 +50,8 @@ def start_plainly(lab):
 
 def lose_host(lab):
     """Return the times of the takeover. Afterwards the host is in service, and has the stopped containers again."""
-    with stalls.power_loss(lab, LOST):
-        times = first_and_last(lab, stalls.others(LOST))
+    with without_power(lab, LOST):
+        times = first_and_last(lab, others(LOST))
         until(lab, "node1", f"ceph config-key get meshctl/healing/{LOST} | grep -F '\"starting\": []'", 120)
     for_all(lab, "stop --force @", at_once=1)
     until(lab, LOST, "grep -q watching /run/meshctl-healing/state || ! sleep 2", 400)

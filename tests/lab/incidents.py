@@ -1,13 +1,12 @@
 """Incidents for `meshctl why`. Each context manager causes a fault on entry, and repairs it on exit."""
 
-import json
 import time
 from contextlib import contextmanager
 
-from tests.lab.guests import IMAGE, runs, until
+from tests.lab.guests import IMAGE, runs, until, wait_for
 from tests.lab.healing.outages import STATE
+from tests.lab.steps import ceph, cut_off, hardware, others, without_power
 
-NODES = ("node1", "node2", "node3")
 IDLE = "#!/bin/sh\ntrap exit PWR\nwhile :; do sleep 1; done\n"
 NEIGHBOURS = "[ $(vtysh -c 'show ip ospf neighbor' | grep -c Full) = {} ]"
 RATIOS = "ceph osd set-nearfull-ratio {} && ceph osd set-backfillfull-ratio {} && ceph osd set-full-ratio {}"
@@ -25,10 +24,7 @@ def wait_for_ceph(lab):
 
 
 def wait_for_takeover(lab, instance, lost):
-    deadline = time.monotonic() + 300
-    while not any(runs(lab, node, instance) for node in NODES if node != lost):
-        assert time.monotonic() < deadline
-        time.sleep(1)
+    wait_for("the takeover", lambda: any(runs(lab, node, instance) for node in others(lost)), 300)
     time.sleep(5)  # Healing logs the restart after the instance runs.
 
 
@@ -40,24 +36,23 @@ def wait_for_return(lab, node):
 
 @contextmanager
 def power_loss(lab):
-    lab.ok("lab", "power-off", lab.topology, "node2")
     try:
-        wait_for_takeover(lab, "web", "node2")
-        yield
+        with without_power(lab, "node2"):
+            wait_for_takeover(lab, "web", "node2")
+            yield
     finally:
-        lab.ok("lab", "power-on", lab.topology, "node2")
         wait_for_return(lab, "node2")
 
 
 @contextmanager
 def cut_cable(lab, ends=("node1", "node2"), options=()):
-    lab.ok("lab", "cut", lab.topology, *ends, *options)
+    hardware(lab, "cut", *ends, *options)
     try:
         until(lab, ends[0], NEIGHBOURS.format(1), 60)
         time.sleep(8)  # Give the other layers time to log consequences.
         yield
     finally:
-        lab.ok("lab", "heal", lab.topology, *ends)
+        hardware(lab, "heal", *ends)
         until(lab, ends[0], NEIGHBOURS.format(2), 60)
 
 
@@ -76,7 +71,7 @@ def killed_osd(lab, node="node3"):
 @contextmanager
 def full_ceph(lab):
     """Lower the limits to 20 MiB above the current usage, and write until Ceph blocks."""
-    osd = max(json.loads(lab.ssh("node1", "ceph osd df -f json"))["nodes"], key=lambda one: one["kb_used"])
+    osd = max(ceph(lab, "osd df")["nodes"], key=lambda one: one["kb_used"])
     lab.ssh("node1", RATIOS.format(*(f"{(osd['kb_used'] + mib * 1024) / osd['kb']:.6f}" for mib in (10, 15, 20))))
     try:
         # One write is not always enough, because the usage includes the OSD's database, which can shrink.
@@ -105,24 +100,21 @@ def stopped_instance(lab):
 @contextmanager
 def two_faults(lab):
     """Kill an OSD at one end of a cable at the moment when that cable is cut."""
-    lab.ok("lab", "cut", lab.topology, "node1", "node3")
+    hardware(lab, "cut", "node1", "node3")
     with killed_osd(lab, "node1"):
         yield
-    lab.ok("lab", "heal", lab.topology, "node1", "node3")
+    hardware(lab, "heal", "node1", "node3")
     until(lab, "node1", NEIGHBOURS.format(2), 60)
 
 
 @contextmanager
 def isolated_host(lab):
     lab.ssh("node3", "sysctl net.ipv4.icmp_echo_ignore_all=1")  # Healing waits for a host that answers in the LAN.
-    for other in ("node1", "node2"):
-        lab.ok("lab", "cut", lab.topology, "node3", other)
     try:
-        wait_for_takeover(lab, "db", "node3")
-        yield
+        with cut_off(lab, "node3"):
+            wait_for_takeover(lab, "db", "node3")
+            yield
     finally:
-        for other in ("node1", "node2"):
-            lab.ok("lab", "heal", lab.topology, "node3", other)
         lab.ssh("node3", "sysctl net.ipv4.icmp_echo_ignore_all=0")
         wait_for_return(lab, "node3")
 

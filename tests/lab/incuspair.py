@@ -4,15 +4,16 @@ import asyncio
 import json
 import os
 import subprocess
-import time
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 
 from meshctl.errors import CommandError
 from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 from meshctl.lab.image.build import ensure
+from tests.lab.guests import wait_for
 
 # The image stays as it is: changes go to memory. $1: its root, $2: the member's name.
 # Incus gets only the basic devices, or it would use this machine's KVM and vsock.
@@ -86,10 +87,8 @@ def pair(release: str) -> Iterator[tuple[Member, Member]]:
 
 def _cluster(first: Member, second: Member) -> None:
     for one in (first, second):
-        deadline = time.monotonic() + 60
-        while one.does("incus", "admin", "waitready", "--timeout=5", ok=None).status:
-            assert time.monotonic() < deadline, f"{one.name}'s Incus does not answer"
-            time.sleep(0.1)
+        ask = partial(one.does, "incus", "admin", "waitready", "--timeout=5", ok=None)
+        wait_for(f"Incus on {one.name}", ask, 60, accept=lambda result: not result.status)
     own = {"config": {"core.https_address": "10.50.1.1:8443"}, "cluster": {"server_name": "node1", "enabled": True}}
     first.does("incus", "admin", "init", "--preseed", given=json.dumps(own))
     token = first.does("incus", "cluster", "add", "-q", "node2").stdout.strip()

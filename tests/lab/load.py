@@ -18,8 +18,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from tests.lab.conftest import Lab
+from tests.lab.guests import wait_for
+from tests.lab.steps import NODES
 
-NODES = ("node1", "node2", "node3")
 ADDRESS = {node: f"10.158.0.{10 + number}" for number, node in enumerate(NODES, 1)}
 GATEWAY = "203.0.113.1"
 SERVED, SERVICE = "node2", "198.51.100.1"
@@ -141,10 +142,10 @@ class Load:
         subprocess.run(route, check=True)
 
     def _until_all_answer(self) -> None:
-        deadline = time.monotonic() + 120
-        while missing := [pair for pair in self.pairs() if not self.pings(*pair)] or not self.client.answers:
-            assert time.monotonic() < deadline, f"no answer yet: {missing}"
-            time.sleep(1)
+        def silent() -> list[tuple[str, str]]:
+            return [pair for pair in self.pairs() if not self.pings(*pair)]
+
+        wait_for("all answers", silent, 120, accept=lambda pairs: not pairs and self.client.answers)
         time.sleep(3)  # undisturbed, for every series to have a beginning
 
     @staticmethod

@@ -10,8 +10,8 @@ from meshctl.lab.image.build import ensure
 from meshctl.lab.releases import NEWEST
 from tests.lab.conftest import Lab
 from tests.lab.repacked import SOURCES, repository
+from tests.lab.steps import NODES
 
-NODES = ("node1", "node2", "node3")
 LISTED = "etc/apt/sources.list.d/newer.list"
 
 

@@ -5,10 +5,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from meshctl.certify import writers
-from meshctl.lab.hosts.cgroups import host_cgroup
 from tests.lab.guests import wait_for
+from tests.lab.steps import NODES, frozen, others, without_power  # noqa: F401  (other directories still import it from here)
 
-NODES = ("node1", "node2", "node3")
 INCUS = f"incus --project {writers.PROJECT}"
 
 
@@ -40,27 +39,6 @@ def stall_so_far(lab, nodes):
     return max(writers.longest_stall(reports(lab, node)) for node in nodes)
 
 
-def others(node):
-    return [other for other in NODES if other != node]
-
-
-@contextmanager
-def power_loss(lab, node):
-    lab.ok("lab", "power-off", lab.topology, node)
-    yield
-    lab.ok("lab", "power-on", lab.topology, node)
-
-
-@contextmanager
-def freeze(lab, node):
-    switch = host_cgroup(lab.name, node) / "cgroup.freeze"
-    switch.write_text("1")
-    try:
-        yield
-    finally:
-        switch.write_text("0")
-
-
 @contextmanager
 def silent_cables(lab, node):
     lab.ssh(node, "for nic in eth1 eth2; do tc qdisc add dev $nic root pfifo limit 0; done")
@@ -77,7 +55,7 @@ def reboot(lab, node):
     wait_for("the next boot", lambda: lab.there(node, again).stdout not in {"", boot}, 300)
 
 
-FAILURES = (power_loss, freeze, silent_cables, reboot)
+FAILURES = (without_power, frozen, silent_cables, reboot)
 
 
 def seconds_until_restart(lab, node, mac, began):

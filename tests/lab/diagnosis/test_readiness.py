@@ -1,18 +1,12 @@
 """Everything that the start of an instance needs is broken in turn. `doctor` names it, and its advice repairs it."""
 
-import os
-import shutil
-import subprocess
 import time
 
 import pytest
 
-from meshctl.lab.image.build import image_path
-from tests.lab.advice import doctor, follow, issue
-from tests.lab.conftest import running_lab
-from tests.lab.fetched import fetch
-from tests.lab.guests import wait_for
-from tests.lab.newer import NODES, Newer
+from tests.lab.advice import follow, is_healthy, issue, wait_for_doctor
+from tests.lab.guests import until
+from tests.lab.steps import NODES, running_cluster
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
 
@@ -45,8 +39,7 @@ FAULTS = {
 
 @pytest.fixture(scope="module")
 def workload(tmp_path_factory):
-    for lab in running_lab(f"ready{os.getpid()}", "--no-backports"):
-        lab.bootstrap()
+    for lab in running_cluster("ready"):
         with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
             for host in ("node1", "node2"):
                 workload.launch(f"on-{host}", f"--target {host}")
@@ -59,19 +52,14 @@ def named_problem(lab, words):
     Just after a restart of its Incus, node2 can be offline, and no instance would then move to it.
     """
 
-    def naming_report():
-        report = doctor(lab, 60)
+    def names_it(report):
         named = any(words in one["what"] for one in report["problems"])
-        return report if named and "might move to node2" in str(report["margin"]["nodes"]["node1"]) else None
+        return named and "might move to node2" in str(report["margin"]["nodes"]["node1"])
 
-    report = wait_for(f"the problem '{words}', and its effect on the margin", naming_report, 120)
+    report = wait_for_doctor(lab, names_it)
     (problem,) = (one for one in report["problems"] if words in one["what"])
     assert (report["state"], problem["host"]) == ("degraded", "node2")
     return problem
-
-
-def wait_until_healthy(lab):
-    wait_for("a healthy cluster", lambda: doctor(lab, 60)["state"] == "healthy", 180)
 
 
 @pytest.mark.parametrize(("cause", "words", "repair"), FAULTS.values(), ids=FAULTS)
@@ -85,9 +73,8 @@ def test_a_host_that_cannot_start_an_instance_is_not_healthy(workload, cause, wo
         lab.ssh("node2", repair)
     else:
         follow(lab, "node2", problem["advice"], "--yes")
-    wait_until_healthy(lab)
-    start = "incus start spare; incus stop --force spare"
-    wait_for("a start of the instance", lambda: not lab.there("node2", start).returncode, 120)
+    wait_for_doctor(lab, is_healthy, 180)
+    until(lab, "node2", "incus start spare; incus stop --force spare", 120)
     workload.incus("delete spare")
 
 
@@ -98,7 +85,7 @@ def test_dead_tunnels_are_noticed(workload):
     assert lab.there("node1", f"incus exec on-node1 -- ping -c1 -W2 {workload.guests['on-node2'].address}").returncode
     assert lab.call("verify", lab.topology).returncode == 4
     lab.ssh("node2", UNFILTER)
-    wait_until_healthy(lab)
+    wait_for_doctor(lab, is_healthy, 180)
 
 
 def test_bootstrap_repairs_a_host_that_has_lost_the_database_of_open_vswitch(workload):
@@ -134,33 +121,3 @@ def test_member_certificates_are_renewed(workload, hosts, seconds):
         assert lab.there("node1", "timeout 20 incus list").returncode, "Incus works with expired certificates"
     follow(lab, "", issue(lab, "certificate-expiring")["fix"], "--yes")
     Checker(workload).check()
-
-
-def incus_from_backports(directory):
-    (directory / "repository").mkdir()
-    wanted = ("incus", "incus-base", "incus-client")
-    for package in fetch(image_path("full") / "rootfs", directory / "apt", *wanted, backports=True):
-        shutil.move(package, directory / "repository")
-    index = subprocess.check_output(["apt-ftparchive", "packages", "."], cwd=directory / "repository")
-    (directory / "repository/Packages").write_bytes(index)
-    return Newer(directory / "repository", {})
-
-
-def test_a_host_that_has_missed_an_upgrade_of_incus_is_upgraded(workload, tmp_path):
-    lab = workload.lab
-    Checker(workload).check_guests()
-    incus_from_backports(tmp_path).offer(lab)
-    lab.ok("lab", "power-off", lab.topology, "node3")
-    for host in ("node1", "node2"):
-        by_hand = "apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qqy dist-upgrade"
-        lab.ssh(host, f"systemd-run --unit=by-hand sh -c '{by_hand}'")
-    restarted = "! systemctl -q is-active by-hand || journalctl -u incus -g 'Wait for other cluster'"
-    for host in ("node1", "node2"):
-        wait_for(f"the new Incus on {host}", lambda host=host: not lab.there(host, restarted).returncode, 400)
-    lab.ok("lab", "power-on", lab.topology, "node3")
-    found = issue(lab, "outdated-incus")
-    assert found["host"] == "node3"
-    refused = lab.call("restore", lab.topology, "node3", "--yes", timeout=120)
-    assert (refused.returncode, "meshctl upgrade" in refused.stdout + refused.stderr) == (6, True)
-    follow(lab, "node3", found["fix"], "--yes")
-    Checker(workload).check(may_restart=workload.guests)  # Debian's package stops the instances in the owner's upgrade.

@@ -1,34 +1,27 @@
-"""Switch a host off, and wait for its takeover and its return."""
+"""Wait for the takeover of a lost host and for its return."""
 
 import time
-from contextlib import contextmanager
 
-from tests.lab.guests import runs, until
+from tests.lab.guests import runs, until, wait_for
+from tests.lab.steps import NODES, others, without_power  # noqa: F401  (other directories still import it from here)
 
-NODES = ("node1", "node2", "node3")
 STATE = "cat /run/meshctl-healing/state"
 
 
-def others(node):
-    return [other for other in NODES if other != node]
-
-
-@contextmanager
-def without_power(lab, node):
-    lab.ok("lab", "power-off", lab.topology, node)
-    try:
-        yield
-    finally:
-        lab.ok("lab", "power-on", lab.topology, node)
-
-
 def taken_over(lab, node):
-    """Seconds until the host's instance runs on another one."""
+    """Return the seconds until the host's instance runs on another one."""
     began = time.monotonic()
-    while not any(runs(lab, other, f"on-{node}") for other in others(node)):
-        assert time.monotonic() - began < 300, lab.ssh(others(node)[0], "journalctl -u meshctl-healing -n 20")
-        time.sleep(1)
+    try:
+        wait_for("the takeover", lambda: any(runs(lab, other, f"on-{node}") for other in others(node)), 300)
+    except AssertionError as error:
+        error.add_note(lab.ssh(others(node)[0], "journalctl -u meshctl-healing -n 20"))
+        raise
     return time.monotonic() - began
+
+
+def forget_losses(lab):
+    """Delete the records of healing, so that no host counts as flapping because of earlier tests."""
+    lab.ssh("node1", f"for node in {' '.join(NODES)}; do ceph config-key rm meshctl/healing/$node; done")
 
 
 def restored(lab, node):

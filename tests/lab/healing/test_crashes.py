@@ -1,19 +1,18 @@
 """A crashed container or virtual machine comes back, and one that has stopped for another reason stays off."""
 
-import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from meshctl.agent.instances import expected, marks
-from tests.lab.advice import doctor, follow
-from tests.lab.conftest import running_lab
+from tests.lab.advice import doctor, follow, issues
 from tests.lab.guests import SMALL, Guest, crash, instances, launch_containers, until, wait_for, wait_for_restart
+from tests.lab.steps import NODES, cut_off, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-HOST, NODES, BOTH = "node2", ("node1", "node2", "node3"), ("box", "vm")
+HOST, BOTH = "node2", ("box", "vm")
 JOURNAL = "journalctl -u meshctl-instances -o cat"
 BOOT = 600
 """The seconds that the emulated machine may need to boot on a busy machine."""
@@ -23,9 +22,7 @@ PATIENCE = 8
 
 @pytest.fixture(scope="module")
 def lab():
-    for lab in running_lab(f"crash{os.getpid()}"):
-        assert lab.bootstrap()["ok"]
-        yield lab
+    yield from running_cluster("crash")
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -133,17 +130,14 @@ def test_guests_that_keep_crashing_are_given_up_and_block_no_maintenance(lab):
         start, _, leave = one["fix"].partition("To leave")
         follow(lab, one["host"], start if one["evidence"].startswith("vm") else leave)
     assert copies(lab) == [("vm", HOST)]
-    assert "crashed-instance-down" not in {one["issue"] for one in doctor(lab, 60)["issues"]}
+    assert "crashed-instance-down" not in issues(lab, 60)
 
 
 def test_the_copies_that_fencing_kills_stay_off(lab, vm):
     start_afresh(lab)
     before = reports(lab)
-    for other in ("node1", "node3"):
-        lab.ok("lab", "cut", lab.topology, HOST, other)
-    wait_for("the takeover", lambda: [node != HOST for _, node in copies(lab)] == [True, True], 300)
-    for other in ("node1", "node3"):
-        lab.ok("lab", "heal", lab.topology, HOST, other)
+    with cut_off(lab, HOST):
+        wait_for("the takeover", lambda: [node != HOST for _, node in copies(lab)] == [True, True], 300)
     until(lab, HOST, "grep watching /run/meshctl-healing/state", 400)
     vm.assert_lost_no_write(vm.state(BOOT))
     assert (reports(lab), [name for name, _ in copies(lab)]) == (before, list(BOTH))

@@ -2,19 +2,16 @@
 
 import os
 import time
-from pathlib import Path
 
 import pytest
 
-from meshctl.lab.names import lab_namespace
-from meshctl.lab.network.netns import call_in
-from tests.fakes.inbox import Inbox
 from tests.lab.conftest import running_lab
 from tests.lab.guests import SMALL, crash, launch_containers, until, wait_for, wait_for_restart
+from tests.lab.steps import CONTROLLER, apply, open_inbox
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-HERE, HOST = "172.31.0.254", "node1"
+HOST = "node1"
 JOURNAL = "journalctl -u meshctl-instances -o cat"
 TOPOLOGY = """cluster: single
 nodes:
@@ -37,13 +34,13 @@ incus:
 def lab(tmp_path_factory):
     topology = tmp_path_factory.mktemp("crashes") / "my.yaml"
     topology.write_text(TOPOLOGY)
-    topology.with_name("hook").write_text(f"http://{HERE}/hook\n")
+    topology.with_name("hook").write_text(f"http://{CONTROLLER}/hook\n")
     yield from running_lab(f"crash1{os.getpid()}", topology=str(topology))
 
 
 @pytest.fixture(scope="module", autouse=True)
 def inbox(lab):
-    with call_in(lab_namespace(lab.name), lambda: Inbox(HERE, (80, 25))) as receiver:
+    with open_inbox(lab) as receiver:
         assert lab.bootstrap()["ok"]
         launch_containers(lab, broken="", box="")
         options = "--project shop -s local -d root,size=100MiB"
@@ -93,8 +90,7 @@ def test_the_owner_gets_alerts(inbox):
 
 
 def test_the_topology_switches_all_restarts_off(lab):
-    Path(lab.topology).write_text(f"{TOPOLOGY}  restart_crashed: false\n")
-    assert lab.bootstrap()["ok"]
+    assert apply(lab, f"{TOPOLOGY}  restart_crashed: false\n")["ok"]
     lab.ssh(HOST, "incus resume vm --project shop")
     for name in ("box", "vm"):
         crash(lab, HOST, name, "shop")

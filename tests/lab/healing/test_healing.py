@@ -1,4 +1,4 @@
-"""A host is lost in three ways: its instances run elsewhere, one writer a disk, and the host returns by itself.
+"""A host is lost in three ways. Its instances run elsewhere, each disk has one writer, and the host returns by itself.
 
 MESHCTL_TRIALS is the number of times for each way; the hosts take turns.
 """
@@ -6,61 +6,111 @@ MESHCTL_TRIALS is the number of times for each way; the hosts take turns.
 import os
 import time
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
-from meshctl.lab.hosts.cgroups import host_cgroup
+from tests.lab.advice import status
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import running_lab
-from tests.lab.guests import runs, until
-from tests.lab.healing.outages import NODES, STATE, others, restored, taken_over, without_power
+from tests.lab.guests import delete_all, launch_containers, runs, until, wait_for
+from tests.lab.healing.outages import STATE, forget_losses, restored, taken_over
+from tests.lab.steps import (
+    NODES,
+    TRIANGLE_TEXT,
+    apply,
+    cut_off,
+    frozen,
+    hardware,
+    others,
+    running_cluster,
+    without_power,
+)
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 TRIALS = int(os.environ.get("MESHCTL_TRIALS", "1"))
 RUNNING = "grep -qs 'populated 1' /sys/fs/cgroup/lxc.payload.{}/cgroup.events"
+DAEMONS = ("healing", "ceph-failover", "instances", "strays", "gateway-watch", "frr-routes")
+UNITS = " ".join(f"meshctl-{name}" for name in DAEMONS)
+HOOK = "#!/bin/sh\ntimeout 200 sh -c 'while [ -e /run/hang ]; do sleep 1; done'\nexit 0\n"
+PATIENT = "/run/systemd/system/meshctl-healing.service.d"
+WATCHING = "grep -q watching /run/meshctl-healing/state"
 
 
 @pytest.fixture(scope="module")
-def workload(tmp_path_factory):
-    for lab in running_lab(f"heal{os.getpid()}"):
-        assert lab.bootstrap()["ok"]
-        with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
-            for node in NODES:
-                workload.launch(f"on-{node}", f"--target {node}")
-            if lab.ssh("node1", "incus --version").startswith("7."):  # Incus 6.0.4 does not know this value.
-                lab.ssh("node1", "incus config set on-node2 boot.autostart=last-state")
-            yield workload
+def lab():
+    yield from running_cluster("heal")
 
 
 @pytest.fixture(scope="module")
-def lab(workload):
-    return workload.lab
+def workload(lab, tmp_path_factory):
+    with running_workload(lab, tmp_path_factory.mktemp("workload")) as workload:
+        for node in NODES:
+            workload.launch(f"on-{node}", f"--target {node}")
+        lab.ssh("node1", "incus config set on-node2 boot.autostart=last-state")
+        yield workload
 
 
-@contextmanager
-def hung(lab, node):
-    """Every process stands still, while the kernel answers pings and takes connections."""
-    freezer = host_cgroup(lab.name, node) / "cgroup.freeze"
-    freezer.write_text("1")
-    try:
+def restarts(lab, node):
+    return lab.ssh(node, f"systemctl show -P NRestarts {UNITS}").split()
+
+
+class TestObstacles:
+    """Healing works despite a frozen agent, a hanging start and an unready host. The tests continue one another."""
+
+    @pytest.fixture(scope="class", autouse=True)
+    @classmethod
+    def containers(cls, lab):
+        for node in NODES:
+            lab.ssh(node, "cat >/usr/local/bin/hang && chmod +x /usr/local/bin/hang", given=HOOK)
+        hanging = "--target node3 -c raw.lxc=lxc.hook.pre-start=/usr/local/bin/hang"
+        launch_containers(lab, ahead=hanging, second="--target node3", third="--target node3")
         yield
-    finally:
-        freezer.write_text("0")
+        wait_until_healthy(lab, 400)
+        lab.ssh("node1", f"rm -rf {PATIENT} && systemctl daemon-reload && systemctl restart meshctl-healing")
+        delete_all(lab)
+        until(lab, "node1", WATCHING, 60)
+
+    def test_systemd_replaces_each_frozen_daemon_and_no_other(self, lab):
+        lab.ssh("node3", f"systemctl kill --signal=STOP {UNITS}")
+        wait_for("all restarts", lambda: restarts(lab, "node3") == ["1"] * len(DAEMONS), 120)
+        until(lab, "node3", WATCHING, 60)
+        assert restarts(lab, "node2") == ["0"] * len(DAEMONS)
+        assert runs(lab, "node3", "second")
+
+    def test_status_reports_the_old_state_of_a_frozen_agent(self, lab):
+        """The watchdog gets ten minutes, so that the next test cannot pass through a restart."""
+        lab.ssh("node1", f"mkdir -p {PATIENT} && cat >{PATIENT}/patient.conf", given="[Service]\nWatchdogSec=600\n")
+        lab.ssh("node1", "systemctl daemon-reload && systemctl restart meshctl-healing")
+        until(lab, "node1", WATCHING, 60)
+        lab.ssh("node1", "systemctl kill --signal=STOP meshctl-healing && sleep 16")
+        report = status(lab, "--timeout=30")
+        assert report["state"] == "degraded"
+        assert "its last state (watching) is out of date" in str(report)
+
+    def test_the_second_agent_heals_on_the_ready_host_while_one_start_hangs(self, lab):
+        lab.ssh("node1", "mv /etc/ceph/ceph.client.incus.keyring /root")
+        until(lab, "node1", "incus cluster get node1 user.meshctl.host | grep ready=0 || ! sleep 4", 200)
+        lab.ssh("node2", "touch /run/hang")
+        with without_power(lab, "node3"):
+            wait_for("the other containers", lambda: all(runs(lab, "node2", one) for one in ("second", "third")), 150)
+            until(lab, "node2", "pgrep -x hang", 60)
+            assert not runs(lab, "node2", "ahead")
+            lab.ssh("node1", "mv /root/ceph.client.incus.keyring /etc/ceph")
+            lab.ssh("node1", "systemctl kill --signal=CONT meshctl-healing")
+            lab.ssh("node2", "sleep 10 && rm /run/hang")
+            wait_for("the hanging start to end", lambda: runs(lab, "node2", "ahead"), 60)
+            log = lab.ssh("node1", "journalctl -u meshctl-healing")
+            assert "from node3" not in log, "the woken agent has acted too"
+        until(lab, "node3", f"{WATCHING} || ! sleep 4", 400)
+        assert "user.meshctl.healer" not in lab.ssh("node1", "incus cluster list -f yaml")
 
 
 @contextmanager
-def cut_off(lab, node):
-    for other in others(node):
-        lab.ok("lab", "cut", lab.topology, node, other)
-    try:
+def isolated(lab, node):
+    with cut_off(lab, node):
         yield
         until(lab, node, f"! {RUNNING.format(f'on-{node}')}", 90)
-    finally:
-        for other in others(node):
-            lab.ok("lab", "heal", lab.topology, node, other)
 
 
 def check_file_system(lab, node):
@@ -70,7 +120,7 @@ def check_file_system(lab, node):
     lab.ssh(node, f"incus start on-{node}")
 
 
-WAYS = (without_power, hung, cut_off)
+WAYS = (without_power, frozen, isolated)
 
 
 @pytest.mark.parametrize("way", WAYS)
@@ -79,7 +129,7 @@ def test_instances_run_elsewhere_and_return(lab, workload, way, trial):
     checker = Checker(workload)
     checker.check_guests()
     node = NODES[(trial + WAYS.index(way)) % len(NODES)]
-    lab.ssh(node, f"ceph config-key rm meshctl/healing/{node}")  # or it flaps
+    forget_losses(lab)
     for other in others(node):
         lab.ssh(other, "ip route replace default via 172.31.0.254")  # as real hosts have: packets for it get no answer
         if node == "node1":  # whose OVN servers Incus takes when it starts
@@ -112,7 +162,7 @@ def test_a_host_that_flaps_stays_out_until_it_is_restored(lab, workload):
     Checker(workload).check_guests(may_restart=["on-node3"])
 
 
-def test_a_host_whose_daemons_hang_keeps_its_instances(lab):
+def test_a_host_whose_daemons_hang_keeps_its_instances(lab, workload):
     """Incus and its OSD are silent, but the host runs."""
     signal = "systemctl kill --kill-who=main incus.service 'ceph-osd@*' --signal="
     lab.ssh("node2", f"systemctl stop meshctl-observer; {signal}STOP")
@@ -129,7 +179,7 @@ def test_after_a_loss_of_all_power_instances_start_where_they_were_in_their_orde
     workload.launch("z-first", "--target node1 -c boot.autostart.priority=9")
     for change in ("power-off", "power-on"):
         for node in NODES:
-            lab.ok("lab", change, lab.topology, node)
+            hardware(lab, change, node)
     until(lab, "node1", RUNNING.format("on-node1"), 300)
     assert runs(lab, "node1", "z-first")
     for node in NODES:
@@ -137,8 +187,8 @@ def test_after_a_loss_of_all_power_instances_start_where_they_were_in_their_orde
     Checker(workload).check(may_restart=workload.guests)
 
 
-def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab):
-    lab.ssh("node1", "ceph config-key rm meshctl/healing/node3")  # or it flaps
+def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab, workload):
+    forget_losses(lab)
     lab.ssh("node1", "echo >>/etc/sysctl.d/90-meshctl.conf")  # with nothing to change it would take no lock
     with without_power(lab, "node3"):
         taken_over(lab, "node3")
@@ -148,9 +198,7 @@ def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab):
     restored(lab, "node3")
 
 
-def test_it_can_be_switched_off(lab, tmp_path):
-    off = tmp_path / "off.yaml"
-    off.write_text(f"{Path(lab.topology).read_text()}\nincus: {{healing: off}}\n")
-    lab.ok("bootstrap", str(off), "--yes")
+def test_it_can_be_switched_off(lab):
+    apply(lab, f"{TRIANGLE_TEXT}incus: {{healing: off}}\n")
     lab.ssh("node2", "! systemctl is-active meshctl-healing && ! test -e /etc/systemd/system/meshctl-healing.service")
-    assert lab.report("bootstrap", str(off), "--yes")["changed"] == 0
+    assert lab.bootstrap()["changed"] == 0

@@ -1,19 +1,16 @@
 """A lost host is marked down with its evidence, and nothing that merely looks like a loss is."""
 
 import json
-import os
-import subprocess
-import sys
 import time
-from contextlib import ExitStack
 
 import pytest
 
 from tests.lab import stalls
 from tests.lab.advice import doctor, follow
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import wait_for
+from tests.lab.healing.false_alarms import guest_boots, without_reaction
+from tests.lab.steps import NODES, frozen, hardware, others, process, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -36,26 +33,14 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as ceph:
 
 @pytest.fixture(scope="module")
 def lab():
-    for lab in running_lab(f"loss{os.getpid()}"):
-        lab.bootstrap()
-        yield lab
+    yield from running_cluster("loss")
 
 
 @pytest.fixture(scope="module")
 def writers(lab):
     stalls.create_image(lab)
-    with stalls.writing(lab, stalls.NODES):
+    with stalls.writing(lab, NODES):
         yield
-
-
-def ceph(lab, command):
-    return json.loads(lab.ssh("node1", f"ceph {command} -f json"))
-
-
-def history(lab):
-    """Return what a marking or a restart would change, and the election epoch."""
-    boots = [{one.boot for one in stalls.reports(lab, node, "1")} for node in stalls.NODES]
-    return [osd["up_from"] for osd in ceph(lab, "osd dump")["osds"]], boots, ceph(lab, "status")["election_epoch"]
 
 
 def test_the_drill_loses_no_write_and_leaves_the_owner_s_instance_at_home(lab, tmp_path):
@@ -63,7 +48,7 @@ def test_the_drill_loses_no_write_and_leaves_the_owner_s_instance_at_home(lab, t
     options = ("--host-loss", "--yes", f"--html={tmp_path / 'report.html'}", "--output=json")
     losses = json.loads(lab.ok("certify", lab.topology, *options, timeout=2400))["host_losses"]
     print(losses)
-    assert [(one["node"], one["lost"], one["failed"]) for one in losses] == [(node, 0, "") for node in stalls.NODES]
+    assert [(one["node"], one["lost"], one["failed"]) for one in losses] == [(node, 0, "") for node in NODES]
     assert all(one["restart"] and one["acknowledged"] and one["stall"] for one in losses)
     assert lab.ssh("node1", "incus list --all-projects -f csv -c nL").split() == ["mine,node2"]
     story = " ".join(lab.ok("why", lab.topology, "-v", timeout=300).split())
@@ -72,12 +57,8 @@ def test_the_drill_loses_no_write_and_leaves_the_owner_s_instance_at_home(lab, t
 
 
 def test_the_host_reconnects_itself_if_meshctl_is_killed(lab):
-    argv = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "certify", lab.topology, "--host-loss", "--yes"]
-    with subprocess.Popen(argv, cwd=ROOT) as drill:
-        try:
-            wait_for("the cut", lambda: "meshctl-drill" in lab.ssh("node1", "nft list tables"), 200)
-        finally:
-            drill.kill()
+    with process(lab, "certify", lab.topology, "--host-loss", "--yes"):
+        wait_for("the cut", lambda: "meshctl-drill" in lab.ssh("node1", "nft list tables"), 200)
     wait_for("the rollback", lambda: "meshctl-drill" not in lab.ssh("node1", "nft list tables"), 240)
     wait_until_healthy(lab, 300)
     lab.ok("restore", lab.topology, "node1", "--yes")
@@ -86,13 +67,13 @@ def test_the_host_reconnects_itself_if_meshctl_is_killed(lab):
 
 
 def cut_cable(lab, *options):
-    lab.ok("lab", "cut", lab.topology, "node1", "node3", *options)
+    hardware(lab, "cut", "node1", "node3", *options)
     time.sleep(BEYOND_DELAY)
-    lab.ok("lab", "heal", lab.topology, "node1", "node3")
+    hardware(lab, "heal", "node1", "node3")
 
 
 def restart_frr(lab):
-    for node in stalls.NODES:
+    for node in NODES:
         lab.ssh(node, "systemctl restart frr")
         time.sleep(BEYOND_DELAY)
 
@@ -103,14 +84,6 @@ def stall_daemons(lab):
     lab.ssh(
         "node2", f"for _ in $(seq 40); do {signal.format('STOP')}; sleep 1; {signal.format('CONT')}; sleep 0.2; done"
     )
-
-
-def occupy_all_cores(lab):
-    with ExitStack() as stack:
-        for _ in range(4 * os.cpu_count()):
-            spinner = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: pass"]))
-            stack.callback(spinner.kill)
-        time.sleep(600)  # The load itself is the fault.
 
 
 def recover_at_full_speed(lab):
@@ -126,29 +99,24 @@ ALARMS = {
     "one-way cable": lambda lab: cut_cable(lab, "--one-way"),
     "restart of FRR": restart_frr,
     "slow disk": stall_daemons,
-    "busy cores": occupy_all_cores,
     "recovery": recover_at_full_speed,
 }
 
 
 @pytest.mark.parametrize("alarm", ALARMS.values(), ids=ALARMS)
 def test_a_false_alarm_causes_no_marking_and_no_healing(lab, writers, alarm):
-    *before, epoch = history(lab)
-    alarm(lab)
-    wait_until_healthy(lab, 400)
-    *after, later = history(lab)
-    assert after == before
-    assert later - epoch <= ONE_ELECTION * (len(stalls.NODES) if alarm is restart_frr else 0)
+    with without_reaction(lab, ONE_ELECTION * len(NODES) if alarm is restart_frr else 0):
+        alarm(lab)
 
 
 def test_an_interruption_of_nine_seconds_restarts_no_guest(lab, writers):
     """A new pool makes the OSD peer, so that it may leave a request in its monitor that Ceph never answers."""
-    boots = history(lab)[1]
+    boots = guest_boots(lab)
     lab.ssh("node3", "python3 -", given=INTERRUPT_PEERING)
     lab.ssh("node1", "ceph osd pool application enable peering rbd")
     time.sleep(2 * BEYOND_DELAY)
     wait_until_healthy(lab, 300)
-    assert history(lab)[1] == boots
+    assert guest_boots(lab) == boots
 
 
 def incus_source_ports(lab):
@@ -156,7 +124,7 @@ def incus_source_ports(lab):
     return {line.split()[3].rpartition(":")[2] for line in sockets}
 
 
-@pytest.mark.parametrize("failure", [stalls.silent_cables, stalls.freeze])
+@pytest.mark.parametrize("failure", [stalls.silent_cables, frozen])
 def test_incus_commands_end_on_a_host_that_returns(lab, failure):
     """The filter keeps the old connections silent, as TCP's backoff does if a packet was under way at the cut."""
     old = incus_source_ports(lab)
@@ -166,10 +134,10 @@ def test_incus_commands_end_on_a_host_that_returns(lab, failure):
     try:
         with failure(lab, "node1"):
             time.sleep(8)  # The others close their connections after 4 s, and healing would begin after 10 s.
-        time.sleep(1 if failure is stalls.freeze else 0)  # A frozen host must first read the beacons.
+        time.sleep(1 if failure is frozen else 0)  # A frozen host must first read the beacons.
         assert not old & incus_source_ports(lab)
         wait_until_healthy(lab, 60)
-        for node in stalls.others("node1"):
+        for node in others("node1"):
             lab.ssh("node1", f"timeout 30 incus create -q --empty probe --target {node} </dev/null")
             lab.ssh("node1", "timeout 30 incus delete probe")
     finally:

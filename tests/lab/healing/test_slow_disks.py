@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from meshctl.lab.login import ssh_argv
-from tests.lab import stalls
 from tests.lab.advice import doctor, follow
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import wait_for
+from tests.lab.steps import NODES, TRIANGLE_TEXT, ceph, frozen, write_triangle
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
 ROLES = (
     *("preflight", "nics", "wiring", "system", "ceph_packages", "incus_packages", "links", "frr", "firewall"),
@@ -35,10 +35,9 @@ ceph config set osd bluestore_throttle_cost_per_io 670000  # the default for har
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     directory = tmp_path_factory.mktemp("slow")
-    topology, library = directory / "triangle.yaml", directory / "slow_sync.so"
-    topology.write_text((ROOT / TRIANGLE).read_text())
+    library = directory / "slow_sync.so"
     subprocess.run(["gcc", "-shared", "-fPIC", "-o", library, ROOT / "tests/lab/slow_sync.c"], check=True)
-    for lab in running_lab(f"slow{os.getpid()}", topology=str(topology)):
+    for lab in running_lab(f"slow{os.getpid()}", topology=write_triangle(directory)):
         lab.ssh("node1", "cat >/root/ceph_probe.py", given=(ROOT / "tests/lab/ceph_probe.py").read_text())
         lab.ssh("node2", "cat >/usr/local/lib/slow_sync.so", given=library.read_bytes())
         for daemon in ("mon", "osd"):
@@ -52,13 +51,13 @@ def lab(tmp_path_factory):
 
 
 def bootstrap(lab, *, fast):
-    Path(lab.topology).write_text(f"{(ROOT / TRIANGLE).read_text()}ceph: {json.dumps({'fast_failover': fast})}\n")
+    Path(lab.topology).write_text(f"{TRIANGLE_TEXT}ceph: {json.dumps({'fast_failover': fast})}\n")
     return lab.report("bootstrap", lab.topology, "--yes", *ONLY)
 
 
 def wait_until_clean(lab):
     def is_clean():
-        status = json.loads(lab.ssh("node1", "ceph status -f json"))
+        status = ceph(lab, "status")
         states = [one["state_name"] for one in status["pgmap"]["pgs_by_state"]]
         return (len(status["quorum"]), status["osdmap"]["num_up_osds"], states) == (3, 3, ["active+clean"])
 
@@ -80,7 +79,7 @@ def lose_host(lab, delay):
     argv = ssh_argv(lab.name, "node1", [f"timeout 200 {PROBE} loss 150"])
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as probe:
         assert probe.stdout.readline() == "ready\n"
-        with slow_syncs(lab, "mon", delay), stalls.freeze(lab, "node3"):
+        with slow_syncs(lab, "mon", delay), frozen(lab, "node3"):
             seconds = json.loads(probe.communicate("\n")[0])
     print(f"syncs of {delay} s: {seconds}")
     wait_until_clean(lab)
@@ -96,7 +95,7 @@ def longest_read(lab, lease):
 
 def lease_ratios(lab):
     query = "ceph daemon /run/ceph/ceph-osd.*.asok config get osd_pool_default_read_lease_ratio"
-    return {float(ratio) for node in stalls.NODES for ratio in json.loads(lab.ssh(node, query)).values()}
+    return {float(ratio) for node in NODES for ratio in json.loads(lab.ssh(node, query)).values()}
 
 
 def test_reads_from_healthy_disks_continue_after_the_fallback(lab):

@@ -1,18 +1,25 @@
-"""A virtual machine with a TPM survives the loss of its host, and a backup; a CephFS client stays fenced."""
+"""A virtual machine survives the loss of its host, also during a live migration, and a backup.
 
-import os
+It never runs on two hosts, and a CephFS client of a host that was cut off stays fenced.
+"""
+
 import time
 
-import pyrage
 import pytest
 
+from meshctl.agent.strays import ABANDONED, EVERY
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.guests import SMALL, Guest, instances, launch_containers, wait_for
-from tests.lab.healing.outages import STATE, others, without_power
+from tests.lab.guests import SMALL, Guest, instances, launch_containers, until, wait_for
+from tests.lab.healing.outages import STATE, forget_losses
+from tests.lab.nas import write_key
+from tests.lab.steps import cut_off, hardware, others, running_cluster, without_power, write_triangle
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+SLOW = "-c raw.qemu='-global migration.x-max-bandwidth=2M'"
+QEMU = "pgrep -f 'qemu-system.*-nam[e] vm '"
+MOUNTED = "grep -q /virtual-machines/vm /proc/mounts"
+CEPHFS = "ceph: {filesystems: {shared: {}}}\n"
 CEPHFS_CLIENT = """
 import cephfs, time
 client = cephfs.LibCephFS(conffile="/etc/ceph/ceph.conf")
@@ -25,11 +32,65 @@ time.sleep(3600)
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    topology = tmp_path_factory.mktemp("survival") / "my.yaml"
-    topology.write_text(f"{(ROOT / TRIANGLE).read_text()}ceph: {{filesystems: {{shared: {{}}}}}}\n")
-    for lab in running_lab(f"surv{os.getpid()}", topology=str(topology)):
-        assert lab.bootstrap()["ok"]
-        yield lab
+    yield from running_cluster("surv", topology=write_triangle(tmp_path_factory.mktemp("survival"), CEPHFS))
+
+
+def hosts_where(lab, command, nodes):
+    return [node for node in nodes if not lab.there(node, command).returncode]
+
+
+def lose_source(lab, guest, source, before):
+    """Switch the source off, and assert that the guest boots on the only host that has its disks open."""
+    survivors = others(source)
+    (old,) = (lab.ssh(node, QEMU) for node in hosts_where(lab, QEMU, survivors))
+    hardware(lab, "power-off", source)
+    began = time.monotonic()
+
+    def restarted():
+        copies = [pid for node in survivors if (pid := lab.there(node, QEMU).stdout)]
+        assert old not in copies or len(copies) == 1, "the guest runs twice"
+        return copies and old not in copies
+
+    wait_for("a new QEMU", restarted, 180)
+    print(f"the guest started again after {time.monotonic() - began:.0f} s")
+    assert guest.state().boot_id != before.boot_id
+    assert hosts_where(lab, MOUNTED, survivors) == [guest.host(survivors[0])]
+    guest.assert_lost_no_write(before)
+    lab.ssh(survivors[0], "incus config unset vm volatile.evacuate.origin")
+    hardware(lab, "power-on", source)
+    wait_until_healthy(lab, 600)
+
+
+class TestLostSource:
+    @pytest.fixture(scope="class")
+    @classmethod
+    def guest(cls, lab):
+        yield (guest := Guest.launch(lab, "vm", f"{SMALL} {SLOW} --target node1"))
+        guest.delete()
+        forget_losses(lab)
+
+    def test_a_slow_migration_is_not_mistaken_for_an_abandoned_one(self, lab, guest):
+        before, began = guest.state(), time.monotonic()
+        lab.ssh("node1", "timeout 280 incus cluster evacuate -q --force node1")
+        assert time.monotonic() - began > ABANDONED + 2 * EVERY
+        lab.ssh("node1", "incus config unset vm volatile.evacuate.origin && incus cluster restore -q --force node1")
+        guest.assert_kept_running(before)
+
+    def test_the_source_is_lost_before_it_has_recorded_the_new_host(self, lab, guest):
+        """The target already runs the guest. That moment is too short to hit, so the test takes the record back."""
+        before = guest.state()
+        assert guest.host() != "node1"
+        statement = "UPDATE instances SET node_id = (SELECT id FROM nodes WHERE name = 'node1')"
+        lab.ssh("node1", f'incus admin sql global "{statement}"')
+        lose_source(lab, guest, "node1", before)
+
+    def test_the_source_is_lost_while_it_sends_the_memory(self, lab, guest):
+        before, source = guest.state(), guest.host()
+        lab.ssh("node1", "systemd-run -q incus move vm --target node1")
+        until(lab, "node1", "grep -q '\"active\"' /var/log/incus/vm/qemu.qmp.log && " + QEMU, 60)
+        time.sleep(5)  # At the limited bandwidth, the target now has only a part of the memory.
+        lose_source(lab, guest, source, before)
+        guest.assert_clean_volume()
 
 
 @pytest.fixture(scope="module")
@@ -68,29 +129,21 @@ def test_with_both_cables_cut_nothing_of_the_old_copy_remains(lab, guest):
     lab.ssh("node3", "cat >/run/client.py && systemd-run -q python3 /run/client.py", given=CEPHFS_CLIENT)
     client = wait_for("the CephFS client", lambda: lab.there("node3", "cat /run/cephfs-client").stdout, 60)
     before, old_tpm = guest.state(), lab.ssh("node3", "pgrep -x swtpm").strip()
-    for other in others("node3"):
-        lab.ok("lab", "cut", lab.topology, "node3", other)
-    healed = restarted_elsewhere(guest, before)
-    for other in others("node3"):
-        lab.ok("lab", "heal", lab.topology, "node3", other)
+    with cut_off(lab, "node3"):
+        healed = restarted_elsewhere(guest, before)
     returned_without_an_outage(guest, *healed)
     lab.ssh("node3", f"! kill -0 {old_tpm}")
     banned = lab.ssh("node1", "ceph osd blocklist ls").split()
-    assert (client.strip("[]").removeprefix("v1:").removeprefix("v2:") in banned, "10.50.1.3:0/0" in banned) == (
-        True,
-        False,
-    )
+    assert client.strip("[]").removeprefix("v1:").removeprefix("v2:") in banned
+    assert "10.50.1.3:0/0" not in banned
 
 
 def test_it_boots_from_a_backup_with_its_data(lab, guest, tmp_path):
-    identity, key = pyrage.x25519.Identity.generate(), tmp_path / "key"
-    key.touch(0o600)
-    key.write_text(str(identity))
     before = guest.state()
-    backup = lab.report("backup", lab.topology, "--volumes", f"--out={tmp_path}", f"--to={identity.to_public()}")
+    backup = lab.report("backup", lab.topology, f"--out={tmp_path}", f"--to={write_key(tmp_path)}")
     guest.assert_clean_volume()
     guest.delete()
-    lab.ok("restore-backup", lab.topology, backup["file"], "--yes", f"--age-identity={key}")
+    lab.ok("restore-backup", lab.topology, backup["file"], "--yes", f"--age-identity={tmp_path}/key")
     lab.ssh("node1", "incus start vm")
     restored = Guest.reach(lab, "vm")
     booted = restored.state()

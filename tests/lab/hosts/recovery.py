@@ -1,12 +1,11 @@
 """Write data before a recovery, and check the cluster after it."""
 
-import json
-import time
 from typing import Any
 
 from tests.lab.conftest import Lab
+from tests.lab.guests import wait_for
+from tests.lab.steps import ceph
 
-CEPH = ("ceph", "--connect-timeout", "20", "-f", "json")
 SUM = "rbd --id incus --no-progress export incus/precious - | sha256sum"
 WRITE = (
     "set -e; rbd --id incus create incus/precious --size 64M; head -c 64M /dev/urandom >/root/precious; "
@@ -21,17 +20,11 @@ def recovered_again(lab: Lab) -> dict[str, Any]:
 
 
 def settled(lab: Lab, *words: str) -> str:
-    """What it shows before it asks, once the monitors have noticed that they are too few."""
-    deadline = time.monotonic() + 120
-    while True:
-        done = lab.call(*words)
-        if done.returncode == 1:
-            return done.stderr
-        assert done.returncode == 6, done.stderr
-        assert time.monotonic() < deadline, done.stderr
-        time.sleep(3)
+    """Return what `recover` shows before it asks, once the monitors have noticed that they are too few."""
+    done = wait_for("the question", lambda: lab.call(*words), 120, accept=lambda done: done.returncode != 6, pause=3)
+    assert done.returncode == 1, done.stderr
+    return done.stderr
 
 
 def mons(lab: Lab) -> set[str]:
-    told: dict[str, Any] = json.loads(lab.ssh("node3", " ".join((*CEPH, "quorum_status"))))
-    return set(told["quorum_names"])
+    return set(ceph(lab, "quorum_status", "node3")["quorum_names"])

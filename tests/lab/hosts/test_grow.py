@@ -1,13 +1,15 @@
 """A cluster of three grows to four hosts and shrinks again: real daemons, its data and instances all the time."""
 
 import os
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
-from tests.lab.hosts.replacement import SUM, instances, whole, work
+from tests.lab.conftest import Lab, running_lab
+from tests.lab.guests import launch_containers
+from tests.lab.hosts.recovery import SUM
+from tests.lab.hosts.replacement import statuses, whole, work
+from tests.lab.steps import TRIANGLE_TEXT
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -18,13 +20,13 @@ exec /usr/bin/ovs-vsctl "$@"
 """
 
 
-@pytest.fixture(scope="module")
-def four(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+@pytest.fixture
+def four(tmp_path):
     """Four cabled hosts, three of which are a cluster."""
-    yield from founded(f"gr{os.getpid()}", grown(tmp_path_factory.mktemp("grown"), 4))
+    yield from founded(f"gr{os.getpid()}", grown(tmp_path, 4))
 
 
-def founded(name: str, topology: str) -> Iterator[Lab]:
+def founded(name: str, topology: str):
     """All hosts of the topology, and a cluster of the triangle's three."""
     for lab in running_lab(name, topology=topology):
         assert Lab(name).bootstrap()["ok"]
@@ -36,7 +38,7 @@ def grown(folder: Path, count: int) -> str:
 
     Their /30s are stated, because `links` has none left for a seventh host.
     """
-    text, more = (ROOT / TRIANGLE).read_text(), range(4, count + 1)
+    text, more = TRIANGLE_TEXT, range(4, count + 1)
     cable = '  - {{cable: "node{0}:eth{1} <-> node{1}:eth{0}", prefix: 192.168.99.{2}/30}}'
     for after, lines in {
         "disks: [/dev/sdb]}\n\ncables": (f"  node{n}: {{address: 172.31.0.{10 + n}, disks: [/dev/sdb]}}" for n in more),
@@ -50,13 +52,13 @@ def grown(folder: Path, count: int) -> str:
     return str(file)
 
 
-def delay_ovn(lab: Lab, node: str, *, unnoticed: bool = False) -> None:
+def delay_ovn(lab, node: str, *, unnoticed: bool = False):
     """Delay the configuration of the chassis once. If meshctl does not notice it, the join fails in its last step."""
     script = LATE_OVN.format(more="*ovn-remote) exit 0;;" if unnoticed else "")
     lab.ssh(node, f"cat >{WRAPPER} && chmod +x {WRAPPER}", given=script)
 
 
-def test_a_fourth_host_is_added_and_removed_again(four: Lab) -> None:
+def test_a_fourth_host_is_added_and_removed_again(four):
     three = Lab(four.name)
     before = work(three)
     four.ssh("node4", "mkdir /srv/fast && mkfs.ext4 -q /dev/sdb")
@@ -70,31 +72,20 @@ def test_a_fourth_host_is_added_and_removed_again(four: Lab) -> None:
     whole(four, 4)
     again = four.report("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
     assert (again["ok"], again["changed"]) == (True, 0)
-    launch = ("incus", "launch", "-q", "idle", "on-node4", "-s", "local", "--target", "node4", "</dev/null")
-    four.ssh("node1", *launch)
+    launch_containers(four, **{"on-node4": "-s local --target node4"})
 
     removed = four.report("remove", four.topology, "node4", "--yes", "node4")
     print(f"removed in {removed['wall_s']:.0f} s")
     assert removed["ok"]
     whole(three, 3)
     assert three.ssh("node1", SUM) == before
-    assert {one["name"]: one["status"] for one in instances(three)} == dict.fromkeys(
-        ("on-node1", "on-node3", "on-node4"), "Running"
-    )
+    assert statuses(three) == dict.fromkeys(("on-node1", "on-node3", "on-node4"), "RUNNING")
     left = four.ssh("node4", "ip -br -4 address; wipefs /dev/sdb; ls /etc/ceph /var/lib/ceph/osd")
     assert "10.50.1" not in left
     assert "bluestore" not in left
 
 
-def test_copies_are_not_put_at_risk(four: Lab) -> None:
-    refused = four.call("remove", TRIANGLE, "node3", "--yes", "node3")
-    assert refused.returncode == 6, refused.stderr
-    reason = "keeps 3 copies on different hosts, but the number of hosts with OSDs would drop to 2"
-    assert reason in refused.stdout + refused.stderr
-    whole(Lab(four.name), 3)
-
-
-def test_three_become_seven(tmp_path: Path) -> None:
+def test_three_become_seven(tmp_path):
     files = {count: grown(tmp_path, count) for count in (4, 5, 6, 7)}
     for lab in founded(f"g7{os.getpid()}", files[7]):
         before = work(Lab(lab.name))

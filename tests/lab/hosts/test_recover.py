@@ -1,18 +1,18 @@
 """Two of three hosts are lost for good: one survivor carries on with the data, and becomes three again."""
 
 import json
-import os
 import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.lab.conftest import ROOT, Lab, running_lab
-from tests.lab.hosts.recovery import CEPH, SUM, WRITE, mons, recovered_again, settled
+from tests.lab.advice import doctor, has_no_fault
+from tests.lab.conftest import ROOT
+from tests.lab.hosts.recovery import SUM, WRITE, mons, recovered_again, settled
+from tests.lab.steps import ceph, hardware, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 READ_LEASE = "ceph config get osd osd_pool_default_read_lease_ratio"
@@ -38,22 +38,14 @@ ceph --connect-timeout 20 pg dump pgs_brief
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
-    for lab in running_lab(f"rc{os.getpid()}"):
-        assert lab.bootstrap()["ok"]
-        yield lab
+def lab():
+    yield from running_cluster("rc")
 
 
-def test_while_a_quorum_exists_nothing_is_recovered(lab: Lab) -> None:
-    three = lab.call("recover", lab.topology, "--yes", "triangle", "--no-backup")
-    assert three.returncode == 6, three.stderr
-    assert "a recovery needs exactly one survivor" in three.stderr
-
-
-def test_one_survivor_goes_on_with_the_data(lab: Lab, tmp_path: Path) -> None:
+def test_one_survivor_goes_on_with_the_data(lab, tmp_path):
     before = lab.ssh("node3", WRITE).split()[0]
     for node in ("node1", "node2"):
-        lab.ok("lab", "power-off", lab.topology, node)
+        hardware(lab, "power-off", node)
     phrase = tmp_path / "phrase"
     phrase.touch(mode=0o600)
     phrase.write_text("correct horse battery staple\n")
@@ -79,13 +71,11 @@ def test_one_survivor_goes_on_with_the_data(lab: Lab, tmp_path: Path) -> None:
     assert lab.ssh("node3", SUM).split()[0] == before
     lab.ssh("node3", "rbd --id incus create incus/new --size 8M && rbd --id incus rm --no-progress incus/new")
     assert mons(lab) == {"node3"}
-    assert [
-        one["server_name"] for one in json.loads(lab.ssh("node3", "incus query '/1.0/cluster/members?recursion=1'"))
-    ] == ["node3"]
+    assert json.loads(lab.ssh("node3", "incus query /1.0/cluster/members")) == ["/1.0/cluster/members/node3"]
     assert lab.ssh("node3", "ls /var/lib/meshctl/before-recover").split()
 
 
-def test_doctor_and_recover_end_a_stall_of_the_only_copies(lab: Lab) -> None:
+def test_doctor_and_recover_end_a_stall_of_the_only_copies(lab):
     assert "laggy" in lab.ssh("node3", STALL)
     found = json.loads(lab.call("-o", "json", "doctor", lab.topology).stdout)
     cause, *effects = [(one["issue"], one["host"]) for one in found["issues"]]
@@ -95,27 +85,26 @@ def test_doctor_and_recover_end_a_stall_of_the_only_copies(lab: Lab) -> None:
     assert lab.ssh("node3", SUM).split()[0] == lab.ssh("node3", "sha256sum </root/precious").split()[0]
 
 
-def test_the_survivor_becomes_three_again(lab: Lab) -> None:
+def test_the_survivor_becomes_three_again(lab):
     lab.ssh("node3", "rados -p incus cleanup --prefix benchmark_data")
     before = lab.ssh("node3", "sha256sum </root/precious").split()[0]
     for node in ("node1", "node2"):
-        lab.ok("lab", "renew", lab.topology, node)
+        hardware(lab, "renew", node)
     whole = lab.report("bootstrap", lab.topology, "--yes", "--accept-new-host-keys")
     assert whole["ok"], whole["problems"]
     print(f"three again in {whole['wall_s']:.0f} s")
     assert lab.ok("verify", lab.topology)
     assert mons(lab) == {"node1", "node2", "node3"}
     assert lab.ssh("node1", SUM).split()[0] == before
-    sizes = json.loads(lab.ssh("node1", " ".join((*CEPH, "osd", "dump"))))["pools"]
+    sizes = ceph(lab, "osd dump")["pools"]
     assert {pool["pool_name"]: pool["min_size"] for pool in sizes} == {".mgr": 2, "incus": 2}
     assert lab.ssh("node1", READ_LEASE) == "0.150000\n"
     again = lab.bootstrap()
     assert (again["ok"], again["changed"]) == (True, 0)
-    found = json.loads(lab.call("-o", "json", "doctor", lab.topology).stdout)
-    assert (found["state"], found["issues"], found["problems"]) == ("healthy", [], []), found
+    assert has_no_fault(report := doctor(lab, 60)), report
 
 
-def killed_after(lab: Lab, step: str, *words: str) -> None:
+def killed_after(lab, step: str, *words: str):
     """The controller dies (SIGKILL) in the middle of what follows a step."""
     argv = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", *words]
     with subprocess.Popen(argv, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as run:

@@ -7,9 +7,8 @@ import pytest
 
 from tests.lab.conftest import running_lab
 from tests.lab.guests import until
-from tests.lab.hosts.replacement import fingerprint
-from tests.lab.hosts.voting import TOPOLOGY, VOTERS, assert_voters
-from tests.lab.hosts.witnessed import gateways
+from tests.lab.hosts.voting import TOPOLOGY, VOTERS, assert_voters, gateways, tolerated_losses
+from tests.lab.steps import apply, hardware, refused, replace_host
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
 
@@ -35,7 +34,7 @@ def test_only_the_voters_run_the_databases(lab, workload):
     assert gateways(lab, "node2") == {"node1", "node3", "node4"}
     workload.launch("writer", "--target node1")
     assert lab.bootstrap()["changed"] == 0
-    assert lab.report("doctor", lab.topology, "--timeout", "60")["margin"]["hosts"] == 1
+    assert tolerated_losses(lab) == 1
 
 
 def test_a_non_voter_without_an_uplink_stops_being_the_gateway(lab):
@@ -49,19 +48,16 @@ def test_a_non_voter_without_an_uplink_stops_being_the_gateway(lab):
 
 @pytest.mark.parametrize("voters", ["node1, node2, node3", VOTERS], ids=["forth", "back"])
 def test_the_voters_change(lab, workload, voters):
-    Path(lab.topology).write_text(TOPOLOGY.replace(VOTERS, voters))
-    assert lab.bootstrap()["ok"]
+    assert apply(lab, TOPOLOGY.replace(VOTERS, voters))["ok"]
     Checker(workload).check_guests()
     assert_voters(lab, voters)
 
 
 def test_a_lost_non_voter_is_healed_and_replaced(lab, workload):
-    lab.ok("lab", "power-off", lab.topology, "node1")
+    hardware(lab, "power-off", "node1")
     Checker(workload).check_guests(may_restart=["writer"], down=["node1"])
     assert lab.ssh("node3", "incus list -f csv -c L writer").strip() == "node3"
-    lab.ok("lab", "renew", lab.topology, "node1")
-    report = lab.report("replace", lab.topology, "node1", "--yes", "node1", "--host-key", fingerprint(lab, "node1"))
-    assert report["forgotten"]["ovn"] == ["chassis node1 of OVN"]
+    assert replace_host(lab, "node1")["forgotten"]["ovn"] == ["chassis node1 of OVN"]
     assert_voters(lab, VOTERS)
 
 
@@ -73,12 +69,12 @@ def test_a_backup_is_complete(lab, tmp_path):
 
 
 def test_two_voters_are_refused(lab):
-    refused = lab.call("remove", lab.topology, "node4", "--yes", "node4")
-    assert (refused.returncode, "fewer than three voters" in refused.stdout + refused.stderr) == (6, True)
+    assert "fewer than three voters" in refused(lab, "remove", "node4", "--yes", "node4")
     Path(lab.topology).write_text(TOPOLOGY.replace(VOTERS, "node2, node3"))
-    refused = lab.call("bootstrap", lab.topology, "--yes")
-    Path(lab.topology).write_text(TOPOLOGY)
-    assert (refused.returncode, "cannot stop voting" in refused.stdout + refused.stderr) == (6, True)
+    try:
+        assert "cannot stop voting" in refused(lab, "bootstrap", "--yes")
+    finally:
+        Path(lab.topology).write_text(TOPOLOGY)
 
 
 def test_a_non_voter_reboots(lab):

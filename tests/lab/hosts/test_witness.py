@@ -1,18 +1,17 @@
 """Two hosts and a witness lose power in turn under writing instances, and the witness then becomes a full host."""
 
 import os
-import subprocess
 from collections import Counter
 from pathlib import Path
 
 import pytest
 
-from meshctl.lab.names import lab_namespace
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import runs, wait_for
-from tests.lab.healing.outages import without_power
-from tests.lab.hosts.witnessed import ceph, gateways
+from tests.lab.hosts.voting import gateways, tolerated_losses
+from tests.lab.network.outside_network import outside
+from tests.lab.steps import apply, ceph, refused, without_power
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
 
@@ -52,8 +51,7 @@ def gateway_is_on_a_server(lab, *, without):
     """Return whether the overlay's router answers on the uplink, which it does only through a working gateway."""
     asked = "node1" if without == "node2" else "node2"
     address = lab.ssh(asked, "incus network get overlay volatile.network.ipv4.address").strip()
-    ping = ["ip", "netns", "exec", lab_namespace(lab.name), "ping", "-c1", "-W1", address]
-    return subprocess.run(ping, capture_output=True, check=False).returncode == 0
+    return outside(lab, "ping", "-c1", "-W1", address).returncode == 0
 
 
 def test_the_witness_only_votes(lab):
@@ -64,7 +62,7 @@ def test_the_witness_only_votes(lab):
     assert gateways(lab) == {"node1", "node2"}
     assert (copies_per_host(lab, "incus"), copies_per_host(lab, "two")) == ({(2, 2)}, {(1, 1)})
     assert lab.bootstrap()["changed"] == 0
-    assert lab.report("doctor", lab.topology, "--timeout", "60")["margin"]["hosts"] == 1
+    assert tolerated_losses(lab) == 1
 
 
 def test_the_witness_takes_no_instances(lab, workload):
@@ -90,8 +88,7 @@ def test_writes_continue_without(lab, workload, node):
 
 
 def test_the_witness_becomes_a_full_host(lab, workload):
-    Path(lab.topology).write_text(FULL)
-    assert lab.bootstrap()["ok"]
+    assert apply(lab, FULL)["ok"]
     assert copies_per_host(lab, "incus") == {(1, 1, 1)}
     assert gateways(lab) == {"node1", "node2", "node3"}
     workload.launch("third", "--target node3")
@@ -101,7 +98,6 @@ def test_the_witness_becomes_a_full_host(lab, workload):
 
 def test_a_host_with_data_does_not_become_a_witness(lab):
     Path(lab.topology).write_text(WITNESSED)
-    refused = lab.call("bootstrap", lab.topology, "--yes")
-    assert refused.returncode == 6
-    assert "still has OSDs" in refused.stderr
-    assert "still has third" in refused.stderr
+    reasons = refused(lab, "bootstrap", "--yes")
+    assert "still has OSDs" in reasons
+    assert "still has third" in reasons

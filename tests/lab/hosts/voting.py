@@ -1,8 +1,9 @@
-"""A cluster in which only some hosts vote."""
+"""A cluster in which only some hosts vote, and the gateways of a cluster with a witness."""
 
 import re
 
-from tests.lab.hosts.witnessed import ceph
+from tests.lab.hosts.replacement import DATABASES, raft_status
+from tests.lab.steps import ceph
 
 NODES = ("node1", "node2", "node3", "node4")
 VOTERS = "node2, node3, node4"
@@ -26,10 +27,20 @@ def assert_voters(lab, voters, nodes=NODES):
     """Check the members of all three quorums, and that no other host runs their daemons."""
     names = voters.split(", ")
     assert sorted(one["name"] for one in ceph(lab, "mon dump", "node3")["mons"]) == names
-    for letter, schema in (("nb", "OVN_Northbound"), ("sb", "OVN_Southbound")):
-        status = lab.ssh("node3", f"ovn-appctl -t /run/ovn/ovn{letter}_db.ctl cluster/status {schema}")
+    for database in DATABASES:
+        status = raft_status(lab, "node3", database)
         assert sorted(f"node{one}" for one in re.findall(r" at ssl:10.50.25.(\d)", status)) == names
     for node in nodes:
         running = set(lab.there(node, "ps -o comm= -C ceph-mon,ovn-northd,ceph-mgr,ceph-mds").stdout.split())
         expected = {"ceph-mon", "ovn-northd"} | (set() if node == "node2" else {"ceph-mgr", "ceph-mds"})
         assert running == (expected if node in names else set()), node
+
+
+def gateways(lab, node="node1"):
+    find = "ovn-nbctl --no-leader-only --bare --columns=chassis_name find HA_Chassis 'priority>0'"
+    return set(lab.ssh(node, find).split())
+
+
+def tolerated_losses(lab):
+    """Return how many hosts may fail in a cluster that must be healthy."""
+    return lab.report("doctor", lab.topology, "--timeout=60")["margin"]["hosts"]

@@ -1,19 +1,26 @@
 """All hosts are switched off and on in three ways, with a writing container and virtual machine on each."""
 
+import json
 import os
 import shutil
+import subprocess
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from datetime import datetime
-from pathlib import Path
+from threading import Timer
 
 import pytest
+import yaml
 
 from meshctl.lab.hosts.machines import supervisor
+from tests.fakes.bmc import PASSWORD, Bmc, serving
+from tests.lab.advice import issues
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import ROOT, Lab, running_lab
 from tests.lab.guests import SMALL, Guest, instances, launch_containers, wait_for
-from tests.lab.maintenance.writers import NODES, create_writer, issues
+from tests.lab.steps import NODES, TRIANGLE_TEXT, edit, hardware, running_cluster
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -36,6 +43,36 @@ printf '[ups]\ndriver = dummy-ups\nport = {STATUS_FILE}\n' >ups.conf
 printf '[monuser]\npassword = s3cret\nupsmon secondary\n' >upsd.users
 systemctl restart nut-driver-enumerator nut-server
 """
+SHUTDOWN_SECONDS = {"node1": 1, "node2": 3, "node3": 20}
+"""How long the container of each host takes to shut down. Its last write needs the other hosts' monitors."""
+WRITER = """#!/bin/sh
+trap 'sleep {seconds}; echo clean >>/root/log; sync /root/log; exit' PWR
+echo boot >>/root/log
+while :; do echo >>/root/busy; sync /root/log /root/busy; sleep 0.5; done
+"""
+FIRMWARE_SECONDS = 30
+
+
+class LabBmc(Bmc):
+    """As on a real server, the power is on long before the system boots."""
+
+    booting = None
+
+    @property
+    def state(self):
+        return "On" if self.booting or supervisor(self.lab.name, self.node) else "Off"
+
+    @state.setter
+    def state(self, wanted):
+        assert wanted == "On"
+        self.booting = Timer(FIRMWARE_SECONDS, self.lab.ok, ("lab", "power-on", self.lab.topology, self.node))
+        self.booting.start()
+
+
+def create_writer(lab, name, node, options=""):
+    lab.ssh(node, f"incus create -q obedient {name} --target {node} {options} </dev/null")
+    program = WRITER.format(seconds=SHUTDOWN_SECONDS[node])
+    lab.ssh(node, f"incus file push -q - {name}/sbin/init --mode 755 && incus start {name}", given=program)
 
 
 def set_ups(lab, status, node="node1"):
@@ -44,12 +81,22 @@ def set_ups(lab, status, node="node1"):
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    topology = tmp_path_factory.mktemp("shutdown") / "my.yaml"
-    topology.write_text((ROOT / TRIANGLE).read_text() + UPS)
-    for lab in running_lab(f"off{os.getpid()}", topology=str(topology)):
-        set_ups(lab, "OL")
-        assert lab.bootstrap()["ok"]
-        yield lab
+    """Yield a cluster with a UPS, and with Redfish servers that control its hosts."""
+    directory, document = tmp_path_factory.mktemp("shutdown"), yaml.safe_load(TRIANGLE_TEXT)
+    (directory / "password").touch(0o600)
+    (directory / "password").write_text(PASSWORD)
+    with ExitStack() as stack:
+        bmcs = {node: stack.enter_context(serving(directory / f"{node}.pem", LabBmc)) for node in NODES}
+        for node, bmc in bmcs.items():
+            login = {"user": "admin", "secret": "password"}
+            document["nodes"][node]["bmc"] = {"url": bmc.url, "fingerprint": bmc.fingerprint, **login}
+        (directory / "my.yaml").write_text(yaml.safe_dump(document, sort_keys=False) + UPS)
+        for lab in running_lab(f"off{os.getpid()}", topology=str(directory / "my.yaml")):
+            for node, bmc in bmcs.items():
+                bmc.lab, bmc.node = lab, node
+            set_ups(lab, "OL")
+            assert lab.bootstrap()["ok"]
+            yield lab
 
 
 @pytest.fixture(scope="module")
@@ -75,7 +122,23 @@ def wait_until_off(lab, nodes=NODES):
 
 def power_on(lab, nodes=NODES):
     with ThreadPoolExecutor() as pool:
-        list(pool.map(lambda node: lab.ok("lab", "power-on", lab.topology, node), nodes))
+        list(pool.map(lambda node: hardware(lab, "power-on", node), nodes))
+
+
+def power_on_through_bmcs(lab):
+    def power(action):  # `power` refuses the option --lab.
+        argv = [sys.executable, "-m", "meshctl", "-o", "json", "power", lab.topology, "all", action]
+        return json.loads(subprocess.check_output(argv, cwd=ROOT, timeout=900))["power"]
+
+    assert power("status") == dict.fromkeys(NODES, "off")
+    assert power("on") == dict.fromkeys(NODES, "on")
+    lab.ok("verify", lab.topology, "--wait", "600", timeout=900)
+
+
+def assert_writer_runs_again(lab):
+    wait_until_healthy(lab, 600)
+    wait_for("the writer", lambda: instances(lab)["writer"][1] == "RUNNING", 120)
+    assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
 
 
 def by_command(lab):
@@ -96,13 +159,15 @@ def by_ups(lab):
     set_ups(lab, "OB LB")
 
 
-@pytest.mark.parametrize("switch_off", [by_command, by_poweroff, by_ups])
-def test_guests_end_cleanly_and_run_again(lab, guests, switch_off):
+@pytest.mark.parametrize(
+    ("switch_off", "switch_on"), [(by_command, power_on_through_bmcs), (by_poweroff, power_on), (by_ups, power_on)]
+)
+def test_guests_end_cleanly_and_run_again(lab, guests, switch_off, switch_on):
     states, placed, written = [guest.state(400) for guest in guests], instances(lab), logs(lab)
     began = time.monotonic()
     switch_off(lab)
     print(f"{switch_off.__name__}: {time.monotonic() - began:.0f} s, and off {wait_until_off(lab):.0f} s later")
-    power_on(lab)
+    switch_on(lab)
     wait_until_healthy(lab, 600)
     wait_for("the same instances", lambda: instances(lab) == placed, 300)
     for guest, before in zip(guests, states, strict=True):
@@ -115,7 +180,7 @@ def test_guests_end_cleanly_and_run_again(lab, guests, switch_off):
 
 def test_without_its_section_the_ups_is_not_watched(lab):
     assert lab.bootstrap()["changed"] == 0
-    Path(lab.topology).write_text((ROOT / TRIANGLE).read_text())
+    edit(lab, UPS, "")
     assert lab.bootstrap()["ok"]
     for node in NODES:
         lab.ssh(node, "! pgrep 'upsmon|upsd|dummy-ups' && ! grep -rl meshctl /etc/nut")
@@ -149,7 +214,7 @@ def test_a_host_follows_the_owner_s_own_nut_server(tmp_path):
     (secret := tmp_path / "password").touch(mode=0o600)
     secret.write_text("s3cret\n")
     (tmp_path / "my.yaml").write_text(FOLLOWER)
-    (tmp_path / "lab.yaml").write_text((ROOT / TRIANGLE).read_text() + UPS)  # The lab then offers NUT's packages.
+    (tmp_path / "lab.yaml").write_text(TRIANGLE_TEXT + UPS)  # The lab then offers NUT's packages.
     for hosts in running_lab(f"nut{os.getpid()}", topology=str(tmp_path / "lab.yaml")):
         set_ups(hosts, "OL", "node2")
         hosts.ssh("node2", NUT_SERVER)
@@ -161,25 +226,20 @@ def test_a_host_follows_the_owner_s_own_nut_server(tmp_path):
         wait_until_off(lab, NODES[:1])
         set_ups(hosts, "OL", "node2")
         power_on(hosts, NODES[:1])
-        wait_until_healthy(lab, 600)
-        wait_for("the writer", lambda lab=lab: instances(lab)["writer"][1] == "RUNNING", 120)
-        assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
+        assert_writer_runs_again(lab)
 
 
 def test_a_single_host_reboots_and_names_what_does_not_start_again(tmp_path):
     shutil.copy(ROOT / "topologies/anna.crt", tmp_path)
     (tmp_path / "my.yaml").write_text((ROOT / "topologies/homelab-single.yaml").read_text().replace("admin,", "root,"))
-    for lab in running_lab(f"one{os.getpid()}", topology=str(tmp_path / "my.yaml")):
-        assert lab.bootstrap()["ok"]
+    for lab in running_cluster("one", topology=str(tmp_path / "my.yaml")):
         launch_containers(lab, media="")
         lab.ssh("node1", "mkdir /run/nas && incus config device add media nas disk source=/run/nas path=/mnt")
         create_writer(lab, "writer", "node1")
         lab.there("node1", "systemctl --no-block poweroff")
         print(f"a single host is off after {wait_until_off(lab, NODES[:1]):.0f} s")
         power_on(lab, NODES[:1])
-        wait_until_healthy(lab, 600)
-        wait_for("the writer", lambda lab=lab: instances(lab)["writer"][1] == "RUNNING", 120)
-        assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
+        assert_writer_runs_again(lab)
         issue = issues(lab)["instance-not-running"]
         assert issue["evidence"].startswith("media should be running but is not: ")
         assert "/run/nas" in issue["evidence"]

@@ -65,6 +65,8 @@ def test_an_edit_changes_nothing_until_the_advised_upgrade_has_run(lab):
     assert lab.ssh("node1", "find /etc/apt -name '*backports*'") == ""
     lab.ok(*shlex.split(command), "--yes", timeout=1500)
     assert running_series(lab) == {"7.0"}
+    again = lab.report(*shlex.split(command), "--yes")
+    assert (again["changed"], again["packages"]["node1"]) == (0, [])
     assert lab.bootstrap()["ok"]
     assert hosts_with_note(doctor(lab, 60)) == set()
 

@@ -1,16 +1,15 @@
 """One host has today's agent, and two have that of 0.5.0. The fast failover still works."""
 
 import os
-import subprocess
-import sys
 
 import pytest
 
 from meshctl.agent.failover.beacons import HEARD
 from tests.lab import stalls
-from tests.lab.conftest import ROOT, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.guests import wait_for
-from tests.released.source import source_of
+from tests.lab.steps import NODES, others, without_power
+from tests.lab.upgrades.earlier_releases import bootstrap_with
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -20,12 +19,10 @@ UNIT = "meshctl-ceph-failover"
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    source = source_of(RELEASE, tmp_path_factory.mktemp("released"))
     for lab in running_lab(f"mixed{os.getpid()}"):
-        argv = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "bootstrap", ROOT / lab.topology, "--yes"]
-        subprocess.run(argv, cwd=source, check=True, timeout=900)
+        bootstrap_with(RELEASE, lab, tmp_path_factory.mktemp("released"))
         lab.ok("bootstrap", lab.topology, "--yes", "--only", "agent", "ceph_failover", "--node", "node1")
-        new, old, other = (lab.ssh(node, f"systemctl cat {UNIT} | grep -o '[0-9a-f]*.pyz'") for node in stalls.NODES)
+        new, old, other = (lab.ssh(node, f"systemctl cat {UNIT} | grep -o '[0-9a-f]*.pyz'") for node in NODES)
         assert new != old == other
         yield lab
 
@@ -35,16 +32,16 @@ def heard(lab, node):
 
 
 def test_each_version_hears_the_other(lab):
-    for node in stalls.NODES:
+    for node in NODES:
         lab.ssh(node, f"systemctl restart {UNIT}")  # The service forgets whom it has heard.
-    for node in stalls.NODES:
-        wait_for(f"the beacons on {node}", lambda node=node: heard(lab, node) == stalls.others(node), 60)
+    for node in NODES:
+        wait_for(f"the beacons on {node}", lambda node=node: heard(lab, node) == others(node), 60)
 
 
 def test_the_two_versions_mark_a_lost_host_together(lab):
-    survivors = stalls.others("node3")
+    survivors = others("node3")
     stalls.create_image(lab)
-    with stalls.writing(lab, survivors), stalls.power_loss(lab, "node3"):
+    with stalls.writing(lab, survivors), without_power(lab, "node3"):
 
         def markings():
             return "".join(lab.there(node, f"journalctl -u {UNIT} -o cat | grep marked").stdout for node in survivors)

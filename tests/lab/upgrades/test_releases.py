@@ -1,70 +1,66 @@
-"""Clusters on other releases than the lab's usual one: how they live, and what each step of it takes."""
+"""Clusters on Debian 12 or with Incus 6.0 are maintained and upgraded. The tests print the time of each step."""
 
-import os
+import shutil
+import subprocess
 import time
-from collections.abc import Callable, Iterator
 
 import pytest
 
+from meshctl.lab.image.build import image_path
+from tests.lab.advice import follow, issue
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import Lab, running_lab
+from tests.lab.fetched import fetch
+from tests.lab.guests import Guest, until
 from tests.lab.hosts.recovery import SUM, WRITE, recovered_again, settled
 from tests.lab.maintenance.reboots import reboot
-from tests.lab.upgrades.renewed_hosts import replaced
+from tests.lab.newer import Newer
+from tests.lab.steps import NODES, hardware, output_of, replace_host, running_cluster
+from tests.lab.upgrades.next_release import everything_is_new, upgrade_release
+from tests.life.checker import Checker
+from tests.life.workload import running_workload
 
-pytestmark = pytest.mark.lab
-
-NODES = ("node1", "node2", "node3")
-OTHERS = {
-    "Debian 13": ("--no-backports",),
-    "Debian 13 with Incus 7": ("--backports",),
-}
+pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
 @pytest.fixture
-def debian12() -> Iterator[Lab]:
-    """Three hosts with Debian 12."""
-    yield from running_lab(f"old{os.getpid()}", "--release", "bookworm")
+def debian12():
+    yield from running_cluster("old", "--release", "bookworm")
 
 
-@pytest.mark.long
-def test_debian_12_becomes_a_cluster_and_stays_one(debian12: Lab) -> None:
-    live(debian12, "Debian 12", founded, again)
+@pytest.fixture
+def incus6():
+    yield from running_cluster("six", "--no-backports")
 
 
-@pytest.mark.long
-def test_debian_12_is_maintained(debian12: Lab) -> None:
-    live(
-        debian12,
-        "Debian 12",
-        founded,
-        all_rebooted,
-        without_power,
-        replaced,
-        replaced_by_newer,
-        again,
-        any_northd_works,
-        all_rebooted,
-        without_power,
-        rest_replaced_by_newer,
-        again,
-        any_northd_works,
-    )
+def test_debian_12_is_maintained(debian12):
+    live(debian12, "Debian 12", again, all_rebooted, without_power, replaced)
+    live(debian12, "Debian 12 and 13", replaced_by_newer, again, any_northd_works, all_rebooted, without_power)
+    live(debian12, "Debian 13", rest_replaced_by_newer, again, any_northd_works)
 
 
-@pytest.mark.long
-def test_the_only_newer_host_survives_the_others(debian12: Lab) -> None:
-    live(debian12, "Debian 12 and 13", founded, replaced_by_newer, recovered_on_newer, again, any_northd_works)
+def test_the_only_newer_host_survives_the_others(debian12):
+    live(debian12, "Debian 12 and 13", replaced_by_newer, recovered_on_newer, again, any_northd_works)
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("hosts", OTHERS)
-def test_other_hosts_live_as_well(hosts: str) -> None:
-    for lab in running_lab(f"rel{os.getpid()}", *OTHERS[hosts]):
-        live(lab, hosts, founded, again, all_rebooted, without_power, replaced)
+def test_a_virtual_machine_runs_through_the_upgrade_to_debian_13(debian12):
+    guest = Guest.launch(debian12, "vm")
+    before, report = guest.state(), upgrade_release(debian12)
+    print(f"Debian 12: upgrade to Debian 13 {report['wall_s']:.0f} s")
+    assert [one["action"] for one in report["instances"]] == ["live"]
+    guest.assert_kept_running(before)
+    guest.assert_clean_volume()
+    everything_is_new(debian12)
 
 
-def live(lab: Lab, hosts: str, *steps: Callable[[Lab], None]) -> None:
+def test_incus_6_is_maintained_and_a_host_catches_up_with_incus_7(incus6, tmp_path):
+    live(incus6, "Incus 6.0", again, all_rebooted, without_power)
+    with running_workload(incus6, tmp_path) as workload:
+        for host in ("node1", "node2"):
+            workload.launch(f"on-{host}", f"--target {host}")
+        miss_upgrade_of_incus(workload)
+
+
+def live(lab, hosts, *steps):
     """Take a cluster through these steps, and print how long each took."""
     for step in steps:
         began = time.monotonic()
@@ -72,55 +68,55 @@ def live(lab: Lab, hosts: str, *steps: Callable[[Lab], None]) -> None:
         print(f"{hosts}: {step.__name__} {time.monotonic() - began:.0f} s", flush=True)
 
 
-def founded(lab: Lab) -> None:
-    assert lab.bootstrap()["ok"]
-
-
-def again(lab: Lab) -> None:
+def again(lab):
     assert lab.bootstrap()["changed"] == 0
 
 
-def all_rebooted(lab: Lab) -> None:
+def all_rebooted(lab):
     assert [done["host"] for done in reboot(lab)["rebooted"]] == list(NODES)
 
 
-def without_power(lab: Lab) -> None:
+def without_power(lab):
     """All hosts come back by themselves, and need nothing from a run."""
     for change in ("power-off", "power-on"):
         for node in NODES:
-            lab.ok("lab", change, lab.topology, node)
+            hardware(lab, change, node)
     wait_until_healthy(lab, 180)
     again(lab)
 
 
-def replaced_by_newer(lab: Lab) -> None:
-    """As an owner of Debian 12 installs it today."""
-    replaced(lab, "--release", "trixie")
+def replaced(lab):
+    assert replace_host(lab, "node3")["ok"]
 
 
-def rest_replaced_by_newer(lab: Lab) -> None:
+def replaced_by_newer(lab):
+    """Replace a host with the release that an owner of Debian 12 would install today."""
+    assert replace_host(lab, "node3", "--release", "trixie")["ok"]
+
+
+def rest_replaced_by_newer(lab):
     for node in ("node2", "node1"):
-        replaced(lab, "--release", "trixie", node=node)
+        assert replace_host(lab, node, "--release", "trixie")["ok"]
     assert [lab.ssh(node, "systemctl is-active ovn-northd") for node in NODES] == ["active\n"] * 3
 
 
-def recovered_on_newer(lab: Lab) -> None:
+def recovered_on_newer(lab):
     """Both Debian 12 hosts are lost. The survivor's masked northd takes over, and new hosts join it."""
     assert lab.there("node3", "systemctl is-enabled ovn-northd").stdout == "masked\n"
     before = lab.ssh("node3", WRITE).split()[0]
     for node in ("node1", "node2"):
-        lab.ok("lab", "power-off", lab.topology, node)
+        hardware(lab, "power-off", node)
     settled(lab, "recover", lab.topology, "--no-backup")
     assert recovered_again(lab)["given_up"] == ["node1", "node2"]
     lab.ssh("node3", "ovn-nbctl --timeout=60 --wait=sb sync")
     assert lab.ssh("node3", SUM).split()[0] == before
     for node in ("node1", "node2"):
-        lab.ok("lab", "renew", lab.topology, node, "--release", "trixie")
+        hardware(lab, "renew", node, "--release", "trixie")
     assert lab.report("bootstrap", lab.topology, "--yes", "--accept-new-host-keys")["ok"]
     assert lab.ssh("node1", SUM).split()[0] == before
 
 
-def any_northd_works(lab: Lab) -> None:
+def any_northd_works(lab):
     """Each northd that could take over does so in turn, and passes a change on to the southbound database."""
     running = [node for node in NODES if not lab.there(node, "pgrep -x ovn-northd").returncode]
     assert len(running) >= 2
@@ -130,3 +126,34 @@ def any_northd_works(lab: Lab) -> None:
         lab.ssh(active, "ovn-nbctl --no-leader-only --timeout=60 --wait=sb sync")
     for node in running:
         lab.ssh(node, "ovn-appctl -t ovn-northd resume")
+
+
+def incus_from_backports(directory):
+    (directory / "repository").mkdir()
+    wanted = ("incus", "incus-base", "incus-client")
+    for package in fetch(image_path("full") / "rootfs", directory / "apt", *wanted, backports=True):
+        shutil.move(package, directory / "repository")
+    index = subprocess.check_output(["apt-ftparchive", "packages", "."], cwd=directory / "repository")
+    (directory / "repository/Packages").write_bytes(index)
+    return Newer(directory / "repository", {})
+
+
+def miss_upgrade_of_incus(workload):
+    """The owner upgrades Incus by hand while node3 is off, and then follows the advice of `doctor`."""
+    lab = workload.lab
+    Checker(workload).check_guests()
+    incus_from_backports(workload.directory).offer(lab)
+    hardware(lab, "power-off", "node3")
+    for host in ("node1", "node2"):
+        by_hand = "apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qqy dist-upgrade"
+        lab.ssh(host, f"systemd-run --unit=by-hand sh -c '{by_hand}'")
+    restarted = "! systemctl -q is-active by-hand || journalctl -u incus -g 'Wait for other cluster'"
+    for host in ("node1", "node2"):
+        until(lab, host, restarted, 400)
+    hardware(lab, "power-on", "node3")
+    found = issue(lab, "outdated-incus")
+    assert found["host"] == "node3"
+    restore = lab.call("restore", lab.topology, "node3", "--yes", timeout=120)
+    assert (restore.returncode, "meshctl upgrade" in output_of(restore)) == (6, True)
+    follow(lab, "node3", found["fix"], "--yes")
+    Checker(workload).check(may_restart=workload.guests)  # Debian's package stops the instances in the owner's upgrade.

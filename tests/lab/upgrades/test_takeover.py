@@ -1,31 +1,23 @@
 """A cluster that the first release built, taken over by today's code while it works."""
 
 import json
-import subprocess
-import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from meshctl.lab.names import paths
-from tests.lab.conftest import TRIANGLE, Lab, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.load import NODES, PING, gaps, longest
-from tests.lab.maintenance.reboots import boot, working
-from tests.released.source import source_of
+from tests.lab.maintenance.reboots import working
+from tests.lab.steps import boot_id
+from tests.lab.upgrades.earlier_releases import bootstrap_with
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
 FIRST_RELEASE = "a7f901f"
 
 
-@pytest.fixture(scope="module")
-def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The first release's source."""
-    return source_of(FIRST_RELEASE, tmp_path_factory.mktemp("released"))
-
-
-def as_then(file: Path) -> None:
+def as_then(file: Path):
     """Leave out of a lab's plan what the first release doesn't know; today's code can do without."""
     plan = json.loads(file.read_text())
     del plan["gateway6"]
@@ -36,19 +28,15 @@ def as_then(file: Path) -> None:
 
 
 @pytest.fixture(scope="module")
-def built(released: Path) -> Iterator[Lab]:
-    """Hosts that the first release made a cluster."""
+def built(tmp_path_factory):
     for lab in running_lab("takeover", "--no-backports"):
         as_then(paths(lab.name).plan)
-        command = [sys.executable, "-m", "meshctl", "-o", "json", f"--lab={lab.name}", "bootstrap", TRIANGLE, "--yes"]
-        done = subprocess.run(command, cwd=released, capture_output=True, text=True, timeout=900, check=False)
-        assert done.returncode == 0, done.stderr
-        assert json.loads(done.stdout)["ok"]
+        bootstrap_with(FIRST_RELEASE, lab, tmp_path_factory.mktemp("released"))
         yield lab
 
 
-def test_nothing_stands_still_while_it_is_taken_over(built: Lab) -> None:
-    boots = [boot(built, node) for node in NODES]
+def test_nothing_stands_still_while_it_is_taken_over(built):
+    boots = [boot_id(built, node) for node in NODES]
     with working(built) as load:
         print(f"taken over with {built.bootstrap()['changed']} changes")
         silent = {pair: longest(gaps(load.pings(*pair), PING)) for pair in load.pairs()}
@@ -57,11 +45,11 @@ def test_nothing_stands_still_while_it_is_taken_over(built: Lab) -> None:
         assert max(silent.values()) < 1, silent
         assert [load.failures(node) for node in NODES] == [[], [], []]
         assert [load.lost_writes(node) for node in NODES] == [[], [], []]
-    assert [boot(built, node) for node in NODES] == boots
+    assert [boot_id(built, node) for node in NODES] == boots
     assert built.bootstrap()["changed"] == 0
 
 
-def test_its_state_folder_serves_the_other_commands(built: Lab, tmp_path: Path) -> None:
+def test_its_state_folder_serves_the_other_commands(built, tmp_path):
     built.ok("verify", built.topology)
     assert built.report("status", built.topology)["state"] == "healthy"
     phrase = tmp_path / "phrase"

@@ -1,41 +1,44 @@
 """Two versions of real packages: all hosts go from one to the other while they work, also when a run is killed."""
 
 import json
-import signal
 import time
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from meshctl.services import apt
-from tests.lab.conftest import Lab
 from tests.lab.figures import phases
 from tests.lab.load import NODES, PING, Interval, Load, gaps, longest, total
-from tests.lab.maintenance.reboots import boot, host_flags, process, until, watchdogs, working
+from tests.lab.maintenance.reboots import host_flags, watchdogs, working
 from tests.lab.newer import Newer
-from tests.lab.upgrades.unpacking import is_unpacking
+from tests.lab.steps import boot_id
+from tests.lab.upgrades.interruption import kill_during_unpacking
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 SCHEMA = "ovsdb-client get-schema-version unix:/run/ovn/ovnnb_db.sock OVN_Northbound"
+INSTALL_OWN_PACKAGE = r"""set -eu
+mkdir -p /srv/own/p/DEBIAN /srv/own/p/usr/lib/systemd/system && cd /srv/own
+printf '[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=default.target\n' >p/usr/lib/systemd/system/own.service
+printf '#!/bin/sh -e\nsystemctl enable own.service --now\nsystemctl restart own\n' >p/DEBIAN/postinst
+chmod 755 p/DEBIAN/postinst
+for version in 1 2; do
+    printf 'Package: own\nVersion: %s\nArchitecture: all\nMaintainer: none\nDescription: own\n' $version >p/DEBIAN/control
+    dpkg-deb -b p $version.deb
+done
+{ cat p/DEBIAN/control; echo Filename: 2.deb; echo "Size: $(wc -c <2.deb)"; echo "SHA256: $(sha256sum 2.deb | head -c 64)"; } >Packages
+echo 'deb [trusted=yes] file:/srv/own ./' >/etc/apt/sources.list.d/own.list
+dpkg -i 1.deb && apt-get update
+"""  # noqa: E501  (one command on each line)
 
 
 @pytest.fixture(scope="module")
-def newer(tmp_path_factory: pytest.TempPathFactory) -> Newer:
+def newer(tmp_path_factory) -> Newer:
     """The second version of everything."""
     return Newer.made(tmp_path_factory.mktemp("newer") / "repository", "+mesh2")
 
 
-def test_hosts_whose_repositories_differ_are_refused(cluster: Lab, newer: Newer) -> None:
-    newer.offer(cluster, "node2")
-    refused = cluster.call("upgrade", cluster.topology, "--yes")
-    assert refused.returncode == 6, refused.stderr
-    assert "hosts would have different versions of ceph" in refused.stderr
-    assert installed(cluster, "node2")["frr"] != newer.versions["frr"]
-
-
-def test_a_dry_run_shows_versions_and_steps_and_changes_nothing(cluster: Lab, newer: Newer) -> None:
+def test_a_dry_run_shows_versions_and_steps_and_changes_nothing(cluster, newer: Newer):
     newer.offer(cluster)
     shown = json.loads(cluster.ok("-o", "json", "upgrade", cluster.topology, "--dry-run"))
     assert {one["name"]: one["available"] for one in shown["packages"]["node1"]} == newer.versions
@@ -43,10 +46,10 @@ def test_a_dry_run_shows_versions_and_steps_and_changes_nothing(cluster: Lab, ne
     assert installed(cluster, "node1")["frr"] != newer.versions["frr"]
 
 
-def test_an_upgrade_under_load(cluster: Lab, newer: Newer) -> None:
+def test_an_upgrade_under_load(cluster, newer: Newer):
     """Nothing is lost, nobody reboots, and every daemon runs the new code afterwards."""
     newer.offer(cluster)
-    boots, schema = [boot(cluster, node) for node in NODES], cluster.ssh("node1", SCHEMA)
+    boots, schema = [boot_id(cluster, node) for node in NODES], cluster.ssh("node1", SCHEMA)
     with working(cluster) as load:
         report = upgrade(cluster)
         figures = Figures(load, report)
@@ -56,25 +59,21 @@ def test_an_upgrade_under_load(cluster: Lab, newer: Newer) -> None:
         # These limits lie below the timeouts that an unannounced stop of an OSD or a router would cost.
         assert max(figures.slow_before, figures.slow_after) < 10, figures
         assert figures.pings_before < 4, figures
-    assert [boot(cluster, node) for node in NODES] == boots
+    assert [boot_id(cluster, node) for node in NODES] == boots
     assert cluster.ssh("node1", SCHEMA) != schema, "the databases have the schema of the new packages"
     everything_is_new(cluster, newer)
     again = upgrade(cluster)
     assert (again["changed"], again["packages"]) == (0, {node: [] for node in NODES})
 
 
-def test_a_run_killed_with_half_unpacked_packages_is_ended(cluster: Lab, tmp_path: Path) -> None:
+def test_a_run_killed_with_half_unpacked_packages_is_ended(cluster, tmp_path):
     """The controller dies, and on the host dpkg and the script around it: masked units, half installed packages."""
     third = Newer.made(tmp_path / "repository", "+mesh3")
     third.offer(cluster)
     # As if an earlier run had ended at the worst moment: a package is new, and what it needs is not.
     cluster.ssh("node1", "dpkg", "--unpack", "/srv/newer/ceph-common.deb")
     assert cluster.there("node1", "apt-get", "-s", "check").returncode != 0
-    with process(cluster, "upgrade", cluster.topology, "--yes") as run:
-        until(lambda: is_unpacking(cluster, "node1"), "half installed packages", 300)
-        run.send_signal(signal.SIGKILL)
-        cluster.ssh("node1", "sh", "-c", "'kill -9 $(pgrep -x \"dpkg|apt-get|sh\")'", "||", "true")
-        run.wait(10)
+    kill_during_unpacking(cluster, "node1", seconds=300)
     assert cluster.ssh("node1", "find", "/run/systemd/system", "-lname", "/dev/null").strip(), "nothing was masked"
     assert upgrade(cluster)["ok"]
     everything_is_new(cluster, third)
@@ -94,26 +93,31 @@ def test_frr_survives_an_installation_that_outlasts_its_watchdog(cluster, tmp_pa
     assert cluster.ssh("node1", "pidof watchfrr ospfd") == processes
 
 
-def upgrade(lab: Lab) -> dict[str, Any]:
-    report: dict[str, Any] = json.loads(lab.ok("-o", "json", "upgrade", lab.topology, "--yes", timeout=1500))
-    return report
+def test_a_package_that_restarts_its_unit_with_systemctl_is_upgraded_without_a_restart(cluster):
+    """Zabbly's Incus is such a package."""
+    state = "systemctl show -p MainPID,UnitFileState own"
+    cluster.ssh("node1", INSTALL_OWN_PACKAGE)
+    before = cluster.ssh("node1", state)
+    cluster.ssh("node1", "sh -s -- own -- own=2", given=apt.UPGRADE)
+    assert cluster.ssh("node1", "dpkg-query -Wf '${Version} ${db:Status-Status}' own") == "2 installed"
+    assert cluster.ssh("node1", state) == before
 
 
-def everything_is_new(lab: Lab, newer: Newer) -> None:
+def upgrade(lab):
+    return json.loads(lab.ok("-o", "json", "upgrade", lab.topology, "--yes", timeout=1500))
+
+
+def everything_is_new(lab, newer: Newer):
     for node in NODES:
-        assert {
-            name: version for name, version in installed(lab, node).items() if name in newer.versions
-        } == newer.versions
+        assert newer.versions.items() <= installed(lab, node).items()
         assert "(deleted)" not in lab.ssh(node, "ls", "-l", "/proc/[0-9]*/exe", "2>/dev/null", "||", "true")
         assert not lab.ssh(node, "find", "/run/systemd/system", "-lname", "/dev/null").strip()
-        assert lab.ssh(node, "ls", "/usr/sbin/policy-rc.d", "2>&1", "||", "true").endswith(
-            "No such file or directory\n"
-        )
+        lab.ssh(node, "test ! -e /usr/sbin/policy-rc.d")
     assert host_flags(lab) == {}
     assert watchdogs(lab) == []
 
 
-def installed(lab: Lab, node: str) -> dict[str, str]:
+def installed(lab, node: str) -> dict[str, str]:
     lines = lab.ssh(node, "dpkg-query", "-W", "-f", "'${Package} ${Version}\\n'").splitlines()
     return dict(line.split() for line in lines)
 
@@ -121,7 +125,7 @@ def installed(lab: Lab, node: str) -> dict[str, str]:
 class Figures:
     """What an upgrade cost those who were at work: while hosts were drained one by one, and the rest of the time."""
 
-    def __init__(self, load: Load, report: dict[str, Any]) -> None:
+    def __init__(self, load: Load, report: dict[str, Any]):
         self._seconds = report["wall_s"]
         cycles, moving = phases(load.lab, "upgrade")
         self._cycles = {node: round(cycle.seconds, 1) for node, cycle in cycles.items()}
