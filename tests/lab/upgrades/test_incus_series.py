@@ -25,9 +25,9 @@ TOPOLOGY = (ROOT / TRIANGLE).read_text() + (
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    """Yield a cluster without `incus_series`, on hosts whose repository has both series."""
+    """Yield a cluster with Incus 6.0, on hosts whose repository has both series."""
     topology = tmp_path_factory.mktemp("series") / "my.yaml"
-    topology.write_text(TOPOLOGY)
+    topology.write_text(f"{TOPOLOGY}incus_series: 6.0\n")
     for lab in running_lab(f"series{os.getpid()}", "--image", "bare", topology=str(topology)):
         assert lab.bootstrap()["ok"]
         yield lab
@@ -53,7 +53,9 @@ def hosts_with_note(report):
     return {note["host"] for note in report["notes"] if note["issue"] == "incus-lacks-fixes"}
 
 
-def test_a_file_without_the_key_gives_debians_incus_and_a_note(lab):
+def test_an_existing_cluster_keeps_its_series_without_the_key_and_gets_a_note(lab):
+    select(lab, None)
+    assert lab.bootstrap()["ok"]
     assert running_series(lab) == {"6.0"}
     report = doctor(lab, 60)
     assert (report["issues"], hosts_with_note(report)) == ([], set(NODES))
