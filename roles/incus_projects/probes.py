@@ -62,7 +62,8 @@ def command(host: Host, topology: Topology, probes: Iterable[Probe]) -> list[str
     """Return the command that sends the probes. It reads its program from standard input."""
     requests = json.dumps([[one.protocol, one.client, one.path] for one in probes])
     listener = [str(topology.node(host.name).loopback), str(topology.incus.port)]
-    return ["python3", "-IS", "-", *listener, str(incusapi.READ * host.slow), requests]
+    timeout = topology.timeouts.stretched(incusapi.READ)
+    return ["python3", "-IS", "-", *listener, str(timeout), requests]
 
 
 async def failures(host: Host, topology: Topology, certificates: Iterable[Json]) -> list[tuple[Probe, int]]:

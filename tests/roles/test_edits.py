@@ -67,7 +67,7 @@ async def test_a_name_that_the_cluster_has_is_never_refused(present, count):
 async def test_what_needs_an_empty_project_is_refused_in_a_used_one(edit, used):
     answers = {
         "/*": [],
-        "": {"config": {}},
+        "": {"config": {}, "environment": {"server_version": "7.0.2"}, "api_extensions": []},
         "/projects*": [{"name": "shop", "config": {"features.images": "true"}, "used_by": ["profile", *used]}],
         "/profiles*": [{"name": "default", "project": "shop", "devices": ROOT, "used_by": used}],
     }

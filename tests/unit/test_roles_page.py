@@ -12,7 +12,7 @@ import pytest
 
 from meshctl.condition.gather import ORDER
 from meshctl.contract import ability
-from tests.unit import contract_modules
+from tests.released.role_interface import DOCUMENTED
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/development/roles.md").read_text()
@@ -80,11 +80,11 @@ def test_every_ability_is_in_the_table():
     assert rows == {(kind.module, kind.__name__) for kind in ability.Ability.__subclasses__()}
 
 
-def test_every_module_that_a_role_may_import_is_in_the_table():
+def test_the_table_offers_role_authors_the_modules_that_a_release_records():
     table = PAGE.partition("## What a role may import")[2].partition("\n## ")[0]
     named = {
         name
         for row in re.findall(r"^\| (`.*?) \| ", table, re.MULTILINE)
-        for name in re.findall(r"`meshctl\.(.*?)`", row)
+        for name in re.findall(r"`(meshctl\..*?)`", row)
     }
-    assert {name for name in named if not name.startswith("services.")} == contract_modules.CONTRACT
+    assert named == {"meshctl.contract", *DOCUMENTED}
