@@ -1,12 +1,11 @@
 """Wait until a cluster passes its health checks."""
 
-import time
-
 from tests.lab.conftest import Lab
+from tests.lab.guests import wait_for
 
 
 def wait_until_healthy(lab: Lab, seconds: float) -> None:
-    """`meshctl verify` until it passes; each call has the gates' own deadlines."""
-    deadline = time.monotonic() + seconds
-    while (done := lab.call("verify", lab.topology)).returncode:
-        assert time.monotonic() < deadline, done.stdout + done.stderr
+    """Repeat `meshctl verify` until it passes. Each call has the gates' own deadlines."""
+    wait_for(
+        "a healthy cluster", lambda: lab.call("verify", lab.topology), seconds, accept=lambda done: not done.returncode
+    )

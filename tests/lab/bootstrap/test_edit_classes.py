@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.lab.advice import follow, refusal
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.advice import doctor, follow, refusal
+from tests.lab.conftest import running_lab
 from tests.lab.guests import wait_for
-from tests.lab.instances.http_server import HTTP
-from tests.lab.network.outside_network import outside
+from tests.lab.network.outside_network import outside, page_from_outside
 from tests.lab.servers import address, fetches, launch_servers, succeeds
+from tests.lab.steps import NODES, TRIANGLE_TEXT, output_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -76,7 +76,6 @@ def lab(tmp_path_factory):
     topology.write_text(text(DATABASE + 'uplink: {gateway6: "2001:db8:7::1/64"}\nincus: {networks: {' + DMZ + "}}"))
     for lab in running_lab(f"keys{os.getpid()}", topology=str(topology)):
         apply(lab)
-        lab.there("node1", "incus delete -f c1 c2")
         launch_servers(lab, c1="--target node1", c2="--target node2")
         yield lab
 
@@ -88,7 +87,7 @@ def merged(base, edits):
 
 
 def text(edits):
-    base = yaml.safe_load((ROOT / TRIANGLE).read_text()) | {"incus": {"virtual_machines": False}}
+    base = yaml.safe_load(TRIANGLE_TEXT) | {"incus": {"virtual_machines": False}}
     return yaml.safe_dump({key: value for key, value in merged(base, yaml.safe_load(edits)).items() if value})
 
 
@@ -102,7 +101,7 @@ def apply(lab, edits="{}", *options):
 
 
 def answers(lab, place):
-    return outside(lab, "python3", "-c", HTTP, f"http://{place}").returncode == 0
+    return bool(page_from_outside(lab, place))
 
 
 def assert_connected(lab, gateway="203.0.113.1"):
@@ -113,6 +112,43 @@ def assert_connected(lab, gateway="203.0.113.1"):
 def traces(lab):
     told = {command: lab.ssh("node1", command) for command in TRACES}
     return [word for command, words in TRACES.items() for word in words if word in told[command]]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        ("10.50.1.0/24", "10.60.1.0/24", "loopback address is 10.50.1.1, and cannot be changed"),
+        ("incus:\n", "incus:\n  port: 9443\n", "back to 8443"),
+        ("node3", "store3", "Change the name back to node3"),
+    ],
+    ids=["loopbacks", "port", "name"],
+)
+def test_what_cannot_be_changed_is_refused_also_in_a_limited_run(lab, old, new, said):
+    Path(lab.topology).write_text(text("{}").replace(old, new))
+    runs = [lab.call("plan", lab.topology), lab.call("bootstrap", lab.topology, "--yes", "--only", "links", "firewall")]
+    edit(lab)
+    assert [run.returncode for run in runs] == [4, 6]
+    for output in map(output_of, runs):
+        assert said in output
+        assert "away" not in output
+    lab.ok("verify", lab.topology)
+
+
+def test_a_lower_mtu_names_the_instances_to_restart(lab):
+    lab.ssh("node1", "incus delete -f c1 c2")
+    apply(lab, "mesh: {mtu: 9000}", *NETWORK)
+    launch_servers(lab, c1="--target node1", c2="--target node2")
+    edit(lab)
+    assert "`incus restart c1 && incus restart c2`" in output_of(lab.call("plan", lab.topology))
+    assert "incus restart c1" in apply(lab, "{}", *NETWORK)
+    assert not fetches(lab, "c1", f"{address(lab, 'c2')}/large")
+    issues = doctor(lab, 30)["issues"]
+    assert [one["issue"] for one in issues] == ["instance-mtu-too-large"] * 2
+    for issue in issues:
+        lab.ssh("node1", issue["fix"].split("`")[1])
+    wait_for("the download", lambda: fetches(lab, "c1", f"{address(lab, 'c2')}/large"), 30)
+    lab.ok("status", lab.topology, "--timeout=30")
+    apply(lab)  # Only a complete run forgets the earlier topologies.
 
 
 def test_deleted_lines_are_taken_back(lab):
@@ -192,7 +228,7 @@ def test_the_uplink_moves_to_another_subnet(lab):
 
 def test_the_uplink_follows_a_renamed_nic(lab):
     for old, new in (("eth3", "wan"), ("wan", "eth3")):
-        for node in ("node1", "node2", "node3"):
+        for node in NODES:
             lab.ssh(node, f"ip link set {old} down && ip link set {old} name {new} && ip link set {new} up")
         apply(lab, f"uplink: {{nic: {new}}}", *NETWORK, "gateway_watch")
         assert_connected(lab)
@@ -217,7 +253,7 @@ def test_a_network_gets_its_first_uplink_and_then_another(lab):
     launch_servers(lab, c3="-n inner --target node3")
     for uplink, gateway in (("UPLINK", "203.0.113.1"), ("dmz", "198.18.0.1")):
         apply(lab, edits % uplink, *NETWORK)
-        for node in ("node1", "node2", "node3"):
+        for node in NODES:
             assert f"{uplink}:" in lab.ssh(node, "ovs-vsctl get open . external_ids:ovn-bridge-mappings")
         wait_for("the gateway", lambda to=gateway: succeeds(lab, "c3", f"ping -c 1 -W 1 {to}"), 60)
     edit(lab, edits % "UPLINK, nat: false" + "\nuplink: {routes: [10.40.0.0/24]}")

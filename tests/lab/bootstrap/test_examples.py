@@ -3,8 +3,6 @@
 import os
 import re
 import shutil
-import time
-from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -46,35 +44,22 @@ def settled(lab: Lab) -> None:
     assert lab.bootstrap()["changed"] == 0
 
 
-@pytest.mark.parametrize("name", ["triangle", "colo", "small-pcs"])
-def test_three_hosts(name: str, tmp_path: Path) -> None:
-    text, file = (EXAMPLES / f"{name}.yaml").read_text(), tmp_path / "lab.yaml"
-    text = text.partition("\n  instances:\n")[0]  # The lab has no image server. test_zabbix.py builds the instance.
+def test_the_colocated_cluster_follows_its_edits(tmp_path: Path) -> None:
+    text, file = (EXAMPLES / "colo.yaml").read_text(), tmp_path / "lab.yaml"
+    text = text.partition("\n  instances:\n")[0]  # The lab has no image server.
     for lab in running_lab(f"ex{os.getpid()}", topology=adapted(text, file)):
-        for provider in ("provider1", "provider2") if name == "colo" else ():
+        for provider in ("provider1", "provider2"):
             lab.ssh(provider, NAME_SERVER, given=Path(name_server.__file__).read_text())
-        began = time.monotonic()
         first = lab.bootstrap()
-        print(f"{name}: {time.monotonic() - began:.1f} s, its steps {first['wall_s']:.1f} s")
+        print(f"colo: {first['wall_s']:.1f} s")
         assert first["ok"], first["problems"]
-        assert name != "colo" or "cannot resolve names" not in str(first)
+        assert "cannot resolve names" not in str(first)
         settled(lab)
-        for old, new, step in EDITS if name == "colo" else ():
+        for old, new, step in EDITS:
             assert old in text
             text = text.replace(old, new, 1)
-            edited(lab, adapted(text, file), step)
-
-
-def edited(lab: Lab, topology: str, step: str) -> None:
-    """The cluster follows its file, and nothing else is touched."""
-    times = [time.monotonic()]
-    for _ in range(5):
-        assert lab.call("plan", topology).returncode == 2
-        times.append(time.monotonic())
-    changed = {one["id"] for one in lab.bootstrap()["steps"] if one["changed"]}
-    plans = " ".join(f"{end - begin:.2f}" for begin, end in pairwise(times))
-    print(f"{step}: planned in {plans} s, applied in {time.monotonic() - times[-1]:.1f} s")
-    assert changed == {step}
+            assert lab.call("plan", adapted(text, file)).returncode == 2
+            assert {one["id"] for one in lab.bootstrap()["steps"] if one["changed"]} == {step}
 
 
 def grown(text: str, hosts: int) -> str:

@@ -1,20 +1,26 @@
-"""A cluster whose file says less than it has: `import` writes the rest, and a bootstrap of that has nothing to do."""
+"""Pools, networks, ACLs and DNS zones are made from one file and used. `import` then writes them into a shorter file.
+
+The tests share one cluster, and run in this order.
+"""
 
 import json
-import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import Lab
+from tests.lab.guests import wait_for
+from tests.lab.load import image
+from tests.lab.network.outside_network import page_from_outside
+from tests.lab.steps import TRIANGLE_TEXT, running_cluster
 from tests.unit.topology.certificates import certificate
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 DISKS = "disks: [{path: /dev/sdb, device_class: ssd}, {path: /dev/sdc, device_class: hdd}]"
-BEFORE = Path(ROOT, TRIANGLE).read_text().replace("disks: [/dev/sdb]", DISKS) + "\nceph: {pool: ssd}    # fast\n"
+BEFORE = TRIANGLE_TEXT.replace("disks: [/dev/sdb]", DISKS) + "\nceph: {pool: ssd}    # fast\n"
 DECLARED = """
   pools: {ssd: {class: ssd, quota: 500GiB}, hdd: {class: hdd}}
   classes: {hdd: {primary_affinity: 0.25}}
@@ -53,6 +59,8 @@ incus:
     alice: {certificate: alice.crt, projects: [shop]}
 """
 
+OWN_NETWORK = "incus network create mine --type=ovn network=UPLINK ipv4.address=10.40.0.1/24 ipv4.nat=true"
+LAUNCH = "incus launch -q load www -s fast -n web -d eth0,ipv4.address=10.20.1.10 --target node2 </dev/null"
 # $1: a certificate.
 BY_HAND = r"""
 set -eu
@@ -64,7 +72,6 @@ incus storage create here dir --target node1
 incus storage create here dir --target node2
 incus storage create here dir --target node3
 incus storage create here dir --description "by hand"
-incus network create mine --type=ovn network=UPLINK ipv4.address=10.40.0.1/24 ipv4.nat=true ipv6.address=none
 incus network create auto --type=ovn network=UPLINK
 incus network forward create mine 203.0.113.60 target_address=10.40.0.5
 incus network forward port add mine 203.0.113.60 tcp 22 10.40.0.6
@@ -93,16 +100,61 @@ incus config trust add-certificate /tmp/bob.crt --name bob --restricted --projec
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    """Half of it made by a file, half by hand."""
+def whole(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """Yield the cluster with the file that has built it. Its owner has added a network by hand."""
     folder = tmp_path_factory.mktemp("import")
     (folder / "alice.crt").write_text(certificate("alice"))
     (folder / "whole.yaml").write_text(BEFORE.replace("ceph: {pool: ssd}    # fast\n", f"ceph:\n  pool: ssd{DECLARED}"))
-    (folder / "before.yaml").write_text(BEFORE)
-    for lab in running_lab(f"import{os.getpid()}", topology=str(folder / "whole.yaml")):
-        assert lab.bootstrap()["ok"]
-        lab.ssh("node1", "sh", "-s", "--", f"'{certificate('bob')}'", given=BY_HAND)
-        yield Lab(lab.name, str(folder / "before.yaml"))
+    for lab in running_cluster("import", topology=str(folder / "whole.yaml")):
+        lab.ssh("node1", f"{OWN_NETWORK} ipv6.address=none </dev/null")
+        yield lab
+
+
+def test_the_owners_network_leaves_nothing_to_do(whole: Lab) -> None:
+    assert whole.call("plan", whole.topology).returncode == 0
+    assert whole.bootstrap()["changed"] == 0
+
+
+@pytest.fixture
+def server(whole: Lab) -> Iterator[None]:
+    whole.ssh("node1", "sh", given=image([], 1))
+    whole.ssh("node1", LAUNCH)
+    yield
+    whole.ssh("node1", "incus delete -f www && incus image delete load")
+
+
+def assert_served(lab: Lab, place: str) -> None:
+    assert wait_for(place, lambda: page_from_outside(lab, place), 30) == "served\n"
+
+
+@pytest.mark.usefixtures("server")
+def test_forwards_and_load_balancers_work_and_only_a_changed_setting_is_repaired(whole: Lab) -> None:
+    for place in ("203.0.113.50", "203.0.113.51:8080", "203.0.113.52"):
+        assert_served(whole, place)
+    whole.ssh("node1", "incus network set web dns.domain=own.example bridge.mtu=1300")
+    whole.ssh("node1", "incus network forward delete web 203.0.113.51")
+    assert whole.call("--output", "json", "plan", whole.topology).stdout.count('"step": "incus_network@node1"') == 2
+    assert whole.bootstrap()["ok"]
+    settings = whole.ssh("node1", "incus network get web dns.domain; incus network get web bridge.mtu")
+    assert settings.split() == ["own.example", "1442"]
+    assert_served(whole, "203.0.113.51:8080")
+    whole.ssh("node1", "incus network unset web dns.domain")
+
+
+def test_what_the_file_no_longer_names_is_left_and_told(whole: Lab) -> None:
+    shorter = Path(whole.topology).with_name("shorter.yaml")
+    shorter.write_text(Path(whole.topology).read_text().replace("    lan: {type: bridge, address: 10.30.0.1/24}\n", ""))
+    assert "the network 'lan' was removed" in whole.call("plan", str(shorter)).stdout
+    assert "lan" in whole.ssh("node3", "incus network list -f csv -c n")
+
+
+@pytest.fixture(scope="module")
+def lab(whole: Lab) -> Lab:
+    """Add more by hand, and return the cluster with a file that says almost nothing of it."""
+    whole.ssh("node1", "sh", "-s", "--", f"'{certificate('bob')}'", given=BY_HAND)
+    before = Path(whole.topology).with_name("before.yaml")
+    before.write_text(BEFORE)
+    return Lab(whole.name, str(before))
 
 
 @pytest.fixture(scope="module")

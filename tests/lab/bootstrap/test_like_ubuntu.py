@@ -11,11 +11,12 @@ from pathlib import Path
 import pytest
 
 from meshctl.errors import without_sudo_warnings
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import running_lab
+from tests.lab.network.own_networks import reboot
+from tests.lab.steps import NODES, write_triangle
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-NODES = ("node1", "node2", "node3")
 SETTINGS = "ssh: {user: ubuntu}\nincus: {virtual_machines: false}\npackages: {extra: [qemu-utils, qemu-block-extra]}\n"
 CONVERT = r"""set -eu
 apt-get -q update
@@ -40,8 +41,7 @@ NETWORK = "sudo sh -c 'cat /etc/netplan/*'; ip -4 -o addr show | awk '{ print $2
 
 def convert(lab, node):
     lab.ssh(node, "sudo sh -s", given=CONVERT)
-    for action in ("power-off", "power-on"):
-        lab.ok("lab", action, lab.topology, node)
+    reboot(lab, node)
     lab.there(node, "sudo timeout 120 cloud-init status --wait")
     seen = lab.ssh(node, "sync --version; sudo --version; ls /etc/netplan; hostname")
     assert all(word in seen for word in ("uutils", "sudo-rs", "50-cloud-init.yaml", "ubuntu")), seen
@@ -49,9 +49,8 @@ def convert(lab, node):
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    topology = tmp_path_factory.mktemp("ubuntu") / "my.yaml"
-    topology.write_text((ROOT / TRIANGLE).read_text() + SETTINGS)
-    for lab in running_lab(f"ubu{os.getpid()}", "--release", "forky", "--image", "bare", topology=str(topology)):
+    topology = write_triangle(tmp_path_factory.mktemp("ubuntu"), SETTINGS)
+    for lab in running_lab(f"ubu{os.getpid()}", "--release", "forky", "--image", "bare", topology=topology):
         with ThreadPoolExecutor() as pool:
             list(pool.map(convert, [lab] * len(NODES), NODES))
         yield lab

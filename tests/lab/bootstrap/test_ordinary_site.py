@@ -6,20 +6,19 @@ The tests share one cluster, and run in this order.
 import json
 import os
 import re
-from pathlib import Path
 
 import pytest
 import yaml
 
-from meshctl.roles import smoke
 from meshctl.roles.incus.role import HELPER_UNITS
 from meshctl.roles.system import clock, unit_locale
 from tests.lab.conftest import running_pcs
+from tests.lab.guests import IMAGE
 from tests.lab.in_lan import example
+from tests.lab.steps import NODES
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-NODES = ("node1", "node2", "node3")
 ROUTER, GATEWAY = "lan-dhcp", "172.31.13.1"
 SHORT_LIVED = {clock.SERVICE, *HELPER_UNITS}
 ENVIRONMENT = f"https_proxy=http://{GATEWAY}:3128\nno_proxy=localhost,127.0.0.1\n"
@@ -132,8 +131,7 @@ def running_processes(site):
 @pytest.mark.usefixtures("first_notes")
 def test_hosts_without_the_drop_ins_are_repaired_while_their_guests_run(site):
     """The hosts are put into the state in which 0.4.0 leaves them, and node2's Incus then starts with the proxy."""
-    build_image = Path(smoke.__file__).with_name("image.sh").read_text()
-    site.ssh("node1", 'sh -c "$(cat)" sh default box box', given=build_image)
+    site.ssh("node1", 'sh -c "$(cat)" sh default box box', given=IMAGE)
     site.ssh("node1", "incus launch -q box guest --storage local --target node2")
     for node in NODES:
         site.ssh(node, "sed -i /no-proxy/d /etc/systemd/system/incus.service.d/meshctl.conf")

@@ -23,14 +23,14 @@ from meshctl.lab.names import lab_namespace, paths
 from meshctl.lab.network.netns import call_in
 from meshctl.roles.ceph_gateway.probe import Client
 from meshctl.services.floating import UNIT
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.fetched import fetch
 from tests.lab.guests import wait_for
 from tests.lab.site_servers import ADDRESS, MIRROR, PROXY, build_mirror, http_server, time_server
+from tests.lab.steps import NODES, TRIANGLE_TEXT, refused
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
-NODES = ("node1", "node2", "node3")
 FLOATING, FLOATING6, NAME = "172.31.0.10", "fd00:31::10", "cluster.example.net"
 ABSENT = "http://172.31.0.250"
 OWN_SOURCES = f"deb {ABSENT}/debian trixie main\ndeb {ABSENT}/debian-security trixie-security main\n"
@@ -48,17 +48,11 @@ def write_topology(path, packages, *, api="management", **keys):
         **keys,
     }
     lines = (f"{key}: {json.dumps(value)}\n" for key, value in sections.items())
-    Path(path).write_text((ROOT / TRIANGLE).read_text() + "".join(lines))
+    Path(path).write_text(TRIANGLE_TEXT + "".join(lines))
 
 
 def bootstrap(lab, *options):
     return json.loads(lab.ok("-o", "json", "bootstrap", lab.topology, "--yes", *options, timeout=1500))
-
-
-def refusal(lab):
-    done = lab.call("bootstrap", lab.topology, "--yes")
-    assert done.returncode == 6, done.stdout + done.stderr
-    return " ".join((done.stdout + done.stderr).split())
 
 
 @pytest.fixture(scope="module")
@@ -192,7 +186,7 @@ def test_unusable_servers_and_addresses_are_refused_before_any_change(lab):
         ({}, {"floating": "172.31.9.10"}, "not a host address in the network of eth0"),
     ):
         write_topology(lab.topology, packages, **keys)
-        assert expected in refusal(lab)
+        assert expected in refused(lab, "bootstrap", "--yes")
     assert lab.ssh("node1", "cat /etc/apt/sources.list; find /etc -name '*meshctl*'") == OWN_SOURCES
 
 

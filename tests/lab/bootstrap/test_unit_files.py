@@ -3,7 +3,6 @@
 The hosts run Debian 12, whose systemd does not notice a new directory of drop-ins by itself.
 """
 
-import os
 import shlex
 from itertools import zip_longest
 
@@ -11,8 +10,7 @@ import pytest
 
 from meshctl.host.merging import SHOW_UNITS
 from meshctl.services.systemd.units import parse
-from tests.lab.conftest import running_lab
-from tests.lab.load import NODES
+from tests.lab.steps import NODES, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -28,9 +26,7 @@ esac
 
 @pytest.fixture(scope="module")
 def cluster():
-    for lab in running_lab(f"units{os.getpid()}", "--release", "bookworm"):
-        lab.bootstrap()
-        yield lab
+    yield from running_cluster("units", "--release", "bookworm")
 
 
 def forget(lab, node, path):

@@ -7,12 +7,13 @@ import shlex
 from pathlib import Path
 
 import pytest
-from pyrage import x25519
 
 from meshctl.lab.image.guest import ON_HOSTS
 from tests.lab.conftest import running_lab
 from tests.lab.guests import instances
 from tests.lab.instances.entries import CLUSTER, pids
+from tests.lab.nas import write_key
+from tests.lab.steps import edit
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 TOPOLOGY = f"""{CLUSTER}\
@@ -39,6 +40,14 @@ TOPOLOGY = f"""{CLUSTER}\
       config: {{security.secureboot: false}}
       port: 80
 """
+LARGER = {
+    "64MiB": "96MiB",
+    "256MiB": "320MiB",
+    "100MiB": "120MiB",
+    "path: /srv}": "path: /srv}, new: {size: 50MiB, path: /new}",
+    "10.158.0.200": "10.158.0.202",
+    "      profiles: [default, small]\n": "",
+}
 IMAGES = rf"""set -e; cd "$(mktemp -d)"; mkdir rootfs; cd rootfs; mkdir bin sbin dev proc sys etc root
 cp /bin/busybox bin/ && ln -s busybox bin/sh
 printf '#!/bin/sh\n[ $1 != bound ] || ip address add $ip/$mask dev eth0\n' >etc/lease
@@ -53,14 +62,6 @@ def lab(tmp_path_factory):
     path = tmp_path_factory.mktemp("entries") / "entries.yaml"
     path.write_text(TOPOLOGY)
     yield from running_lab(f"ent{os.getpid()}", topology=str(path))
-
-
-def edit(lab, changes):
-    text = Path(lab.topology).read_text()
-    for old, new in changes.items():
-        assert old in text
-        text = text.replace(old, new, 1)
-    Path(lab.topology).write_text(text)
 
 
 def inside(lab, command, name="web"):
@@ -103,8 +104,8 @@ def test_closed_ports_fail_the_gate_but_not_the_cluster(lab, tmp_path):
 
 def test_limits_apply_at_once_or_wait_for_a_restart(lab):
     before = pids(lab)
-    edit(lab, {"64MiB": "96MiB", "256MiB": "320MiB", "path: /srv}": "path: /srv}, new: {size: 50MiB, path: /new}"})
-    edit(lab, {"100MiB": "120MiB", "10.158.0.200": "10.158.0.202", "      profiles: [default, small]\n": ""})
+    for old, new in LARGER.items():
+        edit(lab, old, new)
     print(plan := lab.call("plan", lab.topology).stdout)
     assert "vm needs a restart for limits.memory 256MiB -> 320MiB" in " ".join(plan.split())
     notes = lab.bootstrap()["notes"]
@@ -125,11 +126,11 @@ def test_limits_apply_at_once_or_wait_for_a_restart(lab):
 def test_a_removed_entry_deletes_nothing(lab):
     before = pids(lab)
     Path(lab.topology).write_text(Path(lab.topology).read_text().partition("    vm:")[0])
-    edit(lab, {"image: httpd": "image: other"})
+    edit(lab, "image: httpd\n", "image: other\n")
     report = lab.bootstrap()
     assert (report["changed"], pids(lab)) == (0, before)
     assert "web was created from httpd, and is not rebuilt from other" in report["notes"]
-    edit(lab, {"image: other": "image: httpd"})
+    edit(lab, "image: other", "image: httpd")
 
 
 def test_imported_entries_change_nothing(lab, tmp_path):
@@ -149,9 +150,8 @@ def test_the_explicit_command_deletes(lab):
 
 def test_a_new_instance_does_not_hide_its_backup(lab, tmp_path):
     Path(lab.topology).write_text(TOPOLOGY.partition("    vm:")[0])
-    (key := tmp_path / "key").touch(mode=0o600)
-    key.write_text(f"{(identity := x25519.Identity.generate())}\n")
-    lab.ok("backup", lab.topology, "--volumes", "--to", str(identity.to_public()), "--out", str(tmp_path))
+    recipient, key = write_key(tmp_path), tmp_path / "key"
+    lab.ok("backup", lab.topology, "--to", recipient, "--out", str(tmp_path))
     lab.ssh("node1", "incus delete -f web && incus storage volume delete remote web_data")
     lab.bootstrap()
     restore = ("restore-backup", lab.topology, str(next(tmp_path.glob("*.age"))), "--age-identity", str(key))
@@ -164,10 +164,9 @@ def test_a_new_instance_does_not_hide_its_backup(lab, tmp_path):
 
 
 def test_an_instance_on_a_local_pool_is_rolled_back(lab, tmp_path):
-    (key := tmp_path / "key").touch(mode=0o600)
-    key.write_text(f"{(identity := x25519.Identity.generate())}\n")
+    recipient, key = write_key(tmp_path), tmp_path / "key"
     inside(lab, "echo saved >/root/file", "manual")
-    saved = lab.report("backup", lab.topology, "--volumes", "--to", str(identity.to_public()), "--out", str(tmp_path))
+    saved = lab.report("backup", lab.topology, "--to", recipient, "--out", str(tmp_path))
     inside(lab, "echo newer >/root/file", "manual")
     options = ("--only=manual", "--roll-back", "--yes", f"--age-identity={key}")
     lab.ok("restore-backup", lab.topology, saved["file"], *options)
@@ -189,7 +188,7 @@ def test_an_interrupted_growth_is_completed(lab):
     """A failed run leaves the record and a larger image, for which Incus does not grow the file system."""
     lab.ssh("node1", "incus config set big user.meshctl.growing=root && incus stop -f big")
     lab.ssh("node1", "rbd resize incus/container_big --size 3G")
-    edit(lab, {"root: 2GiB": "root: 3GiB"})
+    edit(lab, "root: 2GiB", "root: 3GiB")
     lab.bootstrap()
     assert inside(lab, "df -m /", "big").split()[-5] == "3072"
     assert lab.ssh("node1", "incus config get big user.meshctl.growing").strip() == ""

@@ -2,7 +2,6 @@
 
 import hashlib
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -16,8 +15,9 @@ from meshctl.lab.image.guest import ON_HOSTS
 from meshctl.lab.login import ssh_argv
 from tests.fakes import guest_sources as build
 from tests.lab.bootstrap.one_host import ONE_HOST
-from tests.lab.conftest import ROOT, running_lab
+from tests.lab.conftest import ROOT
 from tests.lab.guests import Guest, wait_for
+from tests.lab.steps import running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -50,9 +50,7 @@ tar cpf - --sparse --numeric-owner --acls --xattrs -C ../config ./etc/vzdump/pct
 def lab(tmp_path_factory):
     topology = tmp_path_factory.mktemp("import") / "one.yaml"
     topology.write_text(ONE_HOST.replace("virtual_machines: false", "virtual_machines: true"))
-    for started in running_lab(f"ii{os.getpid()}", topology=str(topology)):
-        started.bootstrap()
-        yield started
+    yield from running_cluster("ii", topology=str(topology))
 
 
 def download(lab, script, path):

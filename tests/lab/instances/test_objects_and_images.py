@@ -1,18 +1,20 @@
 """Object storage, images from a server and from a file, and a tenant's own network: made from one file, and used."""
 
 import json
-import os
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.lab import image_server
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import ROOT, Lab
+from tests.lab.network.outside_network import outside
+from tests.lab.steps import NODES, edit, refused, running_cluster, write_triangle
+from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-NODES = ("node1", "node2", "node3")
 STATED = """
 ceph:
   gateway: {users: [backup]}
@@ -36,6 +38,15 @@ print(one.ask("PUT", "/mine")[0], one.ask("PUT", "/mine/file", b"x" * 5_000_000)
 print(len(other.ask("GET", "/mine/file")[1]))
 print(Client("10.50.1.3", options, keys[0], "another key").ask("GET", "/mine/file")[0])
 """
+CLIENT = """
+import socket, sys
+from meshctl.roles.ceph_gateway.probe import Client
+name, address, ca, *keys = sys.argv[1:]
+resolve = socket.getaddrinfo
+socket.getaddrinfo = lambda _name, *rest: resolve(address, *rest)
+client = Client(name, {"port": 7480, "ca": ca, "seconds": 30}, *keys)
+print(client.ask("PUT", "/mine")[0], client.ask("PUT", "/mine/a", b"x")[0], client.ask("GET", "/mine/a")[1])
+"""
 
 
 @pytest.fixture(scope="module")
@@ -43,9 +54,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """A cluster with an image server on node2."""
     folder = tmp_path_factory.mktemp("objects")
     (folder / "tool.tar.gz").write_bytes(image_server.tarball(7))
-    (folder / "t.yaml").write_text(Path(ROOT, TRIANGLE).read_text() + STATED)
-    for lab in running_lab(f"o{os.getpid()}", topology=str(folder / "t.yaml")):
-        assert lab.bootstrap()["ok"]
+    for lab in running_cluster("objects", topology=write_triangle(folder, STATED)):
         lab.ssh("node2", "cat >/root/images.py", given=Path(image_server.__file__).read_text())
         lab.ssh("node2", "systemd-run -q --unit=images python3 /root/images.py")
         yield lab
@@ -56,12 +65,6 @@ def changed(lab: Lab) -> set[str]:
     steps = {step["id"] for step in lab.bootstrap()["steps"] if step["changed"]}
     assert lab.bootstrap()["changed"] == 0
     return steps
-
-
-def edit(lab: Lab, old: str, new: str) -> None:
-    file = Path(lab.topology)
-    assert old in file.read_text()
-    file.write_text(file.read_text().replace(old, new))
 
 
 def test_a_second_run_changes_nothing_and_an_import_has_nothing_to_add(lab: Lab) -> None:
@@ -75,6 +78,32 @@ def test_a_user_stores_objects_through_each_host(lab: Lab) -> None:
     keys = f"keys = {[user['access_key'], user['secret_key']]}\n"
     said = lab.ssh("node1", "python3 -", given=client + keys + STORE)
     assert said.split() == ["200", "200", "5000000", "403"]
+
+
+def assert_stores(lab: Lab, name: str, address: str) -> None:
+    """Use the settings that `access --s3` prints from the management network, where `name` has this address."""
+    told = check(lab.ok("-o", "json", "access", lab.topology, "--s3", "backup"), "meshctl/access-s3/1")
+    assert told["endpoint"] == f"https://{name}:7480"
+    ca = Path(lab.topology).with_name("ca.pem")
+    ca.write_text(told["ca"])
+    done = outside(lab, sys.executable, "-c", CLIENT, name, address, str(ca), told["access_key"], told["secret_key"])
+    assert done.stdout == "200 200 b'x'\n", done.stderr
+
+
+def test_the_management_address_is_in_the_certificate(lab: Lab) -> None:
+    assert_stores(lab, "172.31.0.11", "172.31.0.11")
+    assert lab.call("access", lab.topology, "--s3", "nobody").returncode == 1
+
+
+def test_a_name_that_is_added_later_works_on_every_host(lab: Lab) -> None:
+    edit(lab, "users: [backup]", "users: [backup], names: [s3.example.net]")
+    edit(lab, " new-https-ca,", "")
+    assert "`new-https-ca`" in refused(lab, "bootstrap", "--yes")
+    edit(lab, "accept: [", "accept: [new-https-ca, ")
+    assert lab.bootstrap()["ok"]
+    for number in (1, 2, 3):
+        assert_stores(lab, "s3.example.net", f"172.31.0.1{number}")
+    assert lab.bootstrap()["changed"] == 0
 
 
 def test_a_project_has_its_network_and_the_image(lab: Lab) -> None:
@@ -111,7 +140,7 @@ def test_a_gateway_stops_in_maintenance(lab: Lab) -> None:
 
 def test_gateways_restart_for_another_port_and_another_certificate(lab: Lab) -> None:
     everywhere = {f"ceph_gateway@{node}" for node in NODES}
-    edit(lab, "{users: [backup]}", "{users: [backup, media], port: 9443}")
+    edit(lab, "users: [backup]", "users: [backup, media], port: 9443")
     opened = {f"firewall@{node}" for node in NODES} | {"smoke@node1"}
     assert changed(lab) == everywhere | opened
     lab.ok("certs", "renew", lab.topology, "--yes")

@@ -13,15 +13,16 @@ import yaml
 
 from meshctl.lab.image import guest
 from tests.lab.advice import doctor
+from tests.lab.backup.total_loss import lose_everything
 from tests.lab.cloud_image import cloud_image
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import runs, until, wait_for
-from tests.lab.healing.outages import NODES, others, without_power
 from tests.lab.instances.debian_image import debian_image
 from tests.lab.instances.registry import serving_registry
 from tests.lab.nas import Nas, write_key
 from tests.lab.servers import succeeds
 from tests.lab.site_servers import http_server
+from tests.lab.steps import NODES, others, without_power
 from tests.life.images import build_container_image
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -167,11 +168,9 @@ def test_all_answer_after_maintenance_and_a_rolling_reboot(lab, directory):
 def test_all_answer_after_a_restore_on_new_hosts(lab, directory):
     nas = Nas(lab, directory)
     with nas.serving():
-        nas.run("backup", "--volumes", f"--out={nas.url('home')}")
-    lab.ok("lab", "down", lab.topology)
-    lab.ok("lab", "up", lab.topology, "--release", "forky")
+        nas.run("backup", f"--out={nas.url('home')}")
+    lose_everything(lab, "--release", "forky")
     install_stand_ins(lab)
-    (directory / "home.yaml").unlink()
     nas.run("restore-backup", f"restic:{nas.path('home')}")
     with nas.serving(), http_server(lab, NAS, directory), serving_registry(lab, HERE, 5000):
         nas.run("bootstrap", "--yes", "--skip-instances")

@@ -63,10 +63,3 @@ def test_the_gateway_is_away_while_the_router_reboots():
         assert "100% packet loss" in lab.ssh("node1", "LC_ALL=C ping -c 1 -w 2 172.31.14.1 || true")
         lab.ok("lab", "power-on", lab.topology, ROUTER)
         lab.ssh("node1", "ping -c 1 -w 30 172.31.14.1")
-
-
-def test_spanning_tree_delays_the_lease():
-    for lab in running_pcs(f"stp{os.getpid()}", "--spanning-tree", topology=ONE_PC):
-        lines = lab.ssh("node1", "journalctl -t dhcpcd -o short-unix -g 'carrier acquired|eno1: offered'").splitlines()
-        carrier, offer = sorted(float(line.split()[0]) for line in lines)[:2]
-        assert offer - carrier >= 29

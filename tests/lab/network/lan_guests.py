@@ -14,9 +14,9 @@ from tests.lab.fetched import fetch
 from tests.lab.guests import wait_for
 from tests.lab.in_lan import example, write
 from tests.lab.instances.debian_image import debian_image_with_resolver
+from tests.lab.steps import NODES
 from tests.life.images import BUSYBOX
 
-NODES = ("node1", "node2", "node3")
 DOMAIN, FLOATING, NAME_SERVER, FIXED = "guests.example.net", "172.31.14.10", "172.31.14.5", "172.31.14.245"
 ROUTER, SHARED_GATEWAY = "172.31.14.1", "192.168.2.1"
 OPEN, BLOCKED = 80, 81
@@ -34,10 +34,9 @@ while :; do sleep 3600 & wait; done
 _LEASE = """#!/bin/sh
 [ "$1" != bound ] || { ip -4 address flush dev eth0; ip address add "$ip/$mask" dev eth0; }
 """
-# In the lab of PCs, the same machine is the router, whose name server listens on all addresses and knows no name.
+# The same machine is the router, whose name server listens on all addresses and knows no name.
 _CONFINE_ROUTER = f"""set -e
 unit=/etc/systemd/system/lab-name-server.service
-[ -e $unit ] || exit 0
 systemctl start lab-name-server.service
 sed -i '/^ExecStart=/s/$/ --bind-interfaces --listen-address={ROUTER}/' $unit
 systemctl daemon-reload

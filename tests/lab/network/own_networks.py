@@ -35,12 +35,22 @@ cat >$2
 rm /etc/systemd/network/10-management.network
 [ $1 = netplan.io ] || systemctl disable systemd-networkd.service systemd-networkd.socket
 """
+ADDRESSES = "ip -4 -o addr show | awk '{ print $2, $4 }' | sort"
 
 
 def reboot(lab: Lab, *nodes: str) -> None:
     for node in nodes:
         lab.ok("lab", "power-off", lab.topology, node)
         lab.ok("lab", "power-on", lab.topology, node)
+
+
+def install_own_networks(lab: Lab, *nodes: str) -> None:
+    """Let the programs in `OWN` configure the management NICs of these hosts, and reboot them."""
+    for node in nodes:
+        package, path, text = OWN[node]
+        address = lab.ssh(node, "ip -4 -o addr show eth0 | awk '{ print $4 }'").strip()
+        lab.ssh(node, "sh", "-c", f"'{INSTALL}'", "sh", package, path, given=text.format(address=address))
+    reboot(lab, *nodes)
 
 
 def replug(nic: str) -> str:

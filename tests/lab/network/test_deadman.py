@@ -51,6 +51,7 @@ def test_bare_host_that_is_cut_off_comes_back_as_it_was(lab: Lab, cut_off) -> No
 
 
 @pytest.mark.long
+@pytest.mark.alone
 @pytest.mark.usefixtures("cut_off")
 def test_rollback_ends_soon_after_the_deadline(lab: Lab) -> None:
     """The script's duration depends on its share of the CPU and the disk, so this test needs a quiet machine."""

@@ -6,15 +6,13 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.advice import layer, wait_for_doctor, wait_for_status
 from tests.lab.conftest import ROOT, Lab, running_lab
 from tests.lab.diagnosis.certifying import WISHES, certify, failures
-from tests.lab.diagnosis.doctor_reports import healthy as free_of_issues
-from tests.lab.diagnosis.doctor_reports import until as examined
-from tests.lab.diagnosis.status_reports import healthy, layer, until
+from tests.lab.steps import NODES
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-NODES = ("node1", "node2", "node3")
 PING = "ping -n -i 0.2 -c 25 -W 1 -I fd00:50:8::1 fd00:50:8::2"
 
 
@@ -46,12 +44,12 @@ def test_no_ipv4_between_the_hosts(mesh: Lab, node: str) -> None:
 
 
 def test_status_and_doctor(mesh: Lab) -> None:
-    report = until(mesh, healthy)
+    report = wait_for_status(mesh)
     assert layer(report, "links") == "healthy: 3 of 3 cables carry their MTU"
     assert layer(report, "frr") == "healthy: 6 of 6 adjacencies Full"
     assert "3 of 3 northbound servers" in layer(report, "ovn")
     assert "3 of 3 monitors in quorum" in layer(report, "ceph_mon")
-    assert examined(mesh, free_of_issues)["margin"]["hosts"] == 1
+    assert wait_for_doctor(mesh)["margin"]["hosts"] == 1
 
 
 def test_a_cut_cable(mesh: Lab) -> None:
@@ -59,12 +57,12 @@ def test_a_cut_cable(mesh: Lab) -> None:
     mesh.ok("lab", "cut", mesh.topology, "node1", "node2")
     try:
         assert " ttl=63 " in mesh.ssh("node1", PING)
-        report = until(mesh, lambda report: layer(report, "links").startswith("degraded: 2 of 3 cables"))
+        report = wait_for_status(mesh, lambda report: layer(report, "links").startswith("degraded: 2 of 3 cables"))
         assert report["state"] == "degraded"
         assert "3 of 3 monitors in quorum" in layer(report, "ceph_mon")
     finally:
         mesh.ok("lab", "heal", mesh.topology, "node1", "node2")
-    until(mesh, healthy)
+    wait_for_status(mesh)
     assert " ttl=64 " in mesh.ssh("node1", PING)
 
 

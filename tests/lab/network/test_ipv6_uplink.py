@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,8 +10,11 @@ import pytest
 
 from meshctl.lab.names import lab_namespace
 from tests.lab import name_server
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import Lab, running_lab
+from tests.lab.guests import IMAGE, wait_for
 from tests.lab.network.outside_network import outside
+from tests.lab.network.variants import variant
+from tests.lab.steps import NODES
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -20,17 +22,6 @@ GATEWAYS = ("203.0.113.1", "2001:db8:7::1")
 OWN = "2001:db8:8::1/64"
 SIX = ("nic: eth3", f"nic: eth3\n  gateway6: {GATEWAYS[1]}/64")
 WIDE = ("links: 192.168.11.0/24", "mtu: 65520\n  links: 192.168.11.0/24")
-
-
-def variant(folder: Path, name: str, *changes: tuple[str, str], more: str = "") -> str:
-    """The triangle with other values."""
-    text = Path(ROOT, TRIANGLE).read_text()
-    for old, new in changes:
-        assert old in text
-        text = text.replace(old, new, 1)
-    file = folder / f"{name}.yaml"
-    file.write_text(text + more)
-    return str(file)
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +41,7 @@ def names(lab: Lab) -> Iterator[subprocess.Popen[str]]:
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as server:
         assert server.stdout
         assert server.stdout.readline() == "ready\n"
-        for node in ("node1", "node2", "node3"):
+        for node in NODES:
             behind = "".join(f"nameserver {address}\\n" for address in GATEWAYS)
             script = f"mkdir -p /run/systemd/resolve; printf '{behind}' >/run/systemd/resolve/resolv.conf"
             lab.ssh(node, "sh", given=f"{script}; echo nameserver 127.0.0.53 >/etc/resolv.conf\n")
@@ -98,12 +89,10 @@ def test_instances_with_ipv6_addresses_of_their_own(lab: Lab, folder: Path) -> N
     assert lab.report("bootstrap", own, "--yes")["changed"] == 0
     router = lab.ssh("node1", "incus network get overlay volatile.network.ipv6.address").strip()
     assert outside(lab, "ip", "route", "replace", "2001:db8:8::/56", "via", router).returncode == 0
-    lab.ssh("node2", "sh -s default tiny tiny", given=Path(ROOT, "roles/smoke/image.sh").read_text())
+    lab.ssh("node2", "sh -s default tiny tiny", given=IMAGE)
     lab.ssh("node2", "incus launch -q tiny web -s local")
-    deadline = time.monotonic() + 60
-    while not (address := lab.ssh("node2", "incus list web -f csv -c 6 | grep -o '2001:[0-9a-f:]*' || :").strip()):
-        assert time.monotonic() < deadline
-        time.sleep(1)
+    listing = "incus list web -f csv -c 6 | grep -o '2001:[0-9a-f:]*' || :"
+    address = wait_for("the instance's address", lambda: lab.ssh("node2", listing).strip(), 60)
     assert outside(lab, "ping", "-c", "5", address).returncode == 0
 
 

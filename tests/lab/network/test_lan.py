@@ -1,10 +1,7 @@
 """Hosts and instances in one LAN: by a second NIC, and by the only one, which becomes a port of a bridge."""
 
 import os
-import signal
 import subprocess
-import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,14 +9,15 @@ import pytest
 
 from meshctl.lab.names import NETNS, lab_namespace, paths
 from meshctl.services.network import arp
-from tests.lab.conftest import ROOT, Lab, running_lab
+from tests.lab.conftest import Lab, running_lab
+from tests.lab.guests import wait_for
 from tests.lab.in_lan import answers, container_in_lan
-from tests.lab.network.own_networks import INSTALL, INTERFACES, NETPLAN, reboot
+from tests.lab.network.own_networks import ADDRESSES, install_own_networks, reboot
+from tests.lab.steps import NODES, process
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 HOME, THREE_PORTS = "topologies/home-lan.yaml", "topologies/three-ports.yaml"
-HOSTS = ("node1", "node2", "node3")
 NICS = ("bootstrap", THREE_PORTS, "--yes", "--only", "nics")
 LOOK = """ip -o link show | awk '{ sub(/@.*/, "", $2); print $2, $3, $5 }' | sort
 ip -4 -o addr | awk '{ print $2, $4 }' | sort; ip -4 route"""
@@ -46,7 +44,7 @@ def test_a_second_nic_in_the_lan() -> None:
     for lab in running_lab(f"home{os.getpid()}", topology=HOME):
         settled(lab)
         assert answers(lab, container_in_lan(lab, "web"))
-        for number, node in enumerate(HOSTS, 1):
+        for number, node in enumerate(NODES, 1):
             mac = lab.ssh(node, "cat /sys/class/net/eth0/address").strip()
             assert owners(lab, f"172.31.13.1{number}") == {mac}, "SSH must not depend on Open vSwitch"
 
@@ -61,53 +59,36 @@ def test_killed_run_leaves_the_nic_as_it_was(three_ports: Lab) -> None:
     before = three_ports.ssh("node1", LOOK)
     disk = paths(three_ports.name).host("node1").upper
     pending, port = Path(disk, "var/lib/meshctl/rollback/pending"), Path(disk, "etc/systemd/network/05-meshctl.network")
-    command = [sys.executable, "-m", "meshctl", f"--lab={three_ports.name}", *NICS]
-    run = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    while not (pending.exists() and port.exists()):
-        assert run.poll() is None
-        time.sleep(0.005)
-    run.send_signal(signal.SIGKILL)
-    run.wait()
-    deadline = time.monotonic() + 90
-    while pending.exists():
-        assert time.monotonic() < deadline
-        time.sleep(0.5)
+    with process(three_ports, *NICS):
+        wait_for("the new files", lambda: pending.exists() and port.exists(), 300, pause=0.005)
+    wait_for("the rollback", lambda: not pending.exists(), 90)
     assert three_ports.ssh("node1", LOOK) == before
     assert not port.exists()
 
 
 def test_the_only_nic_carries_hosts_and_instances(three_ports: Lab) -> None:
-    before = {node: three_ports.ssh(node, LOOK) for node in HOSTS}
+    before = {node: three_ports.ssh(node, LOOK) for node in NODES}
     settled(three_ports)
-    for node in HOSTS:
+    for node in NODES:
         assert "master lan" in three_ports.ssh(node, "ip -o link show eth0")
     three_ports.ok("reboot", THREE_PORTS, "--nodes", "node2", "--yes")
     settled(three_ports)
     three_ports.ok("destroy", THREE_PORTS, "--yes", "three-ports")
-    for node in HOSTS:
+    for node in NODES:
         after = three_ports.ssh(node, LOOK)
         assert "lan" not in after
         assert {line for line in before[node].splitlines() if "eth0" in line} <= set(after.splitlines())
 
 
-OWN = {
-    "node1": ("ifupdown", "/etc/network/interfaces", INTERFACES),
-    "node2": ("netplan.io", "/etc/netplan/50-cloud-init.yaml", NETPLAN),
-}
-
-
 def test_what_configures_the_nic_goes_on_with_the_bridge() -> None:
     for lab in running_lab(f"own{os.getpid()}", "--image", "bare", topology=THREE_PORTS):
-        for node, (package, path, text) in OWN.items():
-            address = lab.ssh(node, "ip -4 -o addr show eth0 | awk '{ print $4 }'").strip()
-            lab.ssh(node, "sh", "-c", f"'{INSTALL}'", "sh", package, path, given=text.format(address=address))
-        reboot(lab, *OWN)
-        before = {node: lab.ssh(node, LOOK) for node in HOSTS}
+        install_own_networks(lab, "node1", "node2")
+        before = {node: lab.ssh(node, LOOK) for node in NODES}
         assert lab.report(*NICS)["ok"]
-        bridged = {node: lab.ssh(node, "ip -4 -o addr | awk '{ print $2, $4 }'") for node in HOSTS}
+        bridged = {node: lab.ssh(node, ADDRESSES) for node in NODES}
         assert all("lan 172.31.14.1" in one and "eth0" not in one for one in bridged.values()), bridged
         assert lab.report(*NICS)["changed"] == 0
-        reboot(lab, *HOSTS)
-        assert {node: lab.ssh(node, "ip -4 -o addr | awk '{ print $2, $4 }'") for node in HOSTS} == bridged
+        reboot(lab, *NODES)
+        assert {node: lab.ssh(node, ADDRESSES) for node in NODES} == bridged
         lab.ok("destroy", THREE_PORTS, "--yes", "three-ports")
-        assert {node: lab.ssh(node, LOOK) for node in HOSTS} == before
+        assert {node: lab.ssh(node, LOOK) for node in NODES} == before

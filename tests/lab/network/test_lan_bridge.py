@@ -1,8 +1,6 @@
 """The management NIC of a PC enters and leaves its bridge with the default timers, however slow its LAN is."""
 
 import os
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
 
@@ -12,7 +10,9 @@ from meshctl.lab import dhcp
 from meshctl.lab.names import paths
 from meshctl.roles.nics import lan
 from meshctl.services.network import deadman
-from tests.lab.conftest import ONE_PC, ROOT, Lab, running_pcs
+from tests.lab.conftest import ONE_PC, Lab, running_pcs
+from tests.lab.guests import until
+from tests.lab.steps import boot_id, output_of, process
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -39,18 +39,10 @@ def lab() -> Iterator[Lab]:
     yield from running_pcs(f"bridge{os.getpid()}", *options, topology=ONE_PC)
 
 
-def wait_for(lab: Lab, command: str, seconds: float) -> None:
-    """Wait until the host is reachable and the command succeeds there."""
-    limit = time.monotonic() + seconds
-    while (done := lab.there("node1", command)).returncode:
-        assert time.monotonic() < limit, f"{command}: {done.stderr}{done.stdout}"
-        time.sleep(1)
-
-
 def reboot(lab: Lab) -> None:
-    boot = lab.ssh("node1", "cat /proc/sys/kernel/random/boot_id").strip()
+    boot = boot_id(lab, "node1")
     lab.there("node1", "systemctl --no-block reboot")
-    wait_for(lab, f"! grep -q {boot} /proc/sys/kernel/random/boot_id", 180)
+    until(lab, "node1", f"! grep -q {boot} /proc/sys/kernel/random/boot_id", 180)
 
 
 def pause_dhcp_server(lab: Lab, seconds: float) -> None:
@@ -96,14 +88,18 @@ def kill_during_the_outage(lab: Lab, *arguments: str) -> None:
     """Kill a run while the host waits for its lease, and return when the host is back with the change unconfirmed."""
     pending = paths(lab.name).host("node1").upper / deadman.PENDING.lstrip("/")
     pause_dhcp_server(lab, 20)
-    command = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", *arguments]
-    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as run:
+    with process(lab, *arguments) as run:
         while not pending.exists():
             assert run.poll() is None
             time.sleep(0.1)
         time.sleep(3)
-        run.kill()
-    wait_for(lab, "test -e /run/meshctl-rollback/succeeded", 90)
+    until(lab, "node1", "test -e /run/meshctl-rollback/succeeded", 90)
+
+
+def test_the_labs_spanning_tree_delays_the_lease(lab: Lab) -> None:
+    lines = lab.ssh("node1", "journalctl -t dhcpcd -o short-unix -g 'carrier acquired|eno1: offered'").splitlines()
+    carrier, offer = sorted(float(line.split()[0]) for line in lines)[:2]
+    assert offer - carrier >= 29
 
 
 def test_the_link_stays_up_and_the_bridge_survives_renewals_and_a_reboot(lab: Lab) -> None:
@@ -141,7 +137,7 @@ def test_a_bridge_that_gets_no_lease_is_rolled_back(lab: Lab) -> None:
     lab.ssh(dhcp.NAME, NO_DHCP)
     done = lab.call(*CREATE)
     lab.ssh(dhcp.NAME, "nft delete table inet nodhcp")
-    said = " ".join((done.stdout + done.stderr).split())
+    said = output_of(done)
     assert done.returncode == 4, said
     assert f"rolled back: it did not finish within 100 s: {BRIDGE} has " in said
     assert f"instead of {ADDRESS}" in said
@@ -154,7 +150,7 @@ def test_a_failing_ifup_is_rolled_back_at_once(lab: Lab) -> None:
     """The owner's command also makes meshctl use `ifdown`, so the switch blocks the port during the rollback."""
     lab.ssh("node1", f"echo '    post-up test $IFACE = {NIC}' >>/etc/network/interfaces")
     done = lab.call(*CREATE)
-    said = " ".join((done.stdout + done.stderr).split())
+    said = output_of(done)
     assert done.returncode == 4, said
     assert "ifup: failed to bring up" in said
     check_renewal(lab, NIC)

@@ -1,6 +1,6 @@
 """Guests have a firewall and a name wherever they run, and two of them share a gateway address.
 
-The tests run in order on one cluster: `-k ordinary` selects the usual hosts, and `-k pcs` the hosts like PCs.
+The tests run in order on one cluster of hosts like PCs.
 """
 
 import json
@@ -10,9 +10,8 @@ from contextlib import contextmanager
 import pytest
 
 from meshctl.lab.dhcp import NAME as PC
-from tests.lab.conftest import running_lab
+from tests.lab.conftest import running_pcs
 from tests.lab.guests import instances, process_id, until, wait_for
-from tests.lab.healing.outages import without_power
 from tests.lab.network import ansible_page, bridge_filter
 from tests.lab.network.lan_guests import (
     BLOCKED,
@@ -20,7 +19,6 @@ from tests.lab.network.lan_guests import (
     FIXED,
     FLOATING,
     NAS_ADDRESS,
-    NODES,
     OPEN,
     SHARED_GATEWAY,
     build_image,
@@ -30,6 +28,7 @@ from tests.lab.network.lan_guests import (
     resolve_in_guest,
     write_topology,
 )
+from tests.lab.steps import NODES, without_power
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -48,11 +47,11 @@ vrrp_instance gateway {{
 """
 
 
-@pytest.fixture(scope="module", params=[(), ("--pc",)], ids=["ordinary", "pcs"])
-def lab(request, tmp_path_factory):
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
     directory = tmp_path_factory.mktemp("lan")
     build_image(directory)
-    for lab in running_lab(f"lan{os.getpid()}", *request.param, topology=write_topology(directory / "my.yaml")):
+    for lab in running_pcs(f"lan{os.getpid()}", topology=write_topology(directory / "my.yaml")):
         prepare_site(lab, directory)
         bridge_filter.install_if_needed(lab, NODES, "home")
         lab.ok("bootstrap", lab.topology, "--yes", timeout=1500)
@@ -148,12 +147,11 @@ ALLOW = {"action": "allow", "state": "enabled"}
     [{"ingress": [ALLOW | {"source": "@internal"}]}, {"ingress": [ALLOW | {"source": "trial"}]}, {"egress": [ALLOW]}],
     ids=["internal", "name", "egress"],
 )
-def test_some_rules_open_a_port_for_other_hosts_only_on_incus_7(lab, rules):
+def test_some_rules_open_a_port_for_the_guests_of_all_hosts(lab, rules):
     address = address_of(lab, "db")
-    is_incus_6 = lab.ssh("node1", "incus --version").startswith("6.")
     with ovn_acl(lab, ["db", "near", "far"], **rules):
         wait_for("db to answer its neighbour", lambda: page(lab, "near", address, BLOCKED) == "db", 20)
-        assert page(lab, "far", address, BLOCKED) == ("" if is_incus_6 else "db")
+        assert page(lab, "far", address, BLOCKED) == "db"
 
 
 def test_the_name_of_a_deleted_guest_disappears(lab):

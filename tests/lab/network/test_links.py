@@ -7,14 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import Lab, running_lab
+from tests.lab.network.own_networks import ADDRESSES
+from tests.lab.network.variants import variant
+from tests.lab.steps import NODES
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-HOSTS = ("node1", "node2", "node3")
 NETWORKD = "ls /etc/systemd/network"
 INTERFACES = "/etc/network/interfaces.d/meshctl"
-ADDRESSES = "ip -4 -o addr show | awk '{ print $2, $4 }' | sort"
 SWITCHED = "topologies/switched.yaml"
 
 
@@ -26,16 +27,6 @@ def lab() -> Iterator[Lab]:
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return tmp_path_factory.mktemp("topologies")
-
-
-def variant(folder: Path, name: str, *changes: tuple[str, str]) -> str:
-    """The triangle with parts of its text replaced."""
-    text = Path(ROOT, TRIANGLE).read_text()
-    for old, new in changes:
-        assert old in text
-        text = text.replace(old, new)
-    (folder / f"{name}.yaml").write_text(text)
-    return str(folder / f"{name}.yaml")
 
 
 BRIDGE = ("  nic: eth3\n", "  nic: eth3\n  bridge: br-up\n")
@@ -55,7 +46,7 @@ def test_uplink_in_a_bridge_and_out_of_it(lab: Lab, folder: Path) -> None:
     bridged = variant(folder, "bridged", BRIDGE)
     assert links(lab, lab.topology) > 0
     assert links(lab, bridged) > 0
-    for node in HOSTS:
+    for node in NODES:
         assert "master br-up" in lab.ssh(node, "ip -o link show eth3")
         assert "stp_state 0" in lab.ssh(node, "ip -d -o link show br-up")
         assert "br-up" not in lab.ssh(node, ADDRESSES)
@@ -64,7 +55,7 @@ def test_uplink_in_a_bridge_and_out_of_it(lab: Lab, folder: Path) -> None:
     links(lab, bridged)  # may find nothing to do: networkd can have put it back by itself
     assert "master br-up" in lab.ssh("node1", "ip -o link show eth3")
     assert links(lab, lab.topology) > 0
-    for node in HOSTS:
+    for node in NODES:
         assert "master" not in lab.ssh(node, "ip -o link show eth3")
         assert "br-up" not in lab.ssh(node, f"ip -o link; {NETWORKD}")
 

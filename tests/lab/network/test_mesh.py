@@ -5,20 +5,27 @@ Advice is followed to the letter: what stands between backticks is what runs.
 
 import json
 import re
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
-from tests.lab.network.mesh_reports import found, until
+from meshctl.lab.names import host_namespace, lab_namespace
+from tests.lab.advice import doctor
+from tests.lab.conftest import Lab, running_lab
+from tests.lab.guests import wait_for
+from tests.lab.steps import TRIANGLE_TEXT, hardware
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 MESH = ("--yes", "--only", "nics", "wiring", "system", "links", "frr")
 FLAP = "ip addr del 10.50.1.2/32 dev lo; sleep 0.05; ip addr add 10.50.1.2/32 dev lo"
 ROUTES = "ip -4 route show proto ospf | grep -c '^10[.]50[.]1'"
+DAEMONS = "pidof zebra >/dev/null && vtysh -c 'show daemons' | grep -c 'zebra.*ospfd'"
+LOST = {"node1": "eth1", "node3": "eth2"}
+"""The ends of the cables to node2."""
 FILTER = """
 flush ruleset
 table inet filter {
@@ -38,11 +45,22 @@ table inet filter {
 
 
 @pytest.fixture(scope="module")
-def lab() -> Iterator[Lab]:
-    """Three hosts with a mesh and nothing above it."""
-    for lab in running_lab("meshes"):
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """Yield three hosts with a mesh and nothing above it. The cables have Thunderbolt's MTU."""
+    file = tmp_path_factory.mktemp("mesh") / "my.yaml"
+    file.write_text(TRIANGLE_TEXT.replace("mesh:\n", "mesh:\n  mtu: 65520\n"))
+    for lab in running_lab("meshes", topology=str(file)):
         lab.ok("bootstrap", lab.topology, *MESH)
         yield lab
+
+
+def found(lab: Lab, layer: str) -> list[dict[str, Any]]:
+    """Return the problems that doctor finds in a layer."""
+    return [problem for problem in doctor(lab, 60)["problems"] if problem["layer"] == layer]
+
+
+def wait_for_output(lab: Lab, node: str, command: str, wanted: str, seconds: float = 30) -> None:
+    wait_for(command, lambda: lab.there(node, command), seconds, accept=lambda done: done.stdout.strip() == wanted)
 
 
 def verified(lab: Lab) -> set[str]:
@@ -59,7 +77,7 @@ def follow(lab: Lab, problem: dict[str, Any]) -> None:
 def test_a_loopback_that_flaps_costs_seconds(lab: Lab) -> None:
     for _ in range(3):
         lab.ssh("node2", FLAP)
-        until(lab, "node2", ROUTES, "2")
+        wait_for_output(lab, "node2", ROUTES, "2")
 
 
 def test_refused_routes_are_seen_and_mended_without_the_service(lab: Lab) -> None:
@@ -74,13 +92,13 @@ def test_refused_routes_are_seen_and_mended_without_the_service(lab: Lab) -> Non
 
 def test_frr_may_be_restarted_often(lab: Lab) -> None:
     lab.ssh("node3", "for i in 1 2 3 4 5 6; do systemctl restart frr || exit 1; done")
-    until(lab, "node3", ROUTES, "2")
+    wait_for_output(lab, "node3", ROUTES, "2")
 
 
 def test_zebra_may_die_often_and_is_missed_while_it_is_away(lab: Lab) -> None:
     for _ in range(3):
         lab.ssh("node3", "kill -9 $(pidof zebra)")
-        until(lab, "node3", "pidof zebra >/dev/null && vtysh -c 'show daemons' | grep -c 'zebra.*ospfd'", "1")
+        wait_for_output(lab, "node3", DAEMONS, "1")
     # Else systemd starts FRR again after a minute.
     lab.ssh("node3", "systemctl service-watchdogs no; kill -STOP $(pidof watchfrr); kill -9 $(pidof zebra)")
     try:
@@ -89,11 +107,11 @@ def test_zebra_may_die_often_and_is_missed_while_it_is_away(lab: Lab) -> None:
         assert found(lab, "frr")
     finally:
         lab.ssh("node3", "kill -CONT $(pidof watchfrr); systemctl service-watchdogs yes")
-    until(lab, "node3", "pidof zebra >/dev/null && vtysh -c 'show daemons' | grep -c 'zebra.*ospfd'", "1")
+    wait_for_output(lab, "node3", DAEMONS, "1")
 
 
 def test_a_vpn_that_takes_the_meshs_packets_is_named_with_a_way_out(lab: Lab) -> None:
-    until(lab, "node1", ROUTES, "2")
+    wait_for_output(lab, "node1", ROUTES, "2")
     lab.ssh("node1", "ip rule add pref 5270 lookup 52; ip route add 10.50.0.0/16 dev eth0 table 52")
     try:
         [problem] = found(lab, "frr")
@@ -125,7 +143,7 @@ def test_a_packet_filter_is_seen_before_the_boot_that_brings_it_and_its_advice_o
         ]
         for problem in now[:2]:
             follow(lab, problem)
-        until(lab, "node1", ROUTES, "2")
+        wait_for_output(lab, "node1", ROUTES, "2")
         assert found(lab, "frr") == []
     finally:
         lab.there("node1", "systemctl disable nftables; nft delete table inet filter; rm /etc/nftables.conf")
@@ -135,12 +153,12 @@ def test_a_host_that_forwards_nothing_is_no_way_round(lab: Lab) -> None:
     cable = "node1:eth1 <-> node2:eth2"
     lab.ssh("node3", "sysctl -w net.ipv4.ip_forward=0")
     try:
-        told = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--timeout", "60").stdout)
+        told = doctor(lab, 60)
         assert "traffic is not forwarded by node3" in str(told["margin"]["cables"][cable]["reasons"])
         message = "the host does not forward packets between the mesh cables"
         [problem] = [one for one in told["problems"] if one["what"] == message]
         follow(lab, problem)
-        told = json.loads(lab.call("--output", "json", "doctor", lab.topology, "--timeout", "60").stdout)
+        told = doctor(lab, 60)
         assert told["margin"]["cables"][cable]["may_fail"]
     finally:
         lab.ssh("node3", "sysctl -w net.ipv4.ip_forward=1")
@@ -164,10 +182,30 @@ def test_a_nic_with_another_name_is_recognised_and_the_line_that_is_offered_is_r
         [problem] = [one for one in found(lab, "links") if "has been renamed" in one["what"]]
         assert problem["what"] == "the NIC eth1 has been renamed to enp1s0f1"
         [line] = re.findall(r"`- ([^`]+)`", problem["advice"])
-        before = (ROOT / TRIANGLE).read_text()
+        before = Path(lab.topology).read_text()
         topology.write_text(before.replace("node3:eth1 <-> node1:eth2", line))
         assert line in topology.read_text()
         lab.ok("bootstrap", str(topology), *MESH)
     finally:
         lab.there("node3", rename.format("enp1s0f1", "eth1"))
     lab.ok("bootstrap", lab.topology, *MESH)
+
+
+def move(lab: Lab, nic: str, source: str, target: str) -> None:
+    """To the kernel of `source` it is gone, with all that was configured on it; to that of `target` it is new."""
+    subprocess.run(["ip", "-n", source, "link", "set", nic, "netns", target], check=True)
+
+
+def test_nics_that_disappear_with_the_other_host_and_return_with_it(lab: Lab) -> None:
+    for node, nic in LOST.items():
+        move(lab, nic, host_namespace(lab.name, node), lab_namespace(lab.name))
+    problems = {one["what"]: one["advice"] for one in found(lab, "links") if one["host"] == "node1"}
+    (advice,) = (advice for what, advice in problems.items() if what.startswith("eth1 does not exist"))
+    assert "node2 is powered on, because a Thunderbolt NIC exists only then" in advice
+    hardware(lab, "power-off", "node2")
+    hardware(lab, "power-on", "node2")
+    for node, nic in LOST.items():
+        move(lab, nic, lab_namespace(lab.name), host_namespace(lab.name, node))
+    for node in LOST:
+        wait_for_output(lab, node, "vtysh -c 'show ip ospf neighbor' | grep -c Full/", "2", seconds=60)
+    assert lab.report("bootstrap", lab.topology, *MESH)["changed"] == 0

@@ -67,7 +67,7 @@ def test_a_cluster_of_hosts_with_names_of_their_own(lab: Lab) -> None:
     again = lab.report("bootstrap", lab.topology, "--yes")
     assert (again["ok"], again["changed"]) == (True, 0)
     assert "Tank" in lab.ssh("nas", "incus cluster list -f csv; ceph osd tree")
-    assert "healthy" in lab.ok("status", lab.topology)
+    assert "healthy" in lab.ok("status", lab.topology, "--timeout=60")
 
 
 def test_a_nic_with_another_name_is_found_again(lab: Lab, tmp_path: Path) -> None:

@@ -1,12 +1,12 @@
 """A cluster whose only NIC carries SSH, the mesh and instances in the LAN, and which gets direct cables later."""
 
-import json
 import os
 import re
 
 import pytest
 
 from meshctl.lab.image.guest import ON_HOSTS
+from tests.lab.advice import doctor
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import running_lab
 from tests.lab.guests import SMALL, Guest, instances, launch_containers, wait_for
@@ -55,7 +55,7 @@ def test_a_second_run_changes_nothing_and_management_traffic_stays_in_the_lan(la
 
 
 def test_doctor_names_the_switch(lab):
-    report = json.loads(lab.call("--output=json", "doctor", lab.topology, "--timeout=30").stdout)
+    report = doctor(lab, 30)
     assert report["margin"]["hosts"] == 1
     assert "storage stops" in str(report["margin"]["switch"])
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.conftest import Lab, running_lab
 from tests.lab.guests import wait_for
-from tests.lab.network.own_networks import INSTALL, OWN, reboot, replug
+from tests.lab.network.own_networks import ADDRESSES, OWN, install_own_networks, reboot, replug
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 OURS = {
@@ -16,17 +16,13 @@ OURS = {
     "node2": "/etc/netplan/90-meshctl.yaml",
     "node3": "/etc/network/interfaces.d/meshctl",
 }
-ADDRESSES = "ip -4 -o addr show | awk '{ print $2, $4 }' | sort"
 
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
     """Bare hosts whose management NIC systemd-networkd knows nothing of."""
     for lab in running_lab(f"nets-{os.getpid()}", "--image", "bare"):
-        for node, (package, path, text) in OWN.items():
-            address = lab.ssh(node, "ip -4 -o addr show eth0 | awk '{ print $4 }'").strip()
-            lab.ssh(node, "sh", "-c", f"'{INSTALL}'", "sh", package, path, given=text.format(address=address))
-        reboot(lab, *OWN)
+        install_own_networks(lab, *OWN)
         yield lab
 
 

@@ -1,7 +1,6 @@
 """Bare hosts with netplan, static IPv6 routes and one address each, whose instances leave through a NAT bridge."""
 
 import os
-import subprocess
 import sys
 
 import pytest
@@ -9,6 +8,7 @@ import pytest
 from tests.lab.conftest import running_lab
 from tests.lab.guests import wait_for
 from tests.lab.in_lan import container_in_lan, example, write
+from tests.lab.network.outside_network import outside
 from tests.lab.network.own_networks import INSTALL, NETPLAN, reboot
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -22,10 +22,6 @@ CAGE = {
     "incus": example("rented", virtual_machines=False, storage={"local": {"driver": "dir"}})["incus"],
     "packages": {"extra": ["qemu-utils", "qemu-block-extra"]},  # for the lab's `rbd map`
 }
-
-
-def in_lan(lab, *argv):
-    return subprocess.run(["ip", "netns", "exec", f"mesh.{lab.name}", *argv], capture_output=True, check=False)
 
 
 @pytest.fixture(scope="module")
@@ -50,14 +46,12 @@ def test_a_second_run_changes_nothing_and_the_owner_has_the_name_local(lab):
 def test_the_lan_reaches_the_api_but_not_the_other_services(lab):
     connect = "import socket; socket.create_connection(('2001:db8:a:1::101', {}), 3)"
     ports = (22, 3300, 6641, 6643, 6800, 8443)
-    assert [port for port in ports if not in_lan(lab, sys.executable, "-c", connect.format(port)).returncode] == [
-        22,
-        8443,
-    ]
+    open_ports = [port for port in ports if not outside(lab, sys.executable, "-c", connect.format(port)).returncode]
+    assert open_ports == [22, 8443]
 
 
 def test_an_instance_reaches_a_router_that_knows_only_the_hosts(lab):
-    assert in_lan(lab, "ip", "address", "replace", "192.0.2.254/24", "dev", "management").returncode == 0
+    assert outside(lab, "ip", "address", "replace", "192.0.2.254/24", "dev", "management").returncode == 0
     assert container_in_lan(lab, "web").startswith("10.158.0.")
     inside = "incus exec web -- /bin/busybox"
     lab.ssh("node1", f"{inside} ip route add default via 10.158.0.1 && {inside} ping -c3 -w20 192.0.2.254")

@@ -1,12 +1,10 @@
 """The Thunderbolt example: cables without addresses, and instances on the owner's bridge and on a spare NIC."""
 
-import os
-
 import pytest
 
-from tests.lab.conftest import running_lab
 from tests.lab.guests import wait_for
 from tests.lab.in_lan import answers, container_in_lan, example, write
+from tests.lab.steps import running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -20,9 +18,7 @@ MESH = ("--yes", "--only", "links", "frr")
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    for lab in running_lab(f"ring{os.getpid()}", topology=write(tmp_path_factory.mktemp("ring") / "my.yaml", RING)):
-        lab.bootstrap()
-        yield lab
+    yield from running_cluster("ring", topology=write(tmp_path_factory.mktemp("ring") / "my.yaml", RING))
 
 
 def test_a_second_run_changes_nothing(lab):

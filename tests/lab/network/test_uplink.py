@@ -4,17 +4,19 @@ import json
 import os
 import re
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 import pytest
 
 from tests import uplink6
+from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import Lab, running_lab
+from tests.lab.guests import wait_for
 from tests.lab.load import Interval, gaps, image, longest
+from tests.lab.steps import NODES, others, without_power
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
-NODES = ("node1", "node2", "node3")
 PROVIDERS = ("provider1", "provider2")
 OUTSIDE = "192.0.2.1"
 """Both of the provider's routers answer for it."""
@@ -52,8 +54,8 @@ def routed(lab: Lab) -> Lab:
                 "--target", node)  # fmt: skip
     for provider in PROVIDERS:
         ping(lab, provider)
-    until(lambda: all(out(lab, node) for node in NODES), "instances to get out")
-    until(lambda: all(into(lab, one, node) for one in PROVIDERS for node in NODES), "instances to be reached")
+    wait_for("instances to get out", lambda: all(out(lab, node) for node in NODES), 180)
+    wait_for("instances to be reached", lambda: all(into(lab, one, node) for one in PROVIDERS for node in NODES), 180)
     return lab
 
 
@@ -96,7 +98,7 @@ def test_one_address_stands_for_instances_on_several_hosts(routed: Lab) -> None:
     for node in NODES:
         routed.ssh("node1", *balancer, "backend", "add", "public", SHARED, node, f"{PUBLIC[:-1]}{node[-1]}", "8080")
     routed.ssh("node1", *balancer, "port", "add", "public", SHARED, "tcp", "80", ",".join(NODES))
-    until(lambda: set(served(routed)) == set(NODES), "an answer of each instance")
+    wait_for("an answer of each instance", lambda: set(served(routed)) == set(NODES), 180)
 
 
 def served(lab: Lab) -> list[str]:
@@ -120,7 +122,7 @@ def test_one_of_the_providers_routers_dies_and_returns(routed: Lab) -> None:
     assert max(lost.into(other, node) for node in NODES) < 1, lost
     back = Lost(routed)
     routed.ok("lab", "power-on", routed.topology, victim)
-    healthy(routed)
+    wait_until_healthy(routed, 180)
     ping(routed, victim)
     print(f"{victim} returns:", back)
     assert max(back.out(node) for node in NODES) < 1, back
@@ -129,15 +131,13 @@ def test_one_of_the_providers_routers_dies_and_returns(routed: Lab) -> None:
 @pytest.mark.parametrize("which", ["the host that holds the gateway", "the host that OVN's routers are on"])
 def test_a_host_dies_and_returns(routed: Lab, which: str) -> None:
     victim = master(routed) if "holds" in which else chassis(routed)
-    others = [node for node in NODES if node != victim]
     lost = Lost(routed)
-    routed.ok("lab", "power-off", routed.topology, victim)
-    time.sleep(15)
-    print(f"{victim}, {which}, dies:", lost)
-    assert max(lost.out(node) for node in others) < 15, lost
-    assert max(lost.into(provider, node) for provider in PROVIDERS for node in others) < 15, lost
-    routed.ok("lab", "power-on", routed.topology, victim)
-    healthy(routed)
+    with without_power(routed, victim):
+        time.sleep(15)
+        print(f"{victim}, {which}, dies:", lost)
+        assert max(lost.out(node) for node in others(victim)) < 15, lost
+        assert max(lost.into(provider, node) for provider in PROVIDERS for node in others(victim)) < 15, lost
+    wait_until_healthy(routed, 180)
 
 
 class Lost:
@@ -211,14 +211,3 @@ def chassis(lab: Lab) -> str:
         for router in OUTER_PORT.findall(chassis)
     }
     return routers[max(routers)]
-
-
-def healthy(lab: Lab) -> None:
-    until(lambda: lab.call("verify", lab.topology).returncode == 0, "the cluster to be healthy")
-
-
-def until(true: Callable[[], object], what: str, seconds: float = 180) -> None:
-    deadline = time.monotonic() + seconds
-    while not true():
-        assert time.monotonic() < deadline, f"waited {seconds:g} s for {what}"
-        time.sleep(1)

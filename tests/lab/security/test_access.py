@@ -9,19 +9,12 @@ import pytest
 
 from meshctl.lab import running
 from meshctl.lab.names import lab_namespace
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import Lab, running_lab
+from tests.lab.guests import launch_containers
+from tests.lab.steps import write_triangle
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-IMAGE = r"""
-set -eu
-d=$(mktemp -d); cd "$d"; mkdir -p rootfs/bin rootfs/sbin rootfs/dev rootfs/proc rootfs/sys rootfs/etc rootfs/root
-cp /usr/bin/busybox rootfs/bin/; ln -s busybox rootfs/bin/sh
-printf '#!/bin/sh\nexec /bin/busybox sleep 100000\n' >rootfs/sbin/init; chmod +x rootfs/sbin/init
-printf 'architecture: x86_64\ncreation_date: 1\n' >metadata.yaml
-tar -czf image.tgz metadata.yaml rootfs
-incus image import image.tgz --alias bb </dev/null
-"""
 
 # For two seconds the host has no management address, and Incus starts without it.
 LATE = r"""
@@ -67,9 +60,7 @@ def ok(done: subprocess.CompletedProcess[str]) -> str:
 
 
 def test_a_cluster_that_answered_in_the_mesh_alone_gets_the_addresses(lab: Lab, tmp_path: Path) -> None:
-    before = tmp_path / "before.yaml"
-    before.write_text((ROOT / TRIANGLE).read_text() + "\nincus: {api: mesh}\n")
-    assert lab.report("bootstrap", str(before), *LAYERS)["ok"]
+    assert lab.report("bootstrap", write_triangle(tmp_path, "incus: {api: mesh}\n"), *LAYERS)["ok"]
     assert "listens only in the mesh" in lab.call("access", lab.topology).stderr
     planned = lab.call("plan", lab.topology, *LAYERS[:-1]).stdout
     assert planned.count("core.https_address=172.31.0.1") == planned.count("systemctl restart incus.service") == 3
@@ -78,11 +69,11 @@ def test_a_cluster_that_answered_in_the_mesh_alone_gets_the_addresses(lab: Lab, 
 
 
 def test_a_laptop_launches_an_instance(lab: Lab, laptop: Client) -> None:
-    lab.ssh("node1", "sh", given=IMAGE)
+    launch_containers(lab)  # This only imports the image.
     told = lab.report("access", lab.topology, "--name", "laptop")
     assert told["addresses"] == [f"172.31.0.1{n}:8443" for n in (1, 2, 3)]
     ok(laptop(*told["command"].split()[1:]))
-    ok(laptop("launch", "triangle:bb", "triangle:first", "--storage", "local"))
+    ok(laptop("launch", "triangle:obedient", "triangle:first", "--storage", "local"))
     assert ok(laptop("list", "triangle:", "-f", "csv", "-c", "ns")) == "first,RUNNING\n"
 
 
@@ -94,7 +85,7 @@ def test_it_works_while_its_host_is_off(lab: Lab, laptop: Client) -> None:
     ok(laptop("remote", "set-url", "triangle", f"https://{second['addresses'][0]}"))
     for owner in ("laptop", "second"):
         instance = f"triangle:of-{owner}"
-        ok(laptop("launch", "triangle:bb", instance, "--storage", "local", "--target", "node2", of=owner))
+        ok(laptop("launch", "triangle:obedient", instance, "--storage", "local", "--target", "node2", of=owner))
     lab.ok("lab", "power-on", lab.topology, "node1")
     assert lab.report("bootstrap", lab.topology, *LAYERS)["ok"]
 

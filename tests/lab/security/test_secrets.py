@@ -21,10 +21,10 @@ import yaml
 
 from tests.lab.conftest import ROOT, Lab, running_lab
 from tests.lab.needles import FILES_OF_OTHERS, SAMPLER, Needles, needles
+from tests.lab.steps import NODES
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-NODES = ("node1", "node2", "node3")
 KEY_FILES = (
     "find /etc/ovn/pki /etc/ceph /var/lib/ceph /var/lib/incus /etc/ssh -xdev -type f "
     r"\( -name '*.key' -o -name 'key.pem' -o -name authority.pem -o -name '*keyring' "

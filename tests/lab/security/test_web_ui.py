@@ -74,7 +74,7 @@ def test_instances_keep_running_during_the_installation(lab):
     assert (pids(lab), lab.bootstrap()["changed"]) == (before, 0)
 
 
-@pytest.mark.skipif(not all(map(shutil.which, ("chromium", "pk12util"))), reason="needs chromium and libnss3-tools")
+@pytest.mark.needs("chromium", "pk12util")
 def test_a_browser_logs_in_until_it_is_revoked(lab, tmp_path):
     command = (sys.executable, "-m", "meshctl", f"--lab={lab.name}", "access", lab.topology, "--browser")
     print(run(*command, cwd=tmp_path, env=os.environ | {"PYTHONPATH": str(ROOT)}))

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.conftest import Lab
+from tests.lab.steps import TRIANGLE_TEXT, ceph, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -45,18 +46,14 @@ umount /etc/ceph/ceph.conf
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     file = tmp_path_factory.mktemp("storage") / "storage.yaml"
-    file.write_text(Path(ROOT, TRIANGLE).read_text().replace("disks: [/dev/sdb]", TWO) + STATED)
-    for lab in running_lab(f"s{file.stat().st_ino % 1000}", topology=str(file)):
-        assert lab.bootstrap()["ok"]
-        yield lab
+    file.write_text(TRIANGLE_TEXT.replace("disks: [/dev/sdb]", TWO) + STATED)
+    yield from running_cluster("pools", topology=str(file))
 
 
 def rules(lab: Lab) -> dict[str, str]:
     """Pool → its CRUSH rule."""
-    names = {
-        one["rule_id"]: one["rule_name"] for one in json.loads(lab.ssh("node1", "ceph osd crush rule dump -f json"))
-    }
-    pools = json.loads(lab.ssh("node1", "ceph osd dump -f json"))["pools"]
+    names = {one["rule_id"]: one["rule_name"] for one in ceph(lab, "osd crush rule dump")}
+    pools = ceph(lab, "osd dump")["pools"]
     return {pool["pool_name"]: names[pool["crush_rule"]] for pool in pools}
 
 

@@ -3,40 +3,28 @@
 import json
 import os
 import shutil
-from pathlib import Path
 
 import pytest
 
 from meshctl.lab.hosts.machines import leader
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.cloud_image import cloud_image
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.guests import Guest, instances, launch_containers, runs, until, wait_for
-from tests.lab.healing.outages import STATE, others, without_power
-from tests.lab.hosts.replacement import SUM, fingerprint
+from tests.lab.healing.outages import STATE
+from tests.lab.hosts.replacement import SUM
 from tests.lab.newer import Newer
+from tests.lab.steps import TRIANGLE_TEXT, ceph, fingerprint, others, without_power
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-DISK = "{path: '/dev/disk/by-path/pci-0000:03:00.0-nvme-1', vm: 10.50.1.11}"
 ADDRESS, MACHINE = "10.50.1.13", "osd-10-50-1-13"
 EMULATED = 3000
 """The seconds for a command that waits for the emulated machine."""
 
 
-def test_without_an_iommu_nothing_is_changed(tmp_path: Path) -> None:
-    file, text = tmp_path / "t.yaml", Path(ROOT, TRIANGLE).read_text()
-    file.write_text(text.replace("[/dev/sdb]", f"[{DISK}]", 1) + "ospf: {redistribute: [10.50.1.8/29]}\n")
-    for lab in running_lab(f"v{os.getpid()}", topology=str(file)):
-        done = lab.call("--output", "json", "bootstrap", str(file), "--yes")
-        report = json.loads(done.stdout)
-        assert (done.returncode, report["changed"]) == (4, 0)
-        assert {problem["host"] for problem in report["problems"]} == {"node1"}
-        assert any("the host has no IOMMU" in problem["what"] for problem in report["problems"])
-
-
 def with_a_machine(directory):
-    before, _, after = Path(ROOT, TRIANGLE).read_text().rpartition("[/dev/sdb]")
+    before, _, after = TRIANGLE_TEXT.rpartition("[/dev/sdb]")
     file = directory / "t.yaml"
     file.write_text(f"{before}[{{path: /dev/sdb, vm: {ADDRESS}}}]{after}ospf: {{redistribute: [10.50.1.8/29]}}\n")
     return str(file)
@@ -62,10 +50,6 @@ def lab(tmp_path_factory):
 @pytest.fixture(scope="module")
 def guest(lab):
     return Guest.launch(lab, "vm", "-c limits.memory=256MiB --target node3")
-
-
-def ceph(lab, command):
-    return json.loads(lab.ssh("node1", f"ceph {command} -f json"))
 
 
 def osd(lab):
