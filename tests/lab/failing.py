@@ -13,7 +13,6 @@ from meshctl.operations.connection import connect_all_hosts
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, Lab
 
-NODES = ("node1", "node2", "node3")
 T = TypeVar("T")
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from meshctl.certify import writers
 from tests.lab.guests import wait_for
-from tests.lab.steps import NODES, frozen, others, without_power  # noqa: F401  (other directories still import it from here)
+from tests.lab.steps import frozen, others, without_power
 
 INCUS = f"incus --project {writers.PROJECT}"
 

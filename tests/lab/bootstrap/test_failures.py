@@ -17,7 +17,8 @@ from meshctl.host.base import HostChange
 from meshctl.host.views import RecordingHost
 from meshctl.roles.ceph_packages.role import CephPackages
 from tests.lab.conftest import Lab, running_lab
-from tests.lab.failing import NODES, failing, inside
+from tests.lab.failing import failing, inside
+from tests.lab.steps import NODES
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 

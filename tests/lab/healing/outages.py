@@ -3,7 +3,7 @@
 import time
 
 from tests.lab.guests import runs, until, wait_for
-from tests.lab.steps import NODES, others, without_power  # noqa: F401  (other directories still import it from here)
+from tests.lab.steps import NODES, others
 
 STATE = "cat /run/meshctl-healing/state"
 

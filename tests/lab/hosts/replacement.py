@@ -5,7 +5,7 @@ import json
 from tests.lab.advice import is_healthy, status
 from tests.lab.guests import instances, launch_containers
 from tests.lab.hosts.recovery import SUM
-from tests.lab.steps import NODES, ceph, fingerprint  # noqa: F401  (other directories still import it from here)
+from tests.lab.steps import NODES, ceph
 
 DATABASES = {"nb": "OVN_Northbound", "sb": "OVN_Southbound"}
 

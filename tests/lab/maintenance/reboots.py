@@ -6,10 +6,8 @@ from contextlib import contextmanager
 from typing import Any
 
 from tests.lab.conftest import Lab
-from tests.lab.guests import wait_for
 from tests.lab.load import NODES, Load
-from tests.lab.steps import boot_id as boot  # noqa: F401  (other directories still import it from here)
-from tests.lab.steps import ceph, process  # noqa: F401  (other directories still import it from here)
+from tests.lab.steps import ceph
 
 
 @contextmanager
@@ -34,7 +32,3 @@ def watchdogs(lab: Lab) -> list[str]:
     """Hosts that still watch for the end of a run."""
     shown = {node: lab.ssh(node, "systemctl", "list-units", "--no-legend", "'meshctl-vigil-*'") for node in NODES}
     return [node for node, units in shown.items() if units.strip()]
-
-
-def until(true: Any, what: str, seconds: float = 120) -> None:
-    wait_for(what, true, seconds)

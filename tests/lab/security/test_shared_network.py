@@ -18,7 +18,7 @@ from tests.lab.advice import follow
 from tests.lab.conftest import running_lab
 from tests.lab.guests import launch_containers, process_id, until, wait_for
 from tests.lab.in_lan import example, write
-from tests.lab.stalls import NODES
+from tests.lab.steps import NODES
 from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]

@@ -14,10 +14,10 @@ from meshctl.services import tls
 from tests.lab.conftest import running_lab
 from tests.lab.diagnosis.page_reading import FLOATING, write_topology
 from tests.lab.guests import wait_for
-from tests.lab.hosts.replacement import fingerprint
 from tests.lab.load import NODES, PING, gaps, longest
 from tests.lab.maintenance.reboots import working
 from tests.lab.security.ovn_clients import asked_all_the_while, is_admitted
+from tests.lab.steps import fingerprint
 from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]

@@ -18,7 +18,8 @@ from meshctl.roles.wipe.role import WipeRole
 from meshctl.services.disks.label import crc32c
 from meshctl.topology import Topology
 from tests.lab.conftest import ROOT, Lab, running_lab
-from tests.lab.failing import NODES, inside
+from tests.lab.failing import inside
+from tests.lab.steps import NODES
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 

@@ -12,7 +12,7 @@ from tests.lab.cloud_image import cloud_image
 from tests.lab.conftest import running_lab
 from tests.lab.guests import Guest, instances, launch_containers, runs, until, wait_for
 from tests.lab.healing.outages import STATE
-from tests.lab.hosts.replacement import SUM
+from tests.lab.hosts.recovery import SUM
 from tests.lab.newer import Newer
 from tests.lab.steps import TRIANGLE_TEXT, ceph, fingerprint, others, without_power
 

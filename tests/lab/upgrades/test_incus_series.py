@@ -12,8 +12,8 @@ import pytest
 
 from tests.lab.advice import doctor
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.hosts.replacement import fingerprint
 from tests.lab.load import NODES
+from tests.lab.steps import fingerprint
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 

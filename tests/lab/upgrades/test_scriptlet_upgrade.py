@@ -5,9 +5,9 @@ import os
 import pytest
 
 from tests.lab.conftest import running_lab
-from tests.lab.hosts.replacement import fingerprint
 from tests.lab.in_lan import example, write
 from tests.lab.security.clients import Client
+from tests.lab.steps import fingerprint
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
