@@ -1,4 +1,4 @@
-"""Measure `status`, the observer and backups with fifty running containers, against 0.3.0 and against restic alone.
+"""Measure the observer and backups with fifty running containers, and compare a backup with restic alone.
 
 BENCH_RUNS=5 python -m tests.bench.fifty_guests [GIB [MEASUREMENT…]]
 """
@@ -12,12 +12,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from meshctl.lab.hosts.cgroups import host_cgroup, processes
-from tests.bench.bench import alternating, source_of, timed
-from tests.lab.conftest import ROOT, running_lab
+from tests.bench.bench import alternating
+from tests.lab.conftest import running_lab
 from tests.lab.guests import IMAGE, wait_for
 from tests.lab.nas import Nas, write_topology
 
-RELEASE = "e3c7514b"
 GUESTS = {"node1": 20, "node2": 15, "node3": 15}
 HALF_COMPRESSIBLE = """import os, sys
 with open(sys.argv[1], "wb") as file:
@@ -60,17 +59,9 @@ def fill(lab, size):
 class Bench:
     nas: Nas
     size: int
-    released: Path
-
-    def wall(self, source, command, *arguments):
-        return timed(source, *self.nas.words(command, *arguments), lab=self.nas.lab.name)["wall"]
 
     def back_up(self, name, *options):
         return self.nas.run("backup", f"--out={self.nas.url(name)}", *options)
-
-    def status(self):
-        words = ("status", "--timeout=60")
-        compare(f"status / {RELEASE}", lambda: self.wall(ROOT, *words), lambda: self.wall(self.released, *words))
 
     def observer(self):
         usage = host_cgroup(self.nas.lab.name, "node1") / "payload/system.slice/meshctl-observer.service/cpu.stat"
@@ -93,22 +84,6 @@ class Bench:
                 wait_for("80 %", lambda: counted()[0] > 1.8 * whole, 3600)
             self.back_up("second")
             print(f"killed at 80 % and repeated: {counted()[0] / whole - 1:.3f} times the {whole} bytes of one backup")
-
-    def idle(self):
-        (archives := self.nas.directory / "archives").mkdir(exist_ok=True)
-        words = (
-            "backup",
-            self.nas.lab.topology,
-            "--volumes",
-            f"--out={archives}",
-        )  # Without a key, it reads none back.
-        timed(self.released, *words, lab=self.nas.lab.name)
-        self.back_up("home")
-        compare(
-            f"idle guests / {RELEASE}",
-            lambda: seconds(self.back_up, "home"),
-            lambda: timed(self.released, *words, lab=self.nas.lab.name)["wall"],
-        )
 
     def eighth(self):
         for _ in range(7 - len(self.nas.run("repository list", self.nas.url("home"))["backups"])):
@@ -154,14 +129,14 @@ class Bench:
 
 def main(gibibytes="2", *names):
     size = int(gibibytes) << 30
-    with TemporaryDirectory() as directory, TemporaryDirectory() as source:
+    with TemporaryDirectory() as directory:
         topology = write_topology(Path(directory))
         for lab in running_lab("fifty", topology=topology):
             (nas := Nas(lab, Path(directory))).run("bootstrap", "--yes")
             fill(lab, size)
-            bench = Bench(nas, size, source_of(RELEASE, Path(source)))
+            bench = Bench(nas, size)
             with nas.serving():
-                for name in names or ("observer", "status", "resumed", "idle", "eighth", "memory", "first", "reading"):
+                for name in names or ("observer", "resumed", "eighth", "memory", "first", "reading"):
                     getattr(bench, name)()
 
 

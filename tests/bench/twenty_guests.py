@@ -1,4 +1,4 @@
-"""Lose a host with twenty containers under the healing of 0.3.0 and under today's, in turns.
+"""Lose a host with twenty containers, and measure when the first and the last of them run again.
 
 python -m tests.bench.twenty_guests [ROUNDS]
 
@@ -13,13 +13,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.bench.bench import source_of, timed
 from tests.bench.host_loss import topology_text
-from tests.lab.conftest import ROOT, running_lab
+from tests.lab.conftest import running_lab
 from tests.lab.guests import launch_containers, runs, until
 from tests.lab.steps import others, without_power
 
-RELEASE = "e3c7514b"
 LOST = "node3"
 NAMES = [f"guest{number}" for number in range(20)]
 PLAIN = "plain concurrent starts"
@@ -60,19 +58,16 @@ def lose_host(lab):
     return times
 
 
-def measure(lab, sources, rounds):
+def measure(lab, rounds):
     results = defaultdict(list)
-    for name in list(sources) * rounds:
-        timed(sources[name], "bootstrap", lab.topology, "--yes", "--only", "agent", "healing", lab=lab.name)
-        for what, step in ((PLAIN, start_plainly), (name, lose_host)):
+    for _ in range(rounds):
+        for what, step in ((PLAIN, start_plainly), ("healing", lose_host)):
             results[what].append(step(lab))
             print("{}: first after {:.1f} s, last after {:.1f} s".format(what, *results[what][-1]), flush=True)
     spans = {name: [last - first for first, last in times] for name, times in results.items()}
     for name, times in results.items():
         first, last = map(statistics.median, zip(*times, strict=True))
         print(f"{name}, medians: first {first:.1f} s, last {last:.1f} s, span {statistics.median(spans[name]):.1f} s")
-    ratios = [ours / released for ours, released in zip(spans["today"], spans[RELEASE], strict=True)]
-    print(f"span, today / {RELEASE}: {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
 
 
 def main(rounds):
@@ -83,7 +78,7 @@ def main(rounds):
             lab.bootstrap()
             launch_containers(lab)
             for_all(lab, f"create -q obedient @ --target {LOST}", at_once=2)
-            measure(lab, {"today": ROOT, RELEASE: source_of(RELEASE, Path(directory))}, rounds)
+            measure(lab, rounds)
 
 
 if __name__ == "__main__":
