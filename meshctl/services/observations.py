@@ -13,7 +13,7 @@ COMMAND = ("sh", "-c", f"[ ! -e {unit_file(UNIT)} ] || {{ date +%s; cat {FILE} 2
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """`record` is None if it is missing or old. Releases up to 0.3.0 have not `installed` the observer."""
+    """Whether a host has the observer, and its record, which is None if it is missing or old."""
 
     installed: bool
     record: ObserverRecord | None = None

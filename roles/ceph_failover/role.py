@@ -71,8 +71,9 @@ class CephFailoverRole(Role):
             await agent.remove_service(host, UNIT, SETTINGS, reason="fast failover is off")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check that the services run and hear each other. Release 0.2.0 did not install them."""
+        """Check that the services run and hear each other."""
         found = await cluster.each(_read_service) if self.is_in_topology() else {}
+        resident.note_missing(cluster, UNIT, {name: unit.installed for name, (unit, _) in found.items()})
         installed = {name: state for name, state in found.items() if state[0].installed}
         return [one for name in installed for one in _problems(self.topology.node(name), installed)]
 

@@ -11,7 +11,7 @@ from meshctl.host.base import Files, Host, text
 from meshctl.services.northbound import remote_options
 from meshctl.services.systemd import agent, resident
 from meshctl.services.systemd.removal import present_anywhere
-from meshctl.services.systemd.units import units
+from meshctl.services.systemd.units import Unit, units
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.duties import has_witness
@@ -67,18 +67,21 @@ class GatewayWatchRole(Role):
             await agent.remove_service(host, UNIT, reason="the host has no uplink")
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check that the service is running on every host."""
-        found = await cluster.each(lambda _node, host: problems(host)) if is_needed(self.topology) else {}
-        return [one for own in found.values() for one in own]
+        """Check that the service is running on every host that is no witness."""
+        found = await cluster.each(lambda _node, host: read_unit(host)) if is_needed(self.topology) else {}
+        installed = {name: unit.installed for name, unit in found.items() if not self.topology.node(name).witness}
+        resident.note_missing(cluster, UNIT, installed)
+        return [one for name, unit in found.items() for one in problems(name, unit)]
 
 
-async def problems(host: Host) -> list[Problem]:
-    """Return a problem if the service is installed but not running.
+async def read_unit(host: Host) -> Unit:
+    """Return the state of the service on a host."""
+    return (await units(host, UNIT, files=False))[UNIT]
 
-    A cluster that an earlier version of meshctl built lacks the service until its next bootstrap.
-    """
-    unit = (await units(host, UNIT, files=False))[UNIT]
+
+def problems(host: str, unit: Unit) -> list[Problem]:
+    """Return a problem if the service is installed but not running."""
     if unit.active or not unit.installed:
         return []
     what, advice = "the host would remain the gateway if its uplink failed", "Run bootstrap to start the service."
-    return [Problem(host.name, what, f"{UNIT} active", unit.state, JOURNAL, advice, unit=UNIT)]
+    return [Problem(host, what, f"{UNIT} active", unit.state, JOURNAL, advice, unit=UNIT)]

@@ -53,9 +53,12 @@ async def condition(cluster: Cluster) -> Condition | None:
 
 async def _read_uplink(topology: Topology, node: Node, host: Host) -> tuple[bool, bool, list[Problem]]:
     """Return whether the uplink has a carrier, whether it is silent all the same, and the service's problems."""
-    state, seen, problems = await asyncio.gather(
-        host.read(f"/sys/class/net/{node.uplink_plug}/operstate"), read_observation(topology, host), role.problems(host)
+    state, seen, unit = await asyncio.gather(
+        host.read(f"/sys/class/net/{node.uplink_plug}/operstate"),
+        read_observation(topology, host),
+        role.read_unit(host),
     )
+    problems = role.problems(node.name, unit)
     return state is not None and state.strip() not in DOWN, bool(seen.record and seen.record.has(SILENT)), problems
 
 

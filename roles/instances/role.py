@@ -19,6 +19,7 @@ from meshctl.services import incus as incusapi
 from meshctl.services.incus import member_duties, virtualization
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.reservation import reservation
+from meshctl.services.systemd import resident
 from meshctl.services.systemd.units import Unit, units
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
@@ -45,11 +46,6 @@ class HostFacts:
     """The instance ports whose MTU is too large for the cables. Only `status` collects this field and the next."""
     unmet: tuple[Problem, ...] = ()
     """The problems that would prevent an instance from starting on the host."""
-
-    @property
-    def has_guard(self) -> bool:
-        """Whether `meshctl-instances.service` is installed. It is missing if an older meshctl set up the host."""
-        return self.guard.installed
 
 
 class InstancesRole(Role):
@@ -103,10 +99,8 @@ class InstancesRole(Role):
             read_inventory(cluster.leader),
             cluster.each(partial(unmet_needs, self.topology)),
         )
-        if not any(one.has_guard for one in hosts.values()):  # Maintenance must also work on older clusters.
-            cluster.note(
-                "an earlier version of meshctl built this cluster; run bootstrap to prepare it for virtual machines"
-            )
+        resident.note_missing(cluster, service.UNIT, {name: one.guard.installed for name, one in hosts.items()})
+        if not any(one.guard.installed for one in hosts.values()):
             return []
         for instance, conflict in conflicts.of_running(inventory):
             cluster.note(f"{instance} would not start again, because {conflict}")

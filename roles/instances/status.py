@@ -91,7 +91,7 @@ def build_condition(
     topology: Topology, hosts: Mapping[str, HostFacts], inventory: Inventory, failed: Mapping[int, presence.Failure]
 ) -> Condition:
     """Build the status of the instances from the state of each host and the contents of the Incus database."""
-    guarded = any(one.has_guard for one in hosts.values())
+    guarded = any(one.guard.installed for one in hosts.values())
     nodes = [node for node in topology.nodes if node.name in hosts and guarded]
     problems = tuple(
         one

@@ -92,6 +92,7 @@ class ObserverRole(Role):
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that each record is complete, and has no fault that would make maintenance unsafe."""
         seen = await cluster.each(lambda _node, host: read_observation(self.topology, host))
+        resident.note_missing(cluster, UNIT, {name: one.installed for name, one in seen.items()})
         faults = (one for one in issues.findings(self.topology, seen) if one.issue not in issues.BESIDE_MAINTENANCE)
         return [*(Problem(one.host, one.evidence, "", "", one.command, one.fix) for one in faults), *gaps(seen)]
 

@@ -43,7 +43,7 @@ class Capacity:
     used: Mapping[str, int] = field(default_factory=dict)
     """The memory that each running container uses, keyed by the name of its directory."""
     threads: int = 0
-    """The number of CPU threads, or 0 if an older version of meshctl has published the capacity."""
+    """The number of CPU threads, or 0 if the published capacity lacks it."""
     ready: bool = True
     """Whether the host has what the start of an instance needs (`readiness.py`)."""
     model: str = ""

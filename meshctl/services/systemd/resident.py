@@ -1,8 +1,10 @@
 """Install, update and remove the services that meshctl runs permanently on a host."""
 
 import asyncio
+from collections.abc import Mapping
 
 from meshctl.agent import watchdog
+from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Files, Host
 from meshctl.services.systemd.removal import erase, give_back, present, stop
 from meshctl.services.systemd.units import refuse_masked, reload_if_stale, start_units, units, unread
@@ -42,3 +44,13 @@ async def retire(host: Host, unit: str, *paths: str, reason: str) -> None:
         await stop(host, unit, reason=reason)
         await erase(host, *paths, reason=reason)
         await give_back(host, [unit_file(unit)], reason=reason)
+
+
+def note_missing(cluster: Cluster, unit: str, installed: Mapping[str, bool]) -> None:
+    """Ask for a bootstrap if a service is not installed on some hosts. `installed` is keyed by the hosts' names.
+
+    A missing service fails no gate. `bootstrap` needs all hosts, so a cluster that an earlier release has built must
+    get through `replace` or maintenance first.
+    """
+    if hosts := ", ".join(name for name, has_unit in installed.items() if not has_unit):
+        cluster.note(f"{unit} is not installed on {hosts}; run bootstrap to install it")
