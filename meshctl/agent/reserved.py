@@ -6,7 +6,7 @@ Healing and new alerts pause only for these. `meshctl/host/reservations.py` publ
 from collections.abc import Iterable
 
 CLUSTER = "cluster"
-"""The reservation of all hosts and instances. A run has it until it publishes another, which 0.3.0 never does."""
+"""The reservation of all hosts and instances. A run has it until it publishes another."""
 CABLES = "cables"
 """The reservation of a test that loads or cuts cables, but leaves every host in service."""
 

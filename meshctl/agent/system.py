@@ -34,8 +34,6 @@ CEPH = "/usr/local/lib/meshctl/ceph-ask"
 HOLDER = "/run/meshctl/holder"
 RESERVED = "/run/meshctl/reserved"
 """The file with the second line of `HOLDER`, which identifies a run, and a JSON list of that run's reservations."""
-PASSIVE = "/run/meshctl/passive"
-"""The copy of `HOLDER` with which a run of 0.3.0 or earlier shows that it is not changing anything at present."""
 TIMERS = "meshctl/timers/"
 """The prefix of the Ceph config-keys that hold the records of meshctl's scheduled jobs (roles/timers/record.py)."""
 
@@ -285,7 +283,7 @@ class System:
         run, _, names = self.read(RESERVED).partition("\n")
         if holder.splitlines()[1:] == [run]:
             return list(json.loads(names))
-        return () if self.read(PASSIVE) == holder else (reserved.CLUSTER,)
+        return (reserved.CLUSTER,)
 
     def operated(self) -> bool:
         """Return whether a run of meshctl is changing the daemons or the cables of any host."""

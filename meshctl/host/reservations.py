@@ -8,7 +8,6 @@ from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-from meshctl.agent import reserved
 from meshctl.errors import HostError
 from meshctl.host.base import Host
 from meshctl.host.holder import Holder
@@ -93,8 +92,7 @@ class Reservations:
         names = self.current
         if names != self._sent:
             self._sent = None  # The hosts differ until all have answered, so a step that begins now must wait.
-        mode = "active" if reserved.affect_daemons(names) else "passive"
-        argv = ["sh", "-c", _SCRIPT, "sh", self._folder, self._run, json.dumps(sorted(names)), mode]
+        argv = ["sh", "-c", _SCRIPT, "sh", self._folder, self._run, json.dumps(sorted(names))]
         await asyncio.gather(*(_send(host, argv) for host in self._hosts))
         self._sent = names
 

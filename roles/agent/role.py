@@ -6,7 +6,8 @@ from meshctl.agent.observer import record
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
-from meshctl.services.systemd import agent, resident
+from meshctl.services.systemd import agent, healer, resident
+from meshctl.services.systemd.removal import stop
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
 from meshctl.topology import Node
@@ -34,14 +35,19 @@ class AgentRole(Role):
 
         An installed observer is updated here. Its own role waits for Ceph to be healthy, which Ceph is not while the
         observer of release 0.4.0 keeps a recovered disk down.
+
+        A healing agent without the lease is stopped here, so that none is left when the first new one starts.
         """
         cluster.harmless()
+        if await healer.lacks_lease(host):
+            await stop(host, healer.UNIT, reason="this healing agent is too old to work beside the new one")
         await agent.run_service(host, UNIT, {**agent.files(), **self.render(node)})
         await agent.update_service(host, record.UNIT)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
-        """Check that the service runs. It is not installed if version 0.1.0 has built the cluster."""
+        """Check that the service runs."""
         states = await cluster.each(lambda _node, host: units(host, UNIT, files=False))
+        resident.note_missing(cluster, UNIT, {name: seen[UNIT].installed for name, seen in states.items()})
         what, advice = "containers that another host takes over would keep running", "Run bootstrap to start the unit."
         return [
             Problem(name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice, unit=UNIT)

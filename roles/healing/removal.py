@@ -7,9 +7,8 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.host.base import Host
 from meshctl.services.systemd import resident
+from meshctl.services.systemd.healer import UNIT
 from meshctl.topology import Node
-
-from .service import UNIT
 
 
 async def remove(node: Node, host: Host, cluster: Cluster) -> None:

@@ -12,9 +12,10 @@ from meshctl.errors import HostError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import ask
 from meshctl.services.parsing import parser
+from meshctl.services.systemd.healer import UNIT
 from meshctl.services.systemd.units import units
 
-from .service import UNIT, state
+from .service import state
 
 SECONDS = 150
 """The timeout for a returning host to start its daemons, stay healthy for 30 s and get its instances back."""

@@ -5,15 +5,17 @@ from typing import ClassVar
 from meshctl.agent.healing.states import HealingState
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
+from meshctl.errors import RefusedError
 from meshctl.host.base import Files, Host, text
 from meshctl.services.network.lan_addresses import lan_addresses
 from meshctl.services.systemd import agent, resident
+from meshctl.services.systemd.healer import UNIT, lacks_lease
 from meshctl.services.systemd.removal import present_anywhere
 from meshctl.services.templates import environment
 from meshctl.topology import Node, bracketed
 
 from .returning import wait_for_returning_hosts
-from .service import UNIT, state
+from .service import state
 
 JOURNAL = f"journalctl -u {UNIT}"
 _ADVICE = {
@@ -69,11 +71,26 @@ class HealingRole(Role):
         """Start the agent, or remove it if healing is disabled."""
         if not self.topology.heals:
             await agent.remove_service(host, UNIT, reason="healing is off")
-        elif await agent.run_service(host, UNIT, self.render(node)) and node == self.topology.nodes[0]:
+            return
+        await self._refuse_beside_old_agents(cluster)
+        if await agent.run_service(host, UNIT, self.render(node)) and node == self.topology.nodes[0]:
             cluster.note(
                 "when a host is lost, its instances on Ceph start on the other hosts; "
                 "`incus: {healing: false}` switches that off"
             )
+
+    async def _refuse_beside_old_agents(self, cluster: Cluster) -> None:
+        """Raise RefusedError if a host that this run leaves out has an agent without the lease.
+
+        The role `agent` has stopped such agents on the other hosts.
+        """
+        for node in self.topology.nodes:
+            if node.name not in self.selected_nodes and await lacks_lease(cluster.host(node)):
+                raise RefusedError(
+                    node.name,
+                    "the host's healing agent is from meshctl 0.3.0 or earlier, and cannot work beside the new one",
+                    advice="Run bootstrap for all hosts, without --node.",
+                )
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every agent is running and has read the state of both Incus and Ceph."""

@@ -1,4 +1,4 @@
-"""The systemd unit of the healing agent, and the state that the agent reports."""
+"""Read the state that the healing agent reports."""
 
 import asyncio
 
@@ -6,11 +6,9 @@ from meshctl.agent.healing import states
 from meshctl.agent.healing.states import Report
 from meshctl.host.base import Host
 
-UNIT = "meshctl-healing.service"
-
 
 async def state(host: Host) -> Report:
-    """Return the report of the host's agent. An agent of 0.3.0 or earlier does not date it."""
+    """Return the report of the host's agent."""
     text, old = await asyncio.gather(
         host.query(["cat", states.FILE], ok=(0, 1)),
         host.query(["find", states.ALIVE, "!", "-newermt", f"{host.patience(states.OLD)} seconds ago"], ok=(0, 1)),

@@ -256,12 +256,6 @@ def test_only_a_host_that_is_alone_ends_its_instances(world, neighbours, locked,
     assert world.done == done
 
 
-def test_an_oldest_member_whose_agent_does_not_know_the_lease_keeps_its_turn(world):
-    del world.keys[f"{KEYS}node1/leases"]
-    world.passes(600, world.others[1])
-    assert world.done == []
-
-
 def test_the_manual_draws_every_state():
     page = (Path(__file__).parents[2] / "docs/explanation/healing.md").read_text()
     section = page.partition("## States")[2].partition("\n## ")[0]

@@ -82,7 +82,7 @@ class Host(SimulatedSystem):
         """Take a step for a member whose loss is confirmed, and return whether another one follows at once."""
         self.is_declared = True
         if has_lease:
-            self.lease.claim(["node1"], storage)
+            self.lease.claim(["node1"])
         self.done.clear()
         return self.takeover.step([member], ["node1"], storage, set(started))
 
@@ -202,7 +202,7 @@ def test_a_new_holder_of_the_lease_reads_the_state_again_before_it_fences(host):
 
 @pytest.mark.usefixtures("fences")
 def test_an_agent_that_has_lost_the_lease_does_not_fence(host):
-    host.lease.claim(["node1"], storage_with())
+    host.lease.claim(["node1"])
     host.holder = "node2"
     assert (host.step(LOST, storage_with(), has_lease=False), host.done[2:]) == (False, [])
 
@@ -309,39 +309,28 @@ def test_what_was_read_is_stale_after_twenty_seconds(host):
         host.watch.require_fresh_state()
 
 
-def test_an_agent_announces_once_that_it_uses_the_lease(host):
-    host.lease.announce(storage_with())
-    host.lease.announce(storage_with(keys={f"{KEYS}node1/leases": "true"}))
-    assert host.stored == [(f"{KEYS}node1/leases", True)]
-
-
 def test_the_lease_is_held_only_while_its_renewal_is_fresh(host):
-    assert (host.lease.held, host.lease.claim(["node1"], storage_with())) == (False, True)
+    assert (host.lease.held, host.lease.claim(["node1"])) == (False, True)
     host.next_check(STALE + 1)
     assert not host.lease.held
 
 
-@pytest.mark.parametrize("uses_lease", [False, True])
-def test_a_younger_member_claims_the_lease_late_and_only_from_an_agent_that_respects_it(host, caplog, uses_lease):
-    storage = storage_with(keys={f"{KEYS}node0/leases": "true"} if uses_lease else {})
+def test_a_younger_member_claims_the_lease_late(host, caplog):
     claims = []
     for seconds in (PRECEDENCE - 1, 1, 1, 1, 1):
-        claims.append(host.lease.claim(["node0", "node1"], storage))
+        claims.append(host.lease.claim(["node0", "node1"]))
         host.next_check(seconds)
-    assert claims == [False, False, uses_lease, uses_lease, uses_lease]
-    assert caplog.messages == (
-        ["the agent on node0 has not acted, so this host heals in its place"] if uses_lease else []
-    )
+    assert claims == [False, False, True, True, True]
+    assert caplog.messages == ["the agent on node0 has not acted, so this host heals in its place"]
 
 
 def test_only_a_member_that_gets_the_lease_in_place_of_another_says_so(host, caplog):
-    storage = storage_with(keys={f"{KEYS}node0/leases": "true"})
     host.holder = "node0"
     for _ in range(2):
-        host.lease.claim(["node0", "node1"], storage)
+        host.lease.claim(["node0", "node1"])
         host.next_check(PRECEDENCE)
     host.holder = "node1"
-    assert (host.lease.claim(["node1", "node2"], storage), caplog.messages) == (True, [])
+    assert (host.lease.claim(["node1", "node2"]), caplog.messages) == (True, [])
 
 
 class Monitors(SimulatedSystem):

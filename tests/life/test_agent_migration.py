@@ -38,14 +38,12 @@ class Migration(Life):
         cluster.checker.check_guests()
 
         owner.source = ROOT
-        owner.operate("bootstrap", "--node=node1")
-        cluster.checker.check_guests()
-        assert [note["host"] for note in owner.diagnosis()["notes"] if note["issue"] == "agent-differs"] == ["node1"]
-        isolate_and_heal(cluster, "node2")  # The new agent fences, and an old one closes its disks.
-        isolate_and_heal(cluster, "node1")  # An old agent fences, and the new one closes its disks.
-
+        refused = owner.attempt("bootstrap", "--node=node1")
+        assert refused.code == 6, refused
+        assert "cannot work beside the new one" in str(refused.report)
         owner.operate("bootstrap")
         cluster.check()
+        isolate_and_heal(cluster, "node2")
         for host in cluster.hosts:
             left = cluster.lab.ssh(host, f"cd {PROGRAMS} && ls -d * agent/*").split()
             assert not {"healing", "instances", "gateway-watch", "strays"} & set(left), left
@@ -59,7 +57,7 @@ class Migration(Life):
             cluster.lab.ssh(host, f"! ls -d {PROGRAMS} && ! ls /etc/systemd/system/meshctl* && ! pgrep -x python3")
 
 
-def test_no_guest_restarts_and_mixed_agents_heal_each_other(tmp_path):
+def test_no_guest_restarts_and_the_new_agents_heal(tmp_path):
     name, directory = f"agent{os.getpid()}", ROOT / "build/agent-migration"
     options = {"all_features": False, "lab_options": ("--no-backports",)}
     Migration(name, directory, "triangle", 1, [], released=source_of(RELEASE, tmp_path), **options).run()

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.agent import reserved
-from meshctl.agent.system import HOLDER, PASSIVE, RESERVED, System
+from meshctl.agent.system import HOLDER, RESERVED, System
 from meshctl.engine.executor import Executor
 from meshctl.engine.plan import Plan
 from meshctl.engine.steps import host_step, in_turn, with_healing
@@ -70,13 +70,13 @@ async def test_each_step_pauses_healing_only_for_what_it_changes(system):
     async def look(*_):
         hosts = [name for name in cluster.hosts if system.host_reserved(name)]
         instances = [name for name in ("web", "db") if system.reserved("default", name)]
-        seen.append((hosts, instances, system.operated(), system.read(PASSIVE) == system.read(HOLDER)))
+        seen.append((hosts, instances, system.operated()))
 
     steps = in_turn(host_step(second, "reboot", look), with_healing(host_step(first, "restore", look), "web"))
     async with cluster.reservations.published(HOSTS, RUN):
         await look()
         await Executor(Plan(steps), cluster, lambda _: None).run()
-    assert seen == [([], [], False, True), (["node2"], [], True, False), ([], ["web"], False, True)]
+    assert seen == [([], [], False), (["node2"], [], True), ([], ["web"], False)]
 
 
 async def test_a_reservation_outlasts_its_step_but_not_a_long_wait(system):
@@ -102,13 +102,11 @@ async def test_a_rebooted_host_is_told_again(system):
         assert not system.host_reserved("node2")
 
 
-async def test_an_earlier_run_has_no_say_about_a_run_of_a_released_version(system):
+async def test_an_earlier_run_has_no_say_about_a_run_that_has_published_nothing_yet(system):
     async with (earlier := reservations_on(system)).published(HOSTS, RUN):
         lock(system, Holder.here("upgrade"))
         async with earlier.reserve(reserved.instance("web")):
             assert system.host_reserved("node2")
-    system.path(PASSIVE).write_text(system.read(HOLDER))
-    assert not system.reservations()
 
 
 async def test_a_killed_run_reserves_nothing(system):

@@ -91,10 +91,6 @@ class Storage:
         """
         return float(self.keys.get(f"{KEYS}{name}/alive", 0))
 
-    def uses_lease(self, name: str) -> bool:
-        """Return whether a host's agent has recorded that it acts only with the lease."""
-        return f"{KEYS}{name}/leases" in self.keys
-
     def fenced(self, address: str) -> bool:
         """Return whether the OSDs reject every client at this address."""
         return fencing.whole_host(address) in self.osdmap["blocklist"]

@@ -7,10 +7,9 @@ dated key in the Incus database, where one statement can test and set it. It exi
 import logging
 from collections.abc import Sequence
 
-from meshctl.agent import database, fencing
+from meshctl.agent import database
 from meshctl.agent.system import System
 
-from .facts import Storage
 from .watch import STALE, Watch
 
 KEY = "user.meshctl.healer"
@@ -33,14 +32,9 @@ class Lease:
     def held(self) -> bool:
         return self._renewed is not None and not self._watch.stale(self._renewed)
 
-    def announce(self, storage: Storage) -> None:
-        """Record that this member's agent respects the lease. An agent of 0.3.0 or earlier acts without it."""
-        if not storage.uses_lease(self._name):
-            self._system.ceph({**fencing.record("set", f"{self._name}/leases"), "val": "true"})
-
-    def claim(self, serving: Sequence[str], storage: Storage) -> bool:
+    def claim(self, serving: Sequence[str]) -> bool:
         """Take or renew the lease, and return whether that succeeded. `serving` lists the members, oldest first."""
-        if serving[0] != self._name and not (self._watch.lasted("work", PRECEDENCE) and storage.uses_lease(serving[0])):
+        if serving[0] != self._name and not self._watch.lasted("work", PRECEDENCE):
             return False
         began, seconds, held = self._system.monotonic(), self._system.stretched(DURATION), self.held
         _, holders = self._system.sql(*database.claim_lease(self._name, KEY, seconds))

@@ -126,7 +126,6 @@ class Agent:
             self._comeback.release()
 
     def _update_own_host(self, member: Member | None, storage: Storage) -> None:
-        self._lease.announce(storage)
         out = storage.record(self._name).out
         if not (member and member.online):
             self._system.ceph({**fencing.record("set", f"{self._name}/alive"), "val": str(self._system.date())})

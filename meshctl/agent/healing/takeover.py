@@ -63,7 +63,7 @@ class Takeover:
         if not lost and not orphans:
             self.release_lease()
             return False
-        held, claimed = self._lease.held, self._lease.claim(serving, storage)
+        held, claimed = self._lease.held, self._lease.claim(serving)
         if not (held and claimed):
             return claimed  # A new holder reads the state again, because the previous one may have changed it.
         self._record_starts(absent, storage, started)

@@ -1,7 +1,6 @@
 """Save and restore a CephFS as ordinary files. A snapshot has them in its directory `files`."""
 
 import subprocess
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -53,7 +52,6 @@ def save_filesystem(
     restic: Restic, tags: Sequence[str], *, name: str, snapshot: str, parent: str, share: Share | None
 ) -> dict[str, Any]:
     """Save a file system, from a temporary snapshot of this name unless it is empty."""
-    tags = [*tags, f"began={time.time():.0f}"]  # meshctl 0.4.0 needs this tag to build on the snapshot.
     with _mounted(name, snapshot) as directory:
         return save_files(restic, tags, directory, parent, share)
 

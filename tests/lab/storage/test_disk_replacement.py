@@ -73,7 +73,7 @@ def test_a_lost_host_is_healed_while_the_run_waits_for_ceph(lab):
     lab.ssh("node1", "ceph osd set norecover")
     with process(lab, *removal(lab, "node2:/dev/sdc")) as run:
         until(lab, "node1", "grep -q 'host node2' /run/meshctl/reserved && test -e /run/meshctl/holder", 60)
-        until(lab, "node1", "test -e /run/meshctl/passive", 180)
+        until(lab, "node1", r"grep -qx '\[\]' /run/meshctl/reserved", 180)
         lab.ssh("node1", "ceph osd pool set .mgr size 4 && sleep 10 && ceph osd unset norecover")
         until(lab, "node1", "! ceph pg stat | grep -E 'recover|backfill'", 120)
         with without_power(lab, "node3"):

@@ -6,10 +6,15 @@ from dataclasses import replace
 import pytest
 
 from meshctl.agent.healing.states import ALIVE, FILE, LOCKED
+from meshctl.errors import RefusedError
+from meshctl.host.base import text
+from meshctl.roles.agent.role import UNIT as STRAYS
+from meshctl.roles.agent.role import AgentRole
 from meshctl.roles.healing import returning
 from meshctl.roles.healing.role import UNIT, HealingRole
 from meshctl.roles.healing.status import condition
 from meshctl.services.ceph import ASK
+from meshctl.services.systemd.resident import unit_file
 from meshctl.topology.incus_section import Incus
 from tests.clusters import cluster_of
 from tests.roles import golden
@@ -84,3 +89,37 @@ async def test_an_old_state_is_not_believed():
     seen = await condition(cluster)
     assert (seen.state, [one.host for one in seen.problems]) == ("degraded", ["node1"])
     assert "its last state (watching) is out of date" in seen.problems[0].seen
+
+
+async def running_agents(*without_lease):
+    """Return a cluster on which the agents run. The named hosts have the unit of release 0.3.0."""
+    cluster = cluster_of(golden.topology("triangle"))
+    for node in cluster.topology.nodes:
+        host = cluster.host(node).on("systemctl *").on("sh -c *")
+        for unit in (UNIT, STRAYS):
+            host.on(f"systemctl show *{unit}*", f"Id={unit}\nActiveState=active\nUnitFileState=enabled\n")
+        old = {unit_file(UNIT): text("[Service]\nExecStart=/usr/bin/python3 -BS agent.pyz heal\nRestart=always\n")}
+        await host.put(old if node.name in without_lease else HealingRole(cluster.topology).render(node))
+    return cluster
+
+
+async def test_only_an_agent_without_the_lease_is_stopped_before_any_new_one_starts():
+    cluster = await running_agents("node2")
+    for node in cluster.topology.nodes:
+        await AgentRole(cluster.topology).apply(node, cluster.host(node), cluster)
+    ran = {name: [command for command in host.ran if UNIT in command] for name, host in cluster.hosts.items()}
+    assert ran == {"node1": [], "node2": [f"systemctl stop -- {UNIT}", f"systemctl disable -- {UNIT}"], "node3": []}
+    assert AgentRole.name in HealingRole.needs
+
+
+async def test_a_run_must_not_leave_out_a_host_whose_agent_lacks_the_lease():
+    cluster = await running_agents("node1", "node2")
+    role, first = HealingRole(cluster.topology), cluster.topology.nodes[0]
+    role.selected_nodes = frozenset({"node1", "node3"})
+    with pytest.raises(RefusedError, match=r"node2.*cannot work beside the new one"):
+        await role.apply(first, cluster.leader, cluster)
+    assert cluster.leader.ran == []
+
+    role.selected_nodes = frozenset({"node1", "node2"})
+    await role.apply(first, cluster.leader, cluster)
+    assert f"systemctl restart {UNIT}" in cluster.leader.ran
