@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+from tenacity import AsyncRetrying, RetryCallState, stop_after_attempt
+
 from meshctl.errors import CommandError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
@@ -40,18 +42,20 @@ async def ensure_network(host: Host, topology: Topology, network: Wanted, seen: 
 
 async def _create_network(host: Host, network: Wanted, seen: Resource | None) -> None:
     """Create the network, and retry if Incus gives it the status Errored (see `ATTEMPTS` for the cause)."""
-    for attempts_left in reversed(range(ATTEMPTS)):
+
+    async def left_errored(state: RetryCallState) -> bool:
+        nonlocal seen
+        if not (state.outcome and isinstance(state.outcome.exception(), CommandError)):
+            return False
+        seen = await creation.find_resource(host, network)
+        return seen is not None and seen.status == "Errored"
+
+    async for attempt in AsyncRetrying(stop=stop_after_attempt(ATTEMPTS), retry=left_errored, reraise=True):
         if seen and seen.status == "Errored":
             await _remove(host, seen)
             seen = None
-        try:
+        with attempt:
             await creation.create_resource(host, network, seen)
-        except CommandError:
-            seen = await creation.find_resource(host, network)
-            if seen is None or seen.status != "Errored" or not attempts_left:
-                raise
-        else:
-            return
 
 
 async def _remove(host: Host, broken: Resource) -> None:

@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
+from tenacity import AsyncRetrying, RetryError, retry_if_result, stop_after_attempt
+
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, ParseError, RefusedError, WaitError
 from meshctl.host.base import Host
@@ -178,8 +180,10 @@ class Instances:
         name, network = instance(node.name), self._topology.incus.network
         where = ["--project", PROJECT, "--target", node.name, "-s", pool, "-n", network]
         new = [image(self._topology), name, *where, *UNHEALED]
-        stderr = ""
-        for _attempt in range(4):
+
+        async def attempt() -> str:
+            """Return the error of a start that is worth repeating, or an empty string after a success."""
+            nonlocal verb
             argv = ["incus", verb, "-q", *([name, "--project", PROJECT] if verb == "start" else new)]
             try:
                 await host.run(argv, reason="launch the smoke test's instance", timeout=LAUNCH)
@@ -189,13 +193,17 @@ class Instances:
                     raise await self._start_error(host, name, error) from error
                 await self._discard(node, host, f"the instance did not start: {stderr}")
                 verb = "launch" if verb == "start" else verb
-            else:
-                return
-        raise HostError(
-            host.name,
-            f"{name} did not start in four attempts: {stderr}",
-            advice="Check journalctl -u incus and /var/log/incus on that host, then run bootstrap again.",
-        )
+                return stderr
+            return ""
+
+        try:
+            await AsyncRetrying(stop=stop_after_attempt(4), retry=retry_if_result(bool))(attempt)
+        except RetryError as error:
+            raise HostError(
+                host.name,
+                f"{name} did not start in four attempts: {error.last_attempt.result()}",
+                advice="Check journalctl -u incus and /var/log/incus on that host, then run bootstrap again.",
+            ) from None
 
     async def _start_error(self, host: Host, name: str, error: CommandError) -> HostError:
         """Return an error that explains why an instance did not start.
@@ -230,10 +238,11 @@ class Instances:
 
     async def _ping(self, node: Node, host: Host, targets: list[str]) -> parse.Pings:
         argv = self._exec(node, "sh", "-c", _PINGS, "sh", host.patience(TRIES), *targets)
-        output = ""
-        for _attempt in range(EXECS):
-            if not output.endswith("end\n"):
-                output = await _exec_output(host, argv)
+        retrying = AsyncRetrying(stop=stop_after_attempt(EXECS), retry=retry_if_result(_is_cut_short))
+        try:
+            output: str = await retrying(_exec_output, host, argv)
+        except RetryError as error:
+            output = error.last_attempt.result()
         try:
             return parse.pings(output)
         except ValueError as error:
@@ -287,6 +296,10 @@ class Instances:
                 seen,
                 advice=f"To repeat the ping, run on any host: {command}. The instances are kept until the next run.",
             )
+
+
+def _is_cut_short(output: str) -> bool:
+    return not output.endswith("end\n")
 
 
 async def _exec_output(host: Host, argv: list[str]) -> str:

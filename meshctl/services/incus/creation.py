@@ -4,6 +4,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from urllib.parse import quote
 
+from tenacity import AsyncRetrying, RetryError, retry_if_result, stop_after_attempt
+
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import Host
@@ -192,17 +194,24 @@ async def ensure_device(host: Host, name: str, wanted: Mapping[str, str]) -> str
     `incus profile device add` sends the profile's ETag, so two roles that add devices at the same time cannot overwrite
     each other. The second role gets an error and tries again.
     """
-    for _attempt in range(4):
+
+    async def attempt() -> str | None:
         present = (await read(host, DEFAULT_PROFILE, devices)).get(name)
-        if present is not None:
-            differing = {key: present.get(key, "") for key, value in wanted.items() if present.get(key) != value}
-            return ", ".join(f"{key}={value}" for key, value in differing.items())
-        await host.run(add_device(name, wanted), reason=f"the default profile has no device {name}", ok=None)
-    raise HostError(
-        host.name,
-        f"the default profile of Incus still has no device {name} after four attempts to add it",
-        advice="Another program keeps changing the profile. Run `incus monitor --type=lifecycle` to identify it.",
-    )
+        if present is None:
+            await host.run(add_device(name, wanted), reason=f"the default profile has no device {name}", ok=None)
+            return None
+        differing = {key: present.get(key, "") for key, value in wanted.items() if present.get(key) != value}
+        return ", ".join(f"{key}={value}" for key, value in differing.items())
+
+    retrying = AsyncRetrying(stop=stop_after_attempt(4), retry=retry_if_result(lambda found: found is None))
+    try:
+        return await retrying(attempt)
+    except RetryError:
+        raise HostError(
+            host.name,
+            f"the default profile of Incus still has no device {name} after four attempts to add it",
+            advice="Another program keeps changing the profile. Run `incus monitor --type=lifecycle` to identify it.",
+        ) from None
 
 
 def add_device(name: str, wanted: Mapping[str, str]) -> list[str]:

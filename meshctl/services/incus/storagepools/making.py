@@ -1,5 +1,7 @@
 """Create a storage pool on every member, resuming an interrupted attempt if necessary."""
 
+from tenacity import AsyncRetrying, retry_if_exception, stop_after_attempt
+
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, RefusedError
 from meshctl.host.base import Host
@@ -34,15 +36,16 @@ async def converge(host: Host, cluster: Cluster, pool: Wanted, seen: Resource | 
 
 async def _create_pool(host: Host, cluster: Cluster, pool: Wanted, seen: Resource | None) -> None:
     """Create the storage pool, and try again if Incus times out waiting for Ceph."""
-    for attempts_left in reversed(range(ATTEMPTS)):
-        try:
-            await _attempt(host, cluster, pool, seen)
-        except CommandError as error:
-            if not incusapi.RBD_TIMED_OUT.search(error.stderr) or not attempts_left:
-                raise
+    retrying = AsyncRetrying(stop=stop_after_attempt(ATTEMPTS), retry=retry_if_exception(_timed_out), reraise=True)
+    async for attempt in retrying:
+        if attempt.retry_state.attempt_number > 1:
             seen = await creation.find_resource(host, pool)
-        else:
-            return
+        with attempt:
+            await _attempt(host, cluster, pool, seen)
+
+
+def _timed_out(error: BaseException) -> bool:
+    return isinstance(error, CommandError) and bool(incusapi.RBD_TIMED_OUT.search(error.stderr))
 
 
 async def _attempt(host: Host, cluster: Cluster, pool: Wanted, seen: Resource | None) -> None:
