@@ -10,7 +10,7 @@ import click
 
 import meshctl
 from meshctl.cli.files import write_new
-from meshctl.cli.view.output import columns
+from meshctl.cli.view.tables import columns
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem

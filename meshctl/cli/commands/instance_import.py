@@ -13,7 +13,8 @@ import click
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, node_named
 from meshctl.cli.topology_path import topology_argument
-from meshctl.cli.view.output import columns, emit_json, one_line
+from meshctl.cli.view.output import emit_json, one_line
+from meshctl.cli.view.tables import columns
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:

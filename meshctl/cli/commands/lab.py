@@ -12,7 +12,8 @@ from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Group, Options, node_argument
 from meshctl.cli.topology_path import topology_argument
-from meshctl.cli.view.output import columns, emit_json
+from meshctl.cli.view.output import emit_json
+from meshctl.cli.view.tables import columns
 from meshctl.cli.view.wrapping import echo
 from meshctl.textfile import check_new
 

@@ -13,7 +13,8 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, Seconds, node_argument, node_named
 from meshctl.cli.prompt.consent import DECLINED, yes_option
 from meshctl.cli.topology_path import topology_argument
-from meshctl.cli.view.output import columns, emit_json
+from meshctl.cli.view.output import emit_json
+from meshctl.cli.view.tables import columns
 from meshctl.cli.view.wrapping import echo, wrap_prompt
 
 if TYPE_CHECKING:

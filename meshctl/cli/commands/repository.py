@@ -14,8 +14,8 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Group, Options
 from meshctl.cli.prompt.consent import DECLINED
 from meshctl.cli.topology_path import future_topology_argument
-from meshctl.cli.view.output import columns, counted, emit_json, one_line
-from meshctl.cli.view.tables import table
+from meshctl.cli.view.output import counted, emit_json, one_line
+from meshctl.cli.view.tables import columns, table
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:

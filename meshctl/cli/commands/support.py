@@ -13,7 +13,8 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.since import log_timeout_option, since_option
 from meshctl.cli.topology_path import topology_argument
-from meshctl.cli.view.output import columns, emit_json, one_line
+from meshctl.cli.view.output import emit_json, one_line
+from meshctl.cli.view.tables import columns
 from meshctl.cli.view.wrapping import echo
 from meshctl.textfile import check_new
 

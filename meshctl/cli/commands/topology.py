@@ -11,8 +11,8 @@ from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
 from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.hardware import hardware_summary
-from meshctl.cli.view.output import columns, counted, emit_json
-from meshctl.cli.view.tables import table
+from meshctl.cli.view.output import counted, emit_json
+from meshctl.cli.view.tables import columns, table
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:

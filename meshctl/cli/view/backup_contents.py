@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from meshctl.cli.view.output import columns, one_line
+from meshctl.cli.view.output import one_line
+from meshctl.cli.view.tables import columns
 from meshctl.cli.view.wrapping import echo
 
 if TYPE_CHECKING:

@@ -6,7 +6,8 @@ from itertools import groupby
 from typing import Any
 
 from meshctl.cli.view.notes import merge_notes
-from meshctl.cli.view.output import Style, columns, counted, one_line
+from meshctl.cli.view.output import Style, counted, one_line
+from meshctl.cli.view.tables import columns
 from meshctl.cli.view.wrapping import Verbatim, field_line
 from meshctl.contract.layers import title_of
 from meshctl.engine.discovery import discover

@@ -1,8 +1,8 @@
 # ruff: noqa: PLC0415  (imports happen where they are needed)
-"""Helpers for printing JSON, tables and coloured text."""
+"""Helpers for printing JSON and coloured text."""
 
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import Any, TextIO
 
 import click
@@ -25,13 +25,6 @@ def emit_json(command: str, content: Mapping[str, Any]) -> None:
 def emitted(context: click.Context) -> bool:
     """Return whether the command has already printed its JSON object."""
     return _EMITTED in context.meta
-
-
-def columns(rows: Sequence[Sequence[str]], indent: str = "  ") -> str:
-    """Format rows as left-aligned columns that are two spaces apart."""
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    lines = ("  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) for row in rows)
-    return "\n".join(indent + line.rstrip() for line in lines)
 
 
 def one_line(text: str) -> str:

@@ -1,4 +1,4 @@
-"""Fit a table with a header row to the width of a terminal."""
+"""Format rows as columns, and fit a table with a header row to the width of a terminal."""
 
 import sys
 from collections.abc import Sequence
@@ -11,6 +11,11 @@ Rows = Sequence[Sequence[str]]
 def table(rows: Rows, indent: str = "  ") -> str:
     """Format a table for standard output. The first row is the header."""
     return "\n".join(fitted_rows(rows, terminal_width(sys.stdout), indent))
+
+
+def columns(rows: Rows, indent: str = "  ") -> str:
+    """Format rows that have no header. Each row stays on one line, whatever the terminal's width."""
+    return "\n".join(fitted_rows(rows, None, indent))
 
 
 def fitted_rows(rows: Rows, width: int | None, indent: str = "  ") -> list[str]:

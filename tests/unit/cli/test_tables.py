@@ -5,8 +5,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.cli.view.hardware import hardware_summary
-from meshctl.cli.view.output import columns
-from meshctl.cli.view.tables import fitted_rows
+from meshctl.cli.view.tables import columns, fitted_rows
 from meshctl.cli.view.wrapping import wrap_lines
 from meshctl.topology import loads
 
@@ -20,7 +19,13 @@ ROWS = [
 
 @pytest.mark.parametrize("width", [None, 95])
 def test_a_pipe_and_a_wide_terminal_get_one_line_for_each_row(width):
-    assert "\n".join(fitted_rows(ROWS, width)) == columns(ROWS)
+    lines = [
+        "  NODE   PATH                                          SUBJECT             EXPIRES",
+        "  here   /home/owner/.local/state/meshctl/home/ca.pem  meshctl CA of home  2036-01-01",
+        "  node1  /etc/ovn/cert.pem                             node1               2027-01-10  expiring",
+    ]
+    assert fitted_rows(ROWS, width) == lines
+    assert columns(ROWS) == "\n".join(lines)
 
 
 def test_the_widest_column_moves_below_its_row():
