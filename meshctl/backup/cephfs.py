@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Collection, Sequence
 from functools import partial
 from pathlib import Path
 
+from meshctl.agent.sizes import format_size
 from meshctl.backup import restore_marks
 from meshctl.backup.archives import streams
 from meshctl.backup.repository.inventory import Snapshot, tags
@@ -17,7 +18,7 @@ from meshctl.errors import CommandError, HostError, HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services.apt.distributions import FUSE
 from meshctl.services.apt.software import installed
-from meshctl.services.ceph.usage import size, stored
+from meshctl.services.ceph.usage import stored
 from meshctl.services.together import together
 from meshctl.topology.cephpools import filesystem_pools
 
@@ -101,7 +102,8 @@ async def left_out(cluster: Cluster, included: Collection[str]) -> list[Omission
     used = await stored(next(iter(cluster.hosts.values()))) if names else {}
     sizes = {name: used.get(filesystem_pools(cluster.topology, name)[1].name, 0) for name in names}
     return [
-        Omission(f"the files in the CephFS {name} ({size(count)})", CEPHFS, size=count) for name, count in sizes.items()
+        Omission(f"the files in the CephFS {name} ({format_size(count)})", CEPHFS, size=count)
+        for name, count in sizes.items()
     ]
 
 

@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from meshctl.agent.sizes import format_size
 from meshctl.backup import restore_marks
 from meshctl.backup.archives import streams
 from meshctl.backup.omissions import record_omissions
@@ -24,7 +25,7 @@ from meshctl.services.apt.distributions import BOTO
 from meshctl.services.apt.software import installed
 from meshctl.services.ceph.gateway_hosts import runs_gateway
 from meshctl.services.ceph.gateway_scheme import gateway_in_effect
-from meshctl.services.ceph.usage import size, stored
+from meshctl.services.ceph.usage import stored
 from meshctl.services.parsing import parse_output, parser
 from meshctl.services.tls import https_paths
 from meshctl.services.together import together
@@ -111,10 +112,10 @@ async def _describe(gateway: Gateway) -> bytes:
 def _omissions(buckets: Mapping[str, Any]) -> Iterator[Omission]:
     for name, bucket in buckets.items():
         if "/" in name:
-            what = f"the S3 bucket {name}, which belongs to a tenant of the gateway ({size(bucket['size'])})"
+            what = f"the S3 bucket {name}, which belongs to a tenant of the gateway ({format_size(bucket['size'])})"
             yield Omission(what, UNMANAGED, f"{S3}:{name}")
         elif bucket["versions"] > 0:
-            what = f"earlier versions of the objects in the S3 bucket {name} ({size(bucket['versions'])})"
+            what = f"earlier versions of the objects in the S3 bucket {name} ({format_size(bucket['versions'])})"
             yield Omission(what, HISTORY, f"{S3}:{name}")
 
 
@@ -155,7 +156,7 @@ async def left_out(cluster: Cluster, included: Collection[str]) -> list[Omission
     if cluster.topology.ceph.gateway is None or S3 in included:
         return []
     used = (await stored(next(iter(cluster.hosts.values())))).get(BUCKETS, 0)
-    return [Omission(f"the S3 objects ({size(used)}) and the keys of the S3 users", S3, size=used)]
+    return [Omission(f"the S3 objects ({format_size(used)}) and the keys of the S3 users", S3, size=used)]
 
 
 async def lost(cluster: Cluster, chain: Sequence[Saved], only: Sequence[str]) -> Lost:

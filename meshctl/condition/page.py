@@ -13,6 +13,7 @@ from functools import cache
 
 from jinja2 import Environment
 
+from meshctl.agent.sizes import format_size
 from meshctl.condition import graphs, usage
 from meshctl.condition.gather import UNKNOWN, Examination
 from meshctl.condition.prognosis import Prognosis, merge_advisories, problems_by_cause, prognosis
@@ -77,7 +78,7 @@ def page(
 @cache  # The examiner compiles the templates only once.
 def _templates() -> Environment:
     templates = environment(__package__)
-    templates.filters |= {"size": usage.size, "percent": usage.percent, "title_of": title_of}
+    templates.filters |= {"size": format_size, "percent": usage.percent, "title_of": title_of}
     return templates
 
 

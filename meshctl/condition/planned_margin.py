@@ -7,8 +7,9 @@ from dataclasses import replace
 from itertools import combinations
 
 from meshctl.agent.instances import placement
-from meshctl.agent.instances.capacity import Capacity, shown
+from meshctl.agent.instances.capacity import Capacity
 from meshctl.agent.instances.inventory import Inventory, Member
+from meshctl.agent.sizes import format_size
 from meshctl.condition.margin import Facts, cable_may_fail, may_fail, survival
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Quorum
@@ -75,7 +76,7 @@ def margin(topology: Topology, found: Inventory) -> str:
     cables = sum(not cable_may_fail(facts, index) for index in direct)
     parts = [f"it {survival(hosts)}"]
     parts += [f"{cables} of {len(direct)} cables are redundant"] if direct else []
-    parts += [f"up to {shown(missing)} of memory is missing when a host is lost"] if missing else []
+    parts += [f"up to {format_size(missing)} of memory is missing when a host is lost"] if missing else []
     return ", ".join(parts)
 
 

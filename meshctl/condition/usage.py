@@ -7,7 +7,6 @@ from meshctl.condition.gather import Examination
 from meshctl.contract.activity import Instance, LastBackup, Resource, StorageTrend, Usage
 from meshctl.roles.instances.status import ENOUGH_MEMORY, SHORT
 
-_UNITS = ("KiB", "MiB", "GiB", "TiB", "PiB")
 _DAY, _MONTH, _YEAR = 24 * 3600, 30 * 24 * 3600, 365 * 24 * 3600
 _FULL_SOON = _MONTH
 _FAR_AWAY = 5 * _YEAR
@@ -97,19 +96,6 @@ def duration(seconds: float) -> str:
     unit, length = next(((unit, length) for unit, length in units if seconds >= 2 * length), ("hour", 3600))
     count = max(1, round(seconds / length))
     return f"{count} {unit}{'' if count == 1 else 's'}"
-
-
-def size(count: float) -> str:
-    """Format a number of bytes with two or three digits.
-
-    >>> [size(count) for count in (0, 1500, 1023 << 20, 150 << 30)]
-    ['0 KiB', '1.5 KiB', '1.0 GiB', '150 GiB']
-    """
-    value, unit = count / 1024, _UNITS[0]
-    for larger in _UNITS[1:]:
-        if value >= 1000:  # noqa: PLR2004  (three digits)
-            value, unit = value / 1024, larger
-    return f"{value:.{1 if 0 < value < 100 else 0}f} {unit}"  # noqa: PLR2004  (two digits)
 
 
 def percent(share: float) -> str:

@@ -49,20 +49,6 @@ _BLOCK = re.compile(r"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CER
 _LARGEST = 1 << 16
 
 
-def bytes_of(size: str | int) -> int:
-    """Convert a size to bytes as Incus does, where 1 kB is 1000 bytes and 1 KiB is 1024 bytes.
-
-    >>> bytes_of("2GiB"), bytes_of("2kB"), bytes_of("3")
-    (2147483648, 2000, 3)
-    """
-    if isinstance(size, int) or size.isdigit():
-        return int(size)
-    digits = size.rstrip("kMGTPEiB")
-    unit = size[len(digits) :]
-    power: int = (1024 if "i" in unit else 1000) ** ("kMGTPE".index(unit[0]) + 1)
-    return int(digits) * power
-
-
 class LimitsSection(Section):
     """Limits on the total resources of a project. A resource that is not listed is unlimited."""
 

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+from meshctl.topology.sizes import exact_size
+
 Schema = dict[str, Any]
 
 _TITLES = {"Document": "The file", "InstanceSection": "InstanceDefaults"}
@@ -19,7 +21,6 @@ _FORMATS = {
     "ipv6network": "IPv6 subnet",
     "ipvanynetwork": "IP subnet",
 }
-_SIZE_UNITS = {"TiB": 1 << 40, "GiB": 1 << 30, "MiB": 1 << 20}
 _SIZE = "size"
 
 LEGEND = """\
@@ -74,7 +75,7 @@ def default_text(value: Schema) -> str:
     if isinstance(default, list):
         return f"`[{', '.join(map(str, default))}]`"
     if isinstance(default, int) and _is_size(value):
-        return f"`{_with_unit(default)}`"
+        return f"`{exact_size(default)}`"
     return f"`{default}`"
 
 
@@ -113,10 +114,3 @@ def _is_size(value: Schema) -> bool:
     """Return whether a value is written with a unit of bytes, as the pattern of one of its forms shows."""
     patterns = (option.get("pattern", "") for option in (value, *_alternatives(value)))
     return any("GiB" in pattern or "i?B" in pattern for pattern in patterns)
-
-
-def _with_unit(size: int) -> str:
-    for unit, factor in _SIZE_UNITS.items():
-        if size % factor == 0:
-            return f"{size // factor}{unit}"
-    return str(size)

@@ -26,6 +26,8 @@ from pydantic import (
 )
 from pydantic_core import PydanticCustomError
 
+from meshctl.topology.sizes import bytes_of
+
 
 def _like(words: str) -> WrapValidator:
     """Return a validator whose error describes the expected value in words instead of quoting a pattern."""
@@ -267,12 +269,11 @@ Range6 = Annotated[
         "expected an IPv6 address range in the form `first-last`",
     ),
 ]
-_UNITS = {"MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40}
 Quota = Annotated[
     int,
     pattern_parser(
         r"(?:none|([1-9][0-9]{0,6})(MiB|GiB|TiB))",
-        lambda count, unit: int(count) * _UNITS[unit] if count else 0,
+        lambda count, unit: bytes_of(count + unit) if count else 0,
         "expected a size like 500GiB, or the word 'none'",
     ),
 ]
@@ -282,8 +283,8 @@ Quota = Annotated[
 def _size_in_bytes(value: Any) -> Any:
     if not isinstance(value, str):
         return value
-    if match := re.fullmatch(r"([1-9][0-9]{0,6})(MiB|GiB|TiB)", value):
-        return int(match[1]) * _UNITS[match[2]]
+    if re.fullmatch(r"[1-9][0-9]{0,6}(MiB|GiB|TiB)", value):
+        return bytes_of(value)
     raise PydanticCustomError("size", "a size like 2GiB expected")
 
 

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
+from meshctl.agent.sizes import format_size
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.membership import despite_errors
 from meshctl.contract.replacement import Place
@@ -11,7 +12,6 @@ from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.services.ceph import OSD_DUMP, OSD_TREE, Command, ask, copying, osd_outage, tell
 from meshctl.services.ceph.osdmap import buckets, osds_by_uuid
-from meshctl.services.ceph.rebalance import amount
 from meshctl.services.disks import Verdict
 from meshctl.topology import Disk, Node, Topology, cephpools
 
@@ -42,7 +42,7 @@ async def leaving(node: Node, disk: Disk, host: Host, cluster: Cluster) -> Place
         advice = f"Add a disk first, or replace this disk: `meshctl disk replace {cluster.topology.source} "
         advice += f"{node.name}:{disk.path} --working`."
         raise RefusedError(node.name, f"{disk.path} cannot be removed: {'; '.join(reasons)}", advice=advice)
-    size = amount(1024 * sum(used.get(osd, (0, 0))[0] for osd in found.numbers))
+    size = format_size(1024 * sum(used.get(osd, (0, 0))[0] for osd in found.numbers))
     state = f"the disk holds {size}" if all(osd.up for osd in found.osds) else "its OSD is down"
     return Place(tuple(f"osd.{osd}" for osd in found.numbers), found.title, (state,), ready=True)
 
@@ -93,7 +93,7 @@ def capacity_blockers(
     needed = 1024 * sum(used.get(osd, (0, 0))[0] for osd, name in homes.items() if name in receivers)
     room = int(1024 * NEARFULL * sum(used.get(osd, (0, 0))[1] for osd, name in staying.items() if name in receivers))
     if needed > room:
-        yield f"{amount(needed)} would have to fit into {amount(room)} on {', '.join(sorted(receivers))}"
+        yield f"{format_size(needed)} would have to fit into {format_size(room)} on {', '.join(sorted(receivers))}"
 
 
 async def remove(node: Node, disk: Disk, host: Host, cluster: Cluster) -> None:

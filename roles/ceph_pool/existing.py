@@ -10,13 +10,13 @@ from meshctl.contract.existing import NO_KEY, Existing, Inventory, Omission, Pat
 from meshctl.services.ceph import FS_DUMP, survey
 from meshctl.topology import Topology
 from meshctl.topology.cephpools import BUCKETS, GATEWAY_METADATA_POOLS, Pool, filesystem_names, replicas
+from meshctl.topology.sizes import bytes_of, exact_size
 from meshctl.topology.storage import CephPoolSection, DeviceClass
 
 from . import parse
 from .changes import MGR_POOL, bulk_by_default
 from .query import read_pools
 
-_UNITS = {"TiB": 1 << 40, "GiB": 1 << 30, "MiB": 1 << 20}
 _CLASSES: tuple[str, ...] = get_args(DeviceClass)
 _DOMAINS = ("host", "osd")
 
@@ -118,8 +118,8 @@ class _Importer:
             section["min_size"] = current.min_size
         if current.bulk and not bulk_by_default(self.topology, pool):
             section["bulk"] = True
-        if current.quota and (unit := next((unit for unit, size in _UNITS.items() if current.quota % size == 0), "")):
-            section["quota"] = f"{current.quota // _UNITS[unit]}{unit}"
+        if current.quota and current.quota % bytes_of("1MiB") == 0:
+            section["quota"] = exact_size(current.quota)
         elif current.quota:
             why = "the topology supports only quotas in whole MiB"
             omitted.append(Omission(f"the quota of {current.quota} bytes of Ceph's pool {pool.name}", why))

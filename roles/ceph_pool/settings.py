@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from meshctl.services.ceph import Command
-from meshctl.services.ceph.rebalance import amount
 from meshctl.topology.cephpools import Pool as ConfiguredPool
+from meshctl.topology.sizes import exact_size
 
 from .parse import FIRST_HOST, PAIRED, Placement, Pool, Rule
 
@@ -59,7 +59,7 @@ def differences(
 
 
 def _quota(size: int) -> str:
-    return f"a quota of {amount(size)}" if size else "no quota"
+    return f"a quota of {exact_size(size)}" if size else "no quota"
 
 
 def _set(pool: str, variable: str, value: str) -> Command:

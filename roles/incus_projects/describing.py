@@ -6,7 +6,8 @@ from typing import Any
 
 from meshctl.agent.instances.mobility import SHARES
 from meshctl.services.incus import importable
-from meshctl.topology.projects import ALLOWANCES, InstanceSection, LimitsSection, ProjectSection, bytes_of
+from meshctl.topology.projects import ALLOWANCES, InstanceSection, LimitsSection, ProjectSection
+from meshctl.topology.sizes import bytes_of
 
 from . import wanted, zones
 

@@ -6,7 +6,8 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.edits import Edits
 from meshctl.errors import RefusedError
 from meshctl.services.incus import subnets
-from meshctl.topology.projects import ProjectSection, bytes_of
+from meshctl.topology.projects import ProjectSection
+from meshctl.topology.sizes import bytes_of
 
 from . import project_networks, wanted
 from .tenants import Tenants, read_tenants

@@ -15,7 +15,8 @@ from typing import Any
 from meshctl.agent.instances.mobility import SHARES
 from meshctl.services.incus.resources import Declared
 from meshctl.topology import Topology
-from meshctl.topology.projects import ALLOWANCES, CertificateSection, ProfileSection, ProjectSection, bytes_of
+from meshctl.topology.projects import ALLOWANCES, CertificateSection, ProfileSection, ProjectSection
+from meshctl.topology.sizes import bytes_of
 
 Json = Any
 DEFAULT = "default"

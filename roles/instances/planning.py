@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from meshctl.agent.instances import marks, mobility, placement, processors
-from meshctl.agent.instances.capacity import shown
 from meshctl.agent.instances.conflicts import Conflict, address_conflicts
 from meshctl.agent.instances.inventory import Instance, Inventory
+from meshctl.agent.sizes import format_size
 from meshctl.contract.maintenance import Action, Move
 
 
@@ -92,7 +92,9 @@ class Planner:
         if not instance.takes_memory:
             return self._decide(instance, Action.STOP, "it is stopped, and no other host has the memory to start it")
         source, missing = instance.member, placement.overcommit(instance, self.inventory, members)
-        reason = f"it needs {shown(instance.memory)} of memory, and the other hosts are {shown(missing)} short"
+        reason = (
+            f"it needs {format_size(instance.memory)} of memory, and the other hosts are {format_size(missing)} short"
+        )
         return Decision(instance, Move(source, str(instance), Action.REFUSED, reason))
 
     def _why_cannot_return(self, instance: Instance, member: str) -> str:
@@ -103,7 +105,7 @@ class Planner:
         if member not in placement.candidates(instance, self.inventory):
             return f"{member} is not eligible to run it"
         if not placement.fits(instance, self.inventory, member):
-            return f"it needs {shown(instance.memory)} of memory, which is more than is free on {member}"
+            return f"it needs {format_size(instance.memory)} of memory, which is more than is free on {member}"
         there = self.inventory.neighbours_to_avoid(instance, member)
         if there and not self.inventory.neighbours_to_avoid(instance, instance.member):
             return f"{there[0]} runs on {member}, and incus.keep_apart separates the two instances"
@@ -114,7 +116,7 @@ class Planner:
         return not local or self.disks.sizes.get(instance.id, 0) < self.disks.room.get((member, instance.root_pool), 0)
 
     def _no_room_reason(self, instance: Instance) -> str:
-        size = shown(self.disks.sizes.get(instance.id, 0))
+        size = format_size(self.disks.sizes.get(instance.id, 0))
         return f"copying its disk ({size}) would leave too little free space in the target's pool {instance.root_pool}"
 
     def _restart_reason(self, instance: Instance, target: str) -> str:

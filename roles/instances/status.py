@@ -7,8 +7,8 @@ from dataclasses import replace
 from functools import partial
 
 from meshctl.agent.instances import conflicts, marks, mobility, placement
-from meshctl.agent.instances.capacity import shown
 from meshctl.agent.instances.inventory import Instance, Inventory
+from meshctl.agent.sizes import format_size
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error, host_parts, split
 from meshctl.errors import HostError
@@ -152,11 +152,12 @@ def _memory_detail(inventory: Inventory, short: Mapping[str, placement.Shortfall
     if any(member.capacity is None for member in inventory.members.values()):
         return "host memory unknown until bootstrap records it"
     if short:
-        return f"{shown(max(one.missing for one in short.values()))} more memory needed if {' or '.join(short)} fails"
+        missing = max(one.missing for one in short.values())
+        return f"{format_size(missing)} more memory needed if {' or '.join(short)} fails"
     free = sum(
         max(0, placement.free_memory(inventory, name)) for name, member in inventory.members.items() if member.serves
     )
-    return ENOUGH_MEMORY if placement.could_lose_a_host(inventory) else f"{shown(free)} of memory free"
+    return ENOUGH_MEMORY if placement.could_lose_a_host(inventory) else f"{format_size(free)} of memory free"
 
 
 def _memory_findings(topology: Topology, short: Mapping[str, placement.Shortfall]) -> Iterator[Finding]:

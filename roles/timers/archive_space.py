@@ -2,6 +2,7 @@
 
 import math
 
+from meshctl.agent.sizes import format_size
 from meshctl.backup import cephfs, s3
 from meshctl.backup.archives.series import LONGEST
 from meshctl.backup.incus.left_out import not_included
@@ -9,7 +10,6 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import MeshctlError
 from meshctl.host.base import Host
 from meshctl.services.ceph import CONF
-from meshctl.services.ceph.usage import size
 from meshctl.topology.timers import BackupTimer
 
 from .remote import rclone_command
@@ -28,9 +28,9 @@ async def note_needed_space(cluster: Cluster) -> None:
     if full:
         count = most_full_archives(timer.keep.last)
         cluster.note(
-            f"the next archive in {timer.to} holds the guests' data, which is {size(full)} before compression. "
-            f"`keep: {timer.keep.last}` needs room for {count} such archives ({size(count * full)}), and for the daily "
-            "changes. For the configuration alone, set `volumes: false`"
+            f"the next archive in {timer.to} holds the guests' data, which is {format_size(full)} before compression. "
+            f"`keep: {timer.keep.last}` needs room for {count} such archives ({format_size(count * full)}), "
+            "and for the daily changes. For the configuration alone, set `volumes: false`"
         )
 
 

@@ -190,10 +190,7 @@ def test_instances_start_by_priority_until_the_memory_is_full(world):
     assert world.done == TAKEN[:3]
     found = moving.read_inventory(world)
     (left,) = placement.stranded(found)
-    assert (
-        placement.not_healed_because(left, found)
-        == "it needs 4.0 GiB of memory, and no host has more than 3.0 GiB free"
-    )
+    assert placement.not_healed_because(left, found) == "it needs 4 GiB of memory, and no host has more than 3 GiB free"
     world.memory(node2=4)
     world.passes(60, *world.others)
     assert world.done == TAKEN

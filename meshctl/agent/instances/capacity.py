@@ -120,8 +120,3 @@ def limit_in_bytes(limit: str, total: int) -> int:
         exponent = "KMGTPE".index(found[2].upper()) + 1 if found[2] else 0
         size = keys.integer(found[1]) * (1024 if found[3] else 1000) ** exponent
     return max(0, min(size, keys.LARGEST))
-
-
-def shown(size: int) -> str:
-    """Format a number of bytes as MiB or GiB."""
-    return f"{size / GIB:.1f} GiB" if size >= GIB else f"{-(-size // MIB)} MiB"

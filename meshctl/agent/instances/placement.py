@@ -5,8 +5,9 @@ from collections.abc import Collection
 from copy import deepcopy
 from dataclasses import dataclass
 
+from meshctl.agent.sizes import format_size
+
 from . import mobility, processors
-from .capacity import shown
 from .inventory import Instance, Inventory, Member
 
 _UNKNOWN = 1 << 60
@@ -80,7 +81,7 @@ class Shortfall:
     instances: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        return f"the other hosts lack {shown(self.missing)} of memory for {', '.join(self.instances)}"
+        return f"the other hosts lack {format_size(self.missing)} of memory for {', '.join(self.instances)}"
 
 
 def could_lose_a_host(found: Inventory) -> bool:
@@ -135,7 +136,7 @@ def not_healed_because(one: Instance, found: Inventory) -> str:
         return "no other online host is eligible to run it"
     if not any(fits(one, found, name) for name in members):
         most = max(0, *(free_memory(found, name) for name in members))
-        return f"it needs {shown(one.memory)} of memory, and no host has more than {shown(most)} free"
+        return f"it needs {format_size(one.memory)} of memory, and no host has more than {format_size(most)} free"
     return ""
 
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from meshctl.agent import database
+from meshctl.agent.sizes import format_size
 from meshctl.backup.archives import streams
 from meshctl.backup.repository.stored import Stored
 from meshctl.backup.repository.workers import TaskError
@@ -15,7 +16,6 @@ from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError, HostsError, RefusedError
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.ceph.usage import size
 from meshctl.services.incus.database import select
 from meshctl.services.incus.images import SYNCING
 from meshctl.services.parsing import parse_output
@@ -74,7 +74,8 @@ async def host_with_room(cluster: Cluster, item: Item) -> Host:
     if needed > free:
         raise HostError(
             member,
-            f"the export of the {item} needs up to {size(needed)}, but only {size(free)} are free for it on {member}",
+            f"the export of the {item} needs up to {format_size(needed)}, "
+            f"but only {format_size(free)} are free for it on {member}",
             advice="Delete some of its snapshots, because each counts as a full copy, or set the Incus option "
             "storage.backups_volume on that host.",
         )
@@ -146,7 +147,7 @@ async def image_holders(cluster: Cluster) -> dict[str, Host]:
 def without_holder(cluster: Cluster, image: Item) -> HostError:
     return HostError(
         cluster.leader.name,
-        f"no reachable host has the files of the {image} ({size(image.body['size'])})",
+        f"no reachable host has the files of the {image} ({format_size(image.body['size'])})",
         advice="Start the host that has them, or delete the image if that host is gone.",
     )
 

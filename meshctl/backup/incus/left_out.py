@@ -3,9 +3,10 @@
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
 
 from meshctl.agent import database
+from meshctl.agent.sizes import format_size
 from meshctl.contract.backup import HISTORY, Omission
 from meshctl.contract.cluster import Cluster
-from meshctl.services.ceph.usage import size, stored
+from meshctl.services.ceph.usage import stored
 from meshctl.services.incus.database import select
 
 from . import catalog
@@ -30,7 +31,7 @@ async def not_included(cluster: Cluster, included: Collection[str]) -> list[Omis
     if IMAGES not in included:
         for count, total in await select(cluster.leader, database.OWN_IMAGES):
             if count:
-                what = f"Incus images that cannot be downloaded again ({count}, {size(total)})"
+                what = f"Incus images that cannot be downloaded again ({count}, {format_size(total)})"
                 omissions.append(Omission(what, IMAGES, size=total))
     return omissions
 
@@ -45,7 +46,7 @@ async def _pools_that_are_not_included(cluster: Cluster, included: Collection[st
             kind, used = LOCAL, sum([await used_bytes(cluster, one) for one in own])
         else:
             continue
-        yield Omission(f"the data of {_names(own)} on the pool {pool} ({size(used)})", kind, size=used)
+        yield Omission(f"the data of {_names(own)} on the pool {pool} ({format_size(used)})", kind, size=used)
 
 
 def _bytes_on_ceph(settings: Mapping[str, str], used: Mapping[str, int]) -> int:

@@ -11,7 +11,7 @@ from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.database import select
 from meshctl.services.parsing import parse_output
-from meshctl.topology.projects import bytes_of
+from meshctl.topology.sizes import bytes_of
 
 from .catalog import Item
 

@@ -5,11 +5,12 @@ from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequen
 
 from meshctl.agent.instances.inventory import TRUE
 from meshctl.agent.instances.mobility import SHARES
+from meshctl.agent.sizes import format_size
 from meshctl.contract.backup import UNMANAGED, Omission
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
-from meshctl.services.ceph.usage import size, stored
+from meshctl.services.ceph.usage import stored
 from meshctl.services.parsing import parse_output
 from meshctl.topology import Topology
 from meshctl.topology.cephpools import GATEWAY_METADATA_POOLS, pools
@@ -94,12 +95,14 @@ async def _other_data_on_ceph(
     known |= {one[DATA_POOL] for one in of_incus if DATA_POOL in one}
     for name, count in used.items():
         if count and name not in known:
-            what = f"Ceph's pool {name} ({size(count)}), which is not used by Incus or the topology's CephFS or S3"
+            what = (
+                f"Ceph's pool {name} ({format_size(count)}), which is not used by Incus or the topology's CephFS or S3"
+            )
             yield Omission(what, UNMANAGED)
     for pool in sorted(for_rbd & used.keys()):
         for image in (await host.query(["rbd", "ls", pool])).stdout.splitlines():
             if not image.startswith(_OF_INCUS):
-                total = size(await _image_size(host, f"{pool}/{image}"))
+                total = format_size(await _image_size(host, f"{pool}/{image}"))
                 yield Omission(f"the RBD image {pool}/{image} (up to {total}), which Incus does not know", UNMANAGED)
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from meshctl.services.ceph.usage import size
+from meshctl.agent.sizes import format_size
 
 from .workers import Listener
 
@@ -52,4 +52,4 @@ class Progress:
             if left >= _MINUTE
             else f"{left:.0f} s"
         )
-        return f"{size(done)} of {size(total)} at {size(rate)}/s, about {shown} left"
+        return f"{format_size(done)} of {format_size(total)} at {format_size(rate)}/s, about {shown} left"

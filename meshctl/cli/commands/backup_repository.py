@@ -6,6 +6,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
+from meshctl.agent.sizes import format_size
 from meshctl.backup.archives.archive import Contents
 from meshctl.backup.envelope import DamagedError
 from meshctl.backup.operations.to_repository import BackupToRepository
@@ -24,7 +25,6 @@ from meshctl.cli.view.backup_contents import as_json, show_omissions
 from meshctl.cli.view.output import counted, emit_json
 from meshctl.cli.view.wrapping import echo
 from meshctl.errors import UsageError
-from meshctl.services.ceph.usage import size
 from meshctl.topology import Topology
 from meshctl.topology.timers import Retention
 
@@ -68,7 +68,8 @@ def write(options: Options, topology: Topology, place: str, given: Mapping[str, 
         echo(f"{place} has a new password.", err=True)
     if (contents := operation.contents) and operation.upload and not options.json:
         echo(
-            f"{place}: saved {counted(len(operation.saved), 'guest')}, with {size(operation.upload.added)} of new data"
+            f"{place}: saved {counted(len(operation.saved), 'guest')}, "
+            f"with {format_size(operation.upload.added)} of new data"
         )
         show_omissions(contents)
     return code or (UNHEALTHY if contents and contents.missing else 0)

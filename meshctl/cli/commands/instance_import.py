@@ -30,7 +30,7 @@ _START_TIMEOUT = 1800.0
 
 
 def _memory(_ctx: click.Context, _param: click.Parameter, value: str | None) -> int:
-    from meshctl.topology.projects import bytes_of
+    from meshctl.topology.sizes import bytes_of
 
     if value is not None and not re.fullmatch("[1-9][0-9]{0,6}[MGT]i?B", value):
         raise click.BadParameter(f"{value!r} is not a size such as 512MiB or 4GiB")

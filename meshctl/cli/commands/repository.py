@@ -86,8 +86,8 @@ def list_backups(options: Options, topology: Path, place: str, name: str) -> int
 
 
 def _backups_of(inventory: "Inventory", guest: str) -> str:
+    from meshctl.agent.sizes import format_size
     from meshctl.backup.repository.identities import series_by_identity
-    from meshctl.services.ceph.usage import size
 
     rows = []
     for number, series in enumerate(series_by_identity(inventory, guest)):
@@ -95,7 +95,7 @@ def _backups_of(inventory: "Inventory", guest: str) -> str:
             on_disks = inventory.bytes_on_disks(point, guest)
             scope = "with the cluster" if point.whole else "alone"
             remark = "an earlier guest of this name" if number else ""
-            rows.append([str(point), scope, size(on_disks) if on_disks else "", remark])
+            rows.append([str(point), scope, format_size(on_disks) if on_disks else "", remark])
     return columns(rows, "")
 
 

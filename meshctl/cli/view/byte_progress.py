@@ -9,9 +9,9 @@ from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TimeRemainingColumn, TransferSpeedColumn
 from rich.table import Column
 
+from meshctl.agent.sizes import format_size
 from meshctl.cli.view.output import one_line
 from meshctl.cli.view.wrapping import echo
-from meshctl.services.ceph.usage import size
 
 
 class ByteProgress:
@@ -48,7 +48,7 @@ class ByteProgress:
             self._bar.update(self._bar.task_ids[0], completed=done)
         elif step != self._reported:
             self._stop_bar()
-            echo(f"{one_line(activity)}: {size(done)} of {size(total)}", err=True)
+            echo(f"{one_line(activity)}: {format_size(done)} of {format_size(total)}", err=True)
         self._reported = step
 
     def _start_bar(self, activity: str, total: int) -> Progress:

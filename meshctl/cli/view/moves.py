@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from meshctl.agent.instances.capacity import shown
+from meshctl.agent.sizes import format_size
 from meshctl.cli.view.wrapping import hanging
 from meshctl.contract.maintenance import Move
 
@@ -27,7 +27,7 @@ def lines(moves: Sequence[Move], columns: int | None) -> Iterator[str]:
 
 
 def _what(move: Move) -> str:
-    return move.what if move.size is None else f"{move.what} ({shown(move.size)})"
+    return move.what if move.size is None else f"{move.what} ({format_size(move.size)})"
 
 
 def _why(move: Move) -> str:

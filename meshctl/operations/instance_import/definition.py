@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from meshctl.errors import UsageError
+from meshctl.topology.sizes import exact_size
 
 from .guest import BIOS, MIB, SECURE_BOOT, Guest
 
@@ -79,8 +80,8 @@ def instance_request(guest: Guest, choices: Choices, profile: Devices) -> dict[s
 
 
 def _size(count: int) -> str:
-    mebibytes = -(-count // MIB)
-    return f"{mebibytes}MiB" if mebibytes % 1024 else f"{mebibytes // 1024}GiB"
+    """Round a number of bytes up to whole MiB, and write it with a unit."""
+    return exact_size(-(-count // MIB) * MIB)
 
 
 def _config(guest: Guest, choices: Choices) -> dict[str, str]:

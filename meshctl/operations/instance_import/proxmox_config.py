@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from meshctl.topology.instances import FIRST_PRIORITY
+from meshctl.topology.sizes import bytes_of
 
 from .guest import Nic, SourceError, number
 from .notes import Setting
@@ -75,7 +76,7 @@ def disk_size(text: str) -> int:
     """Convert a size such as `8G` to bytes."""
     if not (match := re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?)([KMGT]?)", text)):
         raise SourceError(f"the backup has an invalid disk size: {text!r}")
-    return int(float(match[1]) * (1 << 10 * ("", *"KMGT").index(match[2])))
+    return bytes_of(f"{text}iB" if match[2] else text)
 
 
 def instance_options(config: Mapping[str, str]) -> Iterator[Setting]:

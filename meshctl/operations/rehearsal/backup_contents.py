@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from meshctl.agent.instances.capacity import GIB, MIB, limit_in_bytes, shown
+from meshctl.agent.instances.capacity import GIB, MIB, limit_in_bytes
 from meshctl.agent.instances.inventory import VM_MEMORY
+from meshctl.agent.sizes import format_size
 from meshctl.backup.archives import streams
 from meshctl.backup.archives.archive import Contents
 from meshctl.backup.archives.offsite import Location
@@ -87,7 +88,10 @@ def check_fit(topology: Topology, instances: Resources, free: Resources) -> None
     )
     for what, needed, available in (("memory", memory, free.memory), (f"space in {LABS}", disk, free.disk)):
         if needed > available:
-            message = f"the twin needs at least {shown(needed)} of {what}, but only {shown(available)} are available"
+            message = (
+                f"the twin needs at least {format_size(needed)} of {what}, "
+                f"but only {format_size(available)} are available"
+            )
             raise DoesNotFitError(message, advice=advice)
 
 

@@ -5,7 +5,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from meshctl.agent.instances.capacity import GIB, shown
+from meshctl.agent.instances.capacity import GIB
+from meshctl.agent.sizes import format_size
 from meshctl.backup.envelope import DamagedError
 from meshctl.lab import capabilities, plan, running
 from meshctl.lab.releases import BACKPORTS, RELEASES
@@ -78,7 +79,7 @@ async def _blueprint(stage: Stage, original: Original, request: Request) -> Blue
     if request.backup:
         with stage.phase("check the backup", failure=DamagedError) as phase:
             selection = await select_contents(request.backup, original.topology.cluster, free, stage.progress)
-            phase.summary = f"intact, with {shown(selection.needs.disk)} to restore"
+            phase.summary = f"intact, with {format_size(selection.needs.disk)} to restore"
             left_out += selection.differences
     lacking, source = await capabilities.missing_modules(), original.topology.source
     current = twin_topology(original.text, source, lacking, instances=not selection)

@@ -10,6 +10,7 @@ from meshctl.host.base import Host
 from meshctl.services.apt import CHANGE, LISTS, Change, Offer, installed
 from meshctl.services.apt.sources import Archive, Switched
 from meshctl.services.parsing import parse_output, parser
+from meshctl.topology.sizes import bytes_of
 
 _DIRECTORY = Path(__file__).parent
 _QUERY = LISTS + (_DIRECTORY / "release.sh").read_bytes()
@@ -25,7 +26,6 @@ The timeout is long because killing dpkg does more harm than waiting for a slow 
 """
 
 _PLANNED = re.compile(r" +(\S+) \((\S+)(?: => (\S+))?\)")
-_UNITS = {"B": 1, "kB": 10**3, "MB": 10**6, "GB": 10**9}
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,4 +194,4 @@ def _planned_changes(lines: Sequence[str]) -> Iterator[tuple[str, str, str, str]
 
 def _bytes(pattern: str, text: str) -> int:
     found = re.search(pattern, text)
-    return int(float(found[1].replace(",", "")) * _UNITS[found[2]]) if found else 0
+    return bytes_of(found[1].replace(",", "") + found[2]) if found else 0

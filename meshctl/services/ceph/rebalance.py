@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from meshctl.agent.sizes import format_size
 from meshctl.host.base import Host
 from meshctl.topology import Node
 
@@ -41,16 +42,7 @@ def describe_estimate(size: int, to: Receivers) -> str:
     >>> describe_estimate(300 << 30, Receivers(("hdd", "hdd", "hdd"), 3))
     'up to 300.0 GiB to copy, about 24 min'
     """
-    return f"up to {amount(size)} to copy, about {max(1, round(size / to.rate / 60))} min"
-
-
-def amount(size: int) -> str:
-    """Format a number of bytes as MiB or GiB.
-
-    >>> amount(5 << 20), amount(3 << 29)
-    ('5 MiB', '1.5 GiB')
-    """
-    return f"{size / 2**30:.1f} GiB" if size >= 1 << 30 else f"{-(-size // 2**20)} MiB"
+    return f"up to {format_size(size)} to copy, about {max(1, round(size / to.rate / 60))} min"
 
 
 async def link_rate(node: Node, host: Host) -> float:

@@ -17,16 +17,3 @@ async def stored(host: Host) -> dict[str, int]:
 def stored_bytes(output: str) -> dict[str, int]:
     """Return the bytes stored in each pool from the output of `ceph df`."""
     return {str(pool["name"]): int(pool["stats"]["stored"]) for pool in json.loads(output)["pools"]}
-
-
-def size(count: float) -> str:
-    """Format a number of bytes with a suitable binary unit.
-
-    >>> size(0), size(3 << 19), size(5 << 40)
-    ('0 KiB', '1.5 MiB', '5 TiB')
-    """
-    unit = "KiB"
-    for larger in ("MiB", "GiB", "TiB"):
-        if count >= 1 << 20:
-            count, unit = count / 1024, larger
-    return f"{round(count / 1024, 1):g} {unit}"

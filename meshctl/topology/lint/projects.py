@@ -7,7 +7,8 @@ from meshctl.topology.instances import entries
 from meshctl.topology.lint.rules import Hit, Severity, rule
 from meshctl.topology.model import Topology
 from meshctl.topology.positions import Path as YamlPath
-from meshctl.topology.projects import CertificateSection, ProjectSection, UserSection, bytes_of
+from meshctl.topology.projects import CertificateSection, ProjectSection, UserSection
+from meshctl.topology.sizes import bytes_of
 
 PROJECTS: YamlPath = ("incus", "projects")
 CERTIFICATES: YamlPath = ("incus", "certificates")

@@ -26,7 +26,7 @@ def host() -> CephHost:
 async def test_changed_with_what_moves(host: CephHost) -> None:
     await set_classes(host, {0: "nvme", 1: "ssd"}, SEEN, THERE)
     assert host.world.classes == {0: "nvme", 1: "ssd", 2: "hdd"}
-    assert host.reasons == ["osd.0 gets the class nvme instead of hdd (up to 90.0 GiB to copy, about 21 min)"]
+    assert host.reasons == ["osd.0 gets the class nvme instead of hdd (up to 90 GiB to copy, about 21 min)"]
     host.forget()
     await set_classes(host, {0: "nvme", 1: "ssd"}, host.world.classes, THERE)
     assert host.ran == []
@@ -37,7 +37,7 @@ async def test_what_its_new_class_has_comes_to_it(host: CephHost) -> None:
     host.world.rules["ssd_host"] = rule(2, "default~ssd", "host")
     host.world.stored["ssd"] = 60 << 30
     await set_classes(host, {0: "ssd"}, SEEN, THERE)
-    assert host.reasons == ["osd.0 gets the class ssd instead of hdd (up to 150.0 GiB to copy, about 36 min)"]
+    assert host.reasons == ["osd.0 gets the class ssd instead of hdd (up to 150 GiB to copy, about 36 min)"]
 
 
 async def test_refused_while_a_pool_would_have_no_disk(host: CephHost) -> None:

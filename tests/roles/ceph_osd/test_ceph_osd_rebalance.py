@@ -72,7 +72,7 @@ async def test_an_added_disk(hosts, larger):
     hosts[0].world.stored["incus"] = 600 * GIB
     await bootstrap(larger, hosts)
     (reason,) = [one for host in hosts for one in host.reasons if "/dev/sdc" in one]
-    assert reason.endswith("has no OSD; then Ceph moves data to it: up to 300.0 GiB to copy, about 72 min")
+    assert reason.endswith("has no OSD; then Ceph moves data to it: up to 300 GiB to copy, about 72 min")
 
 
 async def test_without_data_there_is_nothing_to_say(hosts, larger):

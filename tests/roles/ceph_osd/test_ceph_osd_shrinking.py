@@ -29,6 +29,6 @@ def test_a_disk_that_is_down_takes_no_copies():
 def test_with_a_copy_on_every_host_the_data_must_fit_on_the_same_host():
     used = {0: (90 * GIB, 1000 * GIB), 1: (90 * GIB, 1000 * GIB), 2: (45 * GIB, 100 * GIB), 3: (45 * GIB, 100 * GIB)}
     assert list(capacity_blockers("node3", HOMES, STAYING, used, 3)) == [
-        "90.0 GiB would have to fit into 85.0 GiB on node3"
+        "90 GiB would have to fit into 85 GiB on node3"
     ]
     assert list(capacity_blockers("node3", HOMES, STAYING, used, 2)) == []

@@ -53,7 +53,7 @@ async def test_a_pool_moves_to_another_class_and_says_how_much_that_is(host: Cep
     await bootstrap(mesh(POOLS.replace("hdd: {class: hdd, min_size: 1}", "hdd: {class: ssd, min_size: 1}")), host)
     (reason,) = host.reasons
     assert reason == (
-        "pool 'hdd' gets disks of class ssd instead of disks of class hdd (up to 900.0 GiB to copy, about 9 min)"
+        "pool 'hdd' gets disks of class ssd instead of disks of class hdd (up to 900 GiB to copy, about 9 min)"
     )
     assert [command["prefix"] for command in host.world.told] == ["osd pool set"]
 

@@ -70,7 +70,7 @@ async def test_an_unknown_name_is_a_usage_error(select):
 
 @pytest.mark.parametrize(
     ("needs", "message"),
-    [(Resources(4 * GIB, GIB), "8.5 GiB of memory"), (Resources(GIB, 4 * GIB), "21.0 GiB of space")],
+    [(Resources(4 * GIB, GIB), "8.5 GiB of memory"), (Resources(GIB, 4 * GIB), "21 GiB of space")],
 )
 def test_instances_that_do_not_fit_are_refused(needs, message):
     check_fit(golden.topology("triangle"), Resources(GIB, GIB), FREE)

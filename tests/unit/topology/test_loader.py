@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from meshctl.topology import Topology, TopologyError, load, loads, read, warnings
 from meshctl.topology.document import Document
-from meshctl.topology.projects import bytes_of
 from meshctl.topology.resolve import resolve
 from meshctl.topology.settings import Settings
+from meshctl.topology.sizes import bytes_of
 
 TOPOLOGIES = Path(__file__).parents[3] / "topologies"
 TRIANGLE = (TOPOLOGIES / "triangle.yaml").read_text()
