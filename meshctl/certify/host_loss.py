@@ -51,8 +51,8 @@ async def forecast(cluster: Cluster) -> list[Move]:
 async def _fault(cluster: Cluster) -> str:
     quiet = Cluster(cluster.topology, cluster.hosts, cluster.state)  # The checks would repeat their notes.
     examined = await examine(quiet, patience=cluster.topology.timeouts.stretched(_ANSWERS))
-    layers = {name: report for name, report in examined.conditions.items() if name != SAFEGUARDS}
-    if replace(examined, conditions=layers).state is not State.HEALTHY:
+    reports = {name: report for name, report in examined.conditions.items() if name != SAFEGUARDS}
+    if replace(examined, conditions=reports).state is not State.HEALTHY:
         return examined.headline
     reasons = ((node, reason) for node in cluster.topology.nodes for reason in may_fail(examined.facts, node.name))
     return next((f"the cluster needs {node.name}: {reason}" for node, reason in reasons), "")

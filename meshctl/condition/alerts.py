@@ -20,8 +20,8 @@ from meshctl.engine.discovery import all_needs, discover
 LOGIN_ADVICE = (
     "If the host runs, check `systemctl status meshctl-ssh.socket` on it, and run `meshctl bootstrap TOPOLOGY`."
 )
-_DAEMON_LAYERS = ("frr", "ovn", "incus")
-"""The layers whose alert is `daemon-silent` if they are broken on a host, unless their report has other alerts."""
+_DAEMON_ROLES = ("frr", "ovn", "incus")
+"""The roles whose alert is `daemon-silent` if they are broken on a host, unless their report has other alerts."""
 
 
 class ExaminedAlert(BaseModel, frozen=True):
@@ -30,6 +30,7 @@ class ExaminedAlert(BaseModel, frozen=True):
     name: str
     labels: dict[str, str]
     layer: str
+    """The name of the role. The published file and the alerts' labels call it a layer."""
     evidence: str
     fix: str
     sightings: int
@@ -56,25 +57,25 @@ def examined_alerts(found: Examination, previous: Sequence[ExaminedAlert] = ()) 
 
 def _sightings(found: Examination) -> Iterator[tuple[ExaminedAlert, bool]]:
     """Yield the alert of each fault, and whether it may begin. That of a mere consequence may only go on."""
-    for layer, condition in found.conditions.items():
-        for alert in _own_alerts(layer, condition):
+    for role, condition in found.conditions.items():
+        for alert in _own_alerts(role, condition):
             yield alert, True
     for name, error in found.unreachable.items():
         yield _failed_check("ssh", name, error.message, LOGIN_ADVICE), True
-    unhealthy = {layer: report for layer, report in found.conditions.items() if report.state is not State.HEALTHY}
+    unhealthy = {role: report for role, report in found.conditions.items() if report.state is not State.HEALTHY}
     causes, consequences = problems_by_cause(replace(found, conditions=unhealthy))
     for problems, is_cause in ((causes, True), (consequences, False)):
-        for layer, problem in problems:
-            if not problem.alerts and not _is_health_check_of_ceph(layer, unhealthy[layer]):
+        for role, problem in problems:
+            if not problem.alerts and not _is_health_check_of_ceph(role, unhealthy[role]):
                 host = problem.host or found.topology.cluster
-                yield _failed_check(layer, host, _evidence(problem), problem.advice), is_cause
-    for layer, condition in unhealthy.items():
+                yield _failed_check(role, host, _evidence(problem), problem.advice), is_cause
+    for role, condition in unhealthy.items():
         if _is_broken_without_fault(condition):
-            yield _failed_check(layer, found.topology.cluster, condition.detail, ""), not causes
+            yield _failed_check(role, found.topology.cluster, condition.detail, ""), not causes
 
 
-def _own_alerts(layer: str, condition: Condition) -> Iterator[ExaminedAlert]:
-    """Yield the alerts that a layer names, with the most precise description of a fault first.
+def _own_alerts(role: str, condition: Condition) -> Iterator[ExaminedAlert]:
+    """Yield the alerts that a role names, with the most precise description of a fault first.
 
     A finding that names no alert raises the one with the name of its issue, unless it is only a note.
     """
@@ -83,20 +84,20 @@ def _own_alerts(layer: str, condition: Condition) -> Iterator[ExaminedAlert]:
         if not alerts and not finding.advisory:
             alerts = (Alert(finding.issue, {"issue": finding.issue, "host": finding.host}),)
         for alert in alerts:
-            yield _first_sighting(alert, layer, finding.evidence, finding.fix)
+            yield _first_sighting(alert, role, finding.evidence, finding.fix)
     for problem in condition.problems:
         for alert in problem.alerts:
-            yield _first_sighting(alert, layer, _evidence(problem), problem.advice)
-    for alert in condition.alerts or _silent_daemons(layer, condition):
-        yield _first_sighting(alert, layer, *_diagnosis(condition, alert.labels.get("host", "")))
+            yield _first_sighting(alert, role, _evidence(problem), problem.advice)
+    for alert in condition.alerts or _silent_daemons(role, condition):
+        yield _first_sighting(alert, role, *_diagnosis(condition, alert.labels.get("host", "")))
 
 
-def _silent_daemons(layer: str, condition: Condition) -> tuple[Alert, ...]:
-    return silence_alerts(layer, condition.nodes) if layer in _DAEMON_LAYERS else ()
+def _silent_daemons(role: str, condition: Condition) -> tuple[Alert, ...]:
+    return silence_alerts(role, condition.nodes) if role in _DAEMON_ROLES else ()
 
 
 def _diagnosis(condition: Condition, host: str) -> tuple[str, str]:
-    """Return the evidence and the advice that a report has for a silent daemon, or else for the host or the layer."""
+    """Return the evidence and the advice that a report has for a silent daemon, or else for the host or the role."""
     for problem in condition.problems:
         if problem.unit and problem.host == host:
             return _evidence(problem), problem.advice
@@ -104,24 +105,24 @@ def _diagnosis(condition: Condition, host: str) -> tuple[str, str]:
     return part.detail if part and part.detail else condition.detail, ""
 
 
-def _is_health_check_of_ceph(layer: str, condition: Condition) -> bool:
-    """Return whether the layer's problems are Ceph's own checks. Those without an alert need none."""
-    return layer == "ceph_health" and not condition.unknown
+def _is_health_check_of_ceph(role: str, condition: Condition) -> bool:
+    """Return whether the role's problems are Ceph's own checks. Those without an alert need none."""
+    return role == "ceph_health" and not condition.unknown
 
 
 def _is_broken_without_fault(condition: Condition) -> bool:
-    """Return whether a layer's state is unknown although its report blames neither a fault nor a host."""
+    """Return whether a role's state is unknown although its report blames neither a fault nor a host."""
     is_explained = bool(condition.problems or condition.alerts or condition.nodes)
     return condition.state is State.BROKEN and bool(condition.unknown) and not is_explained
 
 
-def _failed_check(layer: str, host: str, evidence: str, fix: str) -> ExaminedAlert:
-    return _first_sighting(Alert("check-failed", {"layer": layer, "host": host}), layer, evidence, fix)
+def _failed_check(role: str, host: str, evidence: str, fix: str) -> ExaminedAlert:
+    return _first_sighting(Alert("check-failed", {"layer": role, "host": host}), role, evidence, fix)
 
 
-def _first_sighting(alert: Alert, layer: str, evidence: str, fix: str) -> ExaminedAlert:
+def _first_sighting(alert: Alert, role: str, evidence: str, fix: str) -> ExaminedAlert:
     labels = dict(alert.labels)
-    return ExaminedAlert(name=alert.name, labels=labels, layer=layer, evidence=evidence, fix=fix, sightings=1)
+    return ExaminedAlert(name=alert.name, labels=labels, layer=role, evidence=evidence, fix=fix, sightings=1)
 
 
 def _evidence(problem: Problem) -> str:
@@ -137,7 +138,7 @@ def _was_checked(found: Examination, alert: ExaminedAlert) -> bool:
     roles = discover()
     needs = all_needs(alert.layer, roles) if alert.layer in roles else frozenset()
     lower_states = {found.conditions[name].state for name in needs & found.conditions.keys() if roles[name].carries}
-    if (report := found.conditions.get(alert.layer)) is None:  # The layer's gate has passed, or was skipped.
+    if (report := found.conditions.get(alert.layer)) is None:  # The role's gate has passed, or was skipped.
         return lower_states <= {State.HEALTHY}
     is_silent_on_host = host in report.nodes and report.nodes[host].state is State.BROKEN
     return not (report.unknown or late_hosts(report.nodes) or is_silent_on_host or State.BROKEN in lower_states)

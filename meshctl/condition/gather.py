@@ -1,4 +1,4 @@
-"""Concurrent health checks of all cluster layers. The checks are read-only and take no lock."""
+"""Concurrent health checks of all roles. The checks are read-only and take no lock."""
 
 import asyncio
 import math
@@ -8,9 +8,9 @@ from dataclasses import dataclass, field, replace
 
 from meshctl.condition.causes import add_causes
 from meshctl.condition.hosts import AbsentHost, ImpatientHost, with_deadline
-from meshctl.condition.layers import Ability, check_layers
 from meshctl.condition.management import management_condition
 from meshctl.condition.margin import Facts, collect_facts
+from meshctl.condition.role_checks import Ability, check_roles
 from meshctl.condition.safeguards import SAFEGUARD_ISSUES, safeguards_condition
 from meshctl.contract.activity import Activity, Fact
 from meshctl.contract.cluster import Cluster
@@ -39,7 +39,7 @@ from meshctl.host.views import RememberingHost
 from meshctl.topology import Topology
 
 PATIENCE = 5.0
-"""The timeout in seconds for all queries of one layer together. Only a hung daemon takes more than a second."""
+"""The timeout in seconds for all queries of one role together. Only a hung daemon takes more than a second."""
 
 _CAUSES_SHARE = 0.5
 """The share of the patience that the look at silent daemons may take, after all checks have ended."""
@@ -60,16 +60,16 @@ ORDER = (
     "pki",
     "system",
 )
-"""The display order of the layers, starting with the cables. Unlisted layers come last."""
+"""The display order of the roles, starting with the cables. Unlisted roles come last."""
 
 
 @dataclass(frozen=True, slots=True)
 class Examination:
-    """The result of checking the health of all hosts and layers."""
+    """The result of checking the health of all hosts and roles."""
 
     topology: Topology
     conditions: Mapping[str, Condition]
-    """The health report of each layer, from the lowest layer to the highest."""
+    """The health report of each role, from the lowest role to the highest."""
     unreachable: Mapping[str, HostError] = field(default_factory=dict)
     locks: Mapping[str, Shown] = field(default_factory=dict)
     """The locks that active runs hold, keyed by host name."""
@@ -90,7 +90,7 @@ class Examination:
 
     @property
     def state(self) -> State:
-        """The worst state of all layers. An unreachable host or a known issue makes the cluster at least degraded."""
+        """The worst state of all roles. An unreachable host or a known issue makes the cluster at least degraded."""
         away = State.DEGRADED if self.unreachable else State.HEALTHY
         return worst(away, *(condition.state for condition in self.conditions.values()), *self._found())
 
@@ -113,13 +113,13 @@ class Examination:
 
     @property
     def timed_out(self) -> tuple[str, ...]:
-        """The layers that count as broken only because their queries timed out."""
-        return tuple(layer for layer, one in self.conditions.items() if _timed_out(one))
+        """The roles that count as broken only because their queries timed out."""
+        return tuple(role for role, one in self.conditions.items() if _timed_out(one))
 
-    def verdict(self, layer: str | None = None) -> str:
-        """Return the state of a layer or of the cluster, or "unknown" if it counts as broken only due to timeouts."""
-        if layer is not None:
-            return UNKNOWN if layer in self.timed_out else self.conditions[layer].state
+    def verdict(self, role: str | None = None) -> str:
+        """Return the state of a role or of the cluster, or "unknown" if it counts as broken only due to timeouts."""
+        if role is not None:
+            return UNKNOWN if role in self.timed_out else self.conditions[role].state
         verdicts = {self.verdict(name) for name in self.conditions}
         return UNKNOWN if UNKNOWN in verdicts and State.BROKEN not in verdicts else self.state
 
@@ -146,7 +146,7 @@ class Examination:
 
     @property
     def entrance(self) -> Entrance | None:
-        """The endpoints to which remote clients connect, or None if no layer reports them."""
+        """The endpoints to which remote clients connect, or None if no role reports them."""
         return next((one.entrance for one in self.conditions.values() if one.entrance), None)
 
     @property
@@ -174,9 +174,9 @@ async def examine(
     patience: float = PATIENCE,
     activity: bool = False,
 ) -> Examination:
-    """Check the health of all hosts and layers. `cluster.hosts` may omit unreachable hosts.
+    """Check the health of all hosts and roles. `cluster.hosts` may omit unreachable hosts.
 
-    Queries are deduplicated and batched for each host, and each layer has `patience` seconds. Failures of hosts or
+    Queries are deduplicated and batched for each host, and each role has `patience` seconds. Failures of hosts or
     daemons are reported in the result and never raised.
     """
     began, away = time.monotonic(), dict(unreachable or {})
@@ -193,7 +193,7 @@ async def examine(
         slow, locks, found, (facts, unread) = await asyncio.gather(
             overload(view.hosts),
             view.each(lambda _node, host: answer_or_error(look_at_lock(host))),
-            check_layers(cached, abilities(), _gated_roles(), patience),
+            check_roles(cached, abilities(), _gated_roles(), patience),
             _read_activity(view, activities() if activity else ()),
         )
         found = await add_causes(with_deadline(cached, {}, _CAUSES_SHARE * patience), found)
@@ -221,7 +221,7 @@ async def _read_activity(cluster: Cluster, asked: Sequence[Activity]) -> tuple[t
 
 
 def abilities() -> dict[str, Ability]:
-    """Return the status function of each role that has one, keyed by role name, lowest layer first."""
+    """Return the status function of each role that has one, keyed by role name, lowest role first."""
     return {name: status.condition for name, status in _statuses()}
 
 

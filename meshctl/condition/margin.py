@@ -30,7 +30,7 @@ class Facts:
     quorums: tuple[Quorum, ...] = ()
     placement: tuple[PlacementGroup, ...] = ()
     unknown: Mapping[str, str] = field(default_factory=dict)
-    """The layers whose fault tolerance is unknown, each with the reason."""
+    """The roles whose fault tolerance is unknown, each with the reason."""
     lacks: tuple[Callable[[Collection[str]], str], ...] = ()
     """Functions that describe the memory shortage that a failure of the given hosts would cause."""
     uplinks: frozenset[str] = frozenset()
@@ -38,11 +38,11 @@ class Facts:
     successors: tuple[Callable[[Collection[str]], Collection[str]], ...] = ()
     """Functions that return the hosts that might have to start the instances of the given hosts."""
     unready: Mapping[str, str] = field(default_factory=dict)
-    """The hosts on which an instance would not start or work, each with the lowest layer that has such a problem."""
+    """The hosts on which an instance would not start or work, each with the lowest role that has such a problem."""
     late: frozenset[str] = frozenset()
-    """The hosts whose reply for a layer did not arrive in time. They count as lost for that layer."""
+    """The hosts whose reply for a role did not arrive in time. They count as lost for that role."""
     unchecked: frozenset[str] = frozenset()
-    """The late hosts of the layers whose state is unknown. Nothing may rely on them, but they may be drained."""
+    """The late hosts of the roles whose state is unknown. Nothing may rely on them, but they may be drained."""
     unreliable: Mapping[str, str] = field(default_factory=dict)
     """The hosts whose copies and votes do not count, each with its faulty part."""
 
@@ -52,7 +52,7 @@ class Reason:
     """A reason why the cluster cannot tolerate the failure of a host or cable."""
 
     about: str
-    """The affected component: a quorum, "Ceph's data", "the mesh", "memory", "instances", "the uplink" or a layer."""
+    """The affected component: a quorum, "Ceph's data", "the mesh", "memory", "instances", "the uplink" or a role."""
     text: str
 
     def __str__(self) -> str:
@@ -68,13 +68,13 @@ def collect_facts(topology: Topology, up: Collection[str], conditions: Mapping[s
         frozenset(host for condition in conditions.values() for host in condition.closed),
         tuple(quorum for condition in conditions.values() for quorum in condition.quorums),
         tuple(group for condition in conditions.values() for group in condition.placement),
-        {layer: condition.unknown for layer, condition in conditions.items() if condition.unknown},
+        {role: condition.unknown for role, condition in conditions.items() if condition.unknown},
         tuple(condition.lacks for condition in conditions.values() if condition.lacks),
         frozenset(host for condition in conditions.values() for host in condition.uplinks),
         tuple(condition.successors for condition in conditions.values() if condition.successors),
         {
-            problem.host: layer
-            for layer, condition in reversed(list(conditions.items()))
+            problem.host: role
+            for role, condition in reversed(list(conditions.items()))
             for problem in condition.problems
             if problem.blocks_starts
         },
@@ -94,7 +94,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
     """
     gone = frozenset(nodes)
     reasons = [
-        *(Reason(layer, f"fault tolerance is unknown: {why}") for layer, why in facts.unknown.items()),
+        *(Reason(role, f"fault tolerance is unknown: {why}") for role, why in facts.unknown.items()),
         *(reason for quorum in facts.quorums if (reason := _quorum(quorum, gone))),
         *_placement(facts.placement, gone),
         *_unreliable_survivors(facts, gone),

@@ -48,8 +48,8 @@ def samples(found: Examination, now: datetime) -> list[Sample]:
 def _health(found: Examination) -> Iterator[Sample]:
     level = list(State).index
     yield Sample("meshctl_state", level(found.state))
-    for name, layer in found.conditions.items():
-        yield Sample("meshctl_layer_state", level(layer.state), {"layer": name})
+    for name, report in found.conditions.items():
+        yield Sample("meshctl_layer_state", level(report.state), {"layer": name})
     # Omit the evidence. Its numbers change with every check, and each change would create a new time series.
     for issue, host, fix in dict.fromkeys((one.issue, one.host, one.fix) for one in found.findings):
         yield Sample("meshctl_issue", 1, {"issue": issue, "host": host, "fix": fix})

@@ -100,7 +100,7 @@ def _policy(style: str, script: str, *, is_served: bool) -> str:
 def _state(found: Examination, host: str) -> State:
     if host in found.unreachable:
         return State.BROKEN
-    parts = (layer.nodes[host].state for layer in found.conditions.values() if host in layer.nodes)
+    parts = (report.nodes[host].state for report in found.conditions.values() if host in report.nodes)
     return worst(*parts, *(State.DEGRADED for finding in found.findings if finding.host == host))
 
 

@@ -50,11 +50,11 @@ def prognosis(found: Examination) -> Prognosis:
 
 
 def problems_by_cause(found: Examination) -> tuple[list[tuple[str, Problem]], list[tuple[str, Problem]]]:
-    """Split the problems into root causes (in the lowest unhealthy layers) and consequences (in dependent layers)."""
+    """Split the problems into root causes (in the lowest unhealthy roles) and consequences (in dependent roles)."""
     others = list(problems(found))
     if any(finding.root_cause for finding in found.findings):
         return [], others
-    lowest = roots({layer for layer, _ in others}, discover())
+    lowest = roots({role for role, _ in others}, discover())
     return [one for one in others if one[0] in lowest], [one for one in others if one[0] not in lowest]
 
 
@@ -67,16 +67,16 @@ def merge_advisories(advisories: Iterable[Finding]) -> list[Finding]:
 
 
 def problems(found: Examination) -> Iterator[tuple[str, Problem]]:
-    """Yield each distinct problem with its layer, omitting problems about unreachable hosts."""
+    """Yield each distinct problem with its role, omitting problems about unreachable hosts."""
     reported = set()
-    for layer, condition in found.conditions.items():
-        for problem in (*condition.problems, *_unexplained_problems(layer, condition)):
+    for role, condition in found.conditions.items():
+        for problem in (*condition.problems, *_unexplained_problems(role, condition)):
             about_absent = any(re.search(rf"\b{name}\b", problem.what) for name in found.unreachable)
             # Several hosts can report one fault, but each silent daemon is a fault of its own host.
             fault = (problem.what, problem.seen, problem.host if problem.cause else "")
             if not about_absent and fault not in reported:
                 reported.add(fault)
-                yield layer, problem
+                yield role, problem
 
 
 def _unexplained_problems(role: str, condition: Condition) -> Iterator[Problem]:

@@ -24,7 +24,7 @@ from meshctl.topology import Topology
 
 
 class Fault(BaseModel, frozen=True):
-    """A reason why `doctor` does not call the cluster healthy. It has either an `issue` or the `layer` of a check."""
+    """A reason why `doctor` does not call the cluster healthy. It has an `issue`, or a role's name in `layer`."""
 
     issue: str = ""
     layer: str = ""
@@ -83,7 +83,7 @@ class Published(BaseModel, frozen=True):
             verdict=found.verdict(),
             faults=tuple(faults(found)),
             margin=prognosis(found),
-            layers={name: _without_margin_inputs(layer) for name, layer in found.conditions.items()},
+            layers={name: _without_margin_inputs(report) for name, report in found.conditions.items()},
             unreachable={
                 name: Absence(message=error.message, advice=error.advice) for name, error in found.unreachable.items()
             },
@@ -111,18 +111,18 @@ class Published(BaseModel, frozen=True):
         return page(self.examination(topology), self.time, self.timeline, self.margin)
 
 
-def _without_margin_inputs(layer: Condition) -> Condition:
+def _without_margin_inputs(report: Condition) -> Condition:
     """Drop the functions and the long list of placement groups, which serve only to calculate the margin."""
-    return replace(layer, placement=(), lacks=None, successors=None)
+    return replace(report, placement=(), lacks=None, successors=None)
 
 
 def faults(found: Examination) -> Iterator[Fault]:
-    """Yield the unreachable hosts, the known issues, and the failed checks that no lower layer explains."""
+    """Yield the unreachable hosts, the known issues, and the failed checks that no lower role explains."""
     for name, error in found.unreachable.items():
         yield Fault(layer="ssh", host=name, evidence=error.message, fix=LOGIN_ADVICE)
     for finding in found.findings:
         yield Fault(issue=finding.issue, host=finding.host, evidence=finding.evidence, fix=finding.fix)
     causes, _ = problems_by_cause(found)
-    for layer, problem in causes:
+    for role, problem in causes:
         evidence = f"{problem.what}: {problem.seen}" if problem.seen else problem.what
-        yield Fault(layer=layer, host=problem.host or found.topology.cluster, evidence=evidence, fix=problem.advice)
+        yield Fault(layer=role, host=problem.host or found.topology.cluster, evidence=evidence, fix=problem.advice)

@@ -66,8 +66,8 @@ class Overview:
         """Say whether the instances still fit if a host fails, or nothing if no other host could take them."""
         if short := [one.host for one in self._found.findings if one.issue == SHORT.name]:
             return Remark(f"The instances do not fit if {' or '.join(short)} fails.", is_warning=True)
-        layer = self._found.conditions.get("instances")
-        return Remark("The instances still fit if a host fails.") if layer and ENOUGH_MEMORY in layer.detail else None
+        report = self._found.conditions.get("instances")
+        return Remark("The instances still fit if a host fails.") if report and ENOUGH_MEMORY in report.detail else None
 
     def storage_remark(self) -> Remark | None:
         """Say when the storage will be full at the present rate."""

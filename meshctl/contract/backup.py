@@ -105,7 +105,7 @@ class Backup(Ability):
     module: ClassVar[str] = "backup"
 
     shared: Callable[[Host, Cluster], AsyncIterator[Piece]] | None = None
-    """Yield the layer's cluster-wide data, which can be read through any host."""
+    """Yield the role's cluster-wide data, which can be read through any host."""
     own: Callable[[Node, Host, Cluster], AsyncIterator[Piece]] | None = None
     """Yield the data that exists only on the given host."""
     standstill: Callable[[Cluster], AsyncIterator[Piece]] | None = None

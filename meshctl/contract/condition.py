@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 
 class State(StrEnum):
-    """The health of a cluster layer (such as Ceph), a host or the cluster."""
+    """The health of a role (such as Ceph), a host or the cluster."""
 
     HEALTHY = "healthy"
     DEGRADED = "degraded"
@@ -39,7 +39,7 @@ def worst(*states: State) -> State:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """The health of a cluster layer on one host. `detail` is empty if there is nothing to report."""
+    """The health of a role on one host. `detail` is empty if there is nothing to report."""
 
     state: State
     detail: str = ""
@@ -63,7 +63,7 @@ class Finding(RaisesAlerts):
     advisory: bool = False
     """Whether the issue is only informational, so that the cluster still counts as healthy."""
     root_cause: bool = False
-    """Whether the part makes other layers fail or wait. The finding then comes first, and their problems follow."""
+    """Whether the part makes other roles fail or wait. The finding then comes first, and their problems follow."""
     unit: str = ""
     """The systemd unit on `host` whose daemon does not run. meshctl then adds the reason to the evidence."""
 
@@ -122,7 +122,7 @@ class PlacementGroup:
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """The health report of one layer. `nodes` has an entry for every host, including unreachable hosts."""
+    """The health report of one role. `nodes` has an entry for every host, including unreachable hosts."""
 
     state: State
     detail: str
@@ -139,9 +139,9 @@ class Condition:
     problems: tuple[Problem, ...] = ()
     """The problems that the role's `verify` method would report, limited to those that the status check detects."""
     entrance: Entrance | None = None
-    """The endpoints to which remote clients connect, if this layer serves clients."""
+    """The endpoints to which remote clients connect, if this role serves clients."""
     unknown: str = ""
-    """The reason why the layer's fault tolerance is unknown, or an empty string if it is known."""
+    """The reason why the role's fault tolerance is unknown, or an empty string if it is known."""
     lacks: Callable[[Collection[str]], str] | None = None
     """Describe the memory shortage that a failure of the given hosts would cause, or return "" if there is none."""
     uplinks: frozenset[str] = frozenset()
@@ -157,7 +157,7 @@ class Condition:
     alerts: tuple[Alert, ...] = ()
     """The alerts for faults that only `detail` describes. Findings and problems have their own."""
     has_instances: bool = False
-    """Whether the layer has seen an instance of the owner or of a tenant."""
+    """Whether the role has seen an instance of the owner or of a tenant."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -167,9 +167,9 @@ class Status(Ability):
     module: ClassVar[str] = "status"
 
     condition: Callable[[Cluster], Awaitable[Condition | None]]
-    """Return the layer's health report, or None if the topology does not use the layer."""
+    """Return the role's health report, or None if the topology does not use the role."""
     known_issues: tuple[KnownIssue, ...] = ()
-    """All issues that the layer can detect, for the list that `meshctl doctor` prints."""
+    """All issues that the role can detect, for the list that `meshctl doctor` prints."""
     with_gate: bool = False
     """Whether the role's `verify` method runs in addition to `condition`, as it does for roles without a `Status`."""
 
@@ -217,7 +217,7 @@ def is_majority(hosts: Collection[str], voters: Collection[str]) -> bool:
 
 
 def no_answer(silent: Mapping[str, Part]) -> Condition:
-    """Return the health report for a layer whose state is unknown because queries failed on these hosts."""
+    """Return the health report for a role whose state is unknown because queries failed on these hosts."""
     reason = TOO_SLOW if late_hosts(silent) else "no host answers"
     return Condition(State.BROKEN, reason, nodes=silent, unknown=reason)
 

@@ -1,6 +1,6 @@
 """The optional interface through which a role drains a host before a reboot or shutdown and restores it later.
 
-Each cluster layer is drained before the layers that it depends on (Incus before Ceph, for example). The layers are
+Each role is drained before the roles that it depends on (Incus before Ceph, for example). The roles are
 restored in the opposite order.
 """
 
@@ -123,7 +123,7 @@ class Maintenance(Ability):
     The nodes in the first list are drained one at a time, and the nodes in the second list are restored.
     """
     shut_down: Callable[[Cluster], Awaitable[None]] | None = None
-    """Stop the layer's workloads before all hosts are powered off, so that they resume at the next boot.
+    """Stop the role's workloads before all hosts are powered off, so that they resume at the next boot.
 
     The cluster argument contains only the reachable hosts.
     """

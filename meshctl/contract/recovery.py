@@ -23,7 +23,7 @@ COPY_TIMEOUT = 1800.0
 
 
 class QuorumState(StrEnum):
-    """The state of a layer's quorum, as seen from the surviving host."""
+    """The state of a role's quorum, as seen from the surviving host."""
 
     STANDALONE = "standalone"
     """The surviving host is the only member, and the service works."""
@@ -52,7 +52,7 @@ class Recovery(Ability):
     module: ClassVar[str] = "recovery"
 
     quorum_status: Callable[[Node, Host, Cluster], Awaitable[QuorumStatus]]
-    """Return the state of the layer's quorum as seen from the surviving host, without changing anything."""
+    """Return the state of the role's quorum as seen from the surviving host, without changing anything."""
     recover: OnHost
     """Reconfigure the surviving host as the only member. This must also work after an interrupted attempt."""
     ports: Callable[[Topology], tuple[int, ...]] = _no_ports

@@ -75,7 +75,7 @@ class Upgrade(Ability):
     The version of the first package counts as the version of the whole service.
     """
     daemons: tuple[Daemons, ...]
-    """The layer's daemons, in the order in which they must be upgraded."""
+    """The role's daemons, in the order in which they must be upgraded."""
     unsupported: Callable[[str, str], str] = _supported
     """Explain why upstream does not support mixing an old and a new version, or return "" if it does.
 

@@ -10,7 +10,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.existing import Existing, Inventory, Omission, Path, together
 from meshctl.contract.role import Role
 from meshctl.discover.insert import with_keys
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.topology import Finding, Topology, TopologyError, loads
 from meshctl.topology.loader import dotted
 from meshctl.topology.positions import Positioned, parse
@@ -32,7 +32,7 @@ class Completed:
 
 async def read_inventory(cluster: Cluster, roles: Sequence[Role]) -> Inventory:
     """Query the cluster's services in parallel for settings that can be imported into the topology."""
-    return together(await asyncio.gather(*(one.offers.look(cluster) for one in layers(roles, Existing))))
+    return together(await asyncio.gather(*(one.offers.look(cluster) for one in providers(roles, Existing))))
 
 
 def with_changes(found: Inventory) -> Inventory:

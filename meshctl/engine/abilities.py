@@ -19,7 +19,7 @@ A = TypeVar("A", bound=Ability)
 
 
 @dataclass(frozen=True, slots=True)
-class Layer(Generic[A]):
+class Provider(Generic[A]):
     """A role together with its implementation of one optional feature, such as backup."""
 
     role: Role
@@ -32,9 +32,9 @@ class Layer(Generic[A]):
         return self.role.name
 
 
-def layers(roles: Sequence[Role], kind: type[A]) -> list[Layer[A]]:
+def providers(roles: Sequence[Role], kind: type[A]) -> list[Provider[A]]:
     """Return the roles that implement the optional interface `kind`, in dependency order."""
-    return [Layer(role, record, below) for role, record, below in _stacked(roles, kind) if record]
+    return [Provider(role, record, below) for role, record, below in _stacked(roles, kind) if record]
 
 
 def ordered(roles: Sequence[Role], kind: type[A]) -> list[tuple[Role, A | None]]:

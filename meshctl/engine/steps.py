@@ -37,15 +37,15 @@ def host_step(node: Node, name: str, work: OnHost, *, shown: str = "") -> Step:
     return Step(f"{name}@{node.name}", shown or name, Kind.APPLY, node.name, do=_bind_node(node, work))
 
 
-def layer_step(layer: str, ability: str, node: Node, work: OnHost, needs: Iterable[str] = ()) -> Step:
-    """Create a step in which the role named by `layer` acts on one host, with an ID such as `incus.drain@node1`.
+def role_step(role: str, ability: str, node: Node, work: OnHost, needs: Iterable[str] = ()) -> Step:
+    """Create a step in which the named role acts on one host, with an ID such as `incus.drain@node1`.
 
     `ability` is the name of the action. The step starts after the roles in `needs` have completed the same action. The
     step's display name combines the action and the role, as in "drain incus" or "remove from ovn".
     """
     own = ability.replace(" ", "-")
     before = tuple(f"{other}.{own}@{node.name}" for other in needs)
-    return replace(host_step(node, f"{layer}.{own}", work, shown=f"{ability} {layer}"), needs=before)
+    return replace(host_step(node, f"{role}.{own}", work, shown=f"{ability} {role}"), needs=before)
 
 
 def with_healing(step: Step, *instances: str) -> Step:
@@ -84,7 +84,7 @@ def apply(role: Role, node: Node, needs: tuple[str, ...] = ()) -> Step:
 
 def verify(role: Role, needs: tuple[str, ...] = ()) -> Step:
     """Create the step that runs a role's health check."""
-    # The short timeout is for layers that a limited run only depends on. A role without `apply`, such as preflight,
+    # The short timeout is for roles that a limited run only depends on. A role without `apply`, such as preflight,
     # keeps its full timeout, because it waits for outside events.
     timeouts = role.topology.timeouts
     unchanged = inf if type(role).apply is Role.apply else timeouts.stretched(UNCHANGED_GATE_TIMEOUT)

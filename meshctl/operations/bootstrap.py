@@ -74,9 +74,9 @@ class Bootstrap(Operation):
         return None
 
     async def run(self, session: Session) -> Report:
-        """Configure the cluster layers in dependency order, and wait for each layer to pass its health check."""
+        """Configure the roles in dependency order, and wait for each role to pass its health check."""
         plan = self._plan(session.cluster, session.roles)
-        if not session.cluster.lacks_hosts:  # The other layers have neither checked nor applied their edits.
+        if not session.cluster.lacks_hosts:  # The other roles have neither checked nor applied their edits.
             await self._edits.begin(session.cluster.leader)
         report = await Executor(plan, self._with_choices(session.cluster), session.emit).run()
         if self._is_whole(report):

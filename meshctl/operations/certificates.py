@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from meshctl.contract.certificates import Certificates
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Step
 from meshctl.engine.steps import apply, for_cluster, host_step, in_turn, prepare, verify, with_id_suffix
@@ -66,5 +66,5 @@ def replace_ca_steps(topology: Topology) -> list[Step]:
 
 def issuer(topology: Topology) -> Certificates:
     """Return the `Certificates` interface of the role that issues the cluster's certificates."""
-    (layer,) = layers(roles_of(topology), Certificates)
-    return layer.offers
+    (provider,) = providers(roles_of(topology), Certificates)
+    return provider.offers

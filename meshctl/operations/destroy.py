@@ -7,7 +7,7 @@ from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.contract.role import Problem, Role
-from meshctl.engine.abilities import layers, offered, ordered
+from meshctl.engine.abilities import offered, ordered, providers
 from meshctl.engine.events import Patience, Step
 from meshctl.engine.steps import gate, host_step, in_turn
 from meshctl.host.base import Files, Host
@@ -19,16 +19,16 @@ _UNITS = "/etc/systemd/system/*meshctl*"
 
 
 def destroy_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
-    """Return the steps that remove all cluster layers, such as Incus and Ceph, in reverse dependency order.
+    """Return the steps that remove all roles, such as Incus and Ceph, in reverse dependency order.
 
-    Each layer is removed from all hosts before the removal of the next layer starts.
+    Each role is removed from all hosts before the removal of the next role starts.
     """
     left = []
     for role, removal in reversed(ordered(roles, Removal)):
         if removal and removal.stop_users:
             left.append([host_step(node, f"{role.name}.stop", removal.stop_users, shown=role.name) for node in nodes])
         if removal or any(role.render(node) for node in nodes):
-            remove = remove_layer_action(role, removal)
+            remove = remove_role_action(role, removal)
             left.append([host_step(node, f"{role.name}.remove", remove, shown=role.name) for node in nodes])
     last = Patience(roles[0].topology.timeouts.of_gate)
     return in_turn(
@@ -36,7 +36,7 @@ def destroy_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
     )
 
 
-def remove_layer_action(role: Role, removal: Removal | None) -> OnHost:
+def remove_role_action(role: Role, removal: Removal | None) -> OnHost:
     """Return the action that runs a role's cleanup on a host and then removes the role's configuration files."""
 
     async def remove(node: Node, host: Host, cluster: Cluster) -> None:
@@ -95,7 +95,7 @@ async def holdings(roles: Sequence[Role], cluster: Cluster) -> Mapping[str, list
     Resources are listed in the order of their removal, followed by configuration files. Raises RefusedError if a
     resource on a host does not belong to this cluster.
     """
-    removals = [layer.offers for layer in reversed(layers(roles, Removal))]
+    removals = [provider.offers for provider in reversed(providers(roles, Removal))]
     defaults = frozenset(path for removal in removals for path in removal.defaults())
 
     async def on_host(node: Node, host: Host) -> list[str]:

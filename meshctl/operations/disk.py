@@ -8,9 +8,9 @@ from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.replacement import Place, Replacement
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import Layer, layers
+from meshctl.engine.abilities import Provider, providers
 from meshctl.engine.events import Report, Step
-from meshctl.engine.steps import layer_step
+from meshctl.engine.steps import role_step
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.operations.membership import check_new_host, rebuild_steps
@@ -84,17 +84,19 @@ class ReplaceDisk(Operation):
 
 def retire_steps(roles: Sequence[Role], node: Node, disk: Disk) -> list[Step]:
     """Return the steps that take the old disk out of service in every role that uses it."""
-    return [layer_step(one.name, "retire from", node, _retire_action(disk, one)) for one in layers(roles, Replacement)]
+    return [
+        role_step(one.name, "retire from", node, _retire_action(disk, one)) for one in providers(roles, Replacement)
+    ]
 
 
 async def disk_state(roles: Sequence[Role], node: Node, disk: Disk, cluster: Cluster) -> Place:
     """Query and return the current state of a disk and its OSDs."""
-    (layer,) = layers(roles, Replacement)
-    return await layer.offers.place(node, disk, cluster.host(node), cluster)
+    (provider,) = providers(roles, Replacement)
+    return await provider.offers.place(node, disk, cluster.host(node), cluster)
 
 
-def _retire_action(disk: Disk, layer: Layer[Replacement]) -> OnHost:
+def _retire_action(disk: Disk, provider: Provider[Replacement]) -> OnHost:
     async def retire(node: Node, host: Host, cluster: Cluster) -> None:
-        await layer.offers.retire(node, disk, host, cluster)
+        await provider.offers.retire(node, disk, host, cluster)
 
     return retire

@@ -5,7 +5,7 @@ from typing import Any
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.replacement import Place, Replacement
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Report
 from meshctl.engine.steps import host_step
@@ -38,9 +38,9 @@ class RemoveDisk(Operation):
                 f"{self.disk.path} has changed since the confirmation prompt",
                 advice="Run the same command again.",
             )
-        for layer in layers(roles_of(cluster.topology), Replacement):
-            if layer.offers.remove:
-                await layer.offers.remove(node, self.disk, host, cluster)
+        for provider in providers(roles_of(cluster.topology), Replacement):
+            if provider.offers.remove:
+                await provider.offers.remove(node, self.disk, host, cluster)
 
     def as_json(self) -> dict[str, Any]:
         """Return the disk and its OSDs for the JSON report."""
@@ -49,5 +49,5 @@ class RemoveDisk(Operation):
 
 async def removal_state(node: Node, disk: Disk, cluster: Cluster) -> Place:
     """Query and return the state of a disk and its OSDs before the disk is removed."""
-    (ask,) = (one.offers.leaving for one in layers(roles_of(cluster.topology), Replacement) if one.offers.leaving)
+    (ask,) = (one.offers.leaving for one in providers(roles_of(cluster.topology), Replacement) if one.offers.leaving)
     return await ask(node, disk, cluster.host(node), cluster)

@@ -13,7 +13,7 @@ from typing import Any
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error, split
 from meshctl.contract.edits import Edits
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.errors import CommandError, HostsError, RefusedError
 from meshctl.host.base import Host
@@ -60,7 +60,7 @@ async def refuse_changes(cluster: Cluster) -> None:
     found = {name: one for name, one in answers.items() if isinstance(one, Identity)}
     refused = [*_cluster_name_refusals(cluster), *refusals(cluster.topology, found)]
     refused = refused or [*await _series_refusals(cluster, reached), *await new_risks.refusals(cluster)]
-    if refused := refused or await _layer_refusals(cluster):
+    if refused := refused or await _role_refusals(cluster):
         raise (
             refused[0] if len(refused) == 1 else HostsError(refused, "nothing was changed, because of these problems:")
         )
@@ -74,11 +74,11 @@ async def _series_refusals(cluster: Cluster, reached: Sequence[Node]) -> list[Re
     return contradictions or list(incus_series.unpatched_refusals(cluster.topology, hosts))
 
 
-async def _layer_refusals(cluster: Cluster) -> list[RefusedError]:
+async def _role_refusals(cluster: Cluster) -> list[RefusedError]:
     refused: dict[str, RefusedError] = {}
-    for layer in layers(roles_of(cluster.topology), Edits) if cluster.earlier and not cluster.lacks_hosts else ():
-        with suppress(CommandError):  # the layer does not exist yet, or this run must repair it
-            async for one in layer.offers.refusals(cluster):
+    for provider in providers(roles_of(cluster.topology), Edits) if cluster.earlier and not cluster.lacks_hosts else ():
+        with suppress(CommandError):  # the role does not exist yet, or this run must repair it
+            async for one in provider.offers.refusals(cluster):
                 refused.setdefault(str(one), one)
     return list(refused.values())
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Maintenance, Move
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Event, Report
 from meshctl.errors import HostError
@@ -21,9 +21,9 @@ async def forecast(cluster: Cluster, drained: Sequence[Node], restored: Sequence
     whether the maintenance may continue.
     """
     moves: list[Move] = []
-    for layer in layers(roles_of(cluster.topology), Maintenance):
+    for provider in providers(roles_of(cluster.topology), Maintenance):
         try:
-            moves += await layer.offers.forecast(cluster, drained, restored) if layer.offers.forecast else []
+            moves += await provider.offers.forecast(cluster, drained, restored) if provider.offers.forecast else []
         except HostError as error:
             cluster.note(f"cannot predict what will happen to the instances: {error}")
     return moves

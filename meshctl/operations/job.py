@@ -32,7 +32,7 @@ Reader = Callable[[Event], None]
 Disks = frozenset[tuple[str, str]]
 
 _OMITTING = frozenset({"add", "disk replace", "evacuate", "reboot", "replace", "restore", "shutdown", "upgrade"})
-"""The commands that omit unused layers. `bootstrap` does that itself. Those that delete data never do."""
+"""The commands that omit unused roles. `bootstrap` does that itself. Those that delete data never do."""
 _WITH_DETOURS = frozenset({"evacuate", "restore"})
 """The commands that need all hosts, but can reach one through a neighbour."""
 _STOPPING = frozenset({"destroy", "recover", "shutdown"})

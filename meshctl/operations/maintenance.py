@@ -1,7 +1,7 @@
 """The steps that drain a host for maintenance and return it to service. Several operations use these steps.
 
-A cluster layer is drained before the layers that it depends on, for example Incus before Ceph. The layers are restored
-in the opposite order. Independent layers are handled concurrently. See `meshctl/engine/abilities.py`.
+A role is drained before the roles that it depends on, for example Incus before Ceph. The roles are restored
+in the opposite order. Independent roles are handled concurrently. See `meshctl/engine/abilities.py`.
 """
 
 import asyncio
@@ -13,9 +13,9 @@ from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Maintenance
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import Layer, layers
+from meshctl.engine.abilities import Provider, providers
 from meshctl.engine.events import Step
-from meshctl.engine.steps import host_step, in_turn, layer_step
+from meshctl.engine.steps import host_step, in_turn, role_step
 from meshctl.errors import RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.operations.gates import health_gate, wait_for_gate
@@ -30,7 +30,7 @@ ten seconds later. A Ceph monitor election also takes a few seconds.
 """
 
 PATIENCE = 45.0
-"""The timeout for Ceph, OVN and the other cluster layers to report their status, in seconds.
+"""The timeout for Ceph, OVN and the other roles to report their status, in seconds.
 
 It is longer than for `meshctl status`, because a missing response causes maintenance to be refused.
 """
@@ -46,10 +46,10 @@ def survival_check(roles: Sequence[Role], node: Node) -> Step:
 
 
 def set_maintenance_steps(roles: Sequence[Role], node: Node) -> list[Step]:
-    """Return the steps that notify cluster layers such as Ceph that the host will be down only briefly."""
-    found = layers(roles, Maintenance)
+    """Return the steps that notify roles such as Ceph that the host will be down only briefly."""
+    found = providers(roles, Maintenance)
     able = [(one.name, one.offers.set_maintenance) for one in found if one.offers.set_maintenance]
-    return [layer_step(name, "set maintenance in", node, work) for name, work in able]
+    return [role_step(name, "set maintenance in", node, work) for name, work in able]
 
 
 def watch_step(node: Node, name: str = "watch") -> Step:
@@ -59,9 +59,9 @@ def watch_step(node: Node, name: str = "watch") -> Step:
 
 def drain_steps(roles: Sequence[Role], node: Node) -> list[Step]:
     """Return the steps that drain a host in reverse dependency order, for example Incus before Ceph."""
-    able = {one.name: one for one in reversed(layers(roles, Maintenance)) if one.offers.drain}
+    able = {one.name: one for one in reversed(providers(roles, Maintenance)) if one.offers.drain}
     return [
-        layer_step(
+        role_step(
             name,
             "drain",
             node,
@@ -76,11 +76,11 @@ def drain_steps(roles: Sequence[Role], node: Node) -> list[Step]:
 def restore_steps(roles: Sequence[Role], node: Node) -> list[Step]:
     """Return the steps that put a drained host back into service.
 
-    Each cluster layer is restored only after the layers that it depends on have passed their health checks.
+    Each role is restored only after the roles that it depends on have passed their health checks.
     """
-    able = {one.name: one for one in layers(roles, Maintenance) if one.offers.restore}
+    able = {one.name: one for one in providers(roles, Maintenance) if one.offers.restore}
     return [
-        layer_step(name, "restore", node, _restore_action(one), sorted(one.below & able.keys()))
+        role_step(name, "restore", node, _restore_action(one), sorted(one.below & able.keys()))
         for name, one in able.items()
     ]
 
@@ -93,9 +93,9 @@ def cleanup_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
     """
 
     async def undo(node: Node, host: Host, cluster: Cluster) -> None:
-        for layer in layers(roles, Maintenance):
-            if layer.offers.restore:  # skip the gate, because other hosts may still be restoring this layer
-                await layer.offers.restore(node, host, cluster)
+        for provider in providers(roles, Maintenance):
+            if provider.offers.restore:  # skip the gate, because other hosts may still be restoring this role
+                await provider.offers.restore(node, host, cluster)
 
     return in_turn(
         (host_step(node, "leftovers", undo) for node in nodes), health_gate(roles, name="leftovers", poll=0.3)
@@ -106,28 +106,28 @@ def return_instances_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list
     """Return the steps that move evacuated instances back to their original hosts, one host at a time."""
 
     async def bring_back(node: Node, host: Host, cluster: Cluster) -> None:
-        for layer in layers(roles, Maintenance):
-            if layer.offers.bring_back:
-                await layer.offers.bring_back(node, host, cluster)
+        for provider in providers(roles, Maintenance):
+            if provider.offers.bring_back:
+                await provider.offers.bring_back(node, host, cluster)
 
     return in_turn(*(host_step(node, "returns", bring_back, shown="instances return") for node in nodes))
 
 
-def _drain_action(drain_layer: OnHost) -> OnHost:
+def _drain_action(drain_role: OnHost) -> OnHost:
     async def drain(node: Node, host: Host, cluster: Cluster) -> None:
-        await drain_layer(node, host, cluster)
+        await drain_role(node, host, cluster)
         await drain_watch.require_drained(host, cluster)
 
     return drain
 
 
-def _restore_action(layer: Layer[Maintenance]) -> OnHost:
+def _restore_action(provider: Provider[Maintenance]) -> OnHost:
     async def restore(node: Node, host: Host, cluster: Cluster) -> None:
-        if layer.offers.restore:
-            await layer.offers.restore(node, host, cluster)
-        if layer.offers.bring_back:
-            await layer.offers.bring_back(node, host, cluster)
-        await wait_for_gate(layer.role, cluster)
+        if provider.offers.restore:
+            await provider.offers.restore(node, host, cluster)
+        if provider.offers.bring_back:
+            await provider.offers.bring_back(node, host, cluster)
+        await wait_for_gate(provider.role, cluster)
 
     return restore
 
@@ -163,6 +163,6 @@ async def blockers(roles: Sequence[Role], node: Node, cluster: Cluster) -> list[
     examined = await examine(cluster, patience=cluster.topology.timeouts.stretched(PATIENCE))
     if reasons := [str(reason) for reason in may_fail(examined.facts, node.name)]:
         return reasons
-    asked = [one.offers.blockers for one in layers(roles, Maintenance) if one.offers.blockers]
+    asked = [one.offers.blockers for one in providers(roles, Maintenance) if one.offers.blockers]
     own = await asyncio.gather(*(ask(node, cluster) for ask in asked))
     return [reason for found in own for reason in found]

@@ -8,12 +8,12 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.membership import FAILURE_DETECTION, Membership, ask_if_reachable, despite_errors
 from meshctl.contract.removal import Removal
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.events import Step
 from meshctl.engine.foresight import check_new_machine
 from meshctl.engine.limits import INFRASTRUCTURE
 from meshctl.engine.plan import bootstrap_plan
-from meshctl.engine.steps import host_step, in_turn, layer_step
+from meshctl.engine.steps import host_step, in_turn, role_step
 from meshctl.errors import RefusedError
 from meshctl.host.base import Host
 from meshctl.host.wait import until
@@ -24,29 +24,29 @@ _ADDRESSES = ("ip", "-o", "address", "show")
 
 
 async def stale_members(roles: Sequence[Role], node: Node, cluster: Cluster) -> Mapping[str, list[str]]:
-    """Describe the entries that Ceph, OVN and Incus still have for a node's old machine, by cluster layer.
+    """Describe the entries that Ceph, OVN and Incus still have for a node's old machine, by role.
 
     An entry is stale if the node's current machine does not have the corresponding daemon or data. Queries are retried,
     because a database may be electing a new leader. Raises WaitError if the queries keep failing.
     """
-    able = layers(roles, Membership)
-    asked = {layer.name: layer.offers.stale_members for layer in able if layer.offers.stale_members}
+    able = providers(roles, Membership)
+    asked = {provider.name: provider.offers.stale_members for provider in able if provider.offers.stale_members}
     found: dict[str, list[str]] = {}
 
-    async def query_layer(name: str, ask: Callable[[Node, Host, Cluster], Awaitable[list[str]]]) -> None:
+    async def query_role(name: str, ask: Callable[[Node, Host, Cluster], Awaitable[list[str]]]) -> None:
         async def attempt() -> str:
             found[name] = await ask(node, cluster.host(node), cluster)
             return ""
 
         await until(f"the role {name} to list its members", despite_errors(attempt), timeout=FAILURE_DETECTION)
 
-    await asyncio.gather(*(query_layer(name, ask) for name, ask in asked.items()))
+    await asyncio.gather(*(query_role(name, ask) for name, ask in asked.items()))
     return {name: found[name] for name in asked if found[name]}
 
 
 async def host_resources(roles: Sequence[Role], node: Node, cluster: Cluster) -> Mapping[str, list[str]]:
     """Describe what meshctl has created on a host, grouped by role in reverse dependency order."""
-    asked = layers(roles, Removal)[::-1]
+    asked = providers(roles, Removal)[::-1]
     found = await asyncio.gather(*(one.offers.holdings(node, cluster.host(node), cluster) for one in asked))
     return {one.name: what for one, what in zip(asked, found, strict=True) if what}
 
@@ -59,12 +59,12 @@ async def check_new_host(roles: Sequence[Role], node: Node, cluster: Cluster) ->
 
 
 def remove_member_steps(roles: Sequence[Role], node: Node) -> list[Step]:
-    """Return the steps that remove a node's old machine from each cluster layer, in dependency order.
+    """Return the steps that remove a node's old machine from each role, in dependency order.
 
     Storage and networking come before Incus, because instances can restart on other hosts only if both work.
     """
-    able = [(one.name, one.offers.remove_member) for one in layers(roles, Membership) if one.offers.remove_member]
-    steps = (layer_step(name, "remove from", node, remove) for name, remove in able)
+    able = [(one.name, one.offers.remove_member) for one in providers(roles, Membership) if one.offers.remove_member]
+    steps = (role_step(name, "remove from", node, remove) for name, remove in able)
     return in_turn(host_step(node, "old-host-down", refuse_alive, shown="old host down"), *steps)
 
 
@@ -74,12 +74,12 @@ def rebuild_steps(topology: Topology, roles: Sequence[Role], node: Node) -> list
     For example, Ceph must finish its recovery before the roles that depend on Ceph are applied.
     """
     steps = dict(bootstrap_plan(topology, roles, INFRASTRUCTURE).steps)
-    for layer in layers(roles, Membership):
-        if layer.offers.wait_recovered and layer.role.is_in_topology():
-            below = tuple(f"{name}.verify" for name in sorted({layer.name, *layer.offers.uses}))
-            recovered = replace(layer_step(layer.name, "wait for", node, layer.offers.wait_recovered), needs=below)
+    for provider in providers(roles, Membership):
+        if provider.offers.wait_recovered and provider.role.is_in_topology():
+            below = tuple(f"{name}.verify" for name in sorted({provider.name, *provider.offers.uses}))
+            recovered = replace(role_step(provider.name, "wait for", node, provider.offers.wait_recovered), needs=below)
             for step in steps.values():
-                if f"{layer.name}.verify" in step.needs:
+                if f"{provider.name}.verify" in step.needs:
                     steps[step.id] = replace(step, needs=(*step.needs, recovered.id))
             steps[recovered.id] = recovered
     return list(steps.values())

@@ -15,11 +15,11 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.membership import Membership
 from meshctl.contract.recovery import QuorumState, QuorumStatus, Recovery
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.events import Report, Step
 from meshctl.engine.executor import Executor
 from meshctl.engine.plan import Plan
-from meshctl.engine.steps import host_step, in_turn, layer_step
+from meshctl.engine.steps import host_step, in_turn, role_step
 from meshctl.errors import ConnectError, RefusedError
 from meshctl.host.base import Host
 from meshctl.operations.operation import Operation, Session
@@ -79,7 +79,7 @@ async def survey(roles: Sequence[Role], cluster: Cluster) -> RecoveryState:
     survivor = _survivor(cluster)
     host = cluster.host(survivor)
     given_up = tuple(node for node in cluster.topology.nodes if node != survivor)
-    found = layers(roles, Recovery)
+    found = providers(roles, Recovery)
     ports = {22, cluster.topology.ssh.port, *(port for one in found for port in one.offers.ports(cluster.topology))}
     endpoints, quorums = await asyncio.gather(
         _open_ports(host, cluster.topology, given_up, sorted(ports)),
@@ -174,7 +174,7 @@ class RecoverCluster(Operation):
 def steps(roles: Sequence[Role], survivor: Node) -> list[Step]:
     """Return the steps that recover Ceph, OVN and Incus and then remove the lost members, in dependency order."""
     given_up = [node for node in roles[0].topology.nodes if node != survivor]
-    able = [(one.name, one.offers.remove_member) for one in layers(roles, Membership) if one.offers.remove_member]
+    able = [(one.name, one.offers.remove_member) for one in providers(roles, Membership) if one.offers.remove_member]
 
     async def alone(node: Node, host: Host, cluster: Cluster) -> None:
         """Repeat the safety checks now that the operator has confirmed and the surviving host is locked."""
@@ -182,9 +182,12 @@ def steps(roles: Sequence[Role], survivor: Node) -> list[Step]:
 
     return in_turn(
         host_step(survivor, "alone", alone),
-        *(layer_step(layer.name, "recover", survivor, layer.offers.recover) for layer in layers(roles, Recovery)),
         *(
-            layer_step(name, "remove from", node, remove_lost_member_action(survivor, do))
+            role_step(provider.name, "recover", survivor, provider.offers.recover)
+            for provider in providers(roles, Recovery)
+        ),
+        *(
+            role_step(name, "remove from", node, remove_lost_member_action(survivor, do))
             for node in given_up
             for name, do in able
         ),

@@ -12,7 +12,7 @@ from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.events import Report, Step
 from meshctl.engine.steps import host_step, in_turn, with_healing
 from meshctl.errors import CommandError, UsageError
@@ -96,7 +96,7 @@ async def survey(roles: Sequence[Role], cluster: Cluster, new: Distribution) -> 
         return Outlook(state, sources, None if state.begun else await apt.simulate_upgrade(host, sources))
 
     found = await cluster.each(simulate)
-    refuse(blockers(found, layers(roles, Upgrade), new))
+    refuse(blockers(found, providers(roles, Upgrade), new))
     return found
 
 
@@ -115,9 +115,9 @@ def pending_hosts(nodes: Sequence[Node], outlooks: Outlooks, new: Distribution) 
 
 def _mixed_versions_action(roles: Sequence[Role], *, last: bool) -> OnHost:
     async def keep_apart(node: Node, _host: Host, cluster: Cluster) -> None:
-        for layer in layers(roles, Upgrade):
-            if layer.offers.beside:
-                await layer.offers.beside(node, last, cluster)
+        for provider in providers(roles, Upgrade):
+            if provider.offers.beside:
+                await provider.offers.beside(node, last, cluster)
 
     return keep_apart
 
@@ -139,7 +139,7 @@ def install_action(roles: Sequence[Role], outlooks: Outlooks, new: Distribution)
     old = previous(new) or new
     more = sorted(set(new.packages) - set(old.packages))
     carrying = {package for daemons in daemons_needing_drain(roles) for package in daemons.packages}
-    masked = [package for package in package_names(layers(roles, Upgrade)) if package not in carrying]
+    masked = [package for package in package_names(providers(roles, Upgrade)) if package not in carrying]
 
     async def install(node: Node, host: Host, _cluster: Cluster) -> None:
         try:
@@ -165,7 +165,7 @@ def runbook(roles: Sequence[Role], nodes: Sequence[Node], outlooks: Outlooks, ne
         offer = outlooks[node.name].offer
         count = f"{len(upgrades(offer))} packages" if offer.packages else "the remaining packages"
         lines.append(f"{node.name}: drain, install {count} of {new.title}, reboot, check health, move instances back")
-    guests = [one for layer in layers(roles, Upgrade) for one in layer.offers.daemons if one.guests_of]
+    guests = [one for provider in providers(roles, Upgrade) for one in provider.offers.daemons if one.guests_of]
     lines += [f"{one.name}, one by one: {one.does}" for one in guests if one.there(roles[0].topology)]
-    able = [layer.name for layer in layers(roles, Upgrade) if layer.offers.finalize]
+    able = [provider.name for provider in providers(roles, Upgrade) if provider.offers.finalize]
     return [*lines, f"enable the features that need the new versions: {', '.join(able)}"]

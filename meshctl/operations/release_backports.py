@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.events import Report, Step
 from meshctl.engine.steps import host_step
 from meshctl.errors import RefusedError
@@ -51,7 +51,7 @@ class UpgradeFromBackports(UpgradeCluster):
         self.lacking = {name: files for name, files in missing.items() if files}
         if not self.lacking:
             return await survey(roles, cluster)
-        able = layers(roles, Upgrade)
+        able = providers(roles, Upgrade)
 
         async def simulate(node: Node, host: Host) -> apt.Prospect:
             now = (await apt.read_release_state(host)).sources

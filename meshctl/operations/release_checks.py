@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import Layer
+from meshctl.engine.abilities import Provider
 from meshctl.operations import versions
 from meshctl.operations.versions import package_names, upgrades, upstream
 from meshctl.services.apt import Offer, distributions
@@ -64,14 +64,14 @@ def unsupported_hosts(standings: Mapping[str, Standing], old: Distribution, new:
             yield f"{host} runs {one.title}: only {old.title} can be upgraded to {new.title}"
 
 
-def blockers(outlooks: Outlooks, layers: Sequence[Layer[Upgrade]], new: Distribution) -> list[str]:
+def blockers(outlooks: Outlooks, providers: Sequence[Provider[Upgrade]], new: Distribution) -> list[str]:
     """Return every reason to refuse the release upgrade, each with its fix. The list is empty if there is none."""
-    names = package_names(layers)
+    names = package_names(providers)
     pending = {host: one for host, one in outlooks.items() if one.prospect}
     # The upgrade removes obsolete packages. That is a problem only if the cluster needs one of them.
     offers = {host: replace(one.offer, removed=_removed_packages(one.offer, names)) for host, one in pending.items()}
     found = [reason for host, one in pending.items() for reason in _host_blockers(host, one, new, names)]
-    return [*found, *versions.blockers(offers, layers), *_version_blockers(offers, layers)]
+    return [*found, *versions.blockers(offers, providers), *_version_blockers(offers, providers)]
 
 
 def _removed_packages(offer: Offer, names: Sequence[str]) -> tuple[str, ...]:
@@ -120,14 +120,14 @@ def _space_blockers(host: str, prospect: Prospect) -> Iterator[str]:
             )
 
 
-def _version_blockers(offers: Mapping[str, Offer], layers: Sequence[Layer[Upgrade]]) -> Iterator[str]:
+def _version_blockers(offers: Mapping[str, Offer], providers: Sequence[Provider[Upgrade]]) -> Iterator[str]:
     """Yield an error if the new release changes the version of a daemon that cannot run with mixed versions.
 
     Hosts are upgraded one at a time, so such a daemon would be unavailable until the last host is upgraded.
     """
-    for layer in layers:
-        package = layer.offers.packages[0]
-        if not any(daemons.together for daemons in layer.offers.daemons):
+    for provider in providers:
+        package = provider.offers.packages[0]
+        if not any(daemons.together for daemons in provider.offers.daemons):
             continue
         changes = [offer.changes[package] for offer in offers.values() if package in upgrades(offer)]
         for old, new in dict.fromkeys((upstream(change.old), upstream(change.new)) for change in changes):

@@ -19,12 +19,12 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Maintenance
 from meshctl.contract.membership import Membership
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Report, Step
 from meshctl.engine.limits import INFRASTRUCTURE
 from meshctl.engine.plan import bootstrap_plan
-from meshctl.engine.steps import for_node, host_step, in_turn, layer_step
+from meshctl.engine.steps import for_node, host_step, in_turn, role_step
 from meshctl.errors import ConnectError, HostError, RefusedError
 from meshctl.host.base import Host
 from meshctl.operations.destroy import destroy_steps
@@ -82,7 +82,7 @@ class RemoveHost(Operation):
     ) -> Iterator[tuple[Part, Cluster]]:
         """Yield each list of steps, together with the view of the cluster that it runs on."""
         node, topology = self.node, cluster.topology
-        serves = any(layer.offers.drain and layer.name in holds for layer in layers(roles, Maintenance))
+        serves = any(provider.offers.drain and provider.name in holds for provider in providers(roles, Maintenance))
         yield [host_step(node, "may-leave", self._may_leave(roles, serves=serves), shown="may leave")], cluster
         if serves:
             yield leave_steps(roles, node), cluster
@@ -143,9 +143,9 @@ def refuse_needed_host(topology: Topology, node: Node, *, running: bool) -> None
 
 def leave_steps(roles: Sequence[Role], node: Node) -> list[Step]:
     """Return the steps that move instances, and then data, off a host while the host is still in service."""
-    able = [layer for layer in reversed(layers(roles, Membership)) if layer.offers.leave]
+    able = [provider for provider in reversed(providers(roles, Membership)) if provider.offers.leave]
     return [
-        layer_step(one.name, "leave", node, one.offers.leave, [other.name for other in able if one.name in other.below])
+        role_step(one.name, "leave", node, one.offers.leave, [other.name for other in able if one.name in other.below])
         for one in able
         if one.offers.leave
     ]
@@ -156,7 +156,7 @@ def clear_steps(roles: Sequence[Role], node: Node) -> list[Step]:
 
     These are the steps of `destroy`, so the caller must run them on a Cluster object that contains only this host.
     """
-    # The steps get a prefix, because the later bootstrap of the other hosts uses the plain layer names.
+    # The steps get a prefix, because the later bootstrap of the other hosts uses the plain role names.
     return [replace(step, role=f"clear {step.role}") for step in destroy_steps(roles, [node])]
 
 
@@ -165,13 +165,13 @@ def purge_steps(roles: Sequence[Role], node: Node) -> list[Step]:
 
     `meshctl replace` keeps these records, because the new machine takes over the name.
     """
-    able = [(one.name, one.offers.purge_name) for one in layers(roles, Membership) if one.offers.purge_name]
-    return [layer_step(name, "purge from", node, for_node(purge)) for name, purge in able]
+    able = [(one.name, one.offers.purge_name) for one in providers(roles, Membership) if one.offers.purge_name]
+    return [role_step(name, "purge from", node, for_node(purge)) for name, purge in able]
 
 
 async def blockers(roles: Sequence[Role], node: Node, cluster: Cluster, missing: Mapping[str, HostError]) -> list[str]:
     """Return the reasons why the cluster cannot tolerate the permanent loss of this host."""
-    asked = [layer.offers.blockers for layer in layers(roles, Membership) if layer.offers.blockers]
+    asked = [provider.offers.blockers for provider in providers(roles, Membership) if provider.offers.blockers]
     found = await asyncio.gather(*(ask(node, cluster) for ask in asked))
     examined = await examine(cluster, missing, patience=cluster.topology.timeouts.stretched(PATIENCE))
     return [*(reason for reasons in found for reason in reasons), *map(str, may_fail(examined.facts, node.name))]

@@ -7,7 +7,7 @@ from typing import Any
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Maintenance, Move
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Report, Step
 from meshctl.engine.executor import Executor
@@ -36,7 +36,7 @@ def steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
 
 def stop_steps(roles: Sequence[Role], node: Node) -> list[Step]:
     """Return the steps that stop the workloads of all hosts in such a way that they start again at the next boot."""
-    able = [(one.name, one.offers.shut_down) for one in reversed(layers(roles, Maintenance)) if one.offers.shut_down]
+    able = [(one.name, one.offers.shut_down) for one in reversed(providers(roles, Maintenance)) if one.offers.shut_down]
     return in_turn(
         *(host_step(node, f"{name}.shutdown", for_cluster(work), shown=f"stop {name}") for name, work in able)
     )
@@ -57,7 +57,7 @@ class Shutdown(Operation):
     async def foresee(self, cluster: Cluster) -> list[Move]:
         """Return what will happen to the instances."""
         self.unreachable = [node.name for node in cluster.topology.nodes if node.name not in cluster.hosts]
-        asked = (one.offers.forecast_shutdown for one in layers(roles_of(cluster.topology), Maintenance))
+        asked = (one.offers.forecast_shutdown for one in providers(roles_of(cluster.topology), Maintenance))
         return [move for forecast in asked if forecast for move in await forecast(reachable_cluster(cluster))]
 
     async def run(self, session: Session) -> Report:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Maintenance, refuse_what_does_not_fit
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.events import Step
 from meshctl.engine.steps import for_cluster, host_step, in_turn
 from meshctl.host.base import Host
@@ -39,5 +39,5 @@ def reboot_steps(session: Session, node: Node) -> list[Step]:
 
 
 def _started_steps(roles: Sequence[Role], node: Node) -> list[Step]:
-    able = [(one.name, one.offers.wait_until_started) for one in layers(roles, Maintenance)]
+    able = [(one.name, one.offers.wait_until_started) for one in providers(roles, Maintenance)]
     return [host_step(node, f"{name}.start", for_cluster(wait), shown=f"start {name}") for name, wait in able if wait]

@@ -19,7 +19,7 @@ from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.contract.upgrade import Daemons, Upgrade
-from meshctl.engine.abilities import Layer, layers
+from meshctl.engine.abilities import Provider, providers
 from meshctl.engine.events import Report, Step
 from meshctl.engine.steps import for_cluster, host_step, in_turn, with_id_suffix
 from meshctl.host.base import Host
@@ -87,7 +87,7 @@ class UpgradeCluster(Operation):
     async def ask(self, roles: Sequence[Role], cluster: Cluster) -> Offers:
         """Return the available upgrades of each host. Raises UpgradeRefusedError if they are unsafe."""
         offers = await self.find_offers(roles, cluster)
-        refuse([] if self.allow_untested else list(untested_versions(offers, layers(roles, Upgrade))))
+        refuse([] if self.allow_untested else list(untested_versions(offers, providers(roles, Upgrade))))
         return offers
 
     async def find_offers(self, roles: Sequence[Role], cluster: Cluster) -> Offers:
@@ -115,12 +115,12 @@ class UpgradeCluster(Operation):
 
 async def survey(roles: Sequence[Role], cluster: Cluster) -> Offers:
     """Return each host's installed and available versions. Raises UpgradeRefusedError if they are incompatible."""
-    names = package_names(layers(roles, Upgrade))
+    names = package_names(providers(roles, Upgrade))
     found = await cluster.each(lambda _node, host: apt.query_upgrades(host, names))
     for name, offer in found.items():
         if offer.complaints and not (offer.unfinished or offer.replaced):  # Pending restarts need no mirror.
             await mirrors.check_current(cluster.hosts[name], cluster.topology.packages)
-    refuse(blockers(found, layers(roles, Upgrade)))
+    refuse(blockers(found, providers(roles, Upgrade)))
     return found
 
 
@@ -153,7 +153,7 @@ def package_steps(roles: Sequence[Role], nodes: Sequence[Node], offers: Offers, 
     `at_once` is for hosts that already run unequal versions. No check passes then, and apt on an upgraded host may be
     waiting for a daemon that waits for the other hosts.
     """
-    install = install_action(offers, package_names(layers(roles, Upgrade)))
+    install = install_action(offers, package_names(providers(roles, Upgrade)))
     if at_once:
         return [host_step(node, "packages", _catch_up_action(roles, offers, install)) for node in nodes]
     steps = (
@@ -181,13 +181,15 @@ def restart_steps(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool
     """Return the steps that restart one of two groups of daemons.
 
     If `at_once` is true, the steps cover the daemons that must restart on all hosts together. Otherwise they cover the
-    daemons that restart on one host at a time. Without `checked`, they do not wait for the layer's health check.
+    daemons that restart on one host at a time. Without `checked`, they do not wait for the role's health check.
     """
     return in_turn(
         *(
-            host_step(node, daemons.name, restart_action(layer, daemons, _may_wait_for(layer, roles), checked=checked))
-            for layer in layers(roles, Upgrade)
-            for daemons in _daemons_of(layer)
+            host_step(
+                node, daemons.name, restart_action(provider, daemons, _may_wait_for(provider, roles), checked=checked)
+            )
+            for provider in providers(roles, Upgrade)
+            for daemons in _daemons_of(provider)
             if daemons.restart and daemons.together is at_once
             for node in (nodes[:1] if at_once else nodes)
             if not daemons.guests_of
@@ -195,9 +197,9 @@ def restart_steps(roles: Sequence[Role], nodes: Sequence[Node], *, at_once: bool
     )
 
 
-def _may_wait_for(layer: Layer[Upgrade], roles: Sequence[Role]) -> list[Daemons]:
-    """Return the daemons for whose drain the layer may wait. There are none if other daemons must follow the layer."""
-    followers = (one for one in layers(roles, Upgrade) if layer.name in one.offers.uses)
+def _may_wait_for(provider: Provider[Upgrade], roles: Sequence[Role]) -> list[Daemons]:
+    """Return the daemons for whose drain the role may wait. There are none if other daemons must follow the role."""
+    followers = (one for one in providers(roles, Upgrade) if provider.name in one.offers.uses)
     followed = any(daemons.restart and not daemons.guests_of for one in followers for daemons in _daemons_of(one))
     return [] if followed else daemons_needing_drain(roles)
 
@@ -216,7 +218,9 @@ def guest_steps(roles: Sequence[Role], nodes: Sequence[Node]) -> list[Step]:
 
 def finalize_steps(roles: Sequence[Role], node: Node) -> list[Step]:
     """Return the final steps, which enable features that require all hosts to be upgraded, and check health."""
-    able = [(layer.name, layer.offers.finalize) for layer in layers(roles, Upgrade) if layer.offers.finalize]
+    able = [
+        (provider.name, provider.offers.finalize) for provider in providers(roles, Upgrade) if provider.offers.finalize
+    ]
     return in_turn(
         *(host_step(node, f"finalize {name}", for_cluster(finalize)) for name, finalize in able), health_gate(roles)
     )
@@ -240,7 +244,7 @@ def install_action(offers: Offers, names: Sequence[str]) -> OnHost:
 
 
 def restart_action(
-    layer: Layer[Upgrade], daemons: Daemons, drained: Sequence[Daemons] = (), *, checked: bool = True
+    provider: Provider[Upgrade], daemons: Daemons, drained: Sequence[Daemons] = (), *, checked: bool = True
 ) -> OnHost:
     """Return the action that restarts one kind of daemon if it is outdated, and waits until it is healthy.
 
@@ -265,7 +269,7 @@ def restart_action(
         else:
             await restart_on(node, host, cluster)
         if checked:
-            await wait_for_gate(layer.role, cluster)
+            await wait_for_gate(provider.role, cluster)
 
     return restart
 
@@ -318,13 +322,13 @@ def _matching_units(replaced: frozenset[str], kinds: Sequence[Daemons]) -> list[
 
 
 def _daemons(roles: Sequence[Role]) -> list[Daemons]:
-    return [daemons for layer in layers(roles, Upgrade) for daemons in _daemons_of(layer)]
+    return [daemons for provider in providers(roles, Upgrade) for daemons in _daemons_of(provider)]
 
 
-def _daemons_of(layer: Layer[Upgrade]) -> Iterator[Daemons]:
+def _daemons_of(provider: Provider[Upgrade]) -> Iterator[Daemons]:
     """Yield the daemons that the topology has. On a single host, those that need a standby restart with a reboot."""
-    topology = layer.role.topology
-    for daemons in (one for one in layer.offers.daemons if one.there(topology)):
+    topology = provider.role.topology
+    for daemons in (one for one in provider.offers.daemons if one.there(topology)):
         needs_reboot = topology.is_single_host and not (daemons.together or daemons.guests_of)
         yield replace(daemons, restart=None, does="the host is rebooted") if needs_reboot else daemons
 

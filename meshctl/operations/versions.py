@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import Layer
+from meshctl.engine.abilities import Provider
 from meshctl.errors import MeshctlError
 from meshctl.services.apt import Change, Offer
 
@@ -19,9 +19,9 @@ class UpgradeRefusedError(MeshctlError):
     exit_code = 6
 
 
-def package_names(layers: Sequence[Layer[Upgrade]]) -> tuple[str, ...]:
+def package_names(providers: Sequence[Provider[Upgrade]]) -> tuple[str, ...]:
     """Return the names of all packages that `meshctl upgrade` asks apt to upgrade."""
-    return tuple(dict.fromkeys(name for layer in layers for name in layer.offers.packages))
+    return tuple(dict.fromkeys(name for provider in providers for name in provider.offers.packages))
 
 
 def upgrades(offer: Offer) -> dict[str, Change]:
@@ -38,12 +38,12 @@ def unreadable_list_notes(offers: Offers) -> list[str]:
     ]
 
 
-def blockers(offers: Offers, layers: Sequence[Layer[Upgrade]]) -> list[str]:
+def blockers(offers: Offers, providers: Sequence[Provider[Upgrade]]) -> list[str]:
     """Return every reason to refuse the upgrade, each with its fix. The list is empty if there is none."""
-    names = package_names(layers)
+    names = package_names(providers)
     ends = {host: _resulting_versions(offer, names) for host, offer in offers.items()}
     found = [reason for host, offer in offers.items() for reason in _apt_blockers(host, offer)]
-    return [*found, *_mixed_on_host(ends), *_mixed_between_hosts(ends), *_skews(offers, layers)]
+    return [*found, *_mixed_on_host(ends), *_mixed_between_hosts(ends), *_skews(offers, providers)]
 
 
 def _apt_blockers(host: str, offer: Offer) -> Iterator[str]:
@@ -100,24 +100,24 @@ def _without_rebuild(version: str) -> str:
     return re.sub(r"\+b\d+$", "", version)
 
 
-def _skews(offers: Offers, layers: Sequence[Layer[Upgrade]]) -> Iterator[str]:
-    for layer in layers:
-        package = layer.offers.packages[0]
+def _skews(offers: Offers, providers: Sequence[Provider[Upgrade]]) -> Iterator[str]:
+    for provider in providers:
+        package = provider.offers.packages[0]
         changes = [offer.changes[package] for offer in offers.values() if package in upgrades(offer)]
         pairs = dict.fromkeys((upstream(change.old), upstream(change.new)) for change in changes)
         for old, new in pairs:
-            if why := layer.offers.unsupported(old, new):
+            if why := provider.offers.unsupported(old, new):
                 yield f"{package} {old} → {new}: {why}"
 
 
-def untested_versions(offers: Offers, layers: Sequence[Layer[Upgrade]]) -> Iterator[str]:
+def untested_versions(offers: Offers, providers: Sequence[Provider[Upgrade]]) -> Iterator[str]:
     """Yield a refusal for each untested new version. A host that has missed an upgrade may follow the others."""
-    for layer in layers:
-        name = layer.offers.packages[0]
+    for provider in providers:
+        name = provider.offers.packages[0]
         installed = {upstream(offer.packages[name].version) for offer in offers.values() if name in offer.packages}
         offered = {upstream(offer.changes[name].new) for offer in offers.values() if name in upgrades(offer)}
         for version in sorted(offered - installed):
-            if why := layer.offers.untested(version):
+            if why := provider.offers.untested(version):
                 yield f"{name} {version}: {why}. Install a newer meshctl, or pass --allow-untested"
 
 

@@ -11,14 +11,14 @@ from meshctl.topology.projects import ProfileSection
 _KINDS = {"none": inventory.NONE, "nic": inventory.NIC, "disk": inventory.DISK, "tpm": inventory.TPM}
 
 
-def _layers(topology: Topology, entry: Entry) -> list[ProfileSection | Instance]:
+def _sections(topology: Topology, entry: Entry) -> list[ProfileSection | Instance]:
     profiles = (topology.incus.projects.get(entry.project) or topology.incus).profiles
     names = ["default"] if entry.section.profiles is None else entry.section.profiles
     return [*(profiles[name] for name in names if name in profiles), entry.section]
 
 
 def _devices(topology: Topology, entry: Entry) -> dict[str, Mapping[str, str]]:
-    return {name: device for layer in _layers(topology, entry) for name, device in layer.devices.items()}
+    return {name: device for section in _sections(topology, entry) for name, device in section.devices.items()}
 
 
 def device_against_migration(topology: Topology, entry: Entry) -> str:
@@ -51,7 +51,7 @@ def _as_instance(topology: Topology, number: int, entry: Entry) -> inventory.Ins
         name: inventory.Device(_KINDS.get(one.get("type", ""), -1), dict(one))
         for name, one in {**_devices(topology, entry), **disks}.items()
     }
-    config = {key: value for layer in _layers(topology, entry) for key, value in layer.config.items()}
+    config = {key: value for section in _sections(topology, entry) for key, value in section.config.items()}
     return inventory.Instance(number, entry.name, entry.project, "", config=config, devices=devices, running=True)
 
 

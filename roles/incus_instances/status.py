@@ -18,7 +18,7 @@ RESTART = KnownIssue("instance-restart", "A change to an instance waits for a re
 async def condition(cluster: Cluster) -> Condition | None:
     """Return the findings, or None if there are none. If Incus does not answer, the `incus` role reports that.
 
-    The condition has no detail, so `status` shows the findings as notes and has no row for this layer.
+    The condition has no detail, so `status` shows the findings as notes and has no row for this role.
     """
     found = await answer_or_error(_findings(cluster)) if cluster.topology.incus.instances else ()
     if isinstance(found, HostError) or not found:

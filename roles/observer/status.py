@@ -21,7 +21,7 @@ async def condition(cluster: Cluster) -> Condition | None:
 
 
 def derive_condition(topology: Topology, seen: Mapping[str, Observation]) -> Condition:
-    """Call the layer broken if instances cannot write or be reached, and unknown if a record is old."""
+    """Call the role broken if instances cannot write or be reached, and unknown if a record is old."""
     records = {name: one.record for name, one in seen.items() if one.record}
     findings, problems = issues.findings(topology, seen), tuple(gaps(seen))
     old = {one.host: Part(State.BROKEN, TOO_SLOW) for one in findings if one.issue == issues.SILENT}

@@ -1,1 +1,1 @@
-"""The certificate layer, which lets every host prove that it belongs to this cluster."""
+"""The certificate role, which lets every host prove that it belongs to this cluster."""

@@ -36,7 +36,7 @@ EXPIRING = KnownIssue(
 
 
 async def condition(cluster: Cluster) -> Condition:
-    """Read all certificates on all hosts and return the condition of the pki layer."""
+    """Read all certificates on all hosts and return the condition of the pki role."""
     by_host, silent = split(await cluster.each(lambda _node, host: answer_or_error(certificates(host))))
     expiry_dates = {name: dict(_expiry_dates(found)) for name, found in by_host.items()}
     if not expiry_dates:
@@ -56,7 +56,7 @@ def _expiry_dates(found: Mapping[str, str]) -> Iterator[tuple[str, datetime]]:
 def derive_condition(
     topology: Topology, ends: Mapping[str, Mapping[str, datetime]], silent: Mapping[str, Part], now: datetime
 ) -> Condition:
-    """Derive the condition of the pki layer from the certificates' expiry dates."""
+    """Derive the condition of the pki role from the certificates' expiry dates."""
     soon = [(host, path, end) for host, own in ends.items() for path, end in own.items() if end - now < SOON]
     first = min((end for own in ends.values() for end in own.values()), default=None)
     expired = any(end <= now for _, _, end in soon)

@@ -224,7 +224,7 @@ class System(Role):
 
         The roles `ceph_packages` and `incus_packages` install the remaining packages.
         """
-        lacking = software.of_layer(self.name, seen.missing, self.topology)
+        lacking = software.of_role(self.name, seen.missing, self.topology)
         if lacking and self.topology.packages.install:
             later = [package for package in seen.missing if package not in lacking]
             await software.install(host, cluster, seen.release, lacking, later=later)
@@ -267,7 +267,7 @@ class System(Role):
         )
         distribution = software.distribution(host, release.stdout)
         wanted = software.wanted(self.topology, distribution)
-        lacking = software.missing(software.of_layer(self.name, wanted, self.topology), installed.stdout)
+        lacking = software.missing(software.of_role(self.name, wanted, self.topology), installed.stdout)
         seen = sysctls.parse(kernel.stdout)
         too_low = [s for s in sysctls.wrong_settings(seen, self._settings(node)) if not s.of_network and s.path in seen]
         low = [f"{s.key} = {seen[s.path]} (wanted: {s.value})" for s in too_low]

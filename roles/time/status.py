@@ -28,7 +28,7 @@ CLOCK_SKEW = KnownIssue(
 
 
 async def condition(cluster: Cluster) -> Condition:
-    """Query chronyd on every host and return the condition of the time layer."""
+    """Query chronyd on every host and return the condition of the time role."""
     looks: Mapping[str, Clock | HostError | None]
     looks, unanswered = await asyncio.gather(
         cluster.each(lambda node, host: answer_or_error(read_clock(node, host))), silent_configured_servers(cluster)
@@ -43,7 +43,7 @@ def derive_condition(
     silent: Mapping[str, Part],
     unanswered: Mapping[str, str] | None = None,
 ) -> Condition:
-    """Derive the condition of the time layer. Clock skew counts as degraded, not as broken.
+    """Derive the condition of the time role. Clock skew counts as degraded, not as broken.
 
     `unanswered` maps hosts to the servers in `ntp` that do not answer them.
     """

@@ -1,1 +1,1 @@
-"""The layer that lets the hosts act as routers for the uplink."""
+"""The role that lets the hosts act as routers for the uplink."""

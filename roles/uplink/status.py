@@ -23,7 +23,7 @@ from .role import UplinkRole
 
 
 async def condition(cluster: Cluster) -> Condition | None:
-    """Return the condition of the uplink layer, or None if the hosts are not uplink routers."""
+    """Return the condition of the uplink role, or None if the hosts are not uplink routers."""
     topology = cluster.topology
     if topology.uplink is None or topology.uplink.bgp is None:
         return None
@@ -35,7 +35,7 @@ async def condition(cluster: Cluster) -> Condition | None:
 def derive_condition(
     topology: Topology, bgp: BgpSection, looks: Mapping[str, UplinkState], silent: Mapping[str, Part]
 ) -> Condition:
-    """Derive the condition of the uplink layer, which is broken if no host has a default route to a provider."""
+    """Derive the condition of the uplink role, which is broken if no host has a default route to a provider."""
     problems = tuple(uplink_problems(topology, bgp, looks))
     addresses = [str(one) for provider in bgp.providers.values() for one in provider.addresses]
     up = sum(look.sessions.get(address) == ESTABLISHED for look in looks.values() for address in addresses)

@@ -1,1 +1,1 @@
-"""The layer that uses Network UPS Tools (NUT) to shut the hosts down when the battery is low."""
+"""The role that uses Network UPS Tools (NUT) to shut the hosts down when the battery is low."""

@@ -1,1 +1,1 @@
-"""The layer that compares the physical cabling with the topology."""
+"""The role that compares the physical cabling with the topology."""

@@ -13,9 +13,9 @@ from meshctl.contract.ability import OnHost
 from meshctl.contract.backup import Backup, Data, Omission, Piece, piece
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import Layer, layers
+from meshctl.engine.abilities import Provider, providers
 from meshctl.engine.events import Step, StepResult
-from meshctl.engine.steps import in_turn, layer_step, with_healing
+from meshctl.engine.steps import in_turn, role_step, with_healing
 from meshctl.host.base import Host
 from meshctl.host.holder import Holder
 from meshctl.topology import Node, Topology
@@ -39,51 +39,51 @@ def collect_steps(
     selection: Selection | None = None,
     omit: Collection[str] = (),
 ) -> list[Step]:
-    """Return the steps that collect the backup data of all cluster layers from the given nodes.
+    """Return the steps that collect the backup data of all roles from the given nodes.
 
     Most steps run concurrently. Steps that must stop a daemon run last.
     """
 
-    def step(layer: str, ability: str, node: Node, ask: Ask) -> Step:
+    def step(role: str, ability: str, node: Node, ask: Ask) -> Step:
         async def collect(node: Node, host: Host, cluster: Cluster) -> None:
             async for one in ask(node, host, cluster):
                 await archive.add(one)
 
-        return layer_step(layer, ability, node, collect)
+        return role_step(role, ability, node, collect)
 
     together: list[Step] = []
     last: list[Step] = []
-    for layer in layers(roles, Backup):
-        backup = layer.offers
+    for provider in providers(roles, Backup):
+        backup = provider.offers
         if backup.shared:
-            together.append(step(layer.name, "shared", nodes[0], _shared_collector(backup.shared)))
+            together.append(step(provider.name, "shared", nodes[0], _shared_collector(backup.shared)))
         if backup.own:
-            together += [step(layer.name, "own", node, backup.own) for node in nodes]
+            together += [step(provider.name, "own", node, backup.own) for node in nodes]
         if backup.volumes and volumes:
-            together.append(step(layer.name, "volumes", nodes[0], _volume_collector(backup.volumes, volumes)))
-        together += _data_steps(layer, nodes[0], archive, volumes, selection or Selection())
+            together.append(step(provider.name, "volumes", nodes[0], _volume_collector(backup.volumes, volumes)))
+        together += _data_steps(provider, nodes[0], archive, volumes, selection or Selection())
         if backup.standstill and standstill:
-            last.append(step(layer.name, "standstill", nodes[-1], _standstill_collector(backup.standstill)))
+            last.append(step(provider.name, "standstill", nodes[-1], _standstill_collector(backup.standstill)))
     return in_turn((with_healing(one) for one in together if one.id.partition("@")[0] not in omit), last)
 
 
 def _data_steps(
-    layer: Layer[Backup], node: Node, archive: Collector, volumes: Entry | None, selection: Selection
+    provider: Provider[Backup], node: Node, archive: Collector, volumes: Entry | None, selection: Selection
 ) -> Iterator[Step]:
     """Yield a backup step for each optional kind of data, such as CephFS or S3.
 
     A final step records which data the backup does not include.
     """
-    backup, included = layer.offers, []
+    backup, included = provider.offers, []
     if volumes:
         included = ["volumes", *(kind for kind in backup.data if kind not in selection.without)]
         yield from (
-            layer_step(layer.name, kind, node, _save_action(backup.data[kind], archive, volumes, selection))
+            role_step(provider.name, kind, node, _save_action(backup.data[kind], archive, volumes, selection))
             for kind in included[1:]
         )
     if backup.left_out:
         action = _list_omissions_action(backup.left_out, archive, included, selection if volumes else None)
-        yield layer_step(layer.name, "left out", node, action)
+        yield role_step(provider.name, "left out", node, action)
 
 
 def _shared_collector(shared: Callable[[Host, Cluster], AsyncIterator[Piece]]) -> Ask:

@@ -13,10 +13,10 @@ from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.contract.backup import Backup, Lost, Saved
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Patience, Report, Step
-from meshctl.engine.steps import for_cluster, gate, in_turn, layer_step, with_healing
+from meshctl.engine.steps import for_cluster, gate, in_turn, role_step, with_healing
 from meshctl.operations.operation import Operation, Session, Steps
 
 
@@ -41,7 +41,7 @@ class RestoreBackup(Operation):
             return await self._roll_back(session)
         notes: list[str] = []
         lost, first = await self.survey(session.cluster, notes.append), session.cluster.first_node
-        steps = [layer_step(name, "restore", first, for_cluster(one.restore)) for name, one in lost.items()]
+        steps = [role_step(name, "restore", first, for_cluster(one.restore)) for name, one in lost.items()]
         report = await Steps(in_turn(*map(with_healing, steps), self._completeness_steps(lost))).run(session)
         restored = {result.step.id for result in report.results if result.state.good} >= {step.id for step in steps}
         self.differences = [
@@ -59,13 +59,13 @@ class RestoreBackup(Operation):
 
         first = session.cluster.first_node
         aside = {} if self._set_aside else await self.survey_rollback(session.cluster)
-        steps = [layer_step(name, "set aside", first, for_cluster(one.restore)) for name, one in aside.items()]
-        steps.append(layer_step("incus", "restore", first, for_cluster(restore)))
+        steps = [role_step(name, "set aside", first, for_cluster(one.restore)) for name, one in aside.items()]
+        steps.append(role_step("incus", "restore", first, for_cluster(restore)))
         return await Steps(in_turn(*(with_healing(step, *self.only) for step in steps))).run(session)
 
     async def survey_rollback(self, cluster: Cluster) -> dict[str, Lost]:
         """Return the objects that a rollback sets aside, by role. Nothing is changed."""
-        able = {one.name: one.offers.set_aside for one in layers(roles_of(cluster.topology), Backup)}
+        able = {one.name: one.offers.set_aside for one in providers(roles_of(cluster.topology), Backup)}
         return {name: await ask(cluster, self.chain, self.only) for name, ask in able.items() if ask}
 
     def _completeness_steps(self, lost: Mapping[str, Lost]) -> list[Step]:
@@ -84,7 +84,7 @@ class RestoreBackup(Operation):
 
     async def survey(self, cluster: Cluster, note: Callable[[str], None]) -> dict[str, Lost]:
         """Return the archived objects that the cluster lacks, by role. Nothing is changed."""
-        able = {one.name: one.offers.lost for one in layers(roles_of(cluster.topology), Backup) if one.offers.lost}
+        able = {one.name: one.offers.lost for one in providers(roles_of(cluster.topology), Backup) if one.offers.lost}
         found = {name: await ask(replace(cluster, note=note), self.chain, self.only) for name, ask in able.items()}
         self.lacking = [what for one in found.values() for what in one.what]
         return found

@@ -25,7 +25,7 @@ from meshctl.backup.restore_marks import CEPHFS, S3
 from meshctl.backup.selection import Selection
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.events import Report, Step
-from meshctl.engine.steps import for_cluster, layer_step, with_healing
+from meshctl.engine.steps import for_cluster, role_step, with_healing
 from meshctl.errors import HostError, LockedError, UsageError
 from meshctl.host import clusterlock
 from meshctl.host.wait import until
@@ -98,7 +98,7 @@ class _Run:
         upload.share = self._share if backup.check else None
 
     def _step(self, name: str, work: Callable[[Cluster], Awaitable[None]]) -> list[Step]:
-        step = layer_step("backup", name, self._session.cluster.first_node, for_cluster(work))
+        step = role_step("backup", name, self._session.cluster.first_node, for_cluster(work))
         return [with_healing(replace(step, role=name))]
 
     def _locked_parts(self) -> list[list[Step]]:

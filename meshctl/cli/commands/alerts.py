@@ -56,10 +56,10 @@ def send_test(options: Options, topology: Path) -> int:
 
 async def _send(options: Options, topology: "Topology") -> "list[Delivery]":
     from meshctl.contract.alerting import Alerting
-    from meshctl.engine.abilities import layers
+    from meshctl.engine.abilities import providers
     from meshctl.engine.discovery import roles_of
     from meshctl.operations.job import inspect_cluster
 
-    (layer,) = layers(roles_of(topology), Alerting)
+    (provider,) = providers(roles_of(topology), Alerting)
     async with inspect_cluster(options, topology, some=True) as cluster:
-        return await layer.offers.test(cluster)
+        return await provider.offers.test(cluster)

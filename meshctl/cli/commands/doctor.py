@@ -210,7 +210,7 @@ def as_json(found: "Examination", expected: "Prognosis", power: "PowerStates | N
             for f in found.findings
         ],
         "problems": [
-            {"layer": layer, **{key: asdict(problem)[key] for key in _PROBLEM}} for layer, problem in problems(found)
+            {"layer": role, **{key: asdict(problem)[key] for key in _PROBLEM}} for role, problem in problems(found)
         ],
     }
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from meshctl.cli.commands.replace import by_layer
+from meshctl.cli.commands.replace import by_role
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options, node_argument, node_named
 from meshctl.cli.prompt.consent import confirm_by_name
@@ -95,13 +95,13 @@ def show(topology: "Topology", found: "RemoveHost") -> Iterator[str]:
     name = found.node.name
     if found.missing:
         yield f"{name} does not answer. Its entries will be permanently removed from {topology.cluster}:"
-        yield from by_layer(found.stale)
+        yield from by_role(found.stale)
         return
     if found.held:
         yield f"{name} will be drained. Then the following will be permanently deleted from it:"
-        yield from by_layer(found.held)
+        yield from by_role(found.held)
     if found.stale:
         yield f"Entries of {name} that will be removed from {topology.cluster}:"
-        yield from by_layer(found.stale)
+        yield from by_role(found.stale)
     if not found.held and not found.stale:
         yield f"{name} has no data of {topology.cluster} and is not registered in the cluster."

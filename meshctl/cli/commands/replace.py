@@ -121,14 +121,14 @@ def show(topology: "Topology", node: "Node", stale_members: Mapping[str, list[st
     """Yield the lines that describe the planned replacement."""
     if stale_members:
         yield f"Stale entries of {node.name} that will be permanently removed from {topology.cluster}:"
-        yield from by_layer(stale_members)
+        yield from by_role(stale_members)
     else:
         yield f"{topology.cluster} has no stale entries of {node.name}."
     yield f"Then the machine at {node.management} will be bootstrapped as {node.name}."
 
 
-def by_layer(what: Mapping[str, list[str]]) -> Iterator[str]:
-    """Yield an indented list of items, grouped by cluster layer."""
-    for layer, lines in what.items():
-        yield f"  {layer}"
+def by_role(what: Mapping[str, list[str]]) -> Iterator[str]:
+    """Yield an indented list of items, grouped by role."""
+    for role, lines in what.items():
+        yield f"  {role}"
         yield from (f"    {line}" for line in lines)

@@ -206,9 +206,9 @@ def as_json(found: "Examination") -> dict[str, Any]:
 
 def _node(found: "Examination", name: str) -> dict[str, Any]:
     error = found.unreachable.get(name)
-    parts = {layer: one.nodes[name] for layer, one in found.conditions.items() if name in one.nodes and not error}
+    parts = {role: one.nodes[name] for role, one in found.conditions.items() if name in one.nodes and not error}
     return {
         "reachable": error is None,
         "error": error.message if error else None,
-        "layers": {layer: {"state": part.state, "detail": part.detail} for layer, part in parts.items()},
+        "layers": {role: {"state": part.state, "detail": part.detail} for role, part in parts.items()},
     }

@@ -86,9 +86,9 @@ def _render_files(topology: "Topology") -> list[tuple[str, str, str, "File"]]:
 
     found: dict[tuple[str, str], tuple[str, File]] = {}
     for name, role in discover().items():
-        layer = role(topology)
+        configured = role(topology)
         for node in topology.nodes:
-            for path, file in layer.render(node).items():
+            for path, file in configured.render(node).items():
                 if (node.name, path) in found:
                     other = found[node.name, path][0]
                     raise MeshctlError(f"the roles {other} and {name} both write {path} on {node.name}")

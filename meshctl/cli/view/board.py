@@ -34,7 +34,7 @@ class Cell:
 
 
 @dataclass
-class Layer:
+class RoleRow:
     """A row of the progress table, with the steps of one role: preparation, one step per host, and health check."""
 
     name: str
@@ -67,7 +67,7 @@ class Board:
         self._began = clock()
         self.cluster = ""
         self.nodes: tuple[str, ...] = ()
-        self.layers: dict[str, Layer] = {}
+        self.role_rows: dict[str, RoleRow] = {}
         self.waits: dict[str, str] = {}
         """The condition that each running step is waiting for, by step ID."""
         self.long_waits: dict[str, str] = {}
@@ -112,11 +112,11 @@ class Board:
         self.cluster = cluster
         self.nodes = tuple(dict.fromkeys(step.node for step in steps if step.node))
         for step in steps:
-            layer = self.layers.setdefault(step.role, Layer(step.role))
+            role_row = self.role_rows.setdefault(step.role, RoleRow(step.role))
             cell = self._cells[step.id] = Cell(step)
             if step.kind is Kind.PREPARE:
-                layer.prepare = cell
+                role_row.prepare = cell
             elif step.kind is Kind.VERIFY and step.node is None:
-                layer.gate = cell
+                role_row.gate = cell
             else:
-                layer.hosts[step.node or ""] = cell
+                role_row.hosts[step.node or ""] = cell

@@ -1,4 +1,4 @@
-"""Draw the progress of a run as a table with one row per cluster layer and one column per host."""
+"""Draw the progress of a run as a table with one row per role and one column per host."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from rich.text import Text
 
-from meshctl.cli.view.board import Board, Cell, Layer
+from meshctl.cli.view.board import Board, Cell, RoleRow
 from meshctl.cli.view.notes import merge_notes
 from meshctl.cli.view.wrapping import hanging, shorten
 from meshctl.engine.events import StepState
@@ -78,7 +78,7 @@ def draw(board: Board, width: int, tick: int, icons: Icons, height: int | None =
 
 
 def _title(board: Board) -> Text:
-    cells = [cell for layer in board.layers.values() for cell in layer.cells]
+    cells = [cell for role_row in board.role_rows.values() for cell in role_row.cells]
     done = sum(1 for cell in cells if cell.state not in {StepState.WAITING, StepState.RUNNING})
     changes = f"{board.changes} change{'' if board.changes == 1 else 's'}"
     return Text.assemble((board.cluster, "bold"), f"  {board.now:.1f} s  {done} of {len(cells)} steps  {changes}")
@@ -87,37 +87,39 @@ def _title(board: Board) -> Text:
 def _rows(board: Board, size: tuple[int, int | None], tick: int, icons: Icons) -> Iterator[Text]:
     """Yield the table's header and rows. `size` is the width and the maximum number of rows."""
     width, rows = size
-    layers, done, ahead = _visible_layers(list(board.layers.values()), rows)
-    names = max(map(len, board.layers), default=0)
+    role_rows, done, ahead = _visible_rows(list(board.role_rows.values()), rows)
+    names = max(map(len, board.role_rows), default=0)
     room = width - 2 - names - 2
     cell = min(12, room // (len(board.nodes) + 1))
     if cell >= _CELL:
         yield _header(board, names, cell)
     if done:
         yield Text(f"  {done} more are done", "dim")
-    for layer in layers:
-        style = _STYLES[layer.state]
-        row = Text.assemble((icons.of(layer.state, tick), style), " ", layer.name.ljust(names + 2))
+    for role_row in role_rows:
+        style = _STYLES[role_row.state]
+        row = Text.assemble((icons.of(role_row.state, tick), style), " ", role_row.name.ljust(names + 2))
         if cell >= _CELL:
-            row.append_text(_full(layer, board, cell, tick, icons))
+            row.append_text(_full(role_row, board, cell, tick, icons))
         elif room >= len(board.nodes) + 2 + _CELL:
-            row.append_text(_icons_only(layer, board, tick, icons))
+            row.append_text(_icons_only(role_row, board, tick, icons))
         else:
-            row.append_text(_counts(layer))
+            row.append_text(_counts(role_row))
         yield row
     if ahead:
         yield Text(f"  {ahead} more are waiting", "dim")
 
 
-def _visible_layers(layers: list[Layer], rows: int | None) -> tuple[list[Layer], int, int]:
+def _visible_rows(role_rows: list[RoleRow], rows: int | None) -> tuple[list[RoleRow], int, int]:
     """Return the rows that fit on the screen, the number of hidden finished rows, and that of hidden waiting rows."""
-    if rows is None or len(layers) <= rows:
-        return layers, 0, 0
-    spare = len(layers) - rows + 2  # Two lines are needed to report the hidden layers.
-    done = [layer.name for layer in layers if layer.state.good][:spare]
-    ahead = [layer.name for layer in reversed(layers) if layer.state is StepState.WAITING][: spare - len(done)]
+    if rows is None or len(role_rows) <= rows:
+        return role_rows, 0, 0
+    spare = len(role_rows) - rows + 2  # Two lines are needed to report the hidden roles.
+    done = [role_row.name for role_row in role_rows if role_row.state.good][:spare]
+    ahead = [role_row.name for role_row in reversed(role_rows) if role_row.state is StepState.WAITING][
+        : spare - len(done)
+    ]
     left_out = {*done, *ahead}
-    return [layer for layer in layers if layer.name not in left_out], len(done), len(ahead)
+    return [role_row for role_row in role_rows if role_row.name not in left_out], len(done), len(ahead)
 
 
 def _header(board: Board, names: int, cell: int) -> Text:
@@ -125,26 +127,26 @@ def _header(board: Board, names: int, cell: int) -> Text:
     return Text(" " * (names + 4) + heads, style="dim")
 
 
-def _full(layer: Layer, board: Board, width: int, tick: int, icons: Icons) -> Text:
+def _full(role_row: RoleRow, board: Board, width: int, tick: int, icons: Icons) -> Text:
     row = Text()
-    for cell in (*(layer.hosts.get(node) for node in board.nodes), layer.gate):
+    for cell in (*(role_row.hosts.get(node) for node in board.nodes), role_row.gate):
         text = _cell(cell, board.now, tick, icons) if cell else ""
         row.append(text.ljust(width), _STYLES[cell.state] if cell else "")
     return row
 
 
-def _icons_only(layer: Layer, board: Board, tick: int, icons: Icons) -> Text:
+def _icons_only(role_row: RoleRow, board: Board, tick: int, icons: Icons) -> Text:
     row = Text()
     for node in board.nodes:
-        cell = layer.hosts.get(node)
+        cell = role_row.hosts.get(node)
         row.append(icons.of(cell.state, tick) if cell else " ", _STYLES[cell.state] if cell else "")
-    if layer.gate:
-        row.append("  " + _cell(layer.gate, board.now, tick, icons), _STYLES[layer.gate.state])
+    if role_row.gate:
+        row.append("  " + _cell(role_row.gate, board.now, tick, icons), _STYLES[role_row.gate.state])
     return row
 
 
-def _counts(layer: Layer) -> Text:
-    counts = Counter(cell.state for cell in layer.cells)
+def _counts(role_row: RoleRow) -> Text:
+    counts = Counter(cell.state for cell in role_row.cells)
     return Text(" ").join(Text(f"{number} {state}", _STYLES[state]) for state, number in counts.items())
 
 

@@ -61,7 +61,7 @@ class LiveView:
             self._live.refresh()
 
     def _picture(self) -> Text:
-        if not self._board.layers:
+        if not self._board.role_rows:
             return Text("connecting")
         self._drawings += 1
         self._board.long_waits = self.reminders.long_waits(time.monotonic())

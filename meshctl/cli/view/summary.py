@@ -100,16 +100,16 @@ Groups = dict[Problem, dict[str, list[str]]]
 def _by_cause(report: Report) -> tuple[Groups, Groups]:
     """Split the problems into root causes and their consequences.
 
-    A problem is a root cause if its cluster layer does not depend on another unhealthy layer. A refusal to make an
+    A problem is a root cause if its role does not depend on another unhealthy role. A refusal to make an
     unsafe change is always a root cause.
     """
     groups = _group_problems(report)
-    layers = {step: step.partition("@")[0].partition(".")[0] for places in groups.values() for step in places}
-    lowest = roots(set(layers.values()), discover())
+    role_of_step = {step: step.partition("@")[0].partition(".")[0] for places in groups.values() for step in places}
+    lowest = roots(set(role_of_step.values()), discover())
     causes = {
         problem: places
         for problem, places in groups.items()
-        if problem.refused or any(layers[step] in lowest for step in places)
+        if problem.refused or any(role_of_step[step] in lowest for step in places)
     }
     return causes, {problem: places for problem, places in groups.items() if problem not in causes}
 

@@ -7,7 +7,7 @@ from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.contract.upgrade import Daemons, Upgrade
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.host.base import Host
 from meshctl.operations.gates import wait_for_gate
 from meshctl.roles.ceph_vm import maintenance as osd_machines
@@ -35,15 +35,15 @@ def rotation(roles: Sequence[Role]) -> OnHost:
 
     async def rotate(node: Node, host: Host, cluster: Cluster) -> None:
         due = (await read_keys(cluster)).due & await entities_of(node, cluster)
-        for layer in layers(roles, Upgrade):
-            for daemons in layer.offers.daemons:
+        for provider in providers(roles, Upgrade):
+            for daemons in provider.offers.daemons:
                 if entities := sorted(entity for entity in due if daemons.has(_unit(entity))):
                     argv = agent.command(cluster.topology, "stage-daemon-keys", *entities)
                     await agent.call(host, argv, reason=f"the {daemons.name} get new keys", seconds=120 * len(entities))
                     await _restart(daemons, entities, node, host, cluster)
                     commits = [{"prefix": "auth commit-pending", "entity": entity} for entity in entities]
                     await ceph.tell(host, commits, reason="no daemon uses the old keys any longer")
-                    await wait_for_gate(layer.role, cluster)
+                    await wait_for_gate(provider.role, cluster)
 
     return rotate
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Mapping
 
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.host.base import Host, text
 from meshctl.lab import running
@@ -35,7 +35,7 @@ async def offer_updates(twin: Twin, original: Original, progress: Callable[[str]
     async with twin.hosts() as hosts:
         for name, host in hosts.items():
             await _record_older_versions(host, original.versions.get(name, {}))
-    names = package_names(layers(roles_of(twin.topology), Upgrade))
+    names = package_names(providers(roles_of(twin.topology), Upgrade))
     releases = {RELEASES[key].codename: RELEASES[key] for key in original.releases.values()}
     await nextrelease.offer(
         running.existing_plan(twin.name),

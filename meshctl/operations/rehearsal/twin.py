@@ -93,5 +93,5 @@ class Twin:
         return output
 
     async def verify(self, phase: Phase) -> None:
-        """Wait for the gates of all layers."""
+        """Wait for the gates of all roles."""
         await self.run(phase, "verify", f"--wait={self.topology.timeouts.of_gate()}")

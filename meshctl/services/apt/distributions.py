@@ -185,7 +185,7 @@ def third_party_repositories() -> tuple[Repository, ...]:
     return tuple(dict.fromkeys(repo for release in SUPPORTED for repo in release.repositories if repo.key))
 
 
-def layer(package: str) -> str:
+def installing_role(package: str) -> str:
     """Return the name of the role that installs a package.
 
     The last of these roles, `incus_packages`, also installs the extra packages that the operator has configured.

@@ -66,15 +66,15 @@ def essential(packages: Sequence[str], topology: Topology) -> list[str]:
     return [package for package in packages if package in topology.packages.extra or package not in optional]
 
 
-def of_layer(layer: str, packages: Sequence[str], topology: Topology) -> list[str]:
-    """Return the packages that the role named `layer` installs or checks.
+def of_role(role: str, packages: Sequence[str], topology: Topology) -> list[str]:
+    """Return the packages that the named role installs or checks.
 
     If `packages.install` is false, the operator installs the packages. The `system` role then checks all essential
     packages, so that a single run reports every missing package.
     """
     if not topology.packages.install:
-        return essential(packages, topology) if layer == distributions.FIRST else []
-    return [package for package in packages if distributions.layer(package) == layer]
+        return essential(packages, topology) if role == distributions.FIRST else []
+    return [package for package in packages if distributions.installing_role(package) == role]
 
 
 def query(topology: Topology, *more: str) -> list[str]:
@@ -172,4 +172,4 @@ class Packages(Role):
     async def _missing_packages(self, host: Host) -> tuple[Distribution, list[str]]:
         system, listing = await asyncio.gather(host.query(OS_RELEASE), host.query(query(self.topology), ok=(0, 1)))
         release = distribution(host, system.stdout)
-        return release, missing(of_layer(self.name, wanted(self.topology, release), self.topology), listing.stdout)
+        return release, missing(of_role(self.name, wanted(self.topology, release), self.topology), listing.stdout)

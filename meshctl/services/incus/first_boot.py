@@ -24,9 +24,9 @@ _SEED_DISK = "cloud-init:config"
 
 def expanded(instance: Json, project: str, profiles: Profiles) -> Json:
     """Return the `config` and the `devices` that an instance has together with these profiles."""
-    layers = [*(profiles.get((project, name), {}) for name in instance["profiles"] or ()), instance]
+    sources = [*(profiles.get((project, name), {}) for name in instance["profiles"] or ()), instance]
     return {
-        part: {key: value for layer in layers for key, value in (layer.get(part) or {}).items()}
+        part: {key: value for source in sources for key, value in (source.get(part) or {}).items()}
         for part in ("config", "devices")
     }
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.contract.maintenance import Maintenance
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import text
@@ -155,7 +155,7 @@ async def test_other_clusters_are_asked_nothing():
 
 
 def test_in_maintenance_it_is_between_incus_and_the_instances():
-    below = {one.name: one.below for one in layers(roles_of(small_pcs()), Maintenance)}
+    below = {one.name: one.below for one in providers(roles_of(small_pcs()), Maintenance)}
     assert {"incus", "incus_network", "ceph_osd"} <= below["ceph_vm"]
     assert "ceph_vm" in below["instances"]
 

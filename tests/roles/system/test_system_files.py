@@ -3,7 +3,7 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import discover
 from meshctl.host.fake import FakeHost
 from meshctl.lab.image.recipe import recipe
@@ -119,8 +119,8 @@ def test_apts_timer_leaves_what_upgrade_brings_host_by_host() -> None:
     conf = System(mesh).render(mesh.nodes[0])["/etc/apt/apt.conf.d/60meshctl"].content.decode()
     patterns = re.findall(r'^    "(.+)";$', conf, re.MULTILINE)
     built = set((Path(__file__).parent / "data/stack.txt").read_text().split())
-    found = layers([role(mesh) for role in discover().values()], Upgrade)
-    renewed = {package for layer in found for package in layer.offers.packages}
+    found = providers([role(mesh) for role in discover().values()], Upgrade)
+    renewed = {package for provider in found for package in provider.offers.packages}
     assert {"ceph-osd", "frr", "incus", "openvswitch-switch"} <= renewed
     assert not [package for package in renewed | built if not any(re.match(one, package) for one in patterns)]
     others = {"linux-image-amd64", "openssh-server", "chrony", "libc6", "python3", "libssl3t64"}

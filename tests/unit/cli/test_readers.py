@@ -95,7 +95,7 @@ def test_states_of_a_layer_after_a_failure() -> None:
     board = Board(lambda: 0)
     for event in recorded.run(fails="ceph_mon@node2"):
         board.take(event)
-    states = {name: layer.state for name, layer in board.layers.items()}
+    states = {name: row.state for name, row in board.role_rows.items()}
     assert states["frr"] is StepState.CHANGED
     assert states["ceph_mon"] is StepState.FAILED
     assert states["incus_storage"] is StepState.BLOCKED

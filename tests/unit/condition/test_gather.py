@@ -11,9 +11,9 @@ import pytest
 
 from meshctl.condition.gather import ORDER, Examination, abilities, examine
 from meshctl.condition.hosts import AbsentHost, ImpatientHost
-from meshctl.condition.layers import check_layers
 from meshctl.condition.margin import may_fail
 from meshctl.condition.reference import issues_page
+from meshctl.condition.role_checks import check_roles
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, Part, State, answer_or_error
 from meshctl.contract.role import Problem, Role
@@ -178,7 +178,7 @@ class Storage(Role):
 
 async def check_gates(hosts, found, roles, delay=0):
     statuses = {name: lambda _cluster, one=one: asyncio.sleep(delay, one) for name, one in found.items()}
-    return {name: one for name, one in (await check_layers(hosts, statuses, roles, 0.5)).items() if name not in found}
+    return {name: one for name, one in (await check_roles(hosts, statuses, roles, 0.5)).items() if name not in found}
 
 
 async def test_what_only_a_gate_knows_is_part_of_the_condition() -> None:
@@ -230,7 +230,7 @@ def ignoring_errors(report):
 @pytest.mark.parametrize("report", [None, Condition(State.HEALTHY, "")])
 async def test_a_layer_that_ignores_a_timeout_is_unknown_and_so_is_the_margin(report):
     hosts = cluster({"node2": Mute("node2")})
-    found = Examination(TRIANGLE, await check_layers(hosts, {"instances": ignoring_errors(report)}, [], 0.2))
+    found = Examination(TRIANGLE, await check_roles(hosts, {"instances": ignoring_errors(report)}, [], 0.2))
     assert (found.verdict(), found.timed_out) == ("unknown", ("instances",))
     assert "unknown" in may_fail(found.facts, "node1")[0].text
     assert bool(may_fail(found.facts, "node2")) is (report is None)
@@ -239,12 +239,12 @@ async def test_a_layer_that_ignores_a_timeout_is_unknown_and_so_is_the_margin(re
 async def test_a_timeout_above_a_known_outage_does_not_hide_that_outage():
     outage = Condition(State.DEGRADED, "", {"node2": Part(State.BROKEN, "the daemon hangs")})
     statuses = {"incus": ignoring_errors(outage), "instances": ignoring_errors(None)}
-    assert await check_layers(cluster({"node2": Mute("node2")}), statuses, [], 0.2) == {"incus": outage}
+    assert await check_roles(cluster({"node2": Mute("node2")}), statuses, [], 0.2) == {"incus": outage}
 
 
 async def test_a_count_that_lacks_a_late_host_says_so():
     report = Condition(State.DEGRADED, "4 of 6 adjacencies Full", {"node2": Part(State.BROKEN, "no answer in time")})
-    found = await check_layers(cluster({"node2": Mute("node2")}), {"frr": ignoring_errors(report)}, [], 0.2)
+    found = await check_roles(cluster({"node2": Mute("node2")}), {"frr": ignoring_errors(report)}, [], 0.2)
     assert found["frr"].detail == "4 of 6 adjacencies Full; no answer in time from node2"
 
 

@@ -13,7 +13,7 @@ from meshctl.contract.membership import Membership
 from meshctl.contract.recovery import Recovery
 from meshctl.contract.removal import Removal
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import layers, offered
+from meshctl.engine.abilities import offered, providers
 from meshctl.engine.discovery import discover
 from meshctl.errors import UsageError
 from tests.roles import golden
@@ -60,8 +60,8 @@ async def drain(node, host, cluster): ...
 MAINTENANCE = Maintenance(uses=frozenset({"incus"}), drain=drain)
 """,
     )
-    found = layers([role(TRIANGLE) for role in discover().values()], Maintenance)
-    (old,) = (layer for layer in found if layer.name == "old")
+    found = providers([role(TRIANGLE) for role in discover().values()], Maintenance)
+    (old,) = (provider for provider in found if provider.name == "old")
     assert old.offers.drain
     assert old.offers.restore is None
     assert old.below >= {"frr", "incus", "ovn"}

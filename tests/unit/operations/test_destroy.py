@@ -1,4 +1,4 @@
-"""Destroying a cluster: the order, what each layer takes away, and what none of them touches."""
+"""Destroying a cluster: the order, what each role takes away, and what none of them touches."""
 
 import json
 from pathlib import Path
@@ -16,7 +16,7 @@ from meshctl.errors import HostError, RefusedError
 from meshctl.host.base import Files, text
 from meshctl.host.fake import FakeHost
 from meshctl.host.managed import HEADER
-from meshctl.operations.destroy import destroy_steps, holdings, remove_layer_action
+from meshctl.operations.destroy import destroy_steps, holdings, remove_role_action
 from meshctl.roles.system import hosts
 from meshctl.services.systemd.removal import erase, stop, withdraw
 from meshctl.topology import Node, Topology, load
@@ -126,7 +126,7 @@ async def test_a_layer_without_a_removal_loses_its_files(topology: Topology) -> 
 
     host = FakeHost(files={path: text("node1")})
     host.on(f"sh -s -- fates ={path}", f"gone {path}\n").on(f"sh -s -- give_back ={path}", then=host.files.clear)
-    await remove_layer_action(Greeting(topology), None)(topology.nodes[0], host, cluster_of(topology, [host]))
+    await remove_role_action(Greeting(topology), None)(topology.nodes[0], host, cluster_of(topology, [host]))
     assert host.files == {}
 
 
@@ -136,7 +136,7 @@ async def test_packages_get_their_files_back_and_owners_keep_theirs(topology: To
     host = FakeHost().on(FATES, f"theirs /etc/frr/frr.conf\ngone /etc/frr/daemons\ngone {loader}\n")
     host.on(EMPTY).on("grep *", status=1).on("sh -s -- give_back *")
     cluster = cluster_of(topology, [host])
-    await remove_layer_action(frr, offered("frr", Removal))(topology.nodes[0], host, cluster)
+    await remove_role_action(frr, offered("frr", Removal))(topology.nodes[0], host, cluster)
     assert host.ran == [f"sh -s -- give_back {loader}"]
     assert host.written == ["/etc/frr/daemons"]
 

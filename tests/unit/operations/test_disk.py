@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from meshctl.contract.replacement import Place, Replacement
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import discover
 from meshctl.errors import RefusedError
 from meshctl.operations.disk import ReplaceDisk, retire_steps
@@ -39,7 +39,7 @@ def agreed(*, ready: bool = False, works: bool = True) -> ReplaceDisk:
 
 
 def test_one_layer_has_the_disks() -> None:
-    assert [layer.name for layer in layers(ROLES, Replacement)] == ["ceph_osd"]
+    assert [provider.name for provider in providers(ROLES, Replacement)] == ["ceph_osd"]
     assert [step.id for step in retire_steps(ROLES, NODE, DISK)] == ["ceph_osd.retire-from@node2"]
 
 

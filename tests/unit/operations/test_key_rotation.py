@@ -268,8 +268,8 @@ def rotate_daemons(monkeypatch, ceph):
             Daemons(kind, (f"ceph-{kind}@*.service",), (), "", noting(f"restart {kind}") if can_restart else None)
             for kind in ("mgr", "mds", "osd")
         ]
-        layer = SimpleNamespace(role=None, offers=SimpleNamespace(daemons=groups))
-        monkeypatch.setattr(daemons, "layers", lambda _roles, _kind: [layer])
+        provider = SimpleNamespace(role=None, offers=SimpleNamespace(daemons=groups))
+        monkeypatch.setattr(daemons, "providers", lambda _roles, _kind: [provider])
         cluster = cluster_for(topology, ceph)
         await daemons.rotation([])(SimpleNamespace(name="node1", vm_disks=vm_disks), cluster.leader, cluster)
         return ceph.changes

@@ -1,4 +1,4 @@
-"""A lost quorum: when recovering is refused, its order, and each layer from whatever a killed run left."""
+"""A lost quorum: when recovering is refused, its order, and each role from whatever a killed run left."""
 
 import errno
 import json
@@ -17,7 +17,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.membership import Membership
 from meshctl.contract.recovery import QuorumState, QuorumStatus, Recovery
 from meshctl.contract.role import Role
-from meshctl.engine.abilities import layers, offered
+from meshctl.engine.abilities import offered, providers
 from meshctl.engine.discovery import discover
 from meshctl.engine.events import Event, RunFinished
 from meshctl.engine.plan import Plan
@@ -165,7 +165,7 @@ def test_the_order_is_the_layers_and_the_dead_come_last(roles: list[Role]) -> No
     assert all(".remove-from@" in step for step in rest)
     assert [step for step in rest if "node3" in step] == rest[len(rest) // 2 :]
     assert {step.partition(".")[0] for step in rest} == {
-        layer.name for layer in layers(roles, Membership) if layer.offers.remove_member
+        provider.name for provider in providers(roles, Membership) if provider.offers.remove_member
     }
 
 

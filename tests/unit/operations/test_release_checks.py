@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import discover
 from meshctl.operations.release_checks import Outlook, blockers, notes, previous, target, unsupported_hosts
 from meshctl.services.apt import Change
@@ -15,7 +15,7 @@ from meshctl.services.apt.sources import switch_sources
 from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
-LAYERS = layers([role(TRIANGLE) for role in discover().values()], Upgrade)
+PROVIDERS = providers([role(TRIANGLE) for role in discover().values()], Upgrade)
 DATA = Path(__file__).parents[2] / "roles/system/data"
 TRIXIE, BOOKWORM = target("trixie"), target("bookworm")
 STANDING = release_state((DATA / "release-standing.txt").read_text())
@@ -27,7 +27,7 @@ READY = Outlook(STANDING, SOURCES, PROSPECT)
 def why(**changed) -> list[str]:
     """Of three hosts that are alike but for node2."""
     assert TRIXIE
-    return blockers({"node1": READY, "node2": replace(READY, **changed), "node3": READY}, LAYERS, TRIXIE)
+    return blockers({"node1": READY, "node2": replace(READY, **changed), "node3": READY}, PROVIDERS, TRIXIE)
 
 
 def offering(**changed):
@@ -100,7 +100,7 @@ def test_incus_of_another_version_would_wait_for_the_last_host() -> None:
     }
     one = replace(READY, prospect=offering(changes=newer))
     assert TRIXIE
-    reasons = blockers(dict.fromkeys(("node1", "node2"), one), LAYERS, TRIXIE)
+    reasons = blockers(dict.fromkeys(("node1", "node2"), one), PROVIDERS, TRIXIE)
     assert [reason.partition(":")[0] for reason in reasons] == ["incus 6.0.4 → 7.0.2"]
 
 

@@ -1,4 +1,4 @@
-"""The order of an upgrade follows from the layers, and steps that have nothing to do change nothing."""
+"""The order of an upgrade follows from the roles, and steps that have nothing to do change nothing."""
 
 from dataclasses import replace
 from functools import partial
@@ -9,7 +9,7 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.contract.upgrade import Daemons, Upgrade
-from meshctl.engine.abilities import Layer
+from meshctl.engine.abilities import Provider
 from meshctl.engine.discovery import discover
 from meshctl.engine.plan import Plan
 from meshctl.errors import HostError
@@ -163,7 +163,7 @@ async def test_only_who_runs_replaced_code_starts_anew(
     for host, units in zip(hosts, ("toy@1.service\nssh.service", "ssh.service", "toy@1.service"), strict=True):
         host.on("sh -s", units).on("systemctl restart *", then=partial(renewed, host))
     toys = Daemons("toys", ("toy@*.service",), ("toy",), "restart", anew, together=together)
-    restart = restart_action(Layer(Toy(TRIANGLE), Upgrade(packages=(), daemons=())), toys)
+    restart = restart_action(Provider(Toy(TRIANGLE), Upgrade(packages=(), daemons=())), toys)
     for _run in range(2):
         await restart(TRIANGLE.nodes[0], hosts[0], cluster)
         assert [host.name for host in hosts for _ in host.ran] == ran
@@ -177,11 +177,11 @@ async def test_a_restart_before_the_cleanup_does_not_wait_for_an_evacuated_host(
     for host in hosts:
         host.on("sh -s", "toy@1.service").on("systemctl restart *", then=partial(renewed, host))
     toys = Daemons("toys", ("toy@*.service",), ("toy",), "restart", anew, together=True)
-    layer = Layer(Evacuated(TRIANGLE), Upgrade(packages=(), daemons=()))
-    await restart_action(layer, toys, checked=False)(TRIANGLE.nodes[0], hosts[0], cluster)
+    provider = Provider(Evacuated(TRIANGLE), Upgrade(packages=(), daemons=()))
+    await restart_action(provider, toys, checked=False)(TRIANGLE.nodes[0], hosts[0], cluster)
     assert all(host.ran for host in hosts)
     with pytest.raises(HostError, match="Evacuated"):
-        await restart_action(layer, toys)(TRIANGLE.nodes[0], hosts[0], cluster)
+        await restart_action(provider, toys)(TRIANGLE.nodes[0], hosts[0], cluster)
 
 
 async def test_what_carries_the_others_starts_anew_from_the_bottom_up(cluster: Cluster, hosts: list[FakeHost]) -> None:

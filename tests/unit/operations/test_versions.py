@@ -6,19 +6,19 @@ from pathlib import Path
 import pytest
 
 from meshctl.contract.upgrade import Upgrade
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import discover
 from meshctl.operations.versions import blockers, unreadable_list_notes
 from meshctl.services.apt import Change, Offer, offer
 from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
-LAYERS = layers([role(TRIANGLE) for role in discover().values()], Upgrade)
+PROVIDERS = providers([role(TRIANGLE) for role in discover().values()], Upgrade)
 NEWER = offer((Path(__file__).parents[2] / "roles/system/data/offers.txt").read_text())
 
 
 def of(node2: Offer, others: Offer = NEWER) -> list[str]:
-    return blockers({"node1": others, "node2": node2, "node3": others}, LAYERS)
+    return blockers({"node1": others, "node2": node2, "node3": others}, PROVIDERS)
 
 
 def upgraded(offer: Offer) -> Offer:

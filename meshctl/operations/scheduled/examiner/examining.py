@@ -35,7 +35,7 @@ from .previous import previous_alerts
 KNOCK = 5
 """The seconds that a TCP connection may take."""
 PATIENCE = 15
-"""The seconds that each layer may take. Nobody waits for the result, so a busy host gets more time than in `doctor`."""
+"""The seconds that each role may take. Nobody waits for the result, so a busy host gets more time than in `doctor`."""
 TIMELINE_EVERY = 900
 """The seconds after which the logs are read again although the faults are the same."""
 
@@ -97,7 +97,7 @@ class Examiner:
         published = Published.of(found, self._name, now, self._timeline, examined_alerts(found, previous))
         await self._publish(published.model_dump_json().encode())
         if has_changed:
-            names = sorted(f"{issue or layer} on {host}" for issue, layer, host in self._faults)
+            names = sorted(f"{issue or role} on {host}" for issue, role, host in self._faults)
             _log.warning("the cluster is %s: %s", published.verdict, ", ".join(names) or "no faults")
         outcome = Outcome(published.majority, _seen(published.alerts) != _seen(previous))
         await self._page.write(

@@ -1,4 +1,4 @@
-"""Check each layer through its `Status` or its gate. A layer that found no fault but missed a reply is unknown."""
+"""Check each role through its `Status` or its gate. A role that found no fault but missed a reply is unknown."""
 
 import asyncio
 import time
@@ -28,7 +28,7 @@ Ability = Callable[[Cluster], Awaitable[Condition | None]]
 
 @dataclass(frozen=True, slots=True)
 class _Check:
-    """The report of a layer, and the hosts on which its queries timed out, even if the layer ignored that."""
+    """The report of a role, and the hosts on which its queries timed out, even if the role ignored that."""
 
     report: Condition | None = None
     late: tuple[str, ...] = ()
@@ -39,7 +39,7 @@ class _Check:
 
     @property
     def explains_timeouts(self) -> bool:
-        """Whether the layer reports an outage, which makes the queries of the layers above it wait."""
+        """Whether the role reports an outage, which makes the queries of the roles above it wait."""
         if self.report is None or not self.unhealthy:
             return False
         return State.BROKEN in {self.report.state, *(part.state for part in self.report.nodes.values())}
@@ -53,13 +53,13 @@ class _Check:
         return _with_late_hosts(self.report)
 
 
-async def check_layers(
+async def check_roles(
     cluster: Cluster, statuses: Mapping[str, Ability], gated: Sequence[type[Role]], patience: float
 ) -> dict[str, Condition]:
     """Return the reports of the `statuses`, followed by those of the gates that did not pass.
 
-    A gate starts when the layers below it have reported, and is skipped if one is unhealthy, because it would only fail
-    or hang for the same cause. Each check has `patience` seconds from its start, so a slow layer fails no other.
+    A gate starts when the roles below it have reported, and is skipped if one is unhealthy, because it would only fail
+    or hang for the same cause. Each check has `patience` seconds from its start, so a slow role fails no other.
     """
     roles = discover()
     running = {
@@ -97,7 +97,7 @@ async def _check(ask: Ability, cluster: Cluster, patience: float) -> _Check:
 
 
 def _unknown(late: Sequence[str], report: Condition | None = None) -> Condition:
-    """Return the report of a layer whose state is unknown, with whatever else the layer has found."""
+    """Return the report of a role whose state is unknown, with whatever else the role has found."""
     known = report or Condition(State.BROKEN, "", unknown=TOO_SLOW)
     nodes = {**known.nodes, **dict.fromkeys(late, Part(State.BROKEN, TOO_SLOW))}
     return replace(known, state=State.BROKEN, detail=TOO_SLOW, nodes=nodes)
