@@ -40,7 +40,7 @@ def describe_estimate(size: int, to: Receivers) -> str:
     """Describe the amount of data to copy and the estimated duration.
 
     >>> describe_estimate(300 << 30, Receivers(("hdd", "hdd", "hdd"), 3))
-    'up to 300.0 GiB to copy, about 24 min'
+    'up to 300 GiB to copy, about 24 min'
     """
     return f"up to {format_size(size)} to copy, about {max(1, round(size / to.rate / 60))} min"
 

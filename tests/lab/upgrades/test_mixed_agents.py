@@ -1,5 +1,6 @@
 """One host has today's agent, and two have that of 0.5.0. The fast failover still works."""
 
+import json
 import os
 
 import pytest
@@ -50,3 +51,8 @@ def test_the_two_versions_mark_a_lost_host_together(lab):
         print(
             f"the longest write took {stalls.stall_so_far(lab, survivors):.1f} s at a load of {os.getloadavg()[0]:.0f}"
         )
+
+
+def test_doctor_names_the_host_whose_agent_differs(lab):
+    notes = json.loads(lab.call("--output=json", "doctor", lab.topology).stdout)["notes"]
+    assert [note["host"] for note in notes if note["issue"] == "agent-differs"] == ["node1"]
