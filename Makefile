@@ -115,7 +115,7 @@ test: lab-packages test-packages $(READY) ## Run the linters and the unit tests,
 RUNNER = set -f; $(BIN)/python -m tests.runner $(if $(HOURS),--hours=$(HOURS))
 LONG_PACKAGES := $(TEST_PACKAGES) gcc libc6-dev age strace
 
-test-all: setup vagrant-packages ## Run or resume all tests, for 14 hours; HOURS=8, ONLY="crashes lab/backup" (root)
+test-all: setup vagrant-box ## Run or resume all tests, for 14 hours; HOURS=8, ONLY="crashes lab/backup" (root)
 	@$(MAKE) packages PACKAGES="$(LONG_PACKAGES)"
 	$(if $(ONLY),,$(MAKE) -j -Otarget lint typecheck site images test-unit)
 	$(RUNNER) $(ONLY)
@@ -156,14 +156,14 @@ VAGRANT_PACKAGES := vagrant vagrant-libvirt libvirt-daemon-system libvirt-client
 vagrant-packages: ## Install the Debian packages that vagrant/ needs (root)
 	@$(MAKE) packages PACKAGES="$(VAGRANT_PACKAGES)"
 
-vagrant-box: setup vagrant-packages ## Build the Vagrant box from Debian packages; BOX="--again --out=DIRECTORY" (root)
+vagrant-box: setup vagrant-packages ## Build the Vagrant box from Debian packages for all users; BOX=--again (root)
 	vagrant/build-box $(BOX)
 
 test-vagrantfile: $(READY) vagrant-packages ## Install Ruby and Vagrant, and test the Vagrantfile without booting machines (root)
 	$(BIN)/pytest -m vagrantfile tests/unit/vagrant
 
-test-vagrant: test-vagrantfile vagrant-box ## Run or resume the tests in virtual machines, for up to 80 minutes; VM="--list" (root)
-	vagrant/isolated $(BIN)/python -m tests.vagrant $(VM)
+test-vagrant: test-vagrantfile vagrant-box ## Run or resume the tests in Vagrant's machines; VM="vagrant/ordinary_user" (root)
+	$(RUNNER) $(or $(VM),vagrant)
 
 test-ordinary: images ## Run `make demo` on Debian's kernels, emulated, for up to two hours; ORDINARY="--release trixie" (root)
 	@$(MAKE) packages PACKAGES="qemu-system-x86 qemu-utils"

@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
-# From a topology and the settings to machines: plain hashes, without Vagrant. `ruby machines.rb` prints them and the
-# topology's path as JSON, which tests compare with what meshctl reads from the same topology.
+# From a topology and the settings to machines: plain hashes, without Vagrant. `ruby machines.rb` prints them, the
+# topology's path, the driver and the box as JSON, which tests compare with what meshctl reads from the same topology.
 
 require "ipaddr"
 require "json"
@@ -11,8 +11,9 @@ module Machines
   class Error < StandardError; end
 
   MAC = "52:54:00:6d"
+  CURRENT_BOX = "/var/lib/libvirt/boot/meshctl/current"
   SETTINGS = %w[
-    topology box driver cpus memory disks management_vlan management_network first_port storage_pool storage_path
+    topology driver cpus memory disks management_vlan management_network first_port storage_pool storage_path
   ].freeze
 
   module_function
@@ -31,6 +32,21 @@ module Machines
     raise Error, "driver is #{merged["driver"]}, not one of #{drivers.join(", ")}" unless drivers.include?(merged["driver"])
 
     merged.merge("topology" => File.expand_path(merged["topology"], folder))
+  end
+
+  # QEMU runs as libvirt's user, so it does not matter whether this user may open /dev/kvm. The device alone says
+  # little: it may be there in a virtual machine whose host does not pass virtualization on.
+  def driver(settings, device: "/dev/kvm", cpuinfo: "/proc/cpuinfo")
+    return settings["driver"] unless settings["driver"] == "auto"
+
+    File.exist?(device) && File.read(cpuinfo).match?(/^flags.*\b(vmx|svm)\b/) ? "kvm" : "qemu"
+  end
+
+  # `build-box` points the link to a directory that is named by the recipe's hash. That hash is part of the box's name,
+  # so that no user keeps an outdated box.
+  def box(link = CURRENT_BOX)
+    recipe = File.symlink?(link) ? File.readlink(link) : "missing"
+    { "name" => "meshctl/trixie-#{recipe}", "file" => File.join(link, "trixie.box") }
   end
 
   def read(path)
@@ -129,7 +145,9 @@ end
 if $PROGRAM_NAME == __FILE__
   begin
     chosen = Machines.settings(__dir__, variant: ENV["MESH_VARIANT"], own: ENV["MESH_SETTINGS"])
-    puts JSON.pretty_generate("topology" => chosen["topology"], "machines" => Machines.from(chosen))
+    puts JSON.pretty_generate(
+      "topology" => chosen["topology"], "driver" => Machines.driver(chosen), "box" => Machines.box, "machines" => Machines.from(chosen)
+    )
   rescue Machines::Error => e
     abort e.message
   end

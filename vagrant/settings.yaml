@@ -3,7 +3,6 @@
 # more file of your own.
 topology: ../topologies/triangle.yaml   # relative to this folder
 
-box: meshctl/trixie           # what vagrant/build-box makes; or a public one, see docs/development/vagrant.md
 driver: auto                  # kvm, qemu (plain emulation, TCG), or auto: kvm where the machine can
 cpus: auto                    # of each machine; auto: 2 with KVM, 1 where emulated (two emulated ones wait for each other)
 memory: 4096                  # MiB of each machine; a triangle with two OSDs per host wants 2.9 GiB
@@ -14,7 +13,10 @@ disks:                        # of every machine, beside the system's sda: sdb, 
 
 management_vlan: null         # a number: the management NIC is that VLAN on a trunk, and Vagrant has a NIC of its own
 
-management_network: 192.168.121.0/24   # Vagrant's own way to the machines (DHCP)
+# Vagrant's own way to the machines (DHCP). No other network of libvirt may have this subnet. The defaults of
+# vagrant-libvirt and libvirt are 192.168.121.0/24 and 192.168.122.0/24.
+management_network: 192.168.209.0/24
+
 first_port: 42000             # cables are UDP on 127.0.0.1, two ports for each, from here on
 storage_pool: default         # libvirt's; storage_path: the folder of a pool that is made when it isn't there
 storage_path: null

@@ -1,31 +1,35 @@
-"""`vagrant/build-box`: a Vagrant box for libvirt from Debian packages alone; no box is downloaded. Root.
+"""`vagrant/build-box` builds a Vagrant box for libvirt from Debian packages. It needs root.
 
-The same packages as the lab's image, a kernel, and what Vagrant expects of a box. There is no boot loader: libvirt
-starts the kernel, which lies in a folder that qemu can enter; the box's own Vagrantfile says where.
+The box has the packages of the lab's image, with Incus from the backports, and a kernel. It has no boot loader, because
+libvirt starts the kernel directly. The box and its kernel are installed where every user and QEMU can read them.
 """
 
 import argparse
 import asyncio
 import hashlib
 import json
+import os
 import shutil
 import sys
 import tarfile
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from meshctl.errors import MeshctlError
 from meshctl.lab.errors import LabError
-from meshctl.lab.image import mirror
-from meshctl.lab.image.recipe import RELEASE, recipe
+from meshctl.lab.image import build as lab_image
+from meshctl.lab.image.recipe import recipe
 from meshctl.lab.image.rootfiles import RootFiles
 from meshctl.lab.proc import run
+from meshctl.lab.releases import BACKPORTS, RELEASES
 from meshctl.services.apt.distributions import POOLS
 
-ROOT = Path(__file__).resolve().parents[2]
-NAME = "meshctl/trixie"
-BOOT = Path("/var/lib/libvirt/boot")
+BOXES = Path("/var/lib/libvirt/boot/meshctl")
+CURRENT, FILE = "current", "trixie.box"
+"""The link in BOXES to the directory of the newest box, and the box in it. vagrant/machines.rb has the same names."""
+BOOT_FILES = ("vmlinuz", "initrd.img")
 LABEL = "mesh-root"
 GIB = 10
 """Size of the system's disk. Ceph's health is a warning where less than 30 % of it are free; the packages take 1.5."""
@@ -137,14 +141,15 @@ MASKED = (
 
 @dataclass(frozen=True, slots=True)
 class Box:
-    """All that makes the box; its hash names kernel and initrd on the machine that starts them."""
+    """The recipe of the box. Its hash names the directory with the box, the kernel and the initrd."""
 
-    packages: tuple[str, ...] = tuple(sorted({*recipe("full").packages, *KERNEL, *POOLS["lvm"]}))
+    packages: tuple[str, ...] = tuple(sorted({*recipe("full", BACKPORTS).packages, *KERNEL, *POOLS["lvm"]}))
     files: tuple[tuple[str, str], ...] = tuple(sorted(FILES.items()))
     enabled: tuple[str, ...] = ENABLED
     masked: tuple[str, ...] = MASKED
     inside: tuple[str, ...] = INSIDE
-    release: str = RELEASE
+    release: str = BACKPORTS
+    """A key of `meshctl.lab.releases.RELEASES`."""
     command_line: str = COMMAND_LINE
     gib: int = GIB
 
@@ -154,9 +159,8 @@ class Box:
         return hashlib.sha256(json.dumps(asdict(self), sort_keys=True).encode()).hexdigest()[:12]
 
     @property
-    def boot(self) -> Path:
-        """Kernel and initrd."""
-        return BOOT / f"meshctl-{self.hash}"
+    def directory(self) -> Path:
+        return BOXES / self.hash
 
     def metadata(self) -> dict[str, object]:
         """What vagrant-libvirt reads (its box format, version 1)."""
@@ -167,8 +171,8 @@ class Box:
         return (
             'Vagrant.configure("2") do |config|\n'
             "  config.vm.provider :libvirt do |libvirt|\n"
-            f'    libvirt.kernel = "{self.boot}/vmlinuz"\n'
-            f'    libvirt.initrd = "{self.boot}/initrd.img"\n'
+            f'    libvirt.kernel = "{self.directory}/vmlinuz"\n'
+            f'    libvirt.initrd = "{self.directory}/initrd.img"\n'
             f'    libvirt.cmd_line = "{self.command_line}"\n'
             "  end\nend\n"
         )
@@ -184,11 +188,10 @@ def public_key() -> str:
     )
 
 
-async def build(box: Box, out: Path) -> Path:
-    """The box file, made in `out`. Raises LabError and its kin; leaves nothing half done under the final name."""
-    final = out / f"trixie-{box.hash}.box"
-    work = out / "building"
-    shutil.rmtree(work, ignore_errors=True)
+async def build(box: Box) -> None:
+    """Build the box and its boot files in `box.directory`. The box gets its name last, when everything is complete."""
+    work = box.directory / "building"
+    lab_image._remove(work)
     work.mkdir(parents=True)
     _say(f"installing {len(box.packages)} packages and what they need")
     inside = [f'--customize-hook=chroot "$1" {command}' for command in box.inside]
@@ -198,20 +201,21 @@ async def build(box: Box, out: Path) -> Path:
     await _disk(box, work)
     (work / "metadata.json").write_text(json.dumps(box.metadata()))
     (work / "Vagrantfile").write_text(box.vagrantfile())
-    with tarfile.open(work / "whole", "w") as tar:
-        for name in ("metadata.json", "Vagrantfile", "box.img", "vmlinuz", "initrd.img"):
+    with tarfile.open(work / FILE, "w") as tar:
+        for name in ("metadata.json", "Vagrantfile", "box.img"):
             tar.add(work / name, name)
-    (work / "whole").rename(final)
+    for name in (*BOOT_FILES, FILE):
+        (work / name).rename(box.directory / name)
     shutil.rmtree(work)
-    return final
 
 
 async def install(packages: Sequence[str], release: str, root: Path, *options: str) -> None:
-    """A system of that release with these packages, from this machine's mirrors; `options` are mmdebstrap's."""
-    sources = await mirror.sources(release)
-    argv = ["mmdebstrap", "--mode=root", "--variant=apt", f"--include={','.join(packages)}", *options]
-    argv += [f"--aptopt={line}" for line in (await mirror.proxy_options()).splitlines()]
-    await run([*argv, release, str(root), *(["-"] if sources else [])], stdin=sources, seconds=_SECONDS)
+    """Install a release of the lab with these packages from this machine's mirrors. `options` are mmdebstrap's."""
+    argv = ["--variant=apt", f"--include={','.join(packages)}", *options]
+    with TemporaryDirectory(prefix="meshctl-box-") as scratch:
+        if RELEASES[release].second_suite:
+            argv.append(lab_image._backports(RELEASES[release], Path(scratch, "preference")))
+        await lab_image.mmdebstrap(RELEASES[release].codename, str(root), argv, Path(scratch))
 
 
 def _finish(box: Box, root: Path) -> None:
@@ -245,9 +249,9 @@ async def _disk(box: Box, work: Path) -> None:
     root, raw = work / "rootfs", work / "raw"
     await run(["systemctl", f"--root={root}", "enable", *box.enabled])
     await run(["chroot", str(root), "update-initramfs", "-u"], seconds=_SECONDS)
-    for source, target in (("vmlinuz", "vmlinuz"), ("initrd.img", "initrd.img")):
-        (kernel,) = sorted((root / "boot").glob(f"{source}-*"))
-        shutil.copyfile(kernel, work / target)
+    for name in BOOT_FILES:
+        (file,) = (root / "boot").glob(f"{name}-*")
+        shutil.copyfile(file, work / name)
     await run(["truncate", "-s", f"{box.gib}G", str(raw)])
     await run(["mkfs.ext4", "-q", "-F", "-L", LABEL, "-d", str(root), str(raw)], seconds=_SECONDS)
     shutil.rmtree(root)
@@ -256,32 +260,21 @@ async def _disk(box: Box, work: Path) -> None:
     raw.unlink()
 
 
-async def add(box: Box, file: Path) -> None:
-    """Give the box to Vagrant, and kernel and initrd a place where qemu can read them."""
-    box.boot.mkdir(parents=True, exist_ok=True)
-    box.boot.chmod(0o755)
-    with tarfile.open(file) as tar:
-        for name in ("vmlinuz", "initrd.img"):
-            (box.boot / name).write_bytes(tar.extractfile(name).read())  # Debian 12's tarfile has no filters
-            (box.boot / name).chmod(0o644)
-    await run(["vagrant", "box", "add", "--force", "--name", NAME, str(file)], seconds=600)
+def publish(directory: Path) -> None:
+    """Make the box in a directory the current one for all users.
 
-
-async def added(box: Box) -> bool:
-    """Whether Vagrant has this very box, as far as its kernel tells."""
-    listed = await run(["vagrant", "box", "list"], seconds=120)
-    return (box.boot / "initrd.img").exists() and any(line.split()[:1] == [NAME] for line in listed.splitlines())
-
-
-async def _make(box: Box, file: Path, given: argparse.Namespace, *, there: bool) -> None:
-    """Only what is missing: the box is no longer needed as a file once Vagrant has it."""
-    if not given.again and not given.no_add and await added(box):
-        _say(f"Vagrant has {NAME} of this recipe already")
-        return
-    if given.again or not there:
-        await build(box, file.parent)
-    if not given.no_add:
-        await add(box, file)
+    Earlier boxes are deleted. Their kernels stay, because existing machines boot them.
+    """
+    for one in (directory.parent, directory):
+        one.chmod(0o755)
+    for name in (*BOOT_FILES, FILE):
+        (directory / name).chmod(0o644)
+    link = directory.with_name(CURRENT)
+    link.unlink(missing_ok=True)
+    for earlier in directory.parent.glob(f"*/{FILE}"):
+        if earlier.parent != directory:
+            earlier.unlink()
+    link.symlink_to(directory.name)
 
 
 def _say(text: str) -> None:
@@ -291,24 +284,24 @@ def _say(text: str) -> None:
 def main(words: Sequence[str]) -> int:
     """0 when the box is there."""
     parser = argparse.ArgumentParser(prog="vagrant/build-box", description=__doc__)
-    parser.add_argument(
-        "--out", type=Path, default=ROOT / "build/vagrant", help="folder of the box (default %(default)s)"
-    )
     parser.add_argument("--again", action="store_true", help="build it although it is there")
-    parser.add_argument("--no-add", action="store_true", help="don't give it to Vagrant")
     parser.add_argument("--recipe", action="store_true", help="print what it is made of, and build nothing")
     given = parser.parse_args(words)
     box = Box()
     if given.recipe:
-        print(json.dumps({"name": NAME, "hash": box.hash, **asdict(box), "metadata": box.metadata()}, indent=1))
+        print(json.dumps({"hash": box.hash, **asdict(box), "metadata": box.metadata()}, indent=1))
         return 0
-    file = given.out / f"trixie-{box.hash}.box"
+    if os.geteuid() != 0:
+        _say("error: only root can build the box\nRun `sudo make vagrant-box`.")
+        return 1
     try:
-        asyncio.run(_make(box, file, given, there=file.exists()))
+        if given.again or not (box.directory / FILE).exists():
+            asyncio.run(build(box))
     except MeshctlError as error:
         _say(f"error: {error.message}\n{error.advice}")
         return 1
-    print(file)
+    publish(box.directory)
+    print(box.directory / FILE)
     return 0
 
 

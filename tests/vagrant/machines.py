@@ -1,103 +1,127 @@
-"""The virtual machines and the command line on them."""
+"""The virtual machines of vagrant/, which an ordinary user starts and manages."""
 
 import json
-import math
-import os
+import shlex
 import subprocess
-import sys
-import time
-from collections.abc import Callable, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-ROOT = Path(__file__).resolve().parents[2]
-VAGRANT = ROOT / "vagrant"
+import pytest
 
-_OVER = "the run's own deadline has come; start it again to go on here, or give it more `--minutes`"
+from tests.lab.guests import wait_for
+from tests.vagrant.box import FILE, Box
+from tests.vagrant.user import HOME, User, ordinary_user
 
+VAGRANT = HOME / "clone/vagrant"
+MARKS = [
+    pytest.mark.lab,
+    pytest.mark.long,
+    pytest.mark.rotating,
+    pytest.mark.alone,
+    pytest.mark.wrapper("vagrant/isolated"),
+    pytest.mark.needs("root", "vagrant", "virsh"),
+]
+RETURN_SECONDS = 3600
+"""The time within which an emulated cluster must work again after a power loss."""
+
+_VIRSH = ("virsh", "--connect=qemu:///system")
+_SSH = ("ssh", "-F", "ssh_config", "-o", "ServerAliveInterval=30", "-o", "ConnectTimeout=120")
 _SSH_SECONDS = 900
 """An emulated machine that is busy takes more than a minute for the login alone."""
 
 
-class StageError(Exception):
-    """A stage did not show what it has to."""
-
-
 @dataclass(frozen=True)
 class Machines:
-    """The hosts of a topology as machines of `vagrant/`, reached by the configuration that Vagrant prints."""
+    """`topology` is the file as it is shipped, or a copy with longer timeouts if the machines are emulated."""
 
+    user: User
     names: tuple[str, ...]
     topology: Path
-    folder: Path
-    ends: float
-    """`time.monotonic()` of the run's own deadline: no command goes on after it."""
 
-    @property
-    def ssh_config(self) -> Path:
-        """What `vagrant ssh-config` printed when all machines were on."""
-        return self.folder / "ssh_config"
+    def shell(self, line):
+        self.user.shell(line, VAGRANT)
 
-    def vagrant(self, *words: str, seconds: float = 3600, environment: Mapping[str, str] | None = None) -> str:
-        """Vagrant's standard output."""
-        return self._run(["vagrant", *words], seconds, cwd=VAGRANT, environment=environment)
+    def up(self):
+        self.shell("vagrant up")
+        self.shell("vagrant ssh-config > ssh_config")
 
-    def cut_power(self, name: str) -> None:
-        """Switch a machine off in this instant; `vagrant halt --force` asks it to shut down first."""
-        self._virsh("destroy", name)
+    def virsh(self, *words):
+        return self.user.output(*_VIRSH, *words, seconds=120)
 
-    def power_on(self, name: str) -> None:
-        """Switch a machine on again. Vagrant, which gives a login 60 s, would give up while a whole cluster starts."""
-        self._virsh("start", name)
+    def meshctl(self, command, *words, codes=(0,)):
+        """Return the JSON object that a command prints for the topology."""
+        argv = ["meshctl", "--ssh-config=ssh_config", "--output=json", command, str(self.topology), *words]
+        return json.loads(self.user.output(*argv, directory=VAGRANT, codes=codes))
 
-    def meshctl(self, *words: str, codes: tuple[int, ...] = (0,)) -> dict[str, Any]:
-        """The JSON object of a command, which only the run's deadline ends: three emulated reboots take hours."""
-        argv = [sys.executable, "-m", "meshctl", f"--ssh-config={self.ssh_config}", f"--state-dir={self.folder}/state"]
-        document: dict[str, Any] = json.loads(self._run([*argv, "--output=json", *words], math.inf, codes=codes))
-        return document
+    def bootstrap(self, *options):
+        report = self.meshctl("bootstrap", "--yes", *options)
+        print(f"bootstrap: {report['changed']} changes in {report['wall_s']:.0f} s")
+        return report
 
-    def on(self, node: str, *argv: str, stdin: str = "", seconds: float = _SSH_SECONDS) -> str:
-        """Standard output of a command on a machine, run as root."""
-        line = ["ssh", "-F", str(self.ssh_config), node, "sudo", "-n", "--", *map(_quoted, argv)]
-        return self._run(line, seconds, stdin=stdin)
+    def call(self, node, *argv, seconds=_SSH_SECONDS):
+        """Run a command as root on a machine, and return the completed process."""
+        line = shlex.join(["sudo", "-n", "--", *argv])
+        return self.user.run(*_SSH, node, line, directory=VAGRANT, seconds=seconds, capture_output=True)
 
-    def until(self, what: str, probe: Callable[[], str], *, seconds: float) -> None:
-        """Ask every ten seconds until `probe` has nothing to complain of."""
-        give_up = min(time.monotonic() + seconds, self.ends)
-        while seen := probe():
-            if time.monotonic() > give_up:
-                raise StageError(f"waited for {what}; last seen: {seen}")
-            time.sleep(10)
-
-    def _virsh(self, action: str, name: str) -> None:
-        self._run(["virsh", "--connect=qemu:///system", action, f"mesh-{name}"], 60)
-
-    def _run(
-        self, argv: list[str], seconds: float, *, cwd: Path = ROOT, stdin: str = "",
-        codes: tuple[int, ...] = (0,), environment: Mapping[str, str] | None = None,
-    ) -> str:  # fmt: skip
-        left = min(seconds, self.ends - time.monotonic())
-        if left <= 0:
-            raise StageError(_OVER)
-        with (self.folder / "log").open("a") as log:
-            log.write(f"+ {' '.join(argv)}\n")
-            log.flush()
-            try:
-                done = subprocess.run(
-                    argv, cwd=cwd, input=stdin, stdout=subprocess.PIPE, stderr=log, text=True, timeout=left,
-                    check=False, env={**os.environ, **(environment or {})},
-                )  # fmt: skip
-            except subprocess.TimeoutExpired:
-                hint = f": {_OVER}" if left < seconds else ""
-                raise StageError(f"`{' '.join(argv)}` did not finish within {left:.0f} s{hint}") from None
-            log.write(done.stdout)
-        if done.returncode not in codes:
-            tail = (self.folder / "log").read_text(errors="replace").splitlines()[-12:]
-            raise StageError(f"`{' '.join(argv)}` exited with {done.returncode}:\n  " + "\n  ".join(tail))
+    def on(self, node, *argv, seconds=_SSH_SECONDS):
+        """Return the standard output of a command that must succeed on a machine."""
+        done = self.call(node, *argv, seconds=seconds)
+        assert done.returncode == 0, f"{node}: {shlex.join(argv)}: exit code {done.returncode}\n{done.stderr}"
         return done.stdout
 
+    def incus_version(self):
+        """Return the version of the running Incus daemon, such as 7.0.2."""
+        return json.loads(self.on(self.names[0], "incus", "query", "/1.0"))["environment"]["server_version"]
 
-def _quoted(word: str) -> str:
-    """One word for the remote shell."""
-    return "'" + word.replace("'", "'\\''") + "'"
+    def logical_volumes(self, node):
+        """Return the paths of the logical volumes that hold a machine's OSDs."""
+        osds = json.loads(self.on(node, "ceph-volume", "lvm", "list", "--format", "json"))
+        return [volume["lv_path"] for volumes in osds.values() for volume in volumes]
+
+    def lose_power(self):
+        """Switch all machines off at once and on again, and wait until every gate passes.
+
+        `vagrant halt --force` would ask them to shut down, and `vagrant up` gives up while a whole cluster starts.
+        """
+        for action in ("destroy", "start"):
+            for name in self.names:
+                self.virsh(action, f"mesh-{name}")
+        wait_for(
+            "every gate after the power loss",
+            lambda: self.meshctl("verify", "--wait=1800", codes=(0, 1, 4)),
+            RETURN_SECONDS,
+            accept=lambda report: report["ok"] and not report["problems"],
+            pause=10,
+        )
+
+
+def _topology_for(user, chosen):
+    topology = Path(chosen["topology"])
+    if chosen["driver"] == "kvm":
+        return topology
+    user.shell(f"cat {topology} emulated.yaml > meshctl.yaml", VAGRANT)
+    return VAGRANT / "meshctl.yaml"
+
+
+@contextmanager
+def defined_machines(variant=""):
+    """Yield the machines of a variant before their `vagrant up`. Afterwards, destroy them and delete their user."""
+    answer = subprocess.run([*_VIRSH, "list"], capture_output=True, check=False, timeout=120)
+    assert answer.returncode == 0, "libvirtd does not answer; run pytest under vagrant/isolated"
+    assert (Box().directory / FILE).exists(), "the box is missing or outdated; run `make vagrant-box`"
+    with ordinary_user({"MESH_VARIANT": variant}) as user:
+        chosen = json.loads(user.output("ruby", "machines.rb", directory=VAGRANT))
+        names = tuple(machine["name"] for machine in chosen["machines"])
+        machines = Machines(user, names, _topology_for(user, chosen))
+        try:
+            yield machines
+        finally:
+            machines.shell("vagrant destroy --force")
+
+
+@contextmanager
+def running_machines(variant=""):
+    with defined_machines(variant) as machines:
+        machines.up()
+        yield machines

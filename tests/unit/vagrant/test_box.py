@@ -1,6 +1,5 @@
-"""The recipe of the box, and which stages a run of `make test-vagrant` has left."""
+"""The recipe of the box, its installation, and the topologies for its machines."""
 
-import argparse
 import json
 import subprocess
 from dataclasses import replace
@@ -9,22 +8,23 @@ from pathlib import Path
 import pytest
 
 from meshctl.lab.image.recipe import STACK
-from meshctl.services.apt.distributions import SUPPORTED
+from meshctl.lab.releases import RELEASES
+from meshctl.services.apt.distributions import BACKPORTED_INCUS, SUPPORTED
+from meshctl.topology import loads
+from meshctl.topology.present_risks import unaccepted_risks
 from tests.vagrant import box
-from tests.vagrant.__main__ import _wanted, arguments
 from tests.vagrant.box import Box
-from tests.vagrant.results import Results
-from tests.vagrant.stages import STAGES
 
 ROOT = Path(__file__).parents[3]
 
 
 def test_the_box_has_what_hosts_need_and_a_kernel() -> None:
     made = Box()
-    release = next(one for one in SUPPORTED if one.codename == made.release)
+    release = next(one for one in SUPPORTED if one.codename == RELEASES[made.release].codename)
+    assert RELEASES[made.release].incus == BACKPORTED_INCUS
     assert {*release.packages, *STACK, "linux-image-amd64", "openssh-server", "sudo"} <= set(made.packages)
     assert made.metadata() == {"provider": "libvirt", "format": "qcow2", "virtual_size": 10}
-    assert f'libvirt.kernel = "/var/lib/libvirt/boot/meshctl-{made.hash}/vmlinuz"' in made.vagrantfile()
+    assert f'libvirt.kernel = "/var/lib/libvirt/boot/meshctl/{made.hash}/vmlinuz"' in made.vagrantfile()
     assert "root=LABEL=mesh-root" in made.vagrantfile()
     assert f"LABEL={box.LABEL} / ext4" in dict(made.files)["etc/fstab"]
 
@@ -36,12 +36,11 @@ def test_the_hash_follows_the_recipe() -> None:
     assert len({made.hash, *(other.hash for other in others)}) == 4
 
 
-def test_the_recipe_is_printed_and_nothing_is_built(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
-    assert box.main(["--recipe", "--out", str(tmp_path / "none")]) == 0
+def test_the_recipe_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
+    assert box.main(["--recipe"]) == 0
     recipe = json.loads(capsys.readouterr().out)
     assert recipe["hash"] == Box().hash
     assert "://" not in json.dumps(recipe), "packages come from this machine's own apt sources"
-    assert not (tmp_path / "none").exists()
 
 
 def test_only_the_first_nic_is_configured_by_the_box() -> None:
@@ -92,33 +91,22 @@ def test_scripts_are_executable_and_parse(script: str) -> None:
     assert subprocess.run(["bash", "-n", str(path)], check=False).returncode == 0
 
 
-# Which stages are left
+def test_a_new_box_replaces_the_earlier_one_for_all_users_but_leaves_its_kernel(tmp_path: Path) -> None:
+    for name in ("old", "new"):
+        (tmp_path / name).mkdir(mode=0o700)
+        for file in (*box.BOOT_FILES, box.FILE):
+            (tmp_path / name / file).touch(mode=0o600)
+        box.publish(tmp_path / name)
+    assert (tmp_path / box.CURRENT).readlink() == Path("new")
+    assert sorted(file.name for file in (tmp_path / "old").iterdir()) == ["initrd.img", "vmlinuz"]
+    assert [path.stat().st_mode & 0o777 for path in (tmp_path, tmp_path / "new")] == [0o755, 0o755]
+    assert [file.stat().st_mode & 0o777 for file in (tmp_path / "new").iterdir()] == [0o644] * 3
 
 
-def left(results: Results, *words: str) -> list[str]:
-    given: argparse.Namespace = arguments(list(words))
-    return _wanted(given, results)
-
-
-def test_a_run_goes_on_with_the_first_stage_that_has_not_passed(tmp_path: Path) -> None:
-    results = Results(tmp_path / "results.jsonl")
-    names = list(STAGES)
-    assert left(results) == names
-    for name in names[:3]:
-        results.add(name, ok=True, seconds=1.25, found="fine")
-    results.add(names[3], ok=False, seconds=2, found="not fine")
-    again = Results(tmp_path / "results.jsonl")
-    assert left(again) == ["up", *names[3:]]
-    assert left(again, "--from", names[1]) == ["up", *names[1:]]
-    assert left(again, "--only", names[4]) == [names[4]]
-    table = again.table(names).splitlines()
-    assert table[0].split() == ["up", "passed", "1", "s", "fine"]
-    assert table[3].split()[:2] == [names[3], "FAILED"]
-    assert table[4].split()[:3] == [names[4], "not", "run"]
-
-
-def test_when_all_have_passed_nothing_is_left(tmp_path: Path) -> None:
-    results = Results(tmp_path / "results.jsonl")
-    for name in STAGES:
-        results.add(name, ok=True, seconds=1, found="")
-    assert left(results) == []
+@pytest.mark.parametrize(
+    "name", ["topologies/triangle", "topologies/bonded", "topologies/five", "vagrant/mapper", "vagrant/rented"]
+)
+def test_the_topologies_have_no_risk_also_with_the_timeouts_for_emulation(name: str) -> None:
+    source = ROOT / f"{name}.yaml"
+    for addition in ("", (ROOT / "vagrant/emulated.yaml").read_text()):
+        assert unaccepted_risks(loads(source.read_text() + addition, source)) == []

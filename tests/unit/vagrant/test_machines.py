@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ import pytest
 import yaml
 
 from meshctl.topology import Topology, load
+from tests.vagrant import box
 
 ROOT = Path(__file__).parents[3]
 VAGRANT = ROOT / "vagrant"
@@ -89,7 +91,7 @@ def test_five_hosts(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("name", "settings", "variant", "said"),
     [
-        ("triangle", {"memroy": 1}, "", "unknown settings memroy; known: topology, box,"),
+        ("triangle", {"memroy": 1}, "", "unknown settings memroy; known: topology, driver,"),
         ("triangle", {"driver": "xen"}, "", "driver is xen, not one of auto, kvm, qemu"),
         ("dual", {"disks": [{"size": "8G"}]}, "", "node1 wants /dev/sdc, but the settings give it /dev/sdb"),
         ("dual", {"disks": []}, "", "but the settings give it none; add to `disks`"),
@@ -104,6 +106,37 @@ def test_faults_are_one_sentence(tmp_path: Path, name: str, settings: dict[str, 
     assert done.returncode == 1
     assert said in done.stderr
     assert len(done.stderr.splitlines()) == 1
+
+
+def evaluate(expression: str) -> Any:
+    done = ruby("-r", str(VAGRANT / "machines.rb"), "-e", f"puts JSON.generate({expression})")
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout)
+
+
+@pytest.mark.parametrize(
+    ("has_device", "flags", "driver"),
+    [(True, "fpu vmx", "kvm"), (True, "svm", "kvm"), (True, "fpu", "qemu"), (False, "vmx", "qemu")],
+)
+def test_kvm_needs_its_device_and_a_cpu_flag(tmp_path: Path, flags: str, driver: str, *, has_device: bool) -> None:
+    (tmp_path / "cpuinfo").write_text(f"flags\t\t: {flags}\n")
+    if has_device:
+        (tmp_path / "kvm").touch(mode=0o400)
+    files = f"device: '{tmp_path}/kvm', cpuinfo: '{tmp_path}/cpuinfo'"
+    assert evaluate(f"Machines.driver({{'driver' => 'auto'}}, {files})") == driver
+
+
+def test_the_box_is_the_one_that_was_built_last(tmp_path: Path) -> None:
+    assert evaluate("Machines::CURRENT_BOX") == str(box.BOXES / box.CURRENT)
+    link = tmp_path / box.CURRENT
+    link.symlink_to("0123abcd")
+    assert evaluate(f"Machines.box('{link}')") == {"name": "meshctl/trixie-0123abcd", "file": str(link / box.FILE)}
+
+
+@pytest.mark.parametrize("default", ["192.168.121.0/24", "192.168.122.0/24"], ids=["vagrant-libvirt", "libvirt"])
+def test_the_management_network_is_not_a_default_network(default: str) -> None:
+    settings = yaml.safe_load((VAGRANT / "settings.yaml").read_text())
+    assert not ip_network(settings["management_network"]).overlaps(ip_network(default))
 
 
 # What a machine is told about itself
