@@ -205,6 +205,8 @@ docs: $(READY) ## Regenerate the reference pages, the schema, the pictures, the 
 	    open("docs/reference/topology.md", "w").write(r.markdown()); open("docs/reference/lint.md", "w").write(r.lint_page()); \
 	    open("docs/reference/ports.md", "w").write(r.ports_page())'
 	@$(BIN)/python -c 'import meshctl.condition.reference as r; open("docs/reference/issues.md", "w").write(r.issues_page())'
+	@$(BIN)/python -c 'import pathlib, meshctl.topology as t, meshctl.roles.monitoring.reference as r; \
+	    open("docs/reference/alerts.md", "w").write(r.alerts_page(t.load(pathlib.Path("topologies/triangle.yaml"))))'
 	@$(BIN)/meshctl schema > topologies/topology.schema.json
 	@$(BIN)/meshctl graph topologies/triangle.yaml --view cabling --out docs/images/triangle.svg
 	@$(BIN)/meshctl graph topologies/triangle.yaml --view layers --out docs/images/layers.svg

@@ -81,6 +81,7 @@ nav:
       - reference/topology.md
       - reference/lint.md
       - reference/issues.md
+      - reference/alerts.md
       - reference/ports.md
       - reference/installed.md
       - reference/security.md
@@ -102,6 +103,7 @@ nav:
       - development/roles.md
       - development/role-packages.md
       - development/testing.md
+      - development/gaps.md
       - development/benchmarks.md
       - development/life.md
       - development/backup.md
