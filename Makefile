@@ -23,7 +23,7 @@ TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybo
 	git rclone restic fuse3 python3-pyfuse3 chromium libnss3-tools
 
 .PHONY: help setup packages images demo test test-all test-results test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
-	site lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock test-mutation
+	site long-packages emulation-packages lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock test-mutation
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 25
@@ -111,29 +111,53 @@ test: lab-packages test-packages $(READY) ## Run the linters and the unit tests,
 	    printf '\n%s\n' "LEFT OUT: all tests with real daemons, and the short life. The other checks have passed." "$$reason"; \
 	fi
 
-# The runner takes names and options; `set -f` keeps the shell from expanding a pattern among them.
-RUNNER = set -f; $(BIN)/python -m tests.runner $(if $(HOURS),--hours=$(HOURS))
-LONG_PACKAGES := $(TEST_PACKAGES) gcc libc6-dev age strace
+# ONLY has names and options for the runner. The argument of RUN is the selection if ONLY has no names.
+ONLY ?= $(LONG)
+RUN = set -f; $(BIN)/python -m tests.runner $(if $(HOURS),--hours=$(HOURS)) \
+	$(or $(filter-out --%,$(ONLY)),$(1)) $(filter --%,$(ONLY))
 
-test-all: setup vagrant-box ## Run or resume all tests, for 14 hours; HOURS=8, ONLY="crashes lab/backup" (root)
-	@$(MAKE) packages PACKAGES="$(LONG_PACKAGES)"
+test-all: long-packages emulation-packages vagrant-box ## Run or resume all tests, for 14 hours; HOURS=8, ONLY="crashes lab/backup" (root)
 	$(if $(ONLY),,$(MAKE) -j -Otarget lint typecheck site images test-unit)
-	$(RUNNER) $(ONLY)
+	$(call RUN)
 
 test-results: $(READY) ## Print all tests on real daemons with their durations and results; ONLY=--not-run
-	@$(RUNNER) $(if $(findstring --not-run,$(ONLY)),,--list) $(ONLY)
+	@$(call RUN) $(if $(filter --not-run,$(ONLY)),,--list)
 
-test-long: setup ## Run or resume the tests on container hosts, for ten hours; LONG="crashes witness" (root)
-	@$(MAKE) packages PACKAGES="$(LONG_PACKAGES)"
-	$(RUNNER) $(or $(LONG),containers)
+# These targets are selections of test-all, and install only the packages that they need.
+test-long: long-packages ## Run or resume the tests on container hosts, for ten hours (root)
+	$(call RUN,containers)
 
-test-life: setup ## Take one cluster through random events, for an hour or more; LIFE="--seed 1 --layout witness" (root)
-	@$(MAKE) packages PACKAGES="mtools qemu-utils rclone strace"
-	$(BIN)/python -m tests.life $(LIFE)
+test-life: long-packages ## Take clusters through random events, for some hours; ONLY=seeded/witness (root)
+	$(call RUN,life/seeded)
 
-test-faults: setup ## Run or resume the table of faults, which takes hours; FAULTS="--list" or FAULTS="osd-disk/hung" (root)
-	@$(MAKE) packages PACKAGES="strace"
-	set -f; $(BIN)/python -m tests.faults $(FAULTS)
+test-faults: long-packages ## Run or resume the table of faults; ONLY=faults/disks (root)
+	$(call RUN,faults)
+
+test-matrix: setup ## Run or resume the kill matrix; ONLY=matrix/node1 (root)
+	$(call RUN,matrix)
+
+test-kernel: long-packages ## Run or resume the tests with hosts on Debian's kernel (root)
+	$(call RUN,kernel)
+
+test-stock: emulation-packages ## Run or resume the tests on an emulated PC with Debian's stock packages (root)
+	$(call RUN,stock)
+
+test-installer: emulation-packages ## Install and bootstrap an emulated machine (root)
+	$(call RUN,installer/installation)
+
+test-ordinary: emulation-packages ## Run `make demo` on Debian's kernels, emulated (root)
+	$(call RUN,ordinary)
+
+test-bmc: $(READY) ## Test `power` and `doctor` against the Redfish emulator of sushy-tools
+	$(call RUN,installer/bmc)
+
+long-packages: setup
+	@$(MAKE) packages PACKAGES="$(TEST_PACKAGES) gcc libc6-dev age strace"
+
+# The second line is for a mirror without the installer's components, which the test then builds.
+emulation-packages: setup
+	@$(MAKE) packages PACKAGES="e2fsprogs fdisk git mtools openvswitch-switch ovmf qemu-system-x86 qemu-utils xorriso \
+	    build-essential debhelper dh-di kmod libdebconfclient0-dev libdebian-installer4-dev libparted-dev pkg-config"
 
 test-unit: $(READY) test-packages ## Run the tests that need no lab
 	$(BIN)/pytest $(EVERY_CORE) $(NO_LAB) --durations=10
@@ -148,9 +172,6 @@ test-mutation: $(READY) ## Run or resume mutmut on the code that deletes, skips 
 test-lab: setup test-packages ## Run only the short lab tests (root)
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" tests/lab
 
-test-matrix: setup ## Run or resume the kill matrix, which takes hours; MATRIX="--only=power --seed=1 --minutes=60" (root)
-	$(BIN)/python -m tests.matrix $(MATRIX)
-
 # Apart from `setup`: half a gigabyte that nothing else here needs.
 VAGRANT_PACKAGES := vagrant vagrant-libvirt libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils dnsmasq-base iptables
 vagrant-packages: ## Install the Debian packages that vagrant/ needs (root)
@@ -162,30 +183,8 @@ vagrant-box: setup vagrant-packages ## Build the Vagrant box from Debian package
 test-vagrantfile: $(READY) vagrant-packages ## Install Ruby and Vagrant, and test the Vagrantfile without booting machines (root)
 	$(BIN)/pytest -m vagrantfile tests/unit/vagrant
 
-test-vagrant: test-vagrantfile vagrant-box ## Run or resume the tests in Vagrant's machines; VM="vagrant/ordinary_user" (root)
-	$(RUNNER) $(or $(VM),vagrant)
-
-test-ordinary: images ## Run `make demo` on Debian's kernels, emulated, for up to two hours; ORDINARY="--release trixie" (root)
-	@$(MAKE) packages PACKAGES="qemu-system-x86 qemu-utils"
-	$(BIN)/python -m tests.ordinary $(ORDINARY)
-
-test-kernel: setup ## Run or resume the tests with one host on Debian's kernel, for two hours; KERNEL="--list" (root)
-	@$(MAKE) packages PACKAGES="e2fsprogs"
-	$(BIN)/python -m tests.kernel $(KERNEL)
-
-test-stock: setup ## Run or resume a cluster of one on an emulated PC with Debian's stock packages; STOCK="--list" (root)
-	@$(MAKE) packages PACKAGES="e2fsprogs fdisk openvswitch-switch ovmf qemu-system-x86 qemu-utils"
-	$(BIN)/python -m tests.stock $(STOCK)
-
-UDEB_PACKAGES := build-essential debhelper dh-di kmod libdebconfclient0-dev libdebian-installer4-dev libparted-dev pkg-config
-test-installer: setup ## Install and bootstrap an emulated machine, or resume that; INSTALLER="--from install" (root)
-	@$(MAKE) packages PACKAGES="mtools ovmf qemu-system-x86 qemu-utils xorriso $(if $(findstring --build-udebs,$(INSTALLER)),$(UDEB_PACKAGES))"
-	$(BIN)/python -m tests.installer $(INSTALLER)
-
-test-bmc: $(READY) ## Test `power` and `doctor` against the Redfish emulator of sushy-tools
-	@test -x build/sushy/bin/sushy-emulator || { $(BIN)/python -m venv build/sushy && \
-	    build/sushy/bin/pip --disable-pip-version-check install -q sushy-tools==2.2.0; }
-	$(BIN)/pytest tests/installer/sushy.py
+test-vagrant: vagrant-box ## Run or resume the tests in Vagrant's machines; ONLY=ordinary_user (root)
+	$(call RUN,vagrant)
 
 lint: $(READY) test-packages ## Check Python with ruff, and shell scripts with ShellCheck
 	$(BIN)/ruff check .

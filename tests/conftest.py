@@ -1,12 +1,31 @@
-"""Select the tests that this machine can run, and end a file of stages at its first failure."""
+"""Add the options of the long tests, select the tests that this machine can run, and enforce `stages`."""
 
 import os
+import secrets
 import shutil
 from pathlib import Path
 
 import pytest
 
 _FAILED_STAGE = pytest.StashKey[str]()
+
+
+def pytest_addoption(parser):
+    """Add the options that repeat a part of a test. The runner never passes them, so it records only whole runs."""
+    group = parser.getgroup("meshctl")
+    group.addoption("--seed", type=int, help="the seed of a life, or of the kill matrix's groups (default: a new one)")
+    group.addoption("--events", metavar="NAME,…", help="the events of a life, instead of those from the seed")
+    group.addoption("--keep", action="store_true", help="leave the lab of a life up after a failure")
+    group.addoption("--resume", action="store_true", help="continue in a kept lab with the event that failed")
+    group.addoption("--points", metavar="REGEX", default="", help="only these points of the kill matrix")
+
+
+@pytest.fixture
+def seed(request):
+    given = request.config.getoption("seed")
+    chosen = secrets.randbelow(10**6) if given is None else given
+    print(f"To replay this test, run: .venv/bin/pytest -s '{request.node.nodeid}' --seed={chosen}")
+    return chosen
 
 
 def pytest_collection_modifyitems(config, items):

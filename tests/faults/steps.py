@@ -131,7 +131,7 @@ def lose_power(cluster, host):
 
 
 def add_services(cluster):
-    """Add CephFS, S3 and monitoring. They would slow down the other cells, so theirs come last."""
+    """Add CephFS, S3 and monitoring. They would slow down the other cells, so theirs have a cluster of their own."""
     if "monitoring" not in cluster.memory.topology:
         cluster.memory.topology |= SERVICES
         cluster.apply_topology()

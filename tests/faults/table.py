@@ -62,6 +62,18 @@ CELLS = {
     "alerts/named": alerts.named,
 }
 
+_ROWS_OF_PART = {
+    "disks": ("osd-disk", "system-disk"),
+    "network": ("uplink", "management-nic", "mesh-nic", "mesh-card", "router", "frr", *daemons.LAYERS["frr"]),
+    "false_alarms": ("false-alarm",),
+    "ceph": ("ceph", *daemons.LAYERS["ceph"]),
+    "ovn": ("ovn", *daemons.LAYERS["ovn"]),
+    "hosts": ("sshd", "guest", "host", *daemons.LAYERS["host"]),
+    "services": ("services", "alerts", *daemons.LAYERS["services"]),
+}
+PARTS = {part: [name for name in CELLS if name.partition("/")[0] in rows] for part, rows in _ROWS_OF_PART.items()}
+"""The cells of each file in this directory."""
+
 _IN_A_LIFE = (
     *("osd-disk/hung", "uplink/hung", "guest/no-port", "guest/read-only-root"),
     *(f"{name}/{column}" for name, row in daemons.ROWS.items() if not row.optional for column in ("killed", "hung")),

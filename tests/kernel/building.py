@@ -39,10 +39,8 @@ def bootstrap(cluster):
 
 def guests(cluster):
     """A container writes to its root disk, an RBD volume and a CephFS volume through the kernel's clients."""
-    if "shared" not in cluster.on_container("incus storage list -f csv -c n").split():
-        _create_cephfs_pool(cluster)
-    if WRITER not in cluster.workload.guests:
-        cluster.workload.launch(WRITER, f"--target {KERNEL} {_LIMITED}", volumes={"data": "remote", "files": "shared"})
+    _create_cephfs_pool(cluster)
+    cluster.workload.launch(WRITER, f"--target {KERNEL} {_LIMITED}", volumes={"data": "remote", "files": "shared"})
     assert "files" in cluster.workload.guests[WRITER].disks, "the later stages would not check CephFS"
     cluster.write_through_kernel()
     return f"{cluster.workload.history.acknowledged()} records"

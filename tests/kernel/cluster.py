@@ -1,13 +1,11 @@
-"""The lab that the stages share, and the state that survives between two runs."""
+"""The lab that the stages share."""
 
-import pickle
 import time
 from contextlib import contextmanager
 from pathlib import Path
 
 import yaml
 
-from meshctl.lab.names import paths
 from tests.lab.advice import doctor
 from tests.lab.conftest import Lab
 from tests.life.checker import Checker, wait_until_none
@@ -26,16 +24,6 @@ PATIENCE = 900
 STATUS_SECONDS = 300
 LONG = 3600
 """The timeout for a command of meshctl, in seconds."""
-
-
-def lab_in(folder):
-    lab = Lab("kernel", str(folder / "topology.yaml"))
-    if not paths(lab.name).plan.exists():  # What is known about an earlier lab does not hold for a new one.
-        for name in ("topology.yaml", "workload.pickle", "history"):
-            (folder / name).unlink(missing_ok=True)
-    if not Path(lab.topology).exists():
-        Path(lab.topology).write_text(TOPOLOGY.read_text())
-    return lab
 
 
 def boot_hosts(lab):
@@ -135,13 +123,14 @@ class Cluster:
 
 
 @contextmanager
-def resumed_cluster(lab, folder):
-    """Boot the hosts that are off, and continue the history of the previous run."""
-    boot_hosts(lab)
-    saved = folder / "workload.pickle"
-    known = pickle.loads(saved.read_bytes()) if saved.exists() else ()  # noqa: S301  (written below)
-    with running_workload(lab, folder, *known) as workload:
-        try:
+def running_cluster(folder):
+    """Boot the hosts, and remove the lab afterwards. The folder receives the topology and the workload's history."""
+    (folder / "topology.yaml").write_text(TOPOLOGY.read_text())
+    lab = Lab("kernel", str(folder / "topology.yaml"))
+    lab.ok("lab", "down", lab.topology)
+    try:
+        boot_hosts(lab)
+        with running_workload(lab, folder) as workload:
             yield Cluster(workload)
-        finally:
-            saved.write_bytes(pickle.dumps((workload.history, workload.guests)))
+    finally:
+        lab.ok("lab", "down", lab.topology)

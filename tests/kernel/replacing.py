@@ -66,8 +66,7 @@ def running_machine(cluster):
 
 def _delete_cephfs_pool(cluster):
     """Delete the pool on CephFS. The new machine is a container, whose kernel may lack the driver for joining it."""
-    if "files" not in (writer := cluster.workload.guests[WRITER]).disks:
-        return
+    writer = cluster.workload.guests[WRITER]
     cluster.on_container(f"incus stop {WRITER} && incus config device remove {WRITER} files && incus start {WRITER}")
     writer.disks = tuple(disk for disk in writer.disks if disk != "files")
     for host in CONTAINERS:

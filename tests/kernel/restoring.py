@@ -25,7 +25,6 @@ done
 
 def backup(cluster):
     """A container on the kernel's RBD client is backed up, overwritten in place and backed up. Both states return."""
-    _delete(cluster)
     if "box" not in cluster.on_container("incus image list -f csv -c l").split():
         cluster.on_container("sh -s default box box", given=IMAGE)
     cluster.on_container(_CREATE)
@@ -69,8 +68,5 @@ def _in_container(cluster, script):
 
 
 def _delete(cluster):
-    """Delete the container and its volume, as far as they exist."""
-    if NAME in cluster.on_container("incus list -f csv -c n").split():
-        cluster.on_kernel(f"incus delete --force {NAME}")
-    if VOLUME in cluster.on_container("incus storage volume list remote -f csv -c n").split():
-        cluster.on_container(f"incus storage volume delete remote {VOLUME}")
+    cluster.on_kernel(f"incus delete --force {NAME}")
+    cluster.on_container(f"incus storage volume delete remote {VOLUME}")

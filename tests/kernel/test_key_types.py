@@ -9,7 +9,7 @@ import yaml
 from meshctl.services.ceph.key_types import KERNEL_SUPPORT, NEW, OLD, new_key
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating]
 
 # The kernel is asked directly, because the `rbd` of Debian 13 cannot read the new type.
 MAP = """set -e

@@ -17,7 +17,7 @@ from meshctl.services.systemd import agent
 from meshctl.topology.shares import Share
 from tests.lab.fetched import fetch
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating]
 
 HERE = Path(__file__).parent
 SMB = {"source": "//127.0.0.1/smb", "user": "root", "secret": "password"}

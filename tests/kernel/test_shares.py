@@ -19,7 +19,7 @@ from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.fetched import fetch
 from tests.lab.guests import launch_containers, until, wait_for
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.rotating, pytest.mark.alone]
 
 NAS, PASSWORD = "172.31.0.12", "a,b c=%d"
 SHARES = {

@@ -50,16 +50,22 @@ class Life:
 
     def run(self, *, keep=False, resume=False):
         """Raise the first failure. `keep` leaves the lab up after a failure, and `resume` continues in that lab."""
+        with self.booted(keep=keep, resume=resume) as cluster:
+            self._live(cluster)
+
+    @contextmanager
+    def booted(self, *, keep=False, resume=False):
+        """Yield the cluster before it is built. Save its journals if the block fails, and remove the lab."""
         memory = self._load_memory() if resume else self._create_memory()
         try:
             if not resume:
                 self.lab.ok("lab", "up", self.lab.topology, *self.lab_options, timeout=1200)
             with self._surroundings(memory) as cluster:
-                self._live(cluster)
+                yield cluster
             keep = False
         except BaseException as error:
             error.add_note(self._describe_failure(memory))
-            self._save_journals()
+            self.save_journals()
             raise
         finally:
             (self.directory / "memory.pickle").write_bytes(pickle.dumps(memory))
@@ -137,7 +143,7 @@ class Life:
             f"events. Its events were: {' '.join(names)}\nThe logs and the hosts' journals are in {self.directory}."
         )
 
-    def _save_journals(self):
+    def save_journals(self):
         """Copy the journals from outside, which also works for hosts that are off. Read them with `journalctl -D`."""
         lab = paths(self.name)
         for source in (*lab.nodes.glob("*/upper/var/log/journal"), *lab.nodes.glob("*/upper/var/log/incus")):

@@ -59,31 +59,20 @@ class Arena:
     name: str
     topology: Path
     folder: Path
-    code: str
-    """The hash of meshctl's code. Other code leaves other files on the hosts, such as the agent's archive."""
     journal: Journal = field(init=False)
     wanted: EndState = field(init=False)
-    runs: int = 0
-    """Undisturbed bootstraps so far."""
 
     def open(self) -> None:
-        """Boot the lab and record the undisturbed run, unless an earlier call with the same code left both."""
-        self.folder.mkdir(parents=True, exist_ok=True)
+        """Boot the lab, and record the undisturbed run."""
         self._patiently(running.up, load(self.topology), name=self.name)
-        if EMPTY not in snapshots.names(self.name):
-            self._patiently(snapshots.save, self.name, EMPTY)
-        log, state = (self.folder / f"undisturbed-{self.code}.{suffix}" for suffix in ("jsonl", "json"))
-        if not state.exists():
-            log.unlink(missing_ok=True)
-            self.reset()
-            done = self.bootstrap(log)
-            if done.code:
-                raise RuntimeError(f"the undisturbed run failed:\n{done.said}")
-            if faults := self.check_again():
-                raise RuntimeError("\n".join(faults))
-            state.write_text(json.dumps(collect(self.name), indent=0))
+        self._patiently(snapshots.save, self.name, EMPTY)
+        self.reset()
+        log = self.folder / "undisturbed.jsonl"
+        done = self.bootstrap(log)
+        assert done.code == 0, f"the undisturbed run failed:\n{done.said}"
+        assert not (faults := self.check_again()), "\n".join(faults)
         self.journal = Journal.read(log)
-        self.wanted = json.loads(state.read_text())
+        self.wanted = collect(self.name)
 
     def close(self) -> None:
         """Take the lab down."""
@@ -127,7 +116,6 @@ class Arena:
         """Beside a full machine hosts may not answer in time, which is not what is tested here: up to three runs."""
         for _attempt in range(_ATTEMPTS):
             done = self.bootstrap()
-            self.runs += 1
             if done.code == 0 or not done.too_slow:
                 break
         return done

@@ -36,6 +36,14 @@ class Point:
         where = self.when + (f"-{self.number}" if self.number else "")
         return ":".join([self.kind, self.step, where, *([self.host] if self.host else [])])
 
+    @property
+    def part(self) -> str:
+        """The file that tries this point: a host for kills in the steps of that host, `cluster`, or `hosts_lost`."""
+        if self.kind != "kill":
+            return "hosts_lost"
+        host = self.step.partition("@")[2]
+        return host if host in {"node1", "node2", "node3"} else "cluster"
+
     @classmethod
     def parse(cls, text: str) -> Self:
         """What `str` made."""

@@ -1,5 +1,7 @@
 """Disturbing bootstraps, running them again, and judging how that ends."""
 
+import math
+import random
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -8,6 +10,7 @@ from tests.matrix.arena import Arena, Ended
 from tests.matrix.points import Point
 
 KILLED = -9
+POINTS_PER_CLUSTER = 60
 
 
 @dataclass
@@ -19,14 +22,48 @@ class Verdict:
     said: list[str] = field(default_factory=list)
     """What the operator was told by each run that could still say something."""
     faults: list[str] = field(default_factory=list)
-    runs: int = 1
-    """Undisturbed runs until one succeeded; more than one only where hosts did not answer in time."""
     seconds: float = 0.0
 
     @property
     def ok(self) -> bool:
         """Whether everything went as promised."""
         return not self.faults
+
+
+def try_points(points, seed, run_trial):
+    """Meet the points in as few clusters as possible, and return the verdicts.
+
+    Points that a cluster has not met get another one. A group that fails is split in half, to find the point at fault.
+    """
+    groups, missed, verdicts = _groups(points, seed), [], []
+    while groups:
+        group = groups.pop(0)
+        verdicts.append(verdict := run_trial(group))
+        _print_verdict(verdict, group)
+        met = list(verdict.struck)
+        if met:
+            missed += [point for point in group if point not in verdict.struck]
+        if not verdict.ok and len(met) > 1:
+            groups += [met[: len(met) // 2], met[len(met) // 2 :]]
+        if not groups:
+            groups, missed = _groups(missed, seed), []
+    return verdicts
+
+
+def _groups(points, seed):
+    """Split the points into groups of about the same size, each of which is spread over all steps."""
+    mixed = random.Random(seed).sample(points, len(points))  # noqa: S311  (a seed must repeat its groups)
+    number = math.ceil(len(mixed) / POINTS_PER_CLUSTER)
+    return [mixed[first::number] for first in range(number)]
+
+
+def _print_verdict(verdict, group):
+    result = "passed" if verdict.ok else "FAILED"
+    print(f"{result}: {len(verdict.struck)} of {len(group)} points met, {verdict.seconds:.0f} s")
+    for line in (*verdict.faults[:30], *(f"told: {text[:400]}" for text in verdict.said)):
+        print(f"    {line}")
+    if not verdict.struck:
+        print("    never met:", *group)
 
 
 def trial(arena: Arena, points: Sequence[Point]) -> Verdict:
@@ -54,9 +91,7 @@ def trial(arena: Arena, points: Sequence[Point]) -> Verdict:
 
 
 def _judge_end(arena: Arena, verdict: Verdict) -> list[str]:
-    arena.runs = 0
     done = arena.patient_bootstrap()
-    verdict.runs = arena.runs
     lost = {point.host for point in verdict.struck if point.kind == "power"}
     return [f"the run afterwards ended with {done.code}: {_ending(done)}"] if done.code else _compare(arena, lost)
 

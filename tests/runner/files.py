@@ -1,6 +1,7 @@
 """Find the files whose tests need real daemons, and read from their markers how they run."""
 
 import io
+import re
 from collections import defaultdict
 from contextlib import redirect_stdout
 from dataclasses import dataclass
@@ -46,7 +47,8 @@ def discover(directory):
     with redirect_stdout(io.StringIO()) as output:
         code = pytest.main(["--collect-only", "-qq", "-m", "lab or vagrantfile", str(directory)], plugins=[collector])
     if code:
-        raise SystemExit(f"{output.getvalue()}\npytest cannot collect the tests in {directory}.")
+        errors = re.sub(r"(?m)^\S+\.py: \d+\n", "", output.getvalue())  # The other lines count the tests of each file.
+        raise SystemExit(f"{errors}\npytest cannot collect the tests in {directory}.")
     files = []
     for path, items in sorted(collector.items.items()):
         marks = {mark.name: mark for item in items for mark in item.iter_markers()}

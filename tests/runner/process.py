@@ -15,6 +15,8 @@ from tests.runner import labs
 
 LOGS = Path("build/tests")
 _LAB_SEARCH_SECONDS = 3
+_SHORTCUTS = ("PYTEST_ADDOPTS", "MESHCTL_QUIET")
+"""The variables that would let a file pass without running whole."""
 
 
 @dataclass(frozen=True)
@@ -44,10 +46,11 @@ class Process:
         self.log.parent.mkdir(parents=True, exist_ok=True)
         self._report.unlink(missing_ok=True)
         options = ["-v", "-rA", "--capture=tee-sys", "--durations=0", f"--junit-xml={self._report}"]
+        environment = {name: value for name, value in os.environ.items() if name not in _SHORTCUTS}
         with self.log.open("w") as log:
             return subprocess.Popen(
                 [*self.file.wrapper, sys.executable, "-um", "pytest", *options, self.file.path],
-                env=os.environ | {labs.OWNER: self._owner, "PYTEST_ADDOPTS": ""},
+                env=environment | {labs.OWNER: self._owner},
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

@@ -9,6 +9,7 @@ from pathlib import Path
 from meshctl.lab.image import mirror
 from meshctl.lab.image.recipe import RELEASE
 from meshctl.lab.image.rootfiles import RootFiles
+from tests.qemu import copy_kernel, empty_directory
 from tests.stock.lan import ROUTER, mirrors
 from tests.vagrant.box import install
 
@@ -54,14 +55,11 @@ def build_system_disk(disk: Path, public_key: str) -> None:
 
     The kernel and the initramfs are also copied beside the disk, for the boot in which the host installs GRUB.
     """
-    root = _empty_directory(disk.with_name("rootfs"))
+    root = empty_directory(disk.with_name("rootfs"))
     options = ["--variant=standard", '--aptopt=APT::Install-Recommends "true"']
     asyncio.run(install(_INSTALLED, RELEASE, root, *options))
     _configure_system(root, public_key)
-    for name in ("vmlinuz", "initrd.img"):
-        (file,) = (root / "boot").glob(f"{name}-*")
-        shutil.copyfile(file, disk.with_name(name))
-    disk.unlink(missing_ok=True)
+    copy_kernel(root, disk.parent)
     subprocess.run(["truncate", "--size=32G", disk], check=True)
     subprocess.run(["sfdisk", "--quiet", disk], input=_PARTITIONS, text=True, check=True)
     options = ["-q", "-F", "-L", ROOT_LABEL, "-E", f"offset={_ROOT_OFFSET}", "-d", root]
@@ -99,7 +97,7 @@ def _configure_apt(root: Path) -> None:
 
 def build_container_image(tarball: Path) -> None:
     """Create an Incus image of Debian with systemd, which asks for an address by DHCP as the public images do."""
-    image = _empty_directory(tarball.with_name("container"))
+    image = empty_directory(tarball.with_name("container"))
     root = image / "rootfs"
     asyncio.run(install(_CONTAINER_PACKAGES, RELEASE, root))
     files = RootFiles(root)
@@ -110,11 +108,3 @@ def build_container_image(tarball: Path) -> None:
     options = ["--numeric-owner", "--exclude=rootfs/dev/*", "--directory", image]
     subprocess.run(["tar", "--create", "--gzip", "--file", tarball, *options, "metadata.yaml", "rootfs"], check=True)
     shutil.rmtree(image)
-
-
-def _empty_directory(path: Path) -> Path:
-    """Create the directory, and delete what an interrupted build has left in it."""
-    if path.exists():
-        subprocess.run(["rm", "--recursive", "--one-file-system", path], check=True)
-    path.mkdir()
-    return path

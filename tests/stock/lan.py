@@ -10,7 +10,7 @@ import subprocess
 import threading
 import urllib.error
 import urllib.request
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -18,6 +18,7 @@ from pathlib import Path
 from meshctl.lab.image import mirror
 from meshctl.lab.image.recipe import RELEASE
 from meshctl.lab.network.netns import call_in
+from tests.qemu import network_namespace
 
 NAMESPACE = f"meshctl-stock-{os.getpid()}"
 IN_LAN = ("ip", "netns", "exec", NAMESPACE)
@@ -61,6 +62,7 @@ class MirrorRelay(BaseHTTPRequestHandler):
         try:
             response = urllib.request.urlopen(uri, timeout=120)  # noqa: S310  (a mirror that APT uses here)
         except urllib.error.HTTPError as error:
+            error.close()
             self.send_error(error.code)
             return
         with response:
@@ -77,12 +79,7 @@ class MirrorRelay(BaseHTTPRequestHandler):
 @contextmanager
 def connected(folder: Path):
     """Create the LAN, and remove it afterwards. The DHCP server keeps its log and its leases in the folder."""
-    with ExitStack() as stack:
-        subprocess.run(["ip", "netns", "add", NAMESPACE], check=True)
-        stack.callback(subprocess.run, ["ip", "netns", "delete", NAMESPACE], check=True)
-        subprocess.run([*IN_LAN, "ip", "-batch", "-"], input=_LINKS, text=True, check=True)
-        stack.enter_context(_dhcp_server(folder))
-        stack.enter_context(_mirror_relay())
+    with network_namespace(NAMESPACE, _LINKS), _dhcp_server(folder), _mirror_relay():
         yield
 
 

@@ -1,37 +1,27 @@
-"""An emulated PC with UEFI, NVMe disks and an e1000e NIC. Each stage starts from the disks of the one before."""
+"""An emulated PC with UEFI, NVMe disks and an e1000e NIC."""
 
 import json
 import shutil
 import socket
 import subprocess
-import sys
-import time
 from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
-from tests.installer.machine import CPU, FIRMWARE
+from tests import qemu
+from tests.qemu import BOOT_SECONDS, COMMAND_SECONDS, CPU, FIRMWARE, HAS_STARTED
 from tests.stock.images import KERNEL_OPTIONS, ROOT_LABEL
 from tests.stock.lan import ADDRESS, IN_LAN, MAC, PORT, SECOND_MAC, SECOND_PORT
 
-ROOT = Path(__file__).resolve().parents[2]
-SYSTEM_DISK, VARIABLES, STATE = "system.qcow2", "variables.fd", "state"
+SYSTEM_DISK, VARIABLES = "system.qcow2", "variables.fd"
 OSD_DISK, SECOND_DISK, DB_DISK = CEPH_DISKS = ("osd.raw", "second.raw", "db.raw")
 _MONITOR = "monitor"
-_HAS_STARTED = "systemctl is-system-running --wait | grep -xE 'running|degraded'"
-_BOOT_SECONDS = 1200
-_COMMAND_SECONDS = 900
 _BOOTSTRAP_SECONDS = 3 * 3600
-
-_SSH = ("ssh", "-F", "none", "-i", "key", "-o", "BatchMode=yes", "-o", "ConnectTimeout=60", "-o", "LogLevel=ERROR")
-_SSH += ("-o", "ServerAliveInterval=60")
-_MESHCTL = (*IN_LAN, "env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "meshctl")
-_MESHCTL += (f"--state-dir={STATE}", "--ssh-config=none")
-_ANY_HOST_KEY = ("-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null")
+_MESHCTL = (*IN_LAN, *qemu.MESHCTL)
+_LOGIN = (*IN_LAN, *qemu.SSH, *qemu.ANY_HOST_KEY, f"root@{ADDRESS}")
 
 # The first OSD's disk has sectors of 4 KiB. This machine's page cache survives the host's power loss, so QEMU does
 # not need to flush it.
-_QEMU = f"""qemu-system-x86_64 -nodefaults -display none -machine q35 -cpu {CPU} -smp 2 -m 6G
+_QEMU = f"""-nodefaults -machine q35 -cpu {CPU} -smp 2 -m 6G
     -accel tcg,tb-size=1024 -serial chardev:console -chardev file,id=console,append=on,path=console.log
     -drive if=pflash,format=raw,readonly=on,file={FIRMWARE}/OVMF_CODE_4M.fd
     -drive if=pflash,format=raw,file={VARIABLES}
@@ -55,54 +45,20 @@ _TWO_NICS = f"""-netdev tap,id={PORT},ifname={PORT},script=no,downscript=no,vnet
     -device {_VIRTIO},netdev={SECOND_PORT},mac={SECOND_MAC},addr=7"""
 
 
-def create_disks(folder: Path, system_disk: Path) -> None:
-    """Give the machine a system disk on top of the raw image, empty disks for Ceph, and new firmware settings."""
-    _create_overlay(folder / SYSTEM_DISK, system_disk, "raw")
+def create_machine(folder: Path, built: Path) -> Path:
+    """Create a machine's directory. Its system disk is an overlay on the one in `built`, and Ceph's disks are empty."""
+    qemu.empty_directory(folder)
+    qemu.create_overlay(folder / SYSTEM_DISK, built / "system.raw", "raw")
     subprocess.run(["truncate", "--size=40G", *CEPH_DISKS], cwd=folder, check=True)
     shutil.copyfile(FIRMWARE / "OVMF_VARS_4M.fd", folder / VARIABLES)
-    (folder / STATE).mkdir(mode=0o700)
+    shutil.copy(built / "key", folder)
+    shutil.copyfile(Path(__file__).with_name("topology.yaml"), folder / "meshctl.yaml")
+    (folder / "state").mkdir(mode=0o700)
+    return folder
 
 
-def copy_disks(earlier: Path, folder: Path) -> None:
-    """Continue from the disks and meshctl's state directory in `earlier`, without changing them."""
-    _create_overlay(folder / SYSTEM_DISK, earlier / SYSTEM_DISK, "qcow2")
-    files = [earlier / name for name in (*CEPH_DISKS, VARIABLES, STATE)]
-    subprocess.run(["cp", "--archive", "--sparse=always", *files, folder], check=True)
-
-
-def _create_overlay(overlay, backing, backing_format):
-    subprocess.run(
-        ["qemu-img", "create", "-q", "-f", "qcow2", "-b", backing, "-F", backing_format, overlay], check=True
-    )
-
-
-@dataclass
-class Machine:
-    """The running machine. Its disks, its console's log, the SSH key and the topology are in `folder`."""
-
-    folder: Path
-    qemu: subprocess.Popen
-
-    def ssh(self, command, *, check=True):
-        """Run a shell command as root in the C locale, and return the completed process."""
-        argv = [*IN_LAN, *_SSH, *_ANY_HOST_KEY, f"root@{ADDRESS}", f"export LC_ALL=C; {command}"]
-        result = subprocess.run(
-            argv, cwd=self.folder, input="", capture_output=True, text=True, timeout=_COMMAND_SECONDS, check=False
-        )
-        assert not (check and result.returncode), f"`{command}` failed: {result.stdout}{result.stderr}"
-        return result
-
-    def output(self, command):
-        return self.ssh(command).stdout.strip()
-
-    def wait_for(self, command, seconds):
-        """Repeat a shell command until it succeeds, and return its output."""
-        deadline = time.monotonic() + seconds
-        while (result := self.ssh(command, check=False)).returncode:
-            assert self.qemu.poll() is None, f"QEMU has exited; see {self.folder / 'console.log'}"
-            assert time.monotonic() < deadline, f"`{command}` still fails after {seconds} s: {result.stderr}"
-            time.sleep(5)
-        return result.stdout.strip()
+class Machine(qemu.Machine):
+    """The running PC. meshctl finds the topology and its state directory in the machine's folder."""
 
     @contextmanager
     def started_meshctl(self, command, *arguments):
@@ -123,7 +79,7 @@ class Machine:
         """Run meshctl in the LAN, check its exit status, and return its output as one line."""
         result = subprocess.run(
             [*_MESHCTL, *arguments], cwd=self.folder, input="", capture_output=True, text=True,
-            timeout=_COMMAND_SECONDS, check=False,
+            timeout=COMMAND_SECONDS, check=False,
         )  # fmt: skip
         output = result.stdout + result.stderr
         print(output, flush=True)
@@ -145,7 +101,7 @@ class Machine:
     def reboot(self):
         boot = self.output("cat /proc/sys/kernel/random/boot_id")
         self.ssh("systemctl --no-block reboot", check=False)  # The connection can close before the command ends.
-        self.wait_for(f"! grep -q {boot} /proc/sys/kernel/random/boot_id && {_HAS_STARTED}", _BOOT_SECONDS)
+        self.wait_for(f"! grep -q {boot} /proc/sys/kernel/random/boot_id && {HAS_STARTED}", BOOT_SECONDS)
 
     def cut_power(self):
         """Stop the machine at once. It loses whatever its kernel has not written to the disks."""
@@ -154,7 +110,7 @@ class Machine:
 
     def shut_down(self):
         self.ssh("systemctl --no-block poweroff", check=False)  # The connection can close before the command ends.
-        self.qemu.wait(_BOOT_SECONDS)
+        self.qemu.wait(BOOT_SECONDS)
 
 
 @contextmanager
@@ -163,17 +119,13 @@ def running(folder: Path, *, kernel_from: Path | None = None, two_nics: bool = F
 
     With `kernel_from`, QEMU loads the kernel and the initramfs from that directory instead of starting a boot loader.
     """
-    argv = [*IN_LAN, "setpriv", "--pdeathsig=KILL", *_QEMU.split(), *(_TWO_NICS if two_nics else _ONE_NIC).split()]
+    options = [*_QEMU.split(), *(_TWO_NICS if two_nics else _ONE_NIC).split()]
     if kernel_from:
-        argv += ["-kernel", kernel_from / "vmlinuz", "-initrd", kernel_from / "initrd.img"]
-        argv += ["-append", f"root=LABEL={ROOT_LABEL} ro quiet {KERNEL_OPTIONS}"]
-    # In its own session, QEMU gets its own share of the CPU (sched(7), "The autogroup feature").
-    with subprocess.Popen(argv, cwd=folder, stdin=subprocess.DEVNULL, start_new_session=True) as qemu:
-        machine = Machine(folder, qemu)
-        try:
-            machine.wait_for(_HAS_STARTED, _BOOT_SECONDS)
-            yield machine
-            if qemu.poll() is None:
-                machine.shut_down()
-        finally:
-            machine.cut_power()
+        options += ["-kernel", kernel_from / "vmlinuz", "-initrd", kernel_from / "initrd.img"]
+        options += ["-append", f"root=LABEL={ROOT_LABEL} ro quiet {KERNEL_OPTIONS}"]
+    with qemu.started(folder, options, IN_LAN) as process:
+        machine = Machine(folder, process, _LOGIN)
+        machine.wait_for(HAS_STARTED, BOOT_SECONDS)
+        yield machine
+        if process.poll() is None:
+            machine.shut_down()

@@ -1,4 +1,4 @@
-"""The nics role creates, changes and removes the bond on the management NIC. tests/stock/bonds.py runs the scripts."""
+"""The nics role creates, changes and removes the bond on the management NIC. `make test-stock` runs the scripts."""
 
 import json
 from dataclasses import replace

@@ -1,17 +1,19 @@
-"""The stages for the bond on the management NIC. Each starts from the new system disk, and builds no cluster."""
+"""The stock host gets a bond on its management NIC. Each test starts from a new system disk, and builds no cluster."""
 
 import re
 import subprocess
 import time
 from contextlib import contextmanager
-from pathlib import Path
 
 import yaml
 
 from meshctl.services.network import deadman
+from tests.qemu import MARKS
 from tests.stock.lan import ADDRESS, IN_LAN, MAC, PORT, ROUTER, SECOND_PORT
-from tests.stock.machine import running
+from tests.stock.machine import create_machine, running
 from tests.stock.switch import switched
+
+pytestmark = MARKS
 
 FIRST, SECOND = NICS = ("enp0s2", "enp0s7")
 BRIDGE = "br-lan"
@@ -45,9 +47,9 @@ systemctl enable --now systemd-networkd.service
 """
 
 
-def bond(folder: Path):
+def test_bond(built):
     """With ifupdown and DHCP, the bond is built, loses members, gets the bridge, is rolled back and is removed."""
-    with _machine_on_switch(folder) as (machine, switch):
+    with _machine_on_switch(built, "bond") as (machine, switch):
         _name_the_silent_switch(machine)
         _lose_the_active_member(machine)
         _add_the_bridge_and_lacp(machine, switch)
@@ -55,33 +57,31 @@ def bond(folder: Path):
         _reboot_with_the_bridge(machine)
         _remove_and_add_below_the_bridge(machine, switch)
         _destroy(machine, FIRST)
-    return "the host kept its lease"
 
 
-def bond_vlan(folder: Path):
+def test_bond_vlan(built):
     """With ifupdown and a static address in a VLAN, the bond carries another VLAN, changes its mode and is removed."""
-    with _machine_on_switch(folder) as (machine, switch):
+    with _machine_on_switch(built, "bond_vlan") as (machine, switch):
         _move_to_vlan(machine, switch, _STATIC_VLAN)
         _change_the_mode_below_vlans(machine)
         _reboot_with_vlans(machine)
         _destroy(machine, f"{FIRST}.10")
-    return "the host kept its address and its route"
 
 
-def bond_networkd(folder: Path):
+def test_bond_networkd(built):
     """With systemd-networkd and DHCP in a VLAN, the bond is built, rolled back, booted and removed."""
-    with _machine_on_switch(folder) as (machine, switch):
+    with _machine_on_switch(built, "bond_networkd") as (machine, switch):
         _move_to_vlan(machine, switch, _NETWORKD_VLAN)
         _change_the_mode_below_vlans(machine)
         _roll_back_the_mode(machine)
         _reboot_with_vlans(machine)
         _delete_the_vlan_and_the_bond(machine)
-    return "the host kept its lease"
 
 
 @contextmanager
-def _machine_on_switch(folder):
-    with switched(folder) as switch, running(folder, kernel_from=folder.with_name("disks"), two_nics=True) as machine:
+def _machine_on_switch(built, name):
+    folder = create_machine(built.with_name(name), built)
+    with switched(folder) as switch, running(folder, kernel_from=built, two_nics=True) as machine:
         yield machine, switch
 
 

@@ -1,13 +1,16 @@
-"""The stages of the stock host. Each gets its own directory, and returns a line about what it has found."""
+"""A cluster of one is built and destroyed on an emulated PC with Debian's stock packages."""
 
 import json
 import subprocess
-from pathlib import Path
 
+import pytest
+
+from tests.qemu import MARKS
 from tests.stock import images, lvm
-from tests.stock.bonds import bond, bond_networkd, bond_vlan
 from tests.stock.lan import ADDRESS, IN_LAN, ROUTER
-from tests.stock.machine import DB_DISK, OSD_DISK, SECOND_DISK, create_disks, running
+from tests.stock.machine import DB_DISK, OSD_DISK, SECOND_DISK, create_machine, running
+
+pytestmark = [*MARKS, pytest.mark.stages, pytest.mark.time_limit(hours=3.5)]
 
 BOOTSTRAP = ("bootstrap", "--yes", "--accept-new-host-keys")
 
@@ -44,61 +47,56 @@ lvcreate --name data --size 32M --addtag ceph.osd_id=1 --addtag ceph.type=block 
 """
 
 
-def disks(folder: Path):
-    """The system disk and a container image are built from Debian's packages."""
-    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / "key"], check=True)
-    images.build_system_disk(folder / "system.raw", (folder / "key.pub").read_text())
-    images.build_container_image(folder / "debian.tar.gz")
-    create_disks(folder, folder / "system.raw")
-    return "built"
+@pytest.fixture(scope="module")
+def folder(built):
+    """Return the directory of the machine, whose disks each stage leaves to the next."""
+    images.build_container_image(built / "debian.tar.gz")
+    return create_machine(built.with_name("machine"), built)
 
 
-def boot_loader(folder: Path):
+def test_boot_loader(folder, built):
     """The host installs GRUB. It has AppArmor and a lease from dhcpcd, and none of the cluster's packages."""
-    with running(folder, kernel_from=folder.with_name(disks.__name__)) as machine:
+    with running(folder, kernel_from=built) as machine:
         machine.ssh(_INSTALL_GRUB)
         assert machine.output("aa-enabled") == "Yes"
         assert machine.output("basename $(readlink /sys/class/net/enp0s2/device/driver)") == "e1000e"
         _assert_lease_on(machine, "enp0s2")
         installed = machine.output(f"dpkg-query --show | grep -E '{_CLUSTER_PACKAGES}' || true")
         assert not installed, f"the image already has {installed}"
-        return f"Linux {machine.output('uname -r')}"
+        print("Linux", machine.output("uname -r"))
 
 
-def bridge(folder: Path):
+def test_bridge(folder):
     """The host starts through GRUB, and `bootstrap` moves its lease from the LAN port to the bridge."""
     with running(folder) as machine:
         machine.meshctl(*BOOTSTRAP, "--only", "preflight", "nics")
         _assert_bridge(machine)
-    return "the bridge has the lease"
 
 
-def packages(folder: Path):
+def test_packages(folder, record_testsuite_property):
     """The bridge returns after a reboot. `bootstrap` installs the cluster's packages and starts the monitor."""
     with running(folder) as machine:
         _assert_bridge(machine)
         machine.meshctl(*BOOTSTRAP, "--only", *_UP_TO_MONITOR)
-        return machine.output("dpkg-query --show ceph-volume incus").replace("\t", " ").replace("\n", ", ")
+        print(machine.output("dpkg-query --show ceph-volume incus"))
+        record_testsuite_property("incus", machine.output("incus --version"))
 
 
-def power_loss(folder: Path):
+def test_power_loss(folder):
     """The host loses its power at four steps of `ceph-volume lvm prepare`. Each new `bootstrap` starts again."""
-    steps = (lvm.bluestore_label, lvm.volume_group, lvm.logical_volume, lvm.first_tags)
-    for step in steps:
+    for step in (lvm.bluestore_label, lvm.volume_group, lvm.logical_volume, lvm.first_tags):
         _cut_power_at(folder, OSD_DISK, step)
     assert "ceph.osd_id" not in lvm.committed_metadata(folder / OSD_DISK), "the power was cut too late"
-    return f"cut after {', '.join(step.__name__ for step in steps)}"
 
 
-def resume(folder: Path):
+def test_resume(folder):
     """A plain `bootstrap` replaces the partly created OSD, and completes the cluster."""
     with running(folder) as machine:
         machine.meshctl(*BOOTSTRAP)
         _assert_osds(machine, count=1, volumes=1)
-        return machine.output("ceph osd stat")
 
 
-def container(folder: Path):
+def test_container(folder):
     """After a reboot, a container from an image runs under AppArmor, gets a lease from the router and reaches it."""
     with (folder / "meshctl.yaml").open("a") as topology:
         topology.write(_INSTANCE)
@@ -111,10 +109,9 @@ def container(folder: Path):
         address = machine.output("incus list c1 --format csv --columns 4").split()[0]
         subprocess.run([*IN_LAN, "ping", "-q", "-c", "1", "-w", "30", address], check=True)
         machine.meshctl("verify", "--wait", "900")  # On the emulated CPU, all gates together can overload Incus.
-        return f"c1 has {address}"
 
 
-def second_osd(folder: Path):
+def test_second_osd(folder):
     """An encrypted OSD with a database device is added, despite power losses, a failure and a killed `bootstrap`."""
     topology = folder / "meshctl.yaml"
     topology.write_text(topology.read_text().replace("_osd]", f"_osd, {_SECOND_OSD}]"))
@@ -128,16 +125,14 @@ def second_osd(folder: Path):
         _assert_osds(machine, count=2, volumes=3)
         keys = json.loads(machine.output("ceph config-key ls"))
         assert len([key for key in keys if key.startswith("dm-crypt/")]) == 1, "an abandoned OSD has left its key"
-        return machine.output("ceph osd stat")
 
 
-def destroy(folder: Path):
+def test_destroy(folder):
     """`destroy` erases the disks, and gives the lease back to the LAN port."""
     with running(folder) as machine:
         machine.meshctl("destroy", "--yes", "stock")
         assert machine.output(f"wipefs --no-act {_BY_ID}osd {_BY_ID}second {_BY_ID}db") == ""
         _assert_lease_on(machine, "enp0s2")
-    return "the disks are empty"
 
 
 def _fail_beside_another_cluster(machine):
@@ -174,11 +169,3 @@ def _assert_lease_on(machine, interface):
 def _assert_bridge(machine):
     assert machine.output("basename $(readlink /sys/class/net/enp0s2/master)") == "lan"
     _assert_lease_on(machine, "lan")
-
-
-_BRANCHES = (bond, bond_vlan, bond_networkd)
-BRANCHES = {stage.__name__ for stage in _BRANCHES}
-"""The stages whose disks no later stage uses."""
-
-_ORDER = (disks, *_BRANCHES, boot_loader, bridge, packages, power_loss, resume, container, second_osd, destroy)
-STAGES = {stage.__name__: stage for stage in _ORDER}

@@ -1,6 +1,7 @@
-"""`power` and `doctor` against the Redfish emulator of sushy-tools. `make test-bmc` installs it and runs this file."""
+"""`power` and `doctor` against the Redfish emulator of sushy-tools."""
 
 import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -9,12 +10,21 @@ import pytest
 from meshctl.cli.main import run
 from tests.fakes.bmc import PASSWORD, closed_port, write_certificate, write_topology
 
-PROGRAMS = Path("build/sushy/bin").absolute()
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+PROGRAMS = Path(__file__).resolve().parents[2] / "build/sushy/bin"
 HASH = "import bcrypt; print('admin:' + bcrypt.hashpw(input().encode(), bcrypt.gensalt(4)).decode())"
+
+
+def install_emulator():
+    if not (PROGRAMS / "sushy-emulator").exists():
+        subprocess.run([sys.executable, "-m", "venv", PROGRAMS.parent], check=True)
+        subprocess.run([PROGRAMS / "pip", "install", "--quiet", "sushy-tools==2.2.0"], check=True)
 
 
 @pytest.fixture
 def topology(tmp_path):
+    install_emulator()
     certificate, users, config, log = (tmp_path / name for name in ("bmc.pem", "users", "sushy.conf", "sushy.log"))
     fingerprint = write_certificate(certificate)
     users.write_text(subprocess.check_output([PROGRAMS / "python", "-c", HASH], input=PASSWORD, text=True))

@@ -1,0 +1,9 @@
+"""Two hosts and a witness live through random events."""
+
+import pytest
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+
+def test_guests_and_their_data_survive(live):
+    live("witness")
