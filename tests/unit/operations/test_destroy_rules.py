@@ -7,7 +7,7 @@ from meshctl.engine.abilities import offered
 from meshctl.engine.discovery import roles_of
 from meshctl.host.fake import FakeHost
 from meshctl.host.originals import COPIES, FOLDERS
-from meshctl.operations.destroy import clear, destroy_steps, remove_layer_action
+from meshctl.operations.destroy import clear, destroy_steps, remove_role_action
 from meshctl.services.systemd.removal import Fates, fates
 from tests.clusters import cluster_of
 from tests.roles import golden
@@ -32,7 +32,7 @@ async def test_a_role_removes_its_service_and_its_files_but_the_host_keeps_its_n
         removed.append(node.name)
 
     host, system = FakeHost().on(FATES), ROLES["system"]
-    await remove_layer_action(system, Removal(remove=remove))(NODE, host, cluster_of(TRIANGLE, [host]))
+    await remove_role_action(system, Removal(remove=remove))(NODE, host, cluster_of(TRIANGLE, [host]))
     (asked,) = host.queried
     assert removed == ["node1"]
     assert [path for path in system.render(NODE) if path not in asked.split()] == ["/etc/hostname"]

@@ -7,7 +7,7 @@ import pytest
 
 from meshctl.condition.margin import Facts
 from meshctl.contract.maintenance import Maintenance
-from meshctl.engine.abilities import layers
+from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.steps import host_step
 from meshctl.errors import ConnectError, HostError, RefusedError
@@ -96,13 +96,13 @@ async def test_every_role_can_give_a_reason_to_keep_a_host(examination, monkeypa
         return ["too few hosts for the copies"]
 
     layer = SimpleNamespace(offers=SimpleNamespace(blockers=too_few_copies))
-    monkeypatch.setattr(remove, "layers", lambda *_: [layer])
+    monkeypatch.setattr(remove, "providers", lambda *_: [layer])
     assert await remove.blockers([], NODE, cluster_of(FIVE), {}) == ["too few hosts for the copies"]
 
 
 def test_a_host_without_anything_to_drain_is_not_evacuated():
     roles = list(ROLES.values())
-    held = {one.name: ["a service"] for one in layers(roles, Maintenance) if not one.offers.drain}
+    held = {one.name: ["a service"] for one in providers(roles, Maintenance) if not one.offers.drain}
     _, (second, _), *_, (_, rest) = RemoveHost(NODE).parts(roles, cluster_of(FIVE), held)
     assert ids(second) == ids(remove.clear_steps(roles, NODE))
     assert list(rest.hosts) == ["node1", "node2", "node3", "node5"]
