@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.lab.advice import follow, issue
+from tests.lab.advice import doctor, follow
 from tests.lab.conftest import running_lab
 from tests.lab.guests import SMALL, Guest, wait_for
 from tests.lab.in_lan import example, write
@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 WEB, ROUTER, OUTSIDE = "10.20.1.50", "10.20.1.1", "203.0.113.1"
 ALLOW = {"action": "allow"}
 USER_DATA = "#cloud-config\ntimezone: UTC\n"
+CHANGES_PENDING = 2
 ACCEPTED = ["no-backup", "no-alerts"]
 
 
@@ -48,6 +49,12 @@ def lab(tmp_path_factory):
         yield lab
 
 
+def plan_notes(lab):
+    done = lab.call("-o", "json", "plan", lab.topology)
+    assert done.returncode == CHANGES_PENDING, done.stdout + done.stderr
+    return " ".join(json.loads(done.stdout)["notes"])
+
+
 def assert_only_the_open_port_answers(lab):
     for asker in ("near", "far"):
         wait_for("web to answer", lambda asker=asker: page(lab, asker, WEB, OPEN) == "web", 60)
@@ -64,7 +71,7 @@ def test_the_plan_says_what_stops_when_an_existing_rule_is_limited(lab):
     as_written = {"config": {}, "egress": [ALLOW | {"state": "enabled"}]}
     lab.ssh("node1", f"incus query -X PATCH -d '{json.dumps(as_written)}' /1.0/network-acls/web")
     wait_for("the closed port to open", lambda: page(lab, "far", WEB, BLOCKED) == "web", 30)
-    assert any("stop reaching the other instances" in note for note in lab.report("plan", lab.topology)["notes"])
+    assert "stop reaching the other instances" in plan_notes(lab)
     lab.bootstrap()
     assert_only_the_open_port_answers(lab)
 
@@ -89,7 +96,7 @@ def test_a_machine_keeps_its_tpm_when_the_key_windows_is_deleted(lab):
     write_topology(lab.topology, desk=machine | {"windows": True})
     lab.bootstrap()
     write_topology(lab.topology, desk=machine)
-    removal = re.search("`(incus config device remove [^`]+)`", " ".join(lab.report("plan", lab.topology)["notes"]))
+    removal = re.search("`(incus config device remove [^`]+)`", plan_notes(lab))
     lab.bootstrap()
     assert "tpm" in lab.ssh("node1", "incus config device list desk").split()
     lab.ssh("node1", removal[1])
@@ -110,7 +117,8 @@ def test_a_stateful_stop_shuts_a_machine_down_until_the_doctors_advice_lets_it_s
     after = Guest.reach(lab, "vm").state()
     assert (after.boot_id != before.boot_id, after.previous_boot) == (True, "clean")
     assert "size.state" in told
-    follow(lab, "node1", issue(lab, "state-not-saved")["fix"])
+    (note,) = (one for one in doctor(lab, 60)["notes"] if one["issue"] == "state-not-saved")
+    follow(lab, "node1", note["fix"])
     before = Guest.reach(lab, "vm").state()
     assert "size.state" not in drain_and_restore(lab)
     Guest.reach(lab, "vm").assert_kept_running(before)

@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 ZONE, OWN_NAS = "guests.example.net", "10.20.1.50"
 USERS = {"ben": {"projects": ["shop"]}, "carla": {"view": ["shop"]}}
 ROUTES = " ".join(f"authorization.client.{kind}=" for kind in ("tls", "tls-restricted", "oidc"))
+ON_INCUS_7 = pytest.mark.parametrize("site", [()], ids=["incus7"], indirect=True)
 # Incus sends a whole zone in one message. An A record ends with its type, class, TTL, length and address.
 TRANSFER = rf"""
 import re, socket
@@ -141,10 +142,9 @@ def test_access_still_invites_a_laptop(site):
     lab.ssh("node1", f"{laptop} query home:/1.0/resources?target=node2")
 
 
+@ON_INCUS_7  # Incus 6.0 always asks the scriptlet.
 def test_the_gate_notices_that_incus_does_not_ask_the_scriptlet(site, log_in):
     lab = site.lab
-    if site.is_incus_6:
-        pytest.skip("Incus 6.0 always asks the scriptlet")
     lab.ssh("node1", f"incus config set {ROUTES}")
     assert log_in("mallory").is_administrator()
     wait_for("doctor to notice", lambda: "user who is not listed is not refused" in json.dumps(doctor(lab, 60)), 120)
@@ -168,10 +168,9 @@ def test_the_removal_of_the_scriptlet_ends_the_login_and_locks_no_certificate_ou
     assert not log_in("ben").may("GET", "/1.0/projects/shop")
 
 
+@ON_INCUS_7  # Incus 6.0 gives names only to the project default.
 def test_doctors_advice_takes_the_name_from_a_tenant_outside_the_topology(site):
     lab = site.lab
-    if site.is_incus_6:
-        pytest.skip("Incus 6.0 gives names only to the project default")
     options = "-c restricted=true -c restricted.networks.access=shopnet -c features.images=false"
     lab.ssh("node1", f"incus project create florist {options} </dev/null")
     lab.ssh("node1", "incus stop nas --project shop && incus delete nas --project shop")
