@@ -1,1 +1,2 @@
 # The last pass of each file, and a failure that followed it. `make test-all` writes this file.
+installer/bmc: {commit: f75f9e251192, date: '2027-01-05 16:21:22', seconds: 66}
