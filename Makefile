@@ -23,7 +23,7 @@ TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybo
 	git rclone restic fuse3 python3-pyfuse3 chromium libnss3-tools
 
 .PHONY: help setup packages images demo test test-all test-results test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
-	site long-packages emulation-packages lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock test-mutation
+	site long-packages mutation-packages emulation-packages lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock test-mutation
 
 help: ## Show this list
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 25
@@ -116,7 +116,7 @@ ONLY ?= $(LONG)
 RUN = set -f; $(BIN)/python -m tests.runner $(if $(HOURS),--hours=$(HOURS)) \
 	$(or $(filter-out --%,$(ONLY)),$(1)) $(filter --%,$(ONLY))
 
-test-all: long-packages emulation-packages vagrant-box ## Run or resume all tests, for 14 hours; HOURS=8, ONLY="crashes lab/backup" (root)
+test-all: long-packages emulation-packages mutation-packages vagrant-box ## Run or resume all tests, for 14 hours; HOURS=8, ONLY="crashes lab/backup" (root)
 	$(if $(ONLY),,$(MAKE) -j -Otarget lint typecheck site images test-unit)
 	$(call RUN)
 
@@ -165,9 +165,11 @@ test-unit: $(READY) test-packages ## Run the tests that need no lab
 fuzz: $(READY) ## Fuzz 40 times as long as test-unit, with new inputs; FUZZ=night: 400 times
 	MESHCTL_FUZZ=$(FUZZ) $(BIN)/pytest tests/fuzz
 
-test-mutation: $(READY) ## Run or resume mutmut on the code that deletes, skips or kills; MUTATION="retention keys"
+mutation-packages: $(READY)
 	@$(BIN)/python -m pip --disable-pip-version-check install -q -r tests/mutation/requirements.txt
-	$(BIN)/python -m tests.mutation $(MUTATION)
+
+test-mutation: mutation-packages ## Run mutmut on the code that deletes, skips or kills; MUTATION="retention keys"
+	$(BIN)/pytest -s $(or $(MUTATION:%="tests/mutation/test_mutants.py::test_group[%]"),tests/mutation/test_mutants.py)
 
 test-lab: setup test-packages ## Run only the short lab tests (root)
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" tests/lab

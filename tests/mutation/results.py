@@ -1,7 +1,6 @@
 """Run mutmut in a workspace, and compare its results with the list of harmless mutants."""
 
 import ast
-import resource
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -33,10 +32,10 @@ class Outcome:
 
 
 def run_mutmut(directory, log):
-    """Test the mutants that have no result yet, and return whether mutmut has succeeded."""
-    resource.setrlimit(resource.RLIMIT_AS, (_MEMORY, _MEMORY))
+    """Test the mutants, and return whether mutmut has succeeded."""
+    assert _MUTMUT.exists(), "mutmut is not installed; run `make mutation-packages`"
     with log.open("w") as output:
-        argv = [_MUTMUT, "run", "--max-children=1"]
+        argv = ["prlimit", f"--as={_MEMORY}", _MUTMUT, "run", "--max-children=1"]
         return subprocess.run(argv, cwd=directory, stdout=output, stderr=output, check=False).returncode == 0
 
 

@@ -1,4 +1,4 @@
-"""Prepare the directory in which mutmut runs for one group. mutmut keeps its results there, and resumes from them."""
+"""Prepare the directory in which mutmut runs for one group."""
 
 import configparser
 import shutil
@@ -22,19 +22,12 @@ _SETTINGS = {
 
 def prepare_workspace(group, directory):
     for module, functions in group.modules.items():
-        _write_if_changed(directory / module, source_for_mutmut((ROOT / module).read_text(), functions))
+        (directory / module).parent.mkdir(parents=True, exist_ok=True)
+        (directory / module).write_text(source_for_mutmut((ROOT / module).read_text(), functions))
     for name in ("tests", "pyproject.toml"):
-        (directory / name).unlink(missing_ok=True)
         (directory / name).symlink_to(ROOT / name)
     _copy_other_sources(group, directory / MUTANTS)
     _write_settings(group, directory / "setup.cfg")
-
-
-def _write_if_changed(path, text):
-    """Keep the time of an unchanged file, because mutmut would otherwise create its mutants again."""
-    if not path.exists() or path.read_text() != text:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text)
 
 
 def _copy_other_sources(group, target):

@@ -73,3 +73,10 @@ async def test_a_certificate_is_revoked(after, changes, is_revoked, note_count):
     deletions = [f"incus query --wait -X DELETE /1.0/certificates/{FINGERPRINT}"] if is_revoked else []
     assert (cluster.leader.ran, trusted not in left.certificates, len(notes)) == (deletions, is_revoked, note_count)
     assert all(note.endswith(f"remove {FINGERPRINT[:12]}` removes it") for note in notes)
+
+
+async def test_a_certificate_that_stays_does_not_hide_one_that_is_revoked():
+    cluster = edited(certificates("anna"), certificates("renamed"), [])
+    staying = {"name": "anna", "type": "client", "fingerprint": FINGERPRINT, "description": BY_MESHCTL}
+    there = Tenants(frozenset(), {}, {}, (staying, staying | {"fingerprint": "0" * 64}), {}, "7.0.2", frozenset())
+    assert (await revoke_certificates(cluster.leader, cluster, there)).certificates == (staying,)

@@ -120,6 +120,7 @@ faults/hosts: 4260
 faults/network: 2580
 faults/ovn: 2820
 faults/services: 3180
+mutation/mutants: 3600
 stock/bonds: 5400
 stock/cluster: 10800
 vagrant/cluster: 4800

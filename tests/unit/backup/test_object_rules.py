@@ -183,6 +183,11 @@ def test_a_restore_uploads_only_the_objects_that_the_bucket_lacks(restic, bucket
     assert progress == [{"total": len(b"second")}, {"done": len(b"second")}]
 
 
+def test_a_saved_setting_lacks_the_metadata_of_its_response(bucket):
+    bucket.get_bucket_versioning = lambda **_: {"Status": "Enabled", "ResponseMetadata": {"HTTPStatusCode": 200}}
+    assert objects.response_or_none(bucket, "get_bucket_versioning", Bucket="photos") == {"Status": "Enabled"}
+
+
 def archive(directory, capsysbinary, old, new):
     """Save the bucket for an archive, and return the objects in it and those that are recorded as removed."""
     objects.save("photos", old and str(directory / old), str(directory / new))

@@ -8,7 +8,7 @@ import pytest
 
 from meshctl.backup.envelope import DamagedError
 from meshctl.backup.repository import upkeep
-from meshctl.backup.repository.inventory import Snapshot
+from meshctl.backup.repository.inventory import Snapshot, record_tags, tags
 from meshctl.backup.repository.workers import TaskError
 from meshctl.backup.worker import damage, events, repository_files
 from meshctl.backup.worker.restic import ResticError
@@ -70,6 +70,12 @@ async def test_packs_that_are_known_to_be_damaged_are_set_aside_first_and_their_
     worker = worker_for(error="check failed", packs=[OTHER_PACK[:8]], snapshots=[MARK])
     assert (await upkeep.repair(worker)).set_aside == [f"{PACK[:8]}.damaged", f"{OTHER_PACK[:8]}.damaged"]
     assert changes(worker)[-1] == f"forget {MARK['id'][:16]}"
+
+
+async def test_a_guest_whose_snapshot_is_missing_is_named_as_lost():
+    parts = record_tags({"web": ["0" * 16]}, whole=True, complete=True)
+    record = {"id": "e" * 64, "tags": [*tags(cluster="home", run="20260101T020000Z"), *parts]}
+    assert (await upkeep.repair(worker_for(snapshots=[record]))).lost == ["web (2026-01-01T02:00:00Z)"]
 
 
 async def test_no_file_is_set_aside_on_a_server():
