@@ -163,6 +163,8 @@ class DryRunHost(Host):
 
     async def differing(self, files: Files) -> frozenset[str]:
         """Return the paths of the files that differ on the real host."""
+        if not files:  # Waiting for a batch would delay the caller's next query by a round trip.
+            return frozenset()
         return await self._reader.read(lambda: self._host.differing(files))
 
     async def until(

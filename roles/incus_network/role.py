@@ -72,15 +72,18 @@ class IncusNetworkRole(Role):
         Raises RefusedError if an existing network has the same name but a different type, or is Errored and in use.
         """
         del node
-        missing, seen, outdated, unnumbered, _ = await asyncio.gather(
+        settings, missing, seen, outdated, unnumbered, _ = await asyncio.gather(
+            self._read_ovn_settings(host),
             rebuilding.find_missing(host, self.topology),
             _read_state(host),
             certificate.outdated_members(cluster),
             sequence_number.is_zero(host, self.topology),
             oversized_mtu.note_restarts(cluster),
         )
-        async with switching_ca(cluster):
-            await self._hand_over_certificate(host, cluster, seen, outdated)
+        async with switching_ca(cluster) as is_switching:
+            if is_switching:
+                settings = await self._read_ovn_settings(host)
+            await self._hand_over_certificate(host, cluster, seen, settings, outdated)
         gone = await deleted.delete_entries(host, cluster)
         await bgp.converge(host, cluster, seen.config)
         if served := wanted.name_servers(self.topology):
@@ -105,10 +108,15 @@ class IncusNetworkRole(Role):
             await sequence_number.start(host, self.topology)
         await self._gateways(host, cluster)
 
-    async def _hand_over_certificate(self, host: Host, cluster: Cluster, seen: _Seen, outdated: list[str]) -> None:
-        """Give Incus the host's certificate for OVN, and restart the members that use an earlier one."""
+    async def _read_ovn_settings(self, host: Host) -> dict[str, str]:
+        """Return the settings with which Incus reaches OVN. They contain the host's certificate and key."""
         cas, client, key = await asyncio.gather(_pem(host, CA), _pem(host, CERTIFICATE), _pem(host, KEY))
-        settings = wanted.settings(self.topology, issuer_of(client, bundle(cas)) or cas, client, key)
+        return wanted.settings(self.topology, issuer_of(client, bundle(cas)) or cas, client, key)
+
+    async def _hand_over_certificate(
+        self, host: Host, cluster: Cluster, seen: _Seen, settings: dict[str, str], outdated: list[str]
+    ) -> None:
+        """Give Incus the host's certificate for OVN, and restart the members that use an earlier one."""
         outdated = await certificate.record_change(cluster, seen.config, settings) or outdated
         await self._connect(host, seen, settings)
         if outdated:

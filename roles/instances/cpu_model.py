@@ -1,5 +1,6 @@
 """Give virtual machines that can migrate live all features of the CPU, while all hosts have the same one."""
 
+import asyncio
 from collections.abc import Mapping
 from typing import Any
 
@@ -26,14 +27,24 @@ def changes(config: Mapping[str, str], *, identical: bool) -> dict[str, str]:
     return {BASELINE: "", MARK: ""} if MARK in config and config.get(BASELINE) == "host" else {}
 
 
-async def converge(host: Host, cluster: Cluster) -> None:
-    """Set the baseline in a cluster whose Incus keeps the CPU type."""
-    machines = [one for one in (await read_inventory(host)).instances if one.is_vm and one.running]
+async def read_changes(host: Host, cluster: Cluster) -> dict[str, str]:
+    """Return the settings to change in the default cluster group. Only an Incus that keeps the CPU type gets any."""
+    if not await incusapi.read(host, "/1.0", keeps_cpu_type):
+        return {}
+    inventory, found, config = await asyncio.gather(
+        read_inventory(host),
+        cluster.each(lambda _node, other: virtualization.read_support(other)),
+        incusapi.read(host, _GROUP, lambda group: dict(group["config"] or {})),
+    )
+    machines = [one for one in inventory.instances if one.is_vm and one.running]
     if not all('"cpu_type"' in one.config.get(BOOT_STATE, "") for one in machines):
-        return  # An earlier Incus has started such a machine, and a migration would change its CPU.
-    found = await cluster.each(lambda _node, other: virtualization.read_support(other))
+        return {}  # An earlier Incus has started such a machine, and a migration would change its CPU.
     models = {found[node.name].model for node in cluster.topology.instance_hosts}
-    config = await incusapi.read(host, _GROUP, lambda group: dict(group["config"] or {}))
-    if wanted := changes(config, identical=len(models) == 1):
-        argv = ["incus", "cluster", "group", "set", "default", *map("=".join, wanted.items())]
-        await host.run(argv, reason=f"the hosts have {'the same CPU' if len(models) == 1 else 'different CPUs'}")
+    return changes(config, identical=len(models) == 1)
+
+
+async def apply_changes(host: Host, settings: Mapping[str, str]) -> None:
+    """Set or delete the baseline as `read_changes` has decided."""
+    if settings:
+        argv = ["incus", "cluster", "group", "set", "default", *map("=".join, settings.items())]
+        await host.run(argv, reason=f"the hosts have {'the same CPU' if settings[BASELINE] else 'different CPUs'}")

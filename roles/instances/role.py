@@ -58,6 +58,8 @@ class InstancesRole(Role):
     carries: ClassVar[bool] = False
     poll: ClassVar[float] = 0.5
 
+    _cpu_changes: Mapping[str, str]
+
     def render(self, node: Node) -> Files:
         """Return the systemd units of the migration monitor and the shutdown service."""
         return {**service.files(self.topology, node), **service.shutdown_files(self.topology, node)}
@@ -65,16 +67,27 @@ class InstancesRole(Role):
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Install and start the services. On the first host, also apply the cluster-wide Incus settings."""
         cluster.harmless()
-        await together(member_duties.configure_scheduling(node, host), service.install(self.topology, node, host))
+        await together(
+            member_duties.configure_scheduling(node, host),
+            service.install(self.topology, node, host),
+            self._read_cpu_changes(node, host, cluster),
+        )
         if not node.runs_instances:
             await membership.purge_name(node, cluster)
         if node == self.topology.nodes[0]:
             await self._configure(host, cluster)
 
+    @property
+    def _migrates(self) -> bool:
+        return self.topology.incus.virtual_machines and not self.topology.is_single_host
+
+    async def _read_cpu_changes(self, node: Node, host: Host, cluster: Cluster) -> None:
+        """Read what `_configure` needs for the CPU's baseline, in the same round trips as the services' state."""
+        if node == self.topology.nodes[0] and self._migrates:
+            self._cpu_changes = await cpu_model.read_changes(host, cluster)
+
     async def _configure(self, host: Host, cluster: Cluster) -> None:
-        config, keeps_cpu = await incusapi.read(
-            host, "/1.0", lambda one: (incusapi.config(one), cpu_model.keeps_cpu_type(one))
-        )
+        config = await incusapi.read(host, "/1.0", incusapi.config)
         for key, value in changed_settings(self.topology, config).items():
             reason = "place instances according to free memory and incus.keep_apart"
             await host.run(["incus", "config", "set", f"{key}=-"], stdin=value.encode(), reason=reason)
@@ -86,11 +99,10 @@ class InstancesRole(Role):
         if self.topology.instance_hosts != self.topology.nodes and _has_own_scriptlet(self.topology, config):
             cluster.note(f"with a custom {SCRIPTLET}, `--target` can put an instance on a host that should run none")
         await default_profile.ensure_boot_priority(host, cluster)
-        migrates = self.topology.incus.virtual_machines and not self.topology.is_single_host
-        if migrates and live_default.DONE not in config:
+        if self._migrates and live_default.DONE not in config:
             await live_default.enable_live_migration(host, cluster)
-        if migrates and keeps_cpu:
-            await cpu_model.converge(host, cluster)
+        if self._migrates:
+            await cpu_model.apply_changes(host, self._cpu_changes)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every host has published its memory and can start instances, including VMs if it has KVM."""

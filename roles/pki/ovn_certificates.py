@@ -1,5 +1,6 @@
 """Give every host the OVN CA and a certificate. `meshctl/services/ovn_tls/switch.py` completes a change of the CA."""
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -30,7 +31,9 @@ class OvnCertificates:
 
         Raises RefusedError if a host has the files of another cluster or program.
         """
-        carried, stored = await read_certificates(cluster, tls.OVN), await read_authority(cluster, tls.AUTHORITY)
+        carried, stored = await asyncio.gather(
+            read_certificates(cluster, tls.OVN), read_authority(cluster, tls.AUTHORITY)
+        )
         if stranger := _stranger(cluster.topology.nodes, carried):
             raise RefusedError(
                 stranger,

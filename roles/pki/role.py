@@ -9,6 +9,7 @@ from meshctl.pki.ca import is_for_ovn
 from meshctl.pki.certs import contains_ca
 from meshctl.services import tls
 from meshctl.services.systemd.removal import erase
+from meshctl.services.together import together
 from meshctl.topology import Node
 
 from . import names, timer
@@ -60,11 +61,13 @@ class Pki(Role):
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Install the CAs and the timer, and issue the certificates that the host lacks."""
-        await self.apply_https(node, host)  # This may copy the certificate that OVN has so far.
         if (reason := self.ovn.fault(node)) and self.ovn.carried[node.name].certificate:
             cluster.note(f"{node.name} gets a new certificate: {reason}")
+        await together(self._install_certificates(node, host), timer.converge(host))
+
+    async def _install_certificates(self, node: Node, host: Host) -> None:
+        await self.apply_https(node, host)  # This may copy the certificate that OVN has so far.
         await host.put(self.ovn.files(node))
-        await timer.converge(host)
 
     async def apply_https(self, node: Node, host: Host) -> None:
         """Install the files for the status page and S3, or remove them if the topology has neither."""

@@ -19,18 +19,21 @@ from . import files, serving
 
 
 @asynccontextmanager
-async def switching_ca(cluster: Cluster) -> AsyncIterator[None]:
-    """Complete a pending change of the CA. The block must give the first host's certificate and CA to Incus."""
+async def switching_ca(cluster: Cluster) -> AsyncIterator[bool]:
+    """Complete a pending change of the CA. The block must give the first host's certificate and CA to Incus.
+
+    Yields whether a change is pending. In that case, the first host may just have received a new certificate.
+    """
     authority, topology = await _new_authority(cluster), cluster.topology
     if authority is None:
-        yield
+        yield False
         return
     await cluster.each(lambda node, host: serving.await_trust(node, host, topology, authority.certificate))
     early = (topology.nodes[0], topology.voters[0])
     for node in topology.nodes:
         if node in early:
             await _switch_host(cluster, node, authority)
-    yield
+    yield True
     for node in topology.nodes:
         if node not in early:
             await _switch_host(cluster, node, authority)
