@@ -110,7 +110,8 @@ def drain_and_restore(lab):
 
 
 def test_a_stateful_stop_shuts_a_machine_down_until_the_doctors_advice_lets_it_suspend(lab):
-    options = f"{SMALL} -c cluster.evacuate=stateful-stop -d root,size.state=200MiB --target node2"
+    # On Ceph, the advice grows a mounted ext4. That needs CAP_SYS_RESOURCE, which the lab's machine may lack.
+    options = f"{SMALL} -s local -c cluster.evacuate=stateful-stop -d root,size.state=200MiB --target node2"
     guest = Guest.launch(lab, "vm", options)
     before = guest.state()
     told = drain_and_restore(lab)
