@@ -6,6 +6,7 @@ from functools import partial
 
 import pytest
 
+from tests.lab.advice import wait_for_doctor
 from tests.lab.conftest import ROOT
 from tests.life import failures, maintenance
 from tests.life.life import Life
@@ -34,6 +35,20 @@ class Takeover(Life):
         assert max(pauses.values()) < LONGEST_PAUSE, pauses
 
 
+class TakeoverInTheLan(Takeover):
+    """Ceph's daemons encrypt their traffic only after the rolling reboot that the changelog asks for."""
+
+    def _build(self, cluster):
+        super()._build(cluster)
+        wait_for_doctor(cluster.lab, lambda report: issue_names(report) == {"ceph-encryption-pending"})
+        cluster.may_restart = cluster.restarted_by_maintenance()
+        cluster.owner.operate("reboot", "--if-needed")
+
+
+def issue_names(report):
+    return {one["issue"] for one in report["issues"]}
+
+
 def test_no_guest_restarts_and_the_old_archive_and_the_new_agent_work():
     events = [
         ("restore_instance", partial(maintenance.restore_instance, name="files")),
@@ -44,4 +59,5 @@ def test_no_guest_restarts_and_the_old_archive_and_the_new_agent_work():
 
 
 def test_no_guest_restarts_where_the_mesh_shares_the_lan():
-    Takeover(f"last{os.getpid()}", ROOT / "build/life-last-witness", "witness", 1, [], all_features=False).run()
+    directory = ROOT / "build/life-last-witness"
+    TakeoverInTheLan(f"last{os.getpid()}", directory, "witness", 1, [], all_features=False).run()
