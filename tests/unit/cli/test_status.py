@@ -15,6 +15,7 @@ from meshctl.condition.gather import Examination
 from meshctl.condition.prognosis import prognosis
 from meshctl.contract.condition import TOO_SLOW, Condition, Finding, Part, State, no_answer
 from meshctl.contract.role import Problem
+from tests.roles import golden
 from tests.unit.cli.conditions import AWAY, HEALTHY, LOCKED, OVN, THREE, TRIANGLE, plain, report
 from tests.unit.cli.recorded import UNREACHABLE
 from tests.unit.cli.schemas import check
@@ -133,6 +134,12 @@ def test_json_is_what_its_schema_says(found: Examination) -> None:
     told = doctor.as_json(found, prognosis(found))
     told = check(json.dumps({"schema": "meshctl/doctor/1", **told}), "meshctl/doctor/1")
     assert told["margin"]["hosts"] == int(not found.unreachable)
+
+
+def test_the_schema_of_doctor_has_the_margin_of_a_switch() -> None:
+    found = replace(HEALTHY, topology=golden.topology("switched"))
+    told = json.dumps({"schema": "meshctl/doctor/1", **doctor.as_json(found, prognosis(HEALTHY))})
+    assert check(told, "meshctl/doctor/1")["margin"]["switch"]["may_fail"] is False
 
 
 @pytest.mark.parametrize("command", ["status", "doctor"])
