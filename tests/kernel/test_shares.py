@@ -132,7 +132,8 @@ def test_a_guest_loses_no_write_while_the_nas_reboots(lab):
 
 def test_a_silent_nas_does_not_hang_meshctl(lab, directory):
     # Linux cannot cancel a write to SMB, so that writer would delay the next test's reboot by up to 30 minutes.
-    lab.ssh("node1", "systemctl stop writer-smb && pkill -f '/smb/lo[g]'; timeout 60 sync /mnt/meshctl/smb/log")
+    lab.ssh("node1", "systemctl stop writer-smb && { pkill -f '/smb/lo[g]' || test $? = 1; }")
+    lab.ssh("node1", "timeout 60 sync /mnt/meshctl/smb/log")
     lab.ssh("node2", "nft -f -", given=SILENCE)
     report = bootstrap(lab, directory)
     assert report["changed"] == 0
