@@ -7,7 +7,7 @@ import pytest
 from tests.lab.conftest import ROOT
 from tests.lab.guests import IMAGE
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 FILES = ("/root/note", "/data/note")
 
@@ -26,7 +26,9 @@ def run(lab, script):
 def web(cluster):
     cluster.ssh("node1", "sh -s default snapshot-task marker", given=IMAGE)
     try:
-        run(cluster, "incus storage volume create -q remote web_pages; incus launch -q snapshot-task web")
+        run(cluster, "incus storage volume create -q remote web_pages")
+        # The image's init is a DHCP client, which ignores the usual signal for a shutdown.
+        run(cluster, "incus launch -q snapshot-task web -c raw.lxc=lxc.signal.halt=SIGTERM")
         run(cluster, "incus storage volume attach remote web_pages web pages /data")
         yield cluster
     finally:
