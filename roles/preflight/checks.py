@@ -23,8 +23,6 @@ SPACE = 4 * GIB
 
 The packages take 1.1 GB, a monitor's store grows to a few hundred MB, and the rest is for logs and images.
 """
-DISABLE_SUSPEND = "systemctl mask sleep.target suspend.target hibernate.target hybrid-sleep.target"
-"""The command from wiki.debian.org/Suspend. It takes effect at once, for all users and for the login screen."""
 
 MON_CRITICAL = 0.05
 """The fraction of free space below which a Ceph monitor shuts down (mon_data_avail_crit)."""
@@ -53,7 +51,7 @@ def system_problems(topology: Topology, node: Node, facts: HostFacts) -> Iterato
 
 
 def system_notes(facts: HostFacts) -> Iterator[str]:
-    """Yield warnings about an untested system, low disk space, a disabled SSH server and suspend. None stops a run."""
+    """Yield warnings about an untested system, low disk space and a disabled SSH server. None stops a run."""
     if (found := distributions.find(facts.os_id, facts.os_version)) and found.caveat:
         yield f"{found.title} {found.caveat}; {distributions.RECOMMENDATION}"
     for space in facts.spaces:
@@ -64,11 +62,6 @@ def system_notes(facts: HostFacts) -> Iterator[str]:
             )
     if not facts.ssh_enabled:
         yield "sshd is not enabled in systemd, so the host may be unreachable after a reboot"
-    if facts.desktop:
-        yield (
-            f"a desktop is running ({facts.desktop}), which can suspend the host when nobody uses its keyboard; "
-            f"to prevent that, run `{DISABLE_SUSPEND}`"
-        )
 
 
 def cross_host_problems(facts: Mapping[str, HostFacts]) -> Iterator[Problem]:

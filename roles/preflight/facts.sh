@@ -11,15 +11,6 @@ filed() {
     grep -lsw -e "$name" /etc/corosync/corosync.conf /etc/drbd.d/*.res
 }
 
-# The display manager that runs, unless suspend is disabled in one of the two ways that Debian's wiki describes.
-desktop() {
-    systemctl -q is-active display-manager.service || return
-    systemctl show -P LoadState sleep.target suspend.target | grep -qx masked && return
-    systemd-analyze cat-config systemd/sleep.conf | grep '^AllowSuspend *=' | tail -n 1 |
-        grep -qiE '= *(no|false|off|0) *$' && return
-    systemctl show -P Id display-manager.service
-}
-
 facts() {
     section clock.start; date +%s.%N
     section uid; id -u
@@ -35,7 +26,6 @@ facts() {
     section space; df -Pk / /var/lib
     section init; readlink /proc/1/exe; ls -d /run/systemd/system
     section ssh; for unit in ssh.service ssh.socket sshd.service; do systemctl is-enabled $unit | grep -x enabled && break; done
-    section desktop; desktop
     section fsid; grep -E '^[[:space:]]*fsid[[:space:]]*=' /etc/ceph/ceph.conf
     section bond; cat /usr/local/lib/meshctl/lan-bond
     section nics; ip -j -d addr show

@@ -82,8 +82,6 @@ class HostFacts:
     """The MAC addresses of the mesh NICs, keyed by the names that the NICs had at the last bootstrap."""
     reached: str = ""
     """The IP address on which the host accepted meshctl's SSH connection, or "" if it is unknown."""
-    desktop: str = ""
-    """The unit of the running display manager, or "" if there is none or suspend is disabled."""
     bond: lan_bond.CreatedBond | None = None
     """The bond that meshctl has created on the management NIC."""
 
@@ -127,7 +125,6 @@ def _host_facts(found: Sections) -> HostFacts:
         disks=of_sections(found),
         known=naming.recorded_macs(found.get(("known", ""), "")),
         reached=found.get(("reached", ""), ""),
-        desktop=found.get(("desktop", ""), ""),
         bond=lan_bond.record(found.get(("bond", ""), "")),
     )
 

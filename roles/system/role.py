@@ -39,6 +39,8 @@ It is written only if the mesh has IPv6.
 """
 SYSCTL_LEAST = "/etc/sysctl.d/10-meshctl-least.conf"
 """The sysctl file with minimum values. It is read early, so that the operator's larger values override it."""
+NO_SLEEP = "/etc/systemd/sleep.conf.d/meshctl.conf"
+"""The file that forbids suspend and hibernation. systemd reads it at each request, so it needs no reload."""
 UPGRADE_EXCLUSIONS = {
     "/etc/apt/apt.conf.d/60meshctl": "apt.conf.j2",
     "/etc/needrestart/conf.d/meshctl.conf": "needrestart.conf.j2",
@@ -101,6 +103,7 @@ class System(Role):
             SYSCTL: _render("sysctl.conf.j2", settings=_fixed(self._settings(node))),
             SYSCTL_LEAST: _render("sysctl.conf.j2", settings=[s for s in sysctls.SETTINGS if s.at_least]),
             **{path: _render(template) for path, template in UPGRADE_EXCLUSIONS.items()},
+            NO_SLEEP: _render("sleep.conf.j2"),
             **mirrors.proxy_files(self.topology.packages),
             **clock.files(self.topology, node),
             **unit_locale.FILES,

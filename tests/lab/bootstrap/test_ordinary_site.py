@@ -1,4 +1,4 @@
-"""A cluster at a site with German PCs, a proxy in /etc/environment, a desktop, and a router that ignores pings.
+"""A cluster at a site with German PCs, a proxy in /etc/environment, and a router that ignores pings.
 
 The tests share one cluster, and run in this order.
 """
@@ -35,7 +35,6 @@ while (my $client = $server->accept) {
 }
 """
 IGNORE_PINGS = "table ip pings { chain input { type filter hook input priority 0; icmp type echo-request drop; }; }\n"
-DISPLAY_MANAGER = "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nAlias=display-manager.service\n"
 
 # The lab's hosts share the machine's clock, so a stand-in for chronyc reports the offset.
 CHRONYC = """#!/bin/sh
@@ -55,7 +54,6 @@ def site(tmp_path_factory):
         lab.ssh(ROUTER, "cat >/run/proxy.pl && systemd-run -q perl /run/proxy.pl", given=PROXY)
         for node in NODES:
             lab.ssh(node, "cat >>/etc/environment", given=ENVIRONMENT)
-        lab.ssh("node3", "cat >/etc/systemd/system/gdm.service && systemctl enable --now gdm", given=DISPLAY_MANAGER)
         yield lab
 
 
@@ -70,12 +68,10 @@ def test_a_router_that_ignores_pings_gets_a_note(site, first_notes):
     assert any(f"the gateway {GATEWAY} answers ARP but ignores pings" in note for note in first_notes)
 
 
-def test_the_advice_for_a_desktop_disables_suspend(site, first_notes):
-    (note,) = [note for note in first_notes if "desktop" in note]
-    assert note.startswith("node3: a desktop is running (gdm.service)")
-    site.ssh("node3", re.search("`(.*)`", note)[1])
-    assert site.ssh("node3", "systemctl show -P CanStart suspend.target").strip() == "no"
-    assert "desktop" not in str(site.report("verify", site.topology))
+@pytest.mark.usefixtures("first_notes")
+def test_suspend_is_disabled(site):
+    settings = site.ssh("node3", "systemd-analyze cat-config systemd/sleep.conf")
+    assert re.findall("(?m)^AllowSuspend=(.*)", settings) == ["no"]
 
 
 @pytest.mark.usefixtures("first_notes")
