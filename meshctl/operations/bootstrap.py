@@ -77,6 +77,7 @@ class Bootstrap(Operation):
         """Configure the roles in dependency order, and wait for each role to pass its health check."""
         plan = self._plan(session.cluster, session.roles)
         if not session.cluster.lacks_hosts:  # The other roles have neither checked nor applied their edits.
+            await self._edits.refuse_if_overtaken(session.cluster)
             await self._edits.begin(session.cluster.leader)
         report = await Executor(plan, self._with_choices(session.cluster), session.emit).run()
         if self._is_whole(report):

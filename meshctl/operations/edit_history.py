@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.unused import unused_roles, used_by
-from meshctl.errors import CommandError, CommandTimeout
+from meshctl.errors import CommandError, CommandTimeout, RefusedError
 from meshctl.host.base import Host
 from meshctl.services.ceph import topology_history
 from meshctl.topology import Topology, loads
@@ -51,6 +51,17 @@ class EditHistory:
     def given_to(self, cluster: Cluster) -> Cluster:
         """Return a copy of `cluster` whose `earlier` field contains the earlier versions of the topology."""
         return replace(cluster, earlier=tuple(self.topologies))
+
+    async def refuse_if_overtaken(self, cluster: Cluster) -> None:
+        """Raise RefusedError if another run has stored a topology since this history was read without the lock."""
+        if self.text and set((await self.read(cluster)).others) - {self.text, *self.others}:
+            source = cluster.topology.source
+            raise RefusedError(
+                cluster.leader.name,
+                "another run has applied a different topology since this run made its preview",
+                advice=f"Run `meshctl plan {source}` to see which of its edits your file would undo. "
+                "Add those to your file, and run the same command again.",
+            )
 
     async def begin(self, host: Host) -> None:
         """Add the edited topology to the history before it is applied.

@@ -1,0 +1,53 @@
+"""A bootstrap that waited at its question does not undo what another owner has applied meanwhile."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from meshctl.engine.plan import bootstrap_plan
+from meshctl.errors import RefusedError
+from meshctl.host.fake import FakeHost
+from meshctl.operations.bootstrap import Bootstrap
+from meshctl.topology.standalone import standalone
+from tests.clusters import cluster_of
+from tests.roles import golden
+
+TRIANGLE = golden.topology("triangle")
+OWN = standalone(TRIANGLE.source)
+BEFORE, OTHERS = (f"{OWN}journal: {{size: {size}GiB}}\n" for size in (2, 3))
+
+
+class EmptyBootstrap(Bootstrap):
+    def _plan(self, cluster, _roles=()):
+        return bootstrap_plan(cluster.topology, [])
+
+    async def _find_entrance(self, _cluster, _report):
+        self.entrance = None
+
+
+def cluster_that_stores(text, *unfinished):
+    earlier = {f"meshctl/earlier/{number}": json.dumps(one) for number, one in enumerate(unfinished)}
+    stored = {"status": 0, "error": "", "output": json.dumps({"topology": text})}
+    history = json.dumps([stored, stored | {"output": json.dumps(earlier)}])
+    hosts = {node.name: FakeHost(node.name).on("*") for node in TRIANGLE.nodes}
+    for host in hosts.values():
+        host.on("*config-key set*", json.dumps([stored])).on("*config-key dump*meshctl/earlier/*", history)
+    return cluster_of(TRIANGLE, hosts)
+
+
+async def run_after_preview(cluster):
+    operation = EmptyBootstrap()
+    assert await operation.look(cluster_that_stores(BEFORE), lambda _event: None) is None
+    return await operation.run(SimpleNamespace(cluster=cluster, roles=(), emit=lambda _event: None))
+
+
+@pytest.mark.parametrize("stored", [(OTHERS,), (BEFORE, OTHERS)], ids=["complete", "interrupted"])
+async def test_the_run_is_refused_if_another_topology_was_applied(stored):
+    with pytest.raises(RefusedError, match="another run has applied a different topology"):
+        await run_after_preview(cluster_that_stores(*stored))
+
+
+@pytest.mark.parametrize("stored", [(BEFORE,), (OWN, BEFORE)], ids=["unchanged", "resumed"])
+async def test_the_runs_own_topology_and_the_previewed_one_are_no_obstacle(stored):
+    assert (await run_after_preview(cluster_that_stores(*stored))).ok
