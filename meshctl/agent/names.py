@@ -19,6 +19,11 @@ PUBLISHED = "user.meshctl.published"
 """The key that marks a record as written by this program. All other records belong to the owner."""
 
 _POLL, _TTL = 10, 60
+GRACE = 180
+"""The seconds for which a record keeps the addresses of an IP version that its instance no longer reports.
+
+An instance that starts or stops has only one version for a moment, and resolvers would cache the empty answer.
+"""
 _MOST_ADDRESSES = 4
 """The limit for each IP version. An instance chooses its addresses, and Incus sends the whole zone in one message."""
 
@@ -72,6 +77,7 @@ class Publisher:
     def __init__(self, system: System, host: str, zone: str) -> None:
         self._system, self._host = system, host
         self._path = f"/1.0/network-zones/{zone}/records"
+        self._missing_since: dict[str, float] = {}
 
     def check(self) -> None:
         """Update the records of the running instances of this host, and delete the records without an instance.
@@ -81,12 +87,14 @@ class Publisher:
         records = {one["name"]: one for one in self._read(f"{self._path}?recursion=1") or ()}
         inventory = moving.read_inventory(self._system)
         macs = {one.name: macs_outside_ovn(inventory, one) for one in inventory.instances if one.project == "default"}
-        for instance in inventory.on(self._host):
-            if instance.project == "default" and instance.running and macs[instance.name]:
-                try:
-                    self._publish(instance, macs[instance.name], records.get(instance.name))
-                except (OSError, ValueError) as error:
-                    _log.warning("the name of %s is not updated: %s", instance, error)
+        own = [one for one in inventory.on(self._host) if one.project == "default" and one.running and macs[one.name]]
+        names = {one.name for one in own}
+        self._missing_since = {name: since for name, since in self._missing_since.items() if name in names}
+        for instance in own:
+            try:
+                self._publish(instance, macs[instance.name], records.get(instance.name))
+            except (OSError, ValueError) as error:
+                _log.warning("the name of %s is not updated: %s", instance, error)
         for name, record in records.items():
             if is_published(record) and not macs.get(name):
                 _log.warning("deleting the name %s, because its instance is gone or has only OVN networks", name)
@@ -102,6 +110,8 @@ class Publisher:
         if not addresses:  # A virtual machine reports its addresses only through its agent.
             addresses = fixed_addresses(self._read(instance.path())["config"])
         entries = record_entries(addresses)
+        if entries and record:
+            entries = self._with_recent_versions(instance.name, entries, record["entries"])
         if not entries or (record and record["entries"] == entries):
             return
         _log.warning("%s has the address %s", instance, ", ".join(one["value"] for one in entries))
@@ -110,6 +120,19 @@ class Publisher:
             self._system.incus("PUT", f"{self._path}/{quote(instance.name)}", body, ANSWER)
         else:
             self._system.incus("POST", self._path, {"name": instance.name, **body}, ANSWER)
+
+    def _with_recent_versions(
+        self, name: str, reported: list[dict[str, Any]], published: list[dict[str, Any]]
+    ) -> list[dict[str, Any]]:
+        """Add the published entries of an IP version that has been missing for less than `GRACE` seconds."""
+        types = {one["type"] for one in reported}
+        missing = [one for one in published if one["type"] not in types]
+        now = self._system.monotonic()
+        since = self._missing_since.pop(name, now)
+        if not missing or now - since >= self._system.stretched(GRACE):
+            return reported
+        self._missing_since[name] = since
+        return sorted([*reported, *missing], key=lambda one: one["type"])
 
 
 def main(system: System, host: str, zone: str) -> None:

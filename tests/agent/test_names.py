@@ -27,6 +27,7 @@ class Incus(SimulatedSystem):
         self.network, self.power = network, power
         self.interfaces, self.config = {"eth0": interface("192.0.2.9")}, {}
         self.records, self.changes = {}, []
+        self.publisher = names.Publisher(self, "node1", "example.net")
 
     def sql(self, *_statements):
         config = [[1, "volatile.eth0.hwaddr", MAC], [1, "volatile.last_state.power", self.power]]
@@ -50,7 +51,7 @@ class Incus(SimulatedSystem):
 
     def check(self):
         """Run the agent of node1 once, and return the values of each record."""
-        names.Publisher(self, "node1", "example.net").check()
+        self.publisher.check()
         return {name: [one["value"] for one in record["entries"]] for name, record in self.records.items()}
 
 
@@ -61,8 +62,34 @@ def test_a_record_follows_the_address_and_is_written_only_when_it_differs():
         "docker0": interface("172.17.0.1", mac="2"),
     }
     assert incus.check() == incus.check() == {"web": ["192.0.2.9", "fd00::9"]}
-    incus.interfaces = {"eth0": interface("192.0.2.10")}
-    assert (incus.check(), incus.changes) == ({"web": ["192.0.2.10"]}, ["POST", "PUT"])
+    incus.interfaces = {"eth0": interface("192.0.2.10", "fd00::10")}
+    assert (incus.check(), incus.changes) == ({"web": ["192.0.2.10", "fd00::10"]}, ["POST", "PUT"])
+
+
+@pytest.mark.parametrize("remaining", ["192.0.2.9", "fd00::9"])
+def test_an_ip_version_is_deleted_only_after_it_has_been_missing_for_minutes(remaining):
+    incus, both = Incus(), {"eth0": interface("192.0.2.9", "fd00::9")}
+    for _restart in range(2):
+        incus.interfaces = both
+        published = incus.check()
+        incus.interfaces = {"eth0": interface(remaining)}
+        assert incus.check() == published
+        incus.sleep(names.GRACE - 1)
+        assert incus.check() == published
+    incus.sleep(1)
+    assert incus.check() == {"web": [remaining]}
+
+
+def test_the_time_that_an_instance_was_stopped_does_not_count_as_missing():
+    incus = Incus()
+    published = incus.check()["web"]
+    incus.interfaces = {"eth0": interface("fd00::9")}
+    incus.check()
+    incus.power = "STOPPED"
+    incus.check()
+    incus.sleep(names.GRACE)
+    incus.power = "RUNNING"
+    assert incus.check() == {"web": [*published, "fd00::9"]}
 
 
 @pytest.mark.parametrize(
