@@ -340,6 +340,11 @@ def mark_evacuated(member: int) -> str:
     return f"UPDATE nodes SET state = {EVACUATED} WHERE id = {member:d}"
 
 
+def mark_drained(name: str) -> str:
+    """Return the statement that marks a member as evacuated, for a run that holds the lock and knows only its name."""
+    return f"UPDATE nodes SET state = {EVACUATED} WHERE name = {literal(name)}"
+
+
 def expire_heartbeat(name: str, seconds: float) -> str:
     """Return the statement that makes a member offline at once, with a heartbeat that is at least `seconds` old.
 

@@ -41,6 +41,12 @@ async def evacuate(node: Node, other: Host) -> None:
         )
 
 
+async def mark_if_offline(node: Node, other: Host) -> None:
+    """Mark a member as evacuated in the database if it has missed its heartbeats, because Incus would refuse to."""
+    if await state(node, other) == "Offline":
+        await execute(other, database.mark_drained(node.name), reason="the member is offline, but has been drained")
+
+
 async def restore(node: Node, host: Host) -> None:
     """Put a member back into service, without starting or moving an instance."""
     await wait_until_ended(node, host)

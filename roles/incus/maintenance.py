@@ -37,6 +37,7 @@ async def drain(node: Node, host: Host, cluster: Cluster) -> None:
     if await evacuation.state(node, other) in evacuation.AWAY:
         await fencing.end_healing(node, other)
     await evacuation.evacuate(node, other)
+    await evacuation.mark_if_offline(node, other)
     if any(unit.active for unit in (await units(host, *UNITS)).values()):
         await host.run(
             ["systemctl", "stop", *UNITS], reason="Incus must hand over its database role", timeout=STOP_TIMEOUT

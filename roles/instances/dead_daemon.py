@@ -4,10 +4,11 @@ Instances outlive their daemon, and the database then keeps their last state. On
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import CommandError, CommandTimeout, RefusedError
+from meshctl.errors import CommandError, CommandTimeout, RefusedError, WaitError
 from meshctl.host.base import Host
 from meshctl.host.wait import listed
 from meshctl.services import incus as incusapi
@@ -22,6 +23,18 @@ RESTART = (
 
 A blocking start would join an attempt that is already failing, and report an error although the next one succeeds.
 """
+RETURN = 60
+"""The seconds in which systemd restarts an Incus that has crashed."""
+
+
+async def has_returned(host: Host) -> bool:
+    """Return whether the host's Incus does not answer at first, but does within `RETURN` seconds."""
+    if not await _failure(host):
+        return False
+    with suppress(WaitError):  # `refuse_evacuation` reports that with its advice.
+        await host.until("Incus", lambda: _failure(host), timeout=RETURN, every=1)
+        return True
+    return False
 
 
 async def running_guests(host: Host, inventory: Inventory) -> list[Instance]:
@@ -51,16 +64,21 @@ async def refuse_shutdown(host: Host, inventory: Inventory) -> None:
     await _require_incus(host, await running_guests(host, inventory), way_out)
 
 
-async def _require_incus(host: Host, guests: Sequence[Instance], way_out: str) -> None:
-    if not guests:
-        return
+async def _failure(host: Host) -> str:
+    """Return why the host's Incus does not answer, or "" if it does."""
     try:
         await incusapi.read(host, "/1.0", incusapi.config)
     except (CommandError, CommandTimeout) as error:
+        return error.message
+    return ""
+
+
+async def _require_incus(host: Host, guests: Sequence[Instance], way_out: str) -> None:
+    if guests and (failure := await _failure(host)):
         restart = RESTART.format(seconds=host.patience(120))
         raise RefusedError(
             host.name,
-            f"Incus does not answer, so it cannot move or stop {listed(map(str, guests))}: {error.message}",
+            f"Incus does not answer, so it cannot move or stop {listed(map(str, guests))}: {failure}",
             advice=f"Run `{restart}` on {host.name}, which stops no instance, and then the same meshctl command again. "
             f"If Incus does not start, {way_out}.",
-        ) from error
+        )

@@ -79,9 +79,12 @@ class Evacuation:
     async def _move_all(self, plan: Sequence[Decision], movers: Movers) -> list[Decision]:
         """Run the planned migrations, retry each failure once with a different target, and return those that failed.
 
-        A live migration that has crashed its guest is not retried, because the next one would probably do the same.
+        An attempt during which Incus has crashed does not count. A live migration that has crashed its guest is not
+        retried, because the next one would probably do the same.
         """
         failed = await self._attempt([decision for decision in plan if decision.move.target], movers)
+        if failed and await dead_daemon.has_returned(self.cluster.host(self.node)):
+            failed = await self._repeat(failed, movers)
         if not failed:
             return []
         live = {
@@ -101,6 +104,16 @@ class Evacuation:
             if decision.instance.id in moved:
                 self.cluster.note(f"{decision.instance} moved at the second attempt; {self._errors(decision.instance)}")
         return [decision for decision in failed if decision.instance.id not in moved]
+
+    async def _repeat(self, failed: Sequence[Decision], movers: Movers) -> list[Decision]:
+        """Repeat the moves that failed while the host's Incus was away, which says nothing about their targets."""
+        self.cluster.note(f"Incus on {self.node.name} has restarted during the evacuation, so moves were repeated")
+        again = {one.instance.id: one for one in failed if not self._crashed(one.instance)}
+        self._failures = {key: error for key, error in self._failures.items() if key[0] not in again}
+        inventory = await survey.current_inventory(self._other_host)
+        await movers.start([one for one in inventory.instances if one.id in again and _is_stranded(one, self.node)])
+        moves = [one for one in await self._plan(inventory) if one.instance.id in again and one.move.target]
+        return [one for one in failed if one.instance.id not in again] + await self._attempt(moves, movers)
 
     async def _attempt(self, moves: Sequence[Decision], movers: Movers) -> list[Decision]:
         errors = await movers.carry_out(moves)
@@ -185,6 +198,11 @@ class Evacuation:
 
     async def _remaining_instances(self) -> list[Instance]:
         return (await survey.current_inventory(self._other_host)).on(self.node.name)
+
+
+def _is_stranded(instance: Instance, source: Node) -> bool:
+    """Return whether a move has taken the instance off its host, but has not started it."""
+    return instance.member != source.name and instance.resumes and not instance.running
 
 
 def _awaits_start_elsewhere(instance: Instance, inventory: Inventory, origin: str) -> bool:

@@ -104,6 +104,15 @@ class Planner:
             return obstacle
         if member not in placement.candidates(instance, self.inventory):
             return f"{member} is not eligible to run it"
+        return self._restart_to_avoid(instance, member) or self._why_no_place(instance, member)
+
+    def _restart_to_avoid(self, instance: Instance, member: str) -> str:
+        """Return why a machine that has left live could return only by a restart, or "" if that is not so."""
+        if not instance.running or mobility.restarts_because(instance, self.inventory):
+            return ""
+        return processors.lost_flags_obstacle(instance, self.inventory, member)
+
+    def _why_no_place(self, instance: Instance, member: str) -> str:
         if not placement.fits(instance, self.inventory, member):
             return f"it needs {format_size(instance.memory)} of memory, which is more than is free on {member}"
         there = self.inventory.neighbours_to_avoid(instance, member)

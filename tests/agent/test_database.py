@@ -32,6 +32,7 @@ CALLS = {
     "heard_members": [(0.75,)],
     "trust_member": [("node1", "5f29", "pem")],
     "mark_evacuated": [(1,)],
+    "mark_drained": [("node1",)],
     "expire_heartbeat": [("node1", 30)],
     "set_key": [(1, "a", "b;'")],
     "unset_keys": [(1, "a", "b")],

@@ -17,13 +17,24 @@ _STEP = 64 * capacity.MIB
 def measure_capacity(system: System, reservation: Reservation, *, runs_vms: bool) -> Capacity:
     """Return this host's current memory, memory usage, CPU and support for virtual machines."""
     total = int(system.path("/proc/meminfo").read_text().split()[1]) * 1024
-    vendor = re.search(
-        r"^(?:vendor_id|CPU implementer)\s*: *(\S+)", system.path("/proc/cpuinfo").read_text(), re.MULTILINE
-    )
+    first_cpu = system.path("/proc/cpuinfo").read_text().partition("\n\n")[0]
+    cpu = dict(re.findall(r"(?m)^(.*?)[ \t]*: *(.*)", first_cpu))
     used, threads = container_memory(system.path("/sys/fs/cgroup")), len(list(system.path("/").glob(capacity.THREADS)))
-    lines = re.findall(r"(?m)^(?:model name|flags).*", system.read("/proc/cpuinfo"))[:2]
-    model = f"{zlib.crc32(str(lines).encode()):x}" if lines else ""
-    return Capacity(total, reservation.of(total), runs_vms, vendor[1] if vendor else "", used, threads, model=model)
+    return Capacity(
+        total,
+        reservation.of(total),
+        runs_vms,
+        vendor=cpu.get("vendor_id") or cpu.get("CPU implementer", ""),
+        used=used,
+        threads=threads,
+        model=_checksum(re.findall(r"(?m)^(?:model name|flags).*", first_cpu)),
+        processor=_checksum([cpu[key] for key in ("cpu family", "model", "model name") if key in cpu]),
+        flags=frozenset(cpu.get("flags", "").split()),
+    )
+
+
+def _checksum(lines: list[str]) -> str:
+    return f"{zlib.crc32(str(lines).encode()):x}" if lines else ""
 
 
 def container_memory(cgroups: Path) -> dict[str, int]:

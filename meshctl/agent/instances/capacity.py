@@ -52,11 +52,16 @@ class Capacity:
     """The directory names of the tenants' instances that have processes."""
     tenants_checked: int = 0
     """The time of the latest start of a tenant's instance that `tenants_running` takes into account."""
+    processor: str = ""
+    """A checksum of the CPU's family, model and name, which no update changes."""
+    flags: frozenset[str] = frozenset()
+    """The CPU's flags. An update of the kernel or the microcode can add or remove some."""
 
     def __str__(self) -> str:
         own = {"total": self.total, "reserved": self.reserved, "vms": int(self.runs_vms), "vendor": self.vendor}
         own |= {} if self.ready else {"ready": 0}
         own |= {"model": self.model} if self.model else {}
+        own |= {"processor": self.processor, "flags": ",".join(sorted(self.flags))} if self.processor else {}
         own |= {"checked": self.tenants_checked} if self.tenants_checked else {}
         own |= {f"{_RUNS}{name}": 1 for name in sorted(self.tenants_running)}
         used = {f"{_USED}{name}": size for name, size in sorted(self.used.items())}
@@ -74,10 +79,20 @@ def published(text: str) -> Capacity | None:
     try:
         used = {name.removeprefix(_USED): int(size) for name, size in pairs.items() if name.startswith(_USED)}
         total, reserved, threads = int(pairs["total"]), int(pairs["reserved"]), int(pairs.get("threads", 0))
-        ready, model = pairs.get("ready") != "0", pairs.get("model", "")
-        running = frozenset(name.removeprefix(_RUNS) for name in pairs if name.startswith(_RUNS))
-        runs_vms, checked = pairs["vms"] == "1", int(pairs.get("checked", 0))
-        return Capacity(total, reserved, runs_vms, pairs["vendor"], used, threads, ready, model, running, checked)
+        return Capacity(
+            total,
+            reserved,
+            runs_vms=pairs["vms"] == "1",
+            vendor=pairs["vendor"],
+            used=used,
+            threads=threads,
+            ready=pairs.get("ready") != "0",
+            model=pairs.get("model", ""),
+            tenants_running=frozenset(name.removeprefix(_RUNS) for name in pairs if name.startswith(_RUNS)),
+            tenants_checked=int(pairs.get("checked", 0)),
+            processor=pairs.get("processor", ""),
+            flags=frozenset(pairs.get("flags", "").replace(",", " ").split()),
+        )
     except (KeyError, ValueError):
         return None
 

@@ -138,6 +138,12 @@ async def test_instances_move_before_the_daemon_stops(hosts: list[Member], mesh:
     assert (len(hosts[0].ran), len(hosts[2].ran)) == (1, 1)
 
 
+async def test_a_member_that_has_missed_its_heartbeats_is_marked_all_the_same(hosts, mesh):
+    hosts[0].status["node3"] = "Offline"
+    await maintenance.drain(NODE3, hosts[2], mesh)
+    assert hosts[0].daemons.sql("SELECT name FROM nodes WHERE state = 2") == [[("node3",)]]
+
+
 async def test_what_stopped_comes_back(hosts: list[Member], mesh: Cluster) -> None:
     await maintenance.drain(NODE3, hosts[2], mesh)
     hosts[2].ran.clear()

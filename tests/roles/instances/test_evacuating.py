@@ -7,8 +7,9 @@ from dataclasses import asdict, dataclass, replace
 import pytest
 
 from meshctl.agent import database, mover, poweroff
-from meshctl.agent.instances import expected, marks, moving
-from meshctl.agent.instances.capacity import GIB
+from meshctl.agent.guard import publishing
+from meshctl.agent.instances import capacity, expected, marks, moving
+from meshctl.agent.instances.capacity import GIB, Reservation
 from meshctl.contract.maintenance import Action
 from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import Result
@@ -19,6 +20,7 @@ from meshctl.services.systemd import agent
 from tests.clusters import cluster_of
 from tests.fakes.incus_daemons import IncusDaemons
 from tests.fakes.maintenance_host import MaintenanceHost
+from tests.fakes.system import SimulatedSystem
 from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
@@ -34,6 +36,7 @@ class Member(MaintenanceHost):
     daemons: IncusDaemons = None
     free: int = 90 * GIB
     dead: bool = False
+    refusals_until_restart: int = -1
 
     def _answer(self, argv, ok):
         words = list(argv)
@@ -45,6 +48,8 @@ class Member(MaintenanceHost):
         if words[-1] == expected.PROCESSES:
             return "\n".join(self.daemons.running.intersection(self.daemons.on(self.name)))
         if self.dead and words[0] == "incus":
+            self.refusals_until_restart -= 1
+            self.dead = self.refusals_until_restart != 0
             raise CommandError(self.name, words, 1, "connection refused")
         if self.dead and words[0] == "systemd-run":
             self.ceph[words[words.index("move") + 3]] = json.dumps(asdict(mover.Outcome("connection refused")))
@@ -223,6 +228,37 @@ async def test_a_copy_leaves_the_monitor_its_share_of_the_disk(world):
     table = await world.table()
     assert (table["first"].target, table["second"].action) == ("node2", Action.STOP)
     assert "too little free space" in table["second"].reason
+
+
+def publish_cpu(world, root, host, flags, model="Xeon"):
+    """Let a host publish what it reads from a /proc/cpuinfo with these flags."""
+    (root / "proc").mkdir(exist_ok=True)
+    (root / "proc/meminfo").write_text("MemTotal: 64000000 kB\n")
+    cpu = f"vendor_id\t: GenuineIntel\ncpu family\t: 6\nmodel name\t: {model}\nflags\t\t: {flags}\n\n"
+    (root / "proc/cpuinfo").write_text(cpu * 2)
+    measured = publishing.measure_capacity(SimulatedSystem(root), Reservation(GIB), runs_vms=True)
+    world.database.execute("REPLACE INTO nodes_config VALUES (?, ?, ?)", [int(host[-1]), capacity.KEY, str(measured)])
+
+
+@pytest.mark.parametrize(("after_the_boot", "returns"), [("sse avx ibpb_exit_to_user", True), ("sse", False)])
+async def test_an_update_that_changes_the_cpu_flags_restarts_no_machine(world, tmp_path, after_the_boot, returns):
+    for node in TRIANGLE.nodes:
+        publish_cpu(world, tmp_path, node.name, "sse avx")
+    world.add("vm", "node3", vm=True, config={marks.BOOT_STATE: '{"cpu_type":"host"}'})
+    await world.drain()
+    publish_cpu(world, tmp_path, "node3", after_the_boot)
+    await world.restore()
+    assert ("vm" in world.on("node3"), "stop vm" in world.done) == (returns, False)
+
+
+@pytest.mark.parametrize(("flags", "model", "reason"), [("sse", "Xeon", "lacks avx"), ("sse avx", "Core", "differ")])
+async def test_a_machine_does_not_move_live_to_a_cpu_that_may_crash_it(world, tmp_path, flags, model, reason):
+    publish_cpu(world, tmp_path, "node3", "sse avx")
+    for host in ("node1", "node2"):
+        publish_cpu(world, tmp_path, host, flags, model)
+    world.add("vm", "node3", vm=True, config={marks.BOOT_STATE: '{"cpu_type":"host"}'})
+    move = (await world.table())["vm"]
+    assert (move.action, move.reason.endswith(reason)) == (Action.RESTART, True)
 
 
 async def test_a_virtual_machine_prefers_a_host_to_which_it_can_move_live(world):
@@ -466,7 +502,19 @@ async def test_a_host_whose_incus_is_dead_is_refused_whether_or_not_its_guests_s
     assert (world.hosts[2].ran, world.notes) == ([], [])
 
 
+async def test_a_crash_of_incus_uses_up_no_attempt(world):
+    world.memory(node1=32, node2=32, node3=32)
+    world.sql("UPDATE nodes SET state = 2 WHERE name = 'node2'")  # Only one target is left.
+    source = world.hosts[2]
+    world.member_operations = lambda: setattr(source, "dead", True) or []
+    source.refusals_until_restart = 3
+    await world.drain()
+    assert (world.on("node3"), world.running) == ([], {"web", "db"})
+    assert world.notes == ["Incus on node3 has restarted during the evacuation, so moves were repeated"]
+
+
 async def test_an_incus_that_dies_after_the_first_check_ends_the_evacuation(world):
+    world.hosts[2].slow = 0.01
     world.member_operations = lambda: setattr(world.hosts[2], "dead", True) or []
     with pytest.raises(RefusedError, match="Incus does not answer"):
         await world.drain()
