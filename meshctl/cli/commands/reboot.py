@@ -12,7 +12,7 @@ from meshctl.cli.topology_path import topology_argument
 
 
 @click.command(
-    short_help="Reboot the hosts one at a time, without an outage.",
+    short_help="Reboot the hosts one at a time, moving their instances.",
     epilog=examples("reboot", "reboot node2", "reboot --if-needed --window 02:00-05:00"),
 )
 @topology_argument
@@ -42,9 +42,12 @@ def reboot(
 ) -> int:
     """Reboot the hosts one at a time. Each host is evacuated, rebooted, checked and returned to service.
 
-    The command first shows what will happen to each instance. An interrupted run resumes with the unfinished host. The
-    command refuses (exit code 6) to reboot a host if the cluster cannot run without it, or if its instances do not fit
-    on the other hosts. If the cluster has only one host, its instances are stopped and started again.
+    Virtual machines migrate live where they can. A container restarts when it leaves its host, and again when it
+    returns. The command first shows what will happen to each instance.
+
+    An interrupted run resumes with the unfinished host. The command refuses (exit code 6) to reboot a host if the
+    cluster cannot run without it, or if its instances do not fit on the other hosts. If the cluster has only one host,
+    its instances are stopped and started again.
     """
     from meshctl.cli import converge
     from meshctl.cli.prompt.moves import AND_BACK, announcement
