@@ -13,6 +13,7 @@ from meshctl.engine.discovery import roles_of
 from meshctl.engine.plan import transitive_needs
 from meshctl.lab.image.build import image_path
 from meshctl.lab.releases import BACKPORTS
+from meshctl.roles.instances import service
 from meshctl.roles.shares.soft_mounts import SCRIPT, stale_instances
 from meshctl.topology import load
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
@@ -56,6 +57,17 @@ def bootstrap(lab, directory):
     return json.loads(lab.ok("-ojson", "bootstrap", str(file), "--only", "shares", *below, "--yes", timeout=1800))
 
 
+def install_shutdown_service(lab, directory):
+    """Add the service of the role `instances` that stops the guests before Incus, which `bootstrap` above leaves out.
+
+    Without it, the Incus of a single host closes its database first, and then waits ten minutes for any container.
+    """
+    topology = load(directory / "single.yaml")
+    for path, file in service.shutdown_files(topology, topology.nodes[0]).items():
+        lab.ssh("node1", f"install -Dm644 /dev/stdin {path}", given=file.content)
+    lab.ssh("node1", f"systemctl enable --now {service.SHUTDOWN_UNIT}")
+
+
 def offer(lab, node, directory):
     folder = fetch(image_path("kernel", BACKPORTS) / "rootfs", directory / node, *PACKAGES[node])[0].parent
     pack = ["sh", "-c", "apt-ftparchive packages . >Packages && tar -c Packages *.deb"]
@@ -93,6 +105,7 @@ def test_the_shares_are_mounted(lab, directory):
         list(pool.map(lambda node: offer(lab, node, directory), PACKAGES))
     lab.ssh("node2", SERVE)
     bootstrap(lab, directory)
+    install_shutdown_service(lab, directory)
     assert_written_to_the_nas(lab, "first")
     assert PASSWORD not in lab.ssh("node1", "journalctl -b; cat /proc/mounts")
 
