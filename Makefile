@@ -224,11 +224,12 @@ site: $(READY) ## Build the manual as a web site in build/site; any warning is a
 BENCH_failover := failover
 BENCH_host-loss := twenty_guests host_loss local_reads
 BENCH_drain := drain
+BENCH_outages := outages
 BENCH_status := status
 BENCH_page := page
 BENCH_backup := fifty_guests
 BENCH_soak := soak
-bench: setup test-packages ## Run a benchmark; BENCH=idle, installed, bare, failover, host-loss, drain, status, page, backup or soak (root)
+bench: setup test-packages ## Run a benchmark; BENCH=idle, installed, bare, failover, host-loss, outages, drain, status, page, backup or soak (root)
 	for module in $(or $(BENCH_$(BENCH)),"bench $(BENCH)"); do $(BIN)/python -m tests.bench.$$module; done
 
 bench-failover bench-host-loss bench-drain bench-status bench-backup bench-soak:

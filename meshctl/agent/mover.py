@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 
-from meshctl.agent.instances import moving, stop_order
+from meshctl.agent.instances import leaving, moving, stop_order
 from meshctl.agent.instances.inventory import Instance
 from meshctl.agent.system import System
 
@@ -52,8 +52,9 @@ class Mover:
         self.outcome = Outcome()
 
     def stop(self) -> None:
-        """Stop the instance, and record that it must be started again later."""
-        self._record(moving.stop(self._system, self._instance))
+        """Take the instance out of its load balancers, stop it, and record that it must be started again later."""
+        with leaving.withdrawn(self._system, self._instance.config.get("volatile.uuid", "")):
+            self._record(moving.stop(self._system, self._instance))
 
     def shut_down(self) -> None:
         """Stop the instance before its host is powered off, and record that it must be started again later."""

@@ -24,7 +24,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
-from . import database, reserved
+from . import database, reserved, syn_probe
 from .watchdog import MARGIN, Watchdog
 
 T = TypeVar("T")
@@ -42,6 +42,7 @@ ANSWER = 5
 OPERATION = 1800
 """The timeout for moving or starting instances, in seconds."""
 _MOST_DATAGRAMS = 1000
+_GUEST_REPLY = 0.1
 _ETH_P_ALL, _SO_ATTACH_FILTER = 3, 26
 _FIFREEZE, _FITHAW = 0xC0045877, 0xC0045878
 
@@ -265,6 +266,11 @@ class System:
         except OSError:
             return False
         return True
+
+    def guest_accepts(self, device: str, mac: str, source: str, address: str, port: str) -> bool:
+        """Return whether the guest behind a network device of this host accepts a TCP connection at once."""
+        self.watchdog.expect_wait(self.stretched(_GUEST_REPLY))
+        return not syn_probe.probe(device, mac, source, address, port, waits=[self.stretched(_GUEST_REPLY)])
 
     def source_for(self, address: str) -> str:
         """Return the source address of the route to an address, or "" without a route. No packet is sent."""

@@ -1,4 +1,4 @@
-"""Install the gateway watch service, which moves the OVN gateway off a host whose uplink has no carrier.
+"""Install the gateway watch service, which keeps gateways and backends on the hosts that can serve.
 
 The source code of the service is in `meshctl/agent/gateway/`.
 """

@@ -26,6 +26,7 @@ OWN_EFFECTS = {
     "exporter/host.py": {"os"},
     "guard/exits.py": {"os"},
     "ceph_keys.py": {"os", "Path"},
+    "syn_probe.py": {"socket", "time"},  # The agent calls it only through `System`, and meshctl runs it as a script.
 }
 """The watchdog reports to systemd. The exporter serves HTTP, sends notifications and reads the free space itself.
 

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from meshctl.agent.gateway.loop import uplink_fault
+from meshctl.agent.gateway.priorities import uplink_fault
 from meshctl.agent.instances import ports
 from meshctl.agent.instances.inventory import DISK, NIC, Device, Instance, Inventory
 from meshctl.agent.observer import files, guests, neighbours, networks, record

@@ -42,4 +42,4 @@ class SimulatedSystem(System):
     def _unknown(self, *arguments, **_options):
         raise AssertionError(f"the simulation does not know this call: {arguments}")
 
-    send_datagram = datagrams = source_for = flush = kill = run = follow = request = frr = _unknown
+    send_datagram = datagrams = source_for = guest_accepts = flush = kill = run = follow = request = frr = _unknown

@@ -1,1 +1,1 @@
-"""`meshctl-gateway-watch.service` moves the OVN gateway away from a host whose uplink has failed."""
+"""`meshctl-gateway-watch.service` keeps the traffic of OVN networks away from hosts and guests that cannot serve it."""

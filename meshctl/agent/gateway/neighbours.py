@@ -13,12 +13,13 @@ from collections.abc import Iterator
 
 from meshctl.agent.system import System
 
+from .databases import SBCTL
+
 LIST = ("--format=json", "--columns=name,options", "list", "Logical_Router")
 EVERY = 60
 """Seconds between two checks. A neighbour is silent if no frame of it has arrived for that long."""
 
 _OPTION, _FORMER_VALUE = "mac_binding_age_threshold", "120"
-_SBCTL = ("ovn-sbctl", "--no-leader-only")
 _FDB_ENTRY = re.compile(r"^\s*\S+\s+\d+\s+([0-9a-f:]{17})\s+(\d+)$", re.MULTILINE)
 
 
@@ -40,13 +41,13 @@ def forget_silent(system: System, name: str) -> None:
     heard = set(_heard_addresses(system))
     silent = [uuid for uuid, mac in bindings.items() if mac not in heard]
     if silent:
-        system.run(*_SBCTL, "--if-exists", "destroy", "MAC_Binding", *silent)
+        system.run(*SBCTL, "--if-exists", "destroy", "MAC_Binding", *silent)
 
 
 def _gateway_bindings(system: System, name: str) -> dict[str, str]:
     """Return the MAC address of each binding, by UUID, on the router ports whose gateway is the host `name`."""
     listing = system.run(
-        *(*_SBCTL, "--format=json"),
+        *(*SBCTL, "--format=json"),
         *("--", "--columns=_uuid", "find", "Chassis", f'name="{name}"'),
         *("--", "--columns=logical_port,chassis", "find", "Port_Binding", "type=chassisredirect"),
         *("--", "--columns=_uuid,logical_port,mac", "list", "MAC_Binding"),

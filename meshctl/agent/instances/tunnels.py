@@ -11,7 +11,7 @@ COMMAND = ("ovs-vsctl", "--format=json", "--columns=options,bfd_status", "find",
 WITNESS_MARK = "meshctl-witness"
 """The external ID of the entry that keeps a witness in a gateway group, so that the servers run BFD with it."""
 SAVED_PRIORITY = "meshctl-priority"
-"""The external ID that holds a host's gateway priority while its uplink has no carrier."""
+"""The external ID that holds a host's gateway priority while the host or its uplink is down."""
 
 
 def is_witness_entry(priority: int, ids: Mapping[str, str]) -> bool:

@@ -8,6 +8,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
+from meshctl.agent import syn_probe
 from meshctl.contract.cluster import Cluster
 from meshctl.host.base import Host, Result
 from meshctl.services import incus as incusapi
@@ -15,7 +16,7 @@ from meshctl.topology.instance_resources import routers
 from meshctl.topology.instances import Entry
 
 Json = Any
-_SYN_PROBE = Path(__file__).with_name("syn_probe.py").read_bytes()
+_SYN_PROBE = Path(syn_probe.__file__).read_bytes()
 
 
 async def why_closed(cluster: Cluster, entry: Entry) -> str:

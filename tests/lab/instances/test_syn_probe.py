@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from meshctl.services.incus import syn_probe
+from meshctl.agent import syn_probe
 
 pytestmark = pytest.mark.lab
 

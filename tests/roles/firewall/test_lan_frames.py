@@ -8,8 +8,8 @@ from ipaddress import ip_address
 
 import pytest
 
+from meshctl.agent.syn_probe import with_checksum
 from meshctl.roles.firewall.rules import rules
-from meshctl.services.incus.syn_probe import with_checksum
 from meshctl.topology.lans import patch_port
 from tests.roles.firewall import frame_scan
 from tests.roles.firewall.rule_sets import real, triangle

@@ -3,7 +3,7 @@
 import json
 
 from meshctl.agent.gateway import neighbours, witnesses
-from meshctl.agent.gateway.loop import changes
+from meshctl.agent.gateway.priorities import changes
 from meshctl.agent.observer.uplink import has_carrier
 from meshctl.condition.margin import collect_facts, may_fail
 from meshctl.contract.condition import State
@@ -14,15 +14,15 @@ from tests.roles import golden
 TRIANGLE = golden.topology("triangle")
 
 
-def changed(priority, saved, *, carrier):
+def changed(priority, saved, *, serves):
     listing = {"data": [[["uuid", "U"], priority, ["map", [["meshctl-priority", saved]] if saved else []]]]}
-    return " ".join(changes(json.dumps(listing), carrier=carrier))
+    return " ".join(changes(json.dumps(listing), serves=serves))
 
 
 def test_the_priority_is_saved_once_and_restored():
-    assert changed(700, "", carrier=False) == '-- set HA_Chassis U priority=0 external_ids:meshctl-priority="700"'
-    assert changed(0, "700", carrier=False) == changed(700, "", carrier=True) == ""
-    assert changed(0, "700", carrier=True).startswith("-- set HA_Chassis U priority=700 -- remove")
+    assert changed(700, "", serves=False) == '-- set HA_Chassis U priority=0 external_ids:meshctl-priority="700"'
+    assert changed(0, "700", serves=False) == changed(700, "", serves=True) == ""
+    assert changed(0, "700", serves=True).startswith("-- set HA_Chassis U priority=700 -- remove")
 
 
 def test_only_the_expiry_that_an_earlier_release_set_is_removed():

@@ -1,0 +1,132 @@
+"""A host has a gateway and backends only while it can serve, and gets both back by itself."""
+
+import pytest
+
+from meshctl.agent.gateway import backends, priorities
+from meshctl.agent.instances import leaving
+from tests.fakes.ovn_network import GUESTS, Network, uuid_of
+
+BOTH = ["web1", "web2"]
+
+
+@pytest.fixture
+def network(tmp_path):
+    made = Network(tmp_path)
+    made.run_for(40)
+    assert (made.gateway(), made.backends()) == ("node2", BOTH)
+    return made
+
+
+def lose(network, host):
+    network.down.add(host)
+    network.run_for(3)
+
+
+def test_a_returning_host_is_no_gateway_until_its_uplink_is_connected(network):
+    lose(network, "node2")
+    network.boot("node2")
+    for _ in range(300):
+        assert network.gateway() == "node3"
+        network.run_for(1)
+    network.hosts["node2"].connect_uplink()
+    network.run_for(priorities.SETTLED[""] + 1)
+    assert network.chassis["node2"] == {"priority": 300, "external_ids": {}}
+
+
+def test_a_host_whose_loss_nobody_saw_lowers_its_own_priority(network):
+    network.down.add("node2")
+    network.boot("node2")
+    network.run_for(1)
+    assert network.gateway() == "node3"
+
+
+def test_a_veth_pair_that_has_left_the_bridge_is_no_uplink(network):
+    network.hosts["node2"].path("/sys/class/net/incusovn1a/master").rmdir()
+    network.run_for(1)
+    assert network.gateway() == "node3"
+
+
+def test_a_host_that_is_cut_off_judges_nobody_and_gets_everything_back(network, caplog):
+    network.cut_off.add("node2")
+    network.run_for(priorities.EVERY)
+    assert "can be the gateway again" not in caplog.text
+    assert ([row["priority"] for row in network.chassis.values()], network.backends()) == ([100, 0, 200], ["web1"])
+    network.cut_off.clear()
+    network.run_for(priorities.EVERY)
+    assert (network.gateway(), network.backends()) == ("node2", BOTH)
+
+
+def test_a_tunnel_that_is_down_for_a_moment_changes_nothing(network):
+    network.cut_off.add("node2")
+    network.run_for(2)
+    assert (network.chassis["node2"]["priority"], network.backends()) == (300, BOTH)
+
+
+def test_the_guest_of_a_lost_host_is_withdrawn_until_it_listens_elsewhere(network):
+    lose(network, "node2")
+    assert network.backends() == ["web1"]
+    del network.running["web2"]
+    network.run_for(20)
+    network.running["web2"], network.listening = "node3", {"web1"}
+    network.run_for(60)
+    assert network.backends() == ["web1"]
+    network.listening.add("web2")
+    network.run_for(1)
+    assert (network.backends(), network.balancer["external_ids"]) == (BOTH, {})
+
+
+@pytest.mark.parametrize(("protocol", "seconds"), [("tcp", backends.PATIENCE + 1), ("udp", 1)])
+def test_a_guest_that_cannot_be_probed_returns_all_the_same(network, protocol, seconds):
+    network.declare_balancer(*GUESTS.values(), protocol=protocol)
+    del network.running["web2"]
+    network.run_for(1)
+    assert network.backends() == ["web1"]
+    network.running["web2"], network.listening = "node2", set()
+    network.run_for(seconds)
+    assert network.backends() == BOTH
+
+
+def test_the_last_backend_is_never_withdrawn(network):
+    lose(network, "node2")
+    del network.running["web1"]
+    network.run_for(30)
+    assert network.backends() == ["web1"]
+
+
+def test_an_address_behind_a_guest_stays(network):
+    network.declare_balancer(*GUESTS.values(), "10.99.0.1")
+    lose(network, "node2")
+    network.run_for(30)
+    assert network.backends() == ["web1", "10.99.0.1:80"]
+
+
+def test_a_guest_is_withdrawn_before_it_is_stopped_and_returns_if_it_does_not_stop(network):
+    with leaving.withdrawn(network.hosts["node2"], uuid_of("web2")):
+        assert network.backends() == ["web1"]
+    network.run_for(1)
+    assert network.backends() == BOTH
+
+
+def test_the_request_of_a_killed_mover_expires(network):
+    block = leaving.withdrawn(network.hosts["node2"], uuid_of("web2"))
+    block.__enter__()
+    network.run_for(leaving.LONGEST)
+    assert network.backends() == BOTH
+
+
+@pytest.mark.parametrize(("other_runs", "seconds"), [(False, 0), (True, leaving.WAIT + 1)])
+def test_the_last_backend_waits_only_for_a_guest_that_is_starting(network, other_runs, seconds):
+    del network.running["web1"]
+    network.run_for(1)
+    if other_runs:
+        network.running["web1"], network.listening = "node3", {"web2"}
+    network.run_for(backends.EVERY)
+    began = network.now
+    with leaving.withdrawn(network.hosts["node2"], uuid_of("web2")):
+        assert (network.now - began, network.backends()) == (seconds, ["web2"])
+
+
+def test_a_quiet_host_asks_ovn_only_now_and_then(network):
+    network.hosts["node1"].commands.clear()
+    network.run_for(60)
+    assert sum(command.startswith("ovn-") for command in network.hosts["node1"].commands) <= 12
