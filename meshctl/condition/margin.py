@@ -15,6 +15,9 @@ from meshctl.contract.layers import title_of
 from meshctl.topology import Topology
 from meshctl.topology.connectivity import parts, unreachable_pairs
 
+LATE_REPLIES = "late replies"
+"""The subject of the only reason that is given while hosts answer too slowly for a verdict."""
+
 
 @dataclass(frozen=True, slots=True)
 class Facts:
@@ -109,7 +112,7 @@ def may_fail(facts: Facts, *nodes: str) -> list[Reason]:
         ),
     ]
     if (reasons or facts.unchecked - gone) and (late := sorted(facts.late - gone)):
-        return [Reason("late replies", f"fault tolerance is unknown, because {', '.join(late)} answered too slowly")]
+        return [Reason(LATE_REPLIES, f"fault tolerance is unknown, because {', '.join(late)} answered too slowly")]
     return reasons
 
 

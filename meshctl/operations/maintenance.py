@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
 from meshctl.condition.gather import examine
-from meshctl.condition.margin import may_fail
+from meshctl.condition.margin import LATE_REPLIES, may_fail
 from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Maintenance
@@ -28,6 +28,9 @@ LASTING = 12.0
 Shorter problems are normal. If an Incus member misses one heartbeat, it is listed as offline until the next heartbeat
 ten seconds later. A Ceph monitor election also takes a few seconds.
 """
+
+BUSY = 180.0
+"""The number of seconds for which hosts that answer late are asked again. They are often busy after a reboot."""
 
 PATIENCE = 45.0
 """The timeout for Ceph, OVN and the other roles to report their status, in seconds.
@@ -143,15 +146,22 @@ async def refuse(
     async def reasons() -> str:
         return "; ".join(await ask())
 
-    try:
-        await cluster.host(node).until("the host to be safe to stop", reasons, timeout=lasting, every=1.0)
-    except WaitError as error:
-        source = cluster.topology.source
+    async def reasons_after(seconds: float) -> str:
+        try:
+            await cluster.host(node).until("the host to be safe to stop", reasons, timeout=seconds, every=1.0)
+        except WaitError as error:
+            return error.seen or error.message
+        return ""
+
+    seen = await reasons_after(lasting)
+    if seen.startswith(LATE_REPLIES):
+        seen = await reasons_after(BUSY)
+    if seen:
         raise RefusedError(
             node.name,
-            f"the cluster would not survive without this host: {error.seen}",
-            advice=f"Fix these problems first. Run `meshctl doctor {source}` for instructions.",
-        ) from error
+            f"the cluster would not survive without this host: {seen}",
+            advice=f"Fix these problems first. Run `meshctl doctor {cluster.topology.source}` for instructions.",
+        )
 
 
 async def blockers(roles: Sequence[Role], node: Node, cluster: Cluster) -> list[str]:

@@ -1,6 +1,7 @@
 """Taking a host away for a while: the order follows from the layers, and a refusal from what lasts."""
 
 import asyncio
+from contextlib import nullcontext
 from dataclasses import replace
 from itertools import pairwise
 
@@ -106,6 +107,19 @@ async def test_what_lasts_is_a_reason():
 
     with pytest.raises(RefusedError, match="would not survive without this host: a voter is away; no copies"):
         await refuse(NODE1, small(FakeHost("node1")), ask, lasting=0.01)
+
+
+@pytest.mark.parametrize("reason", ["late replies: node2 answered too slowly", "a voter is away"])
+async def test_only_late_replies_are_awaited_for_longer(reason):
+    answers = iter([[reason], []])
+
+    async def ask():
+        await asyncio.sleep(0.02)
+        return next(answers)
+
+    with nullcontext() if "late" in reason else pytest.raises(RefusedError, match=reason):
+        await refuse(NODE1, small(FakeHost("node1")), ask, lasting=0.01)
+    assert (next(answers, None) is None) == ("late" in reason)
 
 
 SLOWED = replace(TRIANGLE, timeouts=TRIANGLE.timeouts.model_copy(update={"slow": 30}))
