@@ -22,9 +22,12 @@ def lose(network, host):
     network.run_for(3)
 
 
-def test_a_returning_host_is_no_gateway_until_its_uplink_is_connected(network):
+@pytest.mark.parametrize("was_fenced", [False, True])
+def test_a_returning_host_is_no_gateway_until_its_uplink_is_connected(network, was_fenced):
     lose(network, "node2")
     network.boot("node2")
+    if was_fenced:  # Healing deletes the ports whose devices are missing.
+        network.hosts["node2"].uplink_ports.remove("incusovn1b")
     for _ in range(300):
         assert network.gateway() == "node3"
         network.run_for(1)
@@ -38,6 +41,14 @@ def test_a_host_whose_loss_nobody_saw_lowers_its_own_priority(network):
     network.boot("node2")
     network.run_for(1)
     assert network.gateway() == "node3"
+
+
+def test_a_nic_of_its_own_is_connected_without_incus(network):
+    lose(network, "node2")
+    network.boot("node2")
+    network.hosts["node2"].uplink_ports[-1] = "eth0"
+    network.run_for(priorities.SETTLED[""] + 1)
+    assert network.gateway() == "node2"
 
 
 def test_a_veth_pair_that_has_left_the_bridge_is_no_uplink(network):

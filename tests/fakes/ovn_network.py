@@ -90,6 +90,7 @@ class Host(SimulatedSystem):
         self.watch = GatewayWatch(self, name, "eth0", ())
 
     def connect_uplink(self, *, connected=True):
+        self.uplink_ports = ["incusovn1", "patch-incus-net2-to-br-int", "incusovn1b"]
         self.path("/sys/class/net/incusovn1a/operstate").write_text("up\n" if connected else "")
 
     def monotonic(self):
@@ -120,9 +121,9 @@ class Host(SimulatedSystem):
                 for guest, host in network.running.items()
             ]
             return [bindings, [[["uuid", name], name] for name in ADDRESSES]]
-        balancer = network.balancer
+        balancer, ports = network.balancer, [[["uuid", name], name] for name in self.uplink_ports]
         return {
-            "Interface": [self._interfaces()],
+            "Interface": [[["incusovn1", ["set", [row[0] for row in ports]]]], ports, self._interfaces()],
             "Encap": [list(ADDRESSES.items())],
             "Load_Balancer": [
                 [[["uuid", "lb"], balancer["name"], _map(balancer["vips"]), _map(balancer["external_ids"])]]
@@ -134,7 +135,7 @@ class Host(SimulatedSystem):
 
     def _interfaces(self):
         network, nothing = self.network, _map({})
-        rows = [["incusovn1b", nothing, nothing, nothing]]
+        rows = [[name, nothing, nothing, nothing] for name in self.uplink_ports]
         for name in ADDRESSES.keys() - {self.name}:
             works = (network.down | network.cut_off).isdisjoint({name, self.name})
             rows.append([name, _map({"remote_ip": ADDRESSES[name]}), _map({"forwarding": json.dumps(works)}), nothing])

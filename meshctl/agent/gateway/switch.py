@@ -1,19 +1,23 @@
 """Read what this host's Open vSwitch knows about the other hosts, the uplink and the guests."""
 
-import json
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
+from meshctl.agent.observer.networks import elements, tables
 from meshctl.agent.observer.uplink import has_carrier
 from meshctl.agent.system import ANSWER, System
 
-LIST = ("ovs-vsctl", "--format=json", "--columns=name,options,bfd_status,external_ids", "list", "Interface")
+LIST = (
+    *("ovs-vsctl", "--format=json", "--columns=name,ports", "list", "Bridge", "--"),
+    *("--columns=_uuid,name", "list", "Port", "--"),
+    *("--columns=name,options,bfd_status,external_ids", "list", "Interface"),
+)
 LOST = 2
 """The seconds for which BFD must report a tunnel as down. The tunnels of a booting host do not come up together."""
 
-_UPLINK_PAIR = re.compile(r"(incusovn\d+)b")
-"""Incus connects OVN to a Linux bridge with a veth pair. The end "b" is in Open vSwitch, and "a" is in the bridge."""
+_UPLINK_BRIDGE = re.compile(r"incusovn\d+")
+"""The name of a bridge that Incus creates for an uplink. It has the uplink's NIC, or a veth pair to a Linux bridge."""
 
 
 @dataclass(frozen=True)
@@ -25,7 +29,7 @@ class View:
     devices: Mapping[str, str] = field(default_factory=dict)
     """The network device of each guest's logical port on this host."""
     disconnected: bool = False
-    """Whether a veth pair to the uplink is missing. After a boot, it is missing until Incus starts its networks."""
+    """Whether a bridge for an uplink leads nowhere. After a boot, its veth pair is missing until Incus creates it."""
     alone: bool = False
     """Whether all tunnels are down. Such a host may still reach the databases, but must not undo the others' work."""
 
@@ -39,20 +43,28 @@ class Switch:
 
     def read(self) -> View:
         """Return the present state. Raises OSError if Open vSwitch does not answer."""
-        tunnels, devices, disconnected = {}, {}, False
-        for name, *columns in json.loads(self._system.run(*LIST, seconds=ANSWER))["data"]:
+        bridges, ports, interfaces = tables(self._system.run(*LIST, seconds=ANSWER))
+        tunnels, devices, port_names = {}, {}, {uuid: name for (_, uuid), name in ports}
+        for name, *columns in interfaces:
             options, bfd, ids = (dict(column[1]) for column in columns)
             if bfd and "remote_ip" in options:
                 tunnels[options["remote_ip"]] = bfd.get("forwarding") == "true"
             elif "iface-id" in ids:
                 devices[ids["iface-id"]] = name
-            elif pair := _UPLINK_PAIR.fullmatch(name):
-                disconnected |= not self._is_in_bridge(f"{pair[1]}a")
+        disconnected = any(
+            not self._is_connected(name, {port_names[uuid] for _, uuid in elements(members)})
+            for name, members in bridges
+            if _UPLINK_BRIDGE.fullmatch(name)
+        )
         alone = bool(tunnels) and not any(tunnels.values())
         return View(self._lost({} if alone else tunnels), devices, disconnected, alone)
 
-    def _is_in_bridge(self, device: str) -> bool:
-        return has_carrier(self._system, device) and self._system.path(f"/sys/class/net/{device}/master").exists()
+    def _is_connected(self, bridge: str, ports: Collection[str]) -> bool:
+        """Return whether an uplink's bridge has a way out. The end "a" of its veth pair belongs in a Linux bridge."""
+        if f"{bridge}b" not in ports:
+            return any(port != bridge and not port.startswith("patch-") for port in ports)
+        end = f"{bridge}a"
+        return has_carrier(self._system, end) and self._system.path(f"/sys/class/net/{end}/master").exists()
 
     def _lost(self, tunnels: Mapping[str, bool]) -> frozenset[str]:
         """Return the hosts whose tunnels have been down for `LOST` seconds."""

@@ -34,6 +34,7 @@ while :; do sleep 3600 & wait; done
 _LEASE = """#!/bin/sh
 [ "$1" != bound ] || { ip -4 address flush dev eth0; ip address add "$ip/$mask" dev eth0; }
 """
+_DEFAULT_ROUTE = '[ "$1" != bound ] || ip route add default via "$router"\n'
 # The same machine is the router, whose name server listens on all addresses and knows no name.
 _CONFINE_ROUTER = f"""set -e
 unit=/etc/systemd/system/lab-name-server.service
@@ -53,7 +54,7 @@ systemd-run -q dnsmasq -k --no-resolv --no-hosts --cache-size=0 --bind-interface
 _ADD_REPOSITORY = "echo 'deb [trusted=yes] file:/srv/extra ./' >/etc/apt/sources.list.d/extra.list"
 
 
-def build_image(directory):
+def build_image(directory, *, default_route=False):
     """Write the image of a container that uses DHCP, and serves its name on two ports."""
     root = directory / "rootfs"
     for name in ("bin", "dev", "etc", "proc", "sbin", "sys", "www"):
@@ -61,7 +62,7 @@ def build_image(directory):
     shutil.copy(BUSYBOX, root / "bin")
     for applet in ("hostname", "httpd", "ip", "sh", "sleep", "udhcpc"):
         (root / "bin" / applet).symlink_to("busybox")
-    for name, script in (("init", _INIT), ("lease", _LEASE)):
+    for name, script in (("init", _INIT), ("lease", _LEASE + _DEFAULT_ROUTE if default_route else _LEASE)):
         (root / "sbin" / name).write_text(script)
         (root / "sbin" / name).chmod(0o755)
     (directory / "metadata.yaml").write_text(f"architecture: {platform.machine()}\ncreation_date: 1\n")

@@ -82,12 +82,12 @@ def test_a_returning_host_is_no_gateway_without_its_uplink(lab, gateway, client,
     wait_for_service(client)
 
 
-def test_a_guest_is_withdrawn_before_maintenance_stops_it(lab, client):
+def test_maintenance_withdraws_a_guest_and_leaves_nothing_behind(lab, client):
     until(lab, "node1", "! incus cluster list -f csv | grep -q EVACUATED", 300)
     host = instances(lab)["web2"][0]
     lab.ok("evacuate", lab.topology, host, "--yes", timeout=900)
     wait_for_service(client)
-    lines = lab.ssh(host, "journalctl -b -o cat -u meshctl-gateway-watch -u 'meshctl-move-*' + _TRANSPORT=syslog")
+    lines = lab.ssh(host, "journalctl -b -o cat -u meshctl-gateway-watch")
     assert f"sends new connections to {BACKENDS['web1']}:80\n" in lines
     lab.ok("restore", lab.topology, host, "--yes", timeout=900)
     wait_for_service(client)

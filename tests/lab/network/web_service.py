@@ -21,7 +21,7 @@ def _entry(network, **nic):
 
 
 def write_topology(directory):
-    build_image(directory)
+    build_image(directory, default_route=True)
     shop = {
         "address": "10.20.1.1/24",
         "load_balancers": {BALANCER: [f"tcp {OPEN} -> {','.join(BACKENDS.values())}"]},
