@@ -2,9 +2,9 @@
 
 import pytest
 
-from meshctl.agent.gateway import backends, priorities
+from meshctl.agent.gateway import backends, balancers, priorities
 from meshctl.agent.instances import leaving
-from tests.fakes.ovn_network import GUESTS, Network, uuid_of
+from tests.fakes.ovn_network import GUESTS, LISTEN, Network, uuid_of
 
 BOTH = ["web1", "web2"]
 
@@ -102,6 +102,24 @@ def test_the_last_backend_is_never_withdrawn(network):
     del network.running["web1"]
     network.run_for(30)
     assert network.backends() == ["web1"]
+
+
+def test_a_long_range_of_ports_is_left_alone(network):
+    vips = network.balancer["vips"]
+    vips |= {f"192.0.2.240:{1000 + port}": vips[LISTEN] for port in range(balancers.MOST_PORTS)}
+    lose(network, "node2")
+    assert network.backends() == BOTH
+
+
+def test_silent_guests_do_not_hold_up_a_check(network):
+    vips, host = network.balancer["vips"], network.hosts["node2"]
+    vips |= {f"192.0.2.240:{1000 + port}": vips[LISTEN] for port in range(20)}
+    del network.running["web2"]
+    network.run_for(1)
+    network.running["web2"], began = "node2", network.now
+    host.guest_accepts = lambda *_: setattr(network, "now", network.now + 0.25)
+    host.watch.check()
+    assert network.now - began == backends.PROBING
 
 
 def test_an_address_behind_a_guest_stays(network):

@@ -21,6 +21,8 @@ ALERT = 5
 """The seconds after a change in which every check runs. OVN lags, and two hosts may overwrite each other's edits."""
 PATIENCE = 120
 """The seconds after which a running guest is added although its port seems closed. Its firewall may drop the probe."""
+PROBING = 1
+"""The seconds after which a check sends no further probe, so that silent guests do not delay the next check."""
 
 _log = logging.getLogger(__name__)
 
@@ -32,7 +34,7 @@ class Backends:
         self._system, self._name = system, name
         self._view = View()
         self._leaving: frozenset[str] = frozenset()
-        self._due = self._alert_until = 0.0
+        self._due = self._alert_until = self._probe_until = 0.0
         self._guests: set[tuple[str, str]] = set()
         """The backends that have had a port, with their rows. Any other may be an address behind a guest."""
         self._closed_since: dict[tuple[str, str], float] = {}
@@ -53,6 +55,7 @@ class Backends:
         lost = chassis_names(self._system, self._view.lost) if services else []
         self._guests &= {(service.row, backend) for service in services for backend in service.backends}
         closed_before, self._closed_since = self._closed_since, {}
+        self._probe_until = self._system.monotonic() + self._system.stretched(PROBING)
         replaceable: set[str] = set()
         for service in services:
             running = self._running(service, ports, lost)
@@ -104,7 +107,7 @@ class Backends:
         if service.protocol == "udp" or now - since >= self._system.stretched(PATIENCE):
             return True
         source, device = split_endpoint(service.listen)[0], self._view.devices[port.name]
-        if self._system.guest_accepts(device, port.mac, source, *split_endpoint(backend)):
+        if now < self._probe_until and self._system.guest_accepts(device, port.mac, source, *split_endpoint(backend)):
             return True
         self._closed_since[key] = since
         return False

@@ -15,6 +15,9 @@ from meshctl.agent.system import ANSWER, System
 
 from .databases import NBCTL, SBCTL
 
+MOST_PORTS = 32
+"""The number of ports above which a load balancer is left alone. Each port of a range needs its own edit and probe."""
+
 _ALL_BACKENDS = "meshctl-backends-"
 _BALANCER = re.compile(r"(incus-net\d+)-lb-.*-(tcp|udp)")
 _GUEST_PORT = re.compile(r"(incus-net\d+)-instance-([0-9a-f-]{36})-.*")
@@ -63,7 +66,7 @@ def read_services(system: System) -> list[Service]:
 
 def _services(row: Sequence[Any]) -> Iterator[Service]:
     (_, uuid), name, (_, vips), (_, ids) = row
-    if match := _BALANCER.fullmatch(name):
+    if len(vips) <= MOST_PORTS and (match := _BALANCER.fullmatch(name)):
         for listen, active in vips:
             backends = dict(ids).get(_ALL_BACKENDS + listen, active)
             yield Service(uuid, match[1], match[2], listen, tuple(backends.split(",")), tuple(active.split(",")))
