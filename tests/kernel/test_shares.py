@@ -144,9 +144,10 @@ def test_a_guest_loses_no_write_while_the_nas_reboots(lab):
 
 
 def test_a_silent_nas_does_not_hang_meshctl(lab, directory):
-    # Linux cannot cancel a write to SMB, so that writer would delay the next test's reboot by up to 30 minutes.
+    # Linux cannot cancel a request to SMB, so an open file would delay the next test's reboot by up to 30 minutes.
     lab.ssh("node1", "systemctl stop writer-smb && { pkill -f '/smb/lo[g]' || test $? = 1; }")
     lab.ssh("node1", "timeout 60 sync /mnt/meshctl/smb/log")
+    until(lab, "node1", "! grep -q '^0x' /proc/fs/cifs/open_files && sleep 10", 60)  # The kernel defers each close.
     lab.ssh("node2", "nft -f -", given=SILENCE)
     report = bootstrap(lab, directory)
     assert report["changed"] == 0
