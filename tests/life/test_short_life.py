@@ -10,14 +10,20 @@ from tests.life.life import Life
 
 pytestmark = pytest.mark.lab
 
+UNTIL_THE_RESTORE = SHORT_LIFE[:3]
+"""The events that `make test` has time for on a slow machine."""
 
-def test_guests_and_their_data_survive_a_short_life():
+
+@pytest.mark.parametrize(
+    "events", [pytest.param(UNTIL_THE_RESTORE, id="first"), pytest.param(SHORT_LIFE, id="all", marks=pytest.mark.long)]
+)
+def test_guests_and_their_data_survive_a_short_life(events):
     Life(
         f"life{os.getpid()}",
         ROOT / "build/life-short",
         "triangle",
         1,
-        SHORT_LIFE,
+        events,
         all_features=False,
         to_repository=True,
         lab_options=("--no-backports",),  # The other tests run on Incus 7.0, and existing clusters still have 6.0.
