@@ -8,7 +8,7 @@ from typing import Any
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import File, Files, Host, text
-from meshctl.services.apt import ceph_source, mirrors, software
+from meshctl.services.apt import PIN, ceph_source, mirrors, software
 from meshctl.services.apt.distributions import Distribution, Repository
 from meshctl.services.systemd.units import start_units
 from meshctl.services.templates import environment
@@ -42,10 +42,11 @@ SYSCTL_LEAST = "/etc/sysctl.d/10-meshctl-least.conf"
 NO_SLEEP = "/etc/systemd/sleep.conf.d/meshctl.conf"
 """The file that forbids suspend and hibernation. systemd reads it at each request, so it needs no reload."""
 UPGRADE_EXCLUSIONS = {
+    PIN: "installed.pref.j2",
     "/etc/apt/apt.conf.d/60meshctl": "apt.conf.j2",
     "/etc/needrestart/conf.d/meshctl.conf": "needrestart.conf.j2",
 }
-"""The files that stop unattended-upgrades and needrestart from restarting the cluster's daemons.
+"""The files that stop apt, unattended-upgrades and needrestart from restarting the cluster's daemons.
 
 Without these files, an automatic upgrade could restart the same daemon on every host within one hour.
 """

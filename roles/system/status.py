@@ -20,11 +20,12 @@ from meshctl.contract.condition import (
     split,
 )
 from meshctl.host.base import Host
+from meshctl.services.apt import UNPINNED
 from meshctl.services.disks.smart import SMART_ISSUES, read_system_smart, smart_findings
 from meshctl.services.parsing import parse_output, parser
 from meshctl.topology import Topology
 
-SCRIPT = Path(__file__).with_name("status.sh").read_bytes()
+SCRIPT = UNPINNED + Path(__file__).with_name("status.sh").read_bytes()
 _ARGV = ("sh", "-s")
 
 DNS_STALLS = KnownIssue(

@@ -8,7 +8,7 @@ section() { printf '\n@@ %s\n' "$1"; }
     section updates
     free=$(dpkg-query -W -f '${db:Status-Want} ${Package}\n' "$@" | sed -n 's/^install //p') # not held back
     # shellcheck disable=SC2086  # names of packages
-    [ -z "$free" ] || LC_ALL=C timeout $((2 * ${MESHCTL_SLOW:-1})) apt-cache policy $free | awk '
+    [ -z "$free" ] || LC_ALL=C timeout $((2 * ${MESHCTL_SLOW:-1})) apt-cache -o "$unpinned" policy $free | awk '
         /^[^ ]/ { name = substr($1, 1, length($1) - 1) }
         $1 == "Installed:" { old = $2 }
         $1 == "Candidate:" && $2 != old { print name, $2 }'

@@ -10,7 +10,11 @@ from meshctl.services.apt import distributions
 from meshctl.services.parsing import parse_output, parser
 
 _DIRECTORY = Path(__file__).parent
-LISTS = (_DIRECTORY / "lists.sh").read_bytes()
+PIN = "/etc/apt/preferences.d/00meshctl-installed"
+"""The file that keeps the cluster's packages from `apt upgrade`. It sorts first, because the first match counts."""
+UNPINNED = (_DIRECTORY / "unpinned.sh").read_bytes()
+"""The shell prelude that sets `$unpinned`, the option with which apt ignores that file."""
+LISTS = UNPINNED + (_DIRECTORY / "lists.sh").read_bytes()
 _KEYS = (
     f"keys='{' '.join(word for one in distributions.third_party_repositories() for word in one.key_words)}'\n".encode()
 )

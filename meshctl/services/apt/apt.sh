@@ -27,7 +27,7 @@ trap allow_starts EXIT
 trap 'exit 143' INT TERM
 
 apt() {
-    apt-get -y -q --no-install-recommends -o DPkg::Lock::Timeout=120 -o Dpkg::Use-Pty=0 \
+    apt-get -y -q --no-install-recommends -o "$unpinned" -o DPkg::Lock::Timeout=120 -o Dpkg::Use-Pty=0 \
         -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold ${wrappers:+-o "DPkg::Path=$PATH"} "$@"
 }
 

@@ -60,6 +60,7 @@ work() {
     # Without it nothing but the root is decrypted at boot, and apt merely recommends it.
     ! grep -qsE '^[[:space:]]*[^#[:space:]]' "$root/etc/crypttab" || more="$more systemd-cryptsetup"
     forbid_starts && mask "$@" || return
+    rm -f "$pin" # The owner may have to finish the upgrade by hand. The role `system` writes the file again.
     each_source in_place
     keep_names
     dpkg --configure -a # after an interrupted run; what it can't do, the next two can

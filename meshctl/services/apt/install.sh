@@ -34,7 +34,7 @@ read=$root/run/meshctl-packages.read
 ahead=$root/var/cache/apt/meshctl
 fetch_ahead() {
     [ $# != 0 ] && mkdir -p "$ahead/partial" || return 0
-    echo "flock '$ahead/lock' apt-get -y -q --no-install-recommends -o Debug::NoLocking=1 -o Dir::Cache::archives='$ahead/' \
+    echo "flock '$ahead/lock' apt-get -y -q --no-install-recommends -o '$unpinned' -o Debug::NoLocking=1 -o Dir::Cache::archives='$ahead/' \
         --download-only install $* </dev/null >'$ahead/log' 2>&1 &"
 }
 arrived() {

@@ -2,7 +2,7 @@
 # Prints sections that start with a line "@@ NAME"; replaced.sh follows as the last one.
 export DEBIAN_FRONTEND=noninteractive
 section() { printf '\n@@ %s\n' "$1"; }
-would() { apt-get -s -q -y --no-install-recommends "$@" 2>&1 | grep -E '^(Inst|Remv|E:) ?'; }
+would() { apt-get -s -q -y --no-install-recommends -o "$unpinned" "$@" 2>&1 | grep -E '^(Inst|Remv|E:) ?'; }
 
 # apt says nothing about newer versions while packages lack others, as after a killed run. So it is asked for the repair,
 # and for the rest with a list of packages that looks as if that were done.
@@ -14,7 +14,7 @@ would_after_repair() {
     awk -v RS= -v ORS='\n\n' -v names="$names" 'BEGIN { n = split(names, a, "\n"); while (n) gone[a[n--]] }
         !($2 in gone)' /var/lib/dpkg/status >"$as_if"
     # shellcheck disable=SC2086  # names of packages
-    apt-cache show --no-all-versions $names | sed 's/^Package: .*/&\nStatus: install ok installed/' >>"$as_if"
+    apt-cache -o "$unpinned" show --no-all-versions $names | sed 's/^Package: .*/&\nStatus: install ok installed/' >>"$as_if"
     would -o "Dir::State::status=$as_if" "$@"
     rm -f "$as_if"
 }

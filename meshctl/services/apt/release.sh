@@ -41,6 +41,7 @@ elsewhere() {
     trap 'exit 143' HUP INT TERM PIPE
     mkdir -p "$scratch/etc/apt/sources.list.d" "$scratch/etc/apt/preferences.d" "$scratch/lists/partial"
     [ ! -d /etc/apt/preferences.d ] || cp -r /etc/apt/preferences.d "$scratch/etc/apt"
+    rm -f "$scratch/etc/apt/preferences.d/${pin##*/}"
     each_source beside
     next update >"$scratch/said" 2>&1
 }

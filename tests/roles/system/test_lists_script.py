@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from meshctl.roles.system.role import System
 from meshctl.services import apt
+from tests.roles import golden
 
 APT_GET = """#!/bin/sh
 exec /usr/bin/apt-get -o Dir="$MESHCTL_ROOT/" -o Dir::State::status=/dev/null \\
@@ -46,7 +48,7 @@ def read(root: Path) -> list[str]:
 
 def test_readable_sources_are_left_alone(root: Path) -> None:
     assert read(root) == ["Inst tool (1 localhost [all])"]
-    assert not any((root / "run").iterdir())
+    assert not any((root / "run").glob("meshctl-sources*"))
 
 
 def test_a_file_that_apt_does_not_understand_is_left_out_and_named(root: Path) -> None:
@@ -74,3 +76,26 @@ def test_the_lists_are_read_when_another_apt_has_released_them(root: Path) -> No
         told = read(root)
         release.join()
     assert told == ["Inst tool (1 localhost [all])"]
+
+
+def test_the_pin_keeps_the_installed_version_from_everyone_but_meshctl(root: Path) -> None:
+    entry = "Package: {}\nSource: {}\nVersion: {}\nArchitecture: all\n{}\n\n"
+    sources = {"ovn-host": "ovn", "incus": "incus", "tool": "tool", "own": "own"}
+    offered = "Filename: a.deb\nSize: 1\nSHA256: 00"
+    (root / "repository/Packages").write_text("".join(entry.format(*one, 2, offered) for one in sources.items()))
+    installed = "Status: install ok installed"
+    (root / "status").write_text("".join(entry.format(*one, 1, installed) for one in sources.items()))
+    pin = root / apt.PIN.lstrip("/")
+    pin.parent.mkdir()
+    triangle = golden.topology("triangle")
+    pin.write_bytes(System(triangle).render(triangle.nodes[0])[apt.PIN].content)
+    (pin.parent / "owner").write_text("Package: own\nPin: version 1\nPin-Priority: 900\n")
+
+    def upgraded(options: str) -> set[str]:
+        script = f"refresh; apt-get -s -o Dir::State::status={root}/status {options} upgrade".encode()
+        environment = {"PATH": f"{root}/bin:/usr/bin:/bin", "MESHCTL_ROOT": str(root)}
+        output = subprocess.check_output(["sh"], input=apt.LISTS + script, env=environment, timeout=60).decode()
+        return {line.split()[1] for line in output.splitlines() if line.startswith("Inst ")}
+
+    assert upgraded("") == {"tool"}
+    assert upgraded('-o "$unpinned"') == {"tool", "ovn-host", "incus"}
