@@ -14,7 +14,7 @@ NUT = 3493
 class Ups(Section):
     """A UPS monitored with Network UPS Tools (NUT).
 
-    On low battery, all hosts shut down. See docs/how-to/shutdown.md.
+    In a power cut, all hosts shut down before the battery is empty. See docs/how-to/shutdown.md.
     """
 
     host: NodeName | None = Field(
@@ -27,6 +27,13 @@ class Ups(Section):
         max_length=MOST_ENTRIES,
         description="Additional ups.conf settings. Flags have no value, as in `{ignorelb: , offdelay: 60}`. Requires "
         "`host`.",
+    )
+    shutdown_after: int = Field(
+        180,
+        ge=0,
+        le=86400,
+        description="The seconds on battery after which all hosts shut down, so that the guests have time to stop. "
+        "With 0, they wait for a low battery. Requires `host`.",
     )
     server: AddressOrName | None = Field(
         None, description="An external NUT server that the UPS is connected to, such as a NAS."
@@ -44,7 +51,9 @@ class Ups(Section):
     def _complete(self) -> Self:
         if (self.host is None) == (self.server is None):
             raise ValueError("exactly one of the keys 'host' and 'server' is needed here")
-        own, other = ("host", {"user", "secret"}) if self.host else ("server", {"driver", "device", "options"})
+        own, other = (
+            ("host", {"user", "secret"}) if self.host else ("server", {"driver", "device", "options", "shutdown_after"})
+        )
         if unused := sorted(other & self.model_fields_set):
             raise ValueError(f"the key {unused[0]!r} has no effect together with {own!r}")
         if self.server and not self.secret:

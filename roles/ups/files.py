@@ -13,6 +13,7 @@ from meshctl.topology.ups import Ups
 
 MODE, MONITOR = "/etc/nut/nut.conf", "/etc/nut/upsmon.conf"
 DRIVER, SERVER, USERS = "/etc/nut/ups.conf", "/etc/nut/upsd.conf", "/etc/nut/upsd.users"
+TIMER, TIMER_SCRIPT = "/etc/nut/upssched.conf", "/usr/local/lib/meshctl/ups-on-battery"
 RETRY = "/etc/systemd/system/nut-server.service.d/meshctl.conf"
 
 MONITOR_UNIT, SERVER_UNIT = "nut-monitor.service", "nut-server.service"
@@ -37,7 +38,11 @@ def public(ups: Ups, node: Node) -> Files:
     if ups.host != node.name:
         return mode
     own = {DRIVER: _for_nut(_render("ups.conf", ups=ups)), SERVER: _for_nut(_render("upsd.conf", ups=ups, node=node))}
-    return {**mode, **own, RETRY: text(_render("retry.conf"))}
+    timer = {
+        TIMER: _for_nut(_render("upssched.conf", ups=ups, script=TIMER_SCRIPT)),
+        TIMER_SCRIPT: text(_render("on-battery"), mode=0o755),
+    }
+    return {**mode, **own, **timer, RETRY: text(_render("retry.conf"))}
 
 
 def private(topology: Topology, ups: Ups, node: Node, passwords: Passwords) -> Files:
@@ -46,7 +51,7 @@ def private(topology: Topology, ups: Ups, node: Node, passwords: Passwords) -> F
     kind = "primary" if primary else "secondary"
     password = re.sub(r'[\\"#]', r"\\\g<0>", passwords.primary if primary else passwords.secondary)
     login = f'{kind if ups.host else ups.user} "{password}" {kind}'
-    monitor = _for_nut(_render("upsmon.conf", ups=topology.ups_address, login=login), secret=True)
+    monitor = _for_nut(_render("upsmon.conf", ups=topology.ups_address, login=login, primary=primary), secret=True)
     users = {USERS: _for_nut(_render("upsd.users", passwords=passwords), secret=True)} if primary else {}
     return {**users, MONITOR: monitor}
 

@@ -30,7 +30,7 @@ async def remove_server(host: Host, *, reason: str) -> None:
     """
     if await present(host, files.RETRY):
         await stop(host, files.SERVER_UNIT, "nut-driver@*", reason=reason, disable=False)
-        await give_back(host, [files.DRIVER, files.SERVER, files.USERS], reason=reason)
+        await give_back(host, [files.DRIVER, files.SERVER, files.USERS, files.TIMER, files.TIMER_SCRIPT], reason=reason)
         await start_units(host, files.ENUMERATOR, reason="the UPS driver's unit must be removed", restart=True)
         await stop(host, files.SERVER_UNIT, reason=reason)
         await give_back(host, [files.RETRY], reason=reason)

@@ -19,13 +19,13 @@ from tests.fakes.bmc import PASSWORD, Bmc, serving
 from tests.lab.advice import issues
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, Lab, running_lab
-from tests.lab.guests import SMALL, Guest, instances, launch_containers, wait_for
+from tests.lab.guests import SMALL, Guest, instances, launch_containers, until, wait_for
 from tests.lab.steps import NODES, TRIANGLE_TEXT, edit, hardware, running_cluster
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 STATUS_FILE = "/var/tmp/ups.dev"
-UPS = f"ups: {{host: node1, driver: dummy-ups, device: {STATUS_FILE}}}\n"
+UPS = f"ups: {{host: node1, driver: dummy-ups, device: {STATUS_FILE}, shutdown_after: 120}}\n"
 FOLLOWER = """
 cluster: follower
 nodes: {node1: {address: 172.31.0.11, disks: [/dev/sdb]}}
@@ -156,7 +156,7 @@ def by_ups(lab):
     lab.ssh("node1", f"echo 'f+ {STATUS_FILE} 644 - - - ups.status: OL' >/etc/tmpfiles.d/mains.conf")
     set_ups(lab, "OB RB")
     wait_for("the battery in doctor", lambda: {"on-battery", "worn-battery"} <= issues(lab).keys(), 90)
-    set_ups(lab, "OB LB")
+    until(lab, "node1", "upsc ups@10.50.1.1 ups.status | grep FSD", 180)  # The battery never becomes low.
 
 
 @pytest.mark.parametrize(
