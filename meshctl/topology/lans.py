@@ -32,8 +32,8 @@ def patch_port(network: str) -> str:
 def known_neighbours(topology: Topology, node: Node, attachment: Attachment) -> list[str]:
     """Return addresses that answer ARP probes in a `lan` network: its router, or else the other hosts.
 
-    Linux answers such a probe for any of its IPv4 addresses on any interface, including the network's bridge. dhcpcd
-    takes a probe for its own address for a conflict, so the loopbacks are preferred to the management addresses.
+    Linux answers such a probe for any of its IPv4 addresses on any interface, including the network's bridge. The
+    loopbacks are preferred to the management addresses, which may be leased and need a request with a source.
     """
     network, uplink = topology.incus.networks[attachment.network], topology.uplink
     is_guest = has_guest_as_router(topology, attachment.network)  # It starts only after this check.

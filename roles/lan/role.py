@@ -97,7 +97,8 @@ async def _check_carrier(host: Host, macvlan: Attachment) -> Problem | None:
 async def _probe(topology: Topology, node: Node, host: Host, lan: Attachment) -> Problem | None:
     """Send probes from the network's bridge. Like an instance, it has a MAC address other than the host's."""
     neighbours = known_neighbours(topology, node, lan)
-    result = await arp.probe_addresses(host, lan.network, neighbours, _PROBE_SECONDS)
+    are_hosts = any(other.management in neighbours for other in topology.nodes)
+    result = await arp.probe_addresses(host, lan.network, neighbours, _PROBE_SECONDS, leased=are_hosts)
     if result.status == arp.ANSWERED:
         return None
     carries = f"carries VLAN {lan.vlan} and " if lan.vlan else ""

@@ -1,8 +1,9 @@
 # Find out which addresses are in use on a NIC's network. The script sends ARP probes (RFC 5227) or IPv6's solicitations for
 # duplicate detection (RFC 4862, 5.4.2). Neither has a source address, so neither changes a neighbour table.
 #
-#   perl - NIC ADDRESS[,ADDRESS...] SECONDS
+#   perl - NIC ADDRESS[,ADDRESS...] SECONDS [SOURCE]
 #
+# With an IPv4 address as SOURCE, it sends ordinary ARP requests, which no DHCP client takes for a conflict.
 # It prints "ADDRESS MAC" for each address that answers. It exits with 0 if any did, 1 if none did, and 2 if the NIC is down or
 # missing. It listens for all protocols, because a NIC in the kernel's Open vSwitch passes nothing to a listener for ARP alone,
 # such as arping. It runs before any package is installed, so it uses only the modules of perl-base.
@@ -10,7 +11,7 @@ use strict;
 use warnings;
 use Socket qw(AF_INET AF_INET6 inet_pton);
 
-my ($nic, $addresses, $seconds) = @ARGV;
+my ($nic, $addresses, $seconds, $source) = @ARGV;
 my ($AF_PACKET, $SOCK_RAW, $ALL, $ARP, $REQUEST, $REPLY) = (17, 3, 0x0003, 0x0806, 1, 2);
 my ($IPV6, $ICMPV6, $SOLICITATION, $ADVERTISEMENT) = (0x86dd, 58, 135, 136);
 my ($SOL_PACKET, $ADD_MEMBERSHIP, $ALLMULTI) = (263, 1, 2);
@@ -32,7 +33,8 @@ sub checksum {
 
 sub arp {
     my ($mac, $target) = @_;
-    return "\xff" x 6 . $mac . pack('n n n C C n', $ARP, 1, 0x0800, 6, 4, $REQUEST) . $mac . "\0" x 10 . $target;
+    return "\xff" x 6 . $mac . pack('n n n C C n', $ARP, 1, 0x0800, 6, 4, $REQUEST) . $mac
+        . inet_pton(AF_INET, $source // '0.0.0.0') . "\0" x 6 . $target;
 }
 
 sub solicitation {
