@@ -5,14 +5,13 @@ from collections.abc import Iterator
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.contract.role import Problem
 
-from . import checks
+from . import checks, space
 from .state import CephState
 
 FLAG_LEFT = KnownIssue(
     "flag-left-behind", "A flag like `noout` is still set: after a failure Ceph would not restore the missing copies."
 )
 PAUSED = KnownIssue("paused-ceph", "Ceph is paused and serves no reads or writes, so every instance on Ceph hangs.")
-FULL_OSD = KnownIssue("full-osd", "An OSD is full or nearly full. At the `full` ratio, all writes to the pool stop.")
 STALLED = KnownIssue(
     "stalled-single-copy",
     "An OSD with the only copy of some data has not recovered from a stall, so reads and writes of that data hang.",
@@ -21,9 +20,8 @@ STRAY = KnownIssue(
     "osd-of-no-host", "CRUSH lists an OSD under a host that does not exist, so two copies may end up on the same host."
 )
 
-_FAILSAFE = 97
 _PAUSES = frozenset({"pauserd", "pausewr"})
-_SKEW, _FULL = "MON_CLOCK_SKEW", ("OSD_NEARFULL", "OSD_BACKFILLFULL", "OSD_FULL", "POOL_FULL", "POOL_NEARFULL")
+_SKEW = "MON_CLOCK_SKEW"
 
 
 def diagnose(ceph: CephState) -> Iterator[Finding]:
@@ -48,9 +46,7 @@ def diagnose(ceph: CephState) -> Iterator[Finding]:
             f"Run `ceph osd down {osd}`. The OSD comes back up at once, and serves data within half a minute.",
             "ceph pg dump pgs_brief | grep laggy",
         ).with_alert("data-unavailable")
-    for check in _FULL:
-        if summary := ceph.status.checks.get(check):
-            yield _full_finding(ceph, check, summary)
+    yield from space.findings(ceph)
     if summary := ceph.status.checks.get(_SKEW):
         yield Finding(
             "clock-skew",
@@ -121,46 +117,6 @@ def stalled_groups(ceph: CephState) -> dict[int, list[str]]:
     return found
 
 
-def _full_finding(ceph: CephState, check: str, summary: str) -> Finding:
-    percent = sorted(ceph.utilization.items(), key=lambda item: -item[1])[:3]
-    used = ", ".join(f"osd.{osd} {share:.0f} %" for osd, share in percent)
-    return Finding(
-        FULL_OSD.name,
-        ceph.host,
-        f"{check}: {summary}" + (f" ({used})" if used else ""),
-        _fix_for_full(ceph, check),
-        "ceph osd df tree; ceph health detail",
-    ).with_alert(FULL_OSD.name)
-
-
-def _fix_for_full(ceph: CephState, check: str) -> str:
-    """Return the advice for a full pool or OSD. If a pool is full but no OSD is, the pool has reached its quota."""
-    if check not in {"OSD_FULL", "POOL_FULL"}:
-        return "Delete instances or snapshots that you do not need, or add disks."
-    if "OSD_FULL" in ceph.status.checks:
-        return _full_osd_advice(ceph)
-    return (
-        "A pool has reached its quota, so its instances can neither write nor stop; more disks do not help. "
-        "`ceph health detail` names the pool. Give the pool a larger quota in the topology, and run bootstrap."
-    )
-
-
-def _full_osd_advice(ceph: CephState) -> str:
-    """Return advice on how to free space when an OSD is full.
-
-    Deleting data requires writes, so the full ratio must be raised before anything can be deleted. Raising the ratio no
-    longer helps once an OSD is 97 % full, because the OSD then refuses writes regardless of the ratio.
-    """
-    fullest = max(ceph.utilization.values(), default=95)
-    if fullest >= _FAILSAFE - 1:
-        return "Add disks to the topology and run bootstrap. There is no room left to raise the full ratio."
-    return (
-        f"Raise the full ratio slightly, so that instances can be stopped and deleted: `ceph osd set-full-ratio "
-        f"{min(_FAILSAFE - 0.5, fullest + 1.5) / 100:.3f}`. Then delete instances or snapshots, or add disks to the "
-        "topology and run bootstrap. Finally, reset the ratio: `ceph osd set-full-ratio 0.95`."
-    )
-
-
 def problems(ceph: CephState) -> Iterator[Problem]:
     """Yield a problem with advice for each health check that is not already reported as a known issue."""
     reported = set()
@@ -169,6 +125,6 @@ def problems(ceph: CephState) -> Iterator[Problem]:
     if any(where != "the cluster" for _, where in ceph.osds.flags):
         reported.add("OSD_FLAGS")
     for check, summary in ceph.status.checks.items():
-        if check not in {*_FULL, _SKEW, *reported}:
+        if check not in {*space.CHECKS, _SKEW, *reported}:
             advice, alerts = checks.advice(check), checks.alerts(check)
             yield Problem(ceph.host, summary, "HEALTH_OK", check, "ceph health detail", advice, alerts=alerts)

@@ -58,6 +58,15 @@ class Group:
 
 
 @dataclass(frozen=True, slots=True)
+class Growth:
+    """The bytes by which a file system of an instance has grown."""
+
+    instance: str
+    path: str
+    size: int
+
+
+@dataclass(frozen=True, slots=True)
 class CephState:
     """The state of the Ceph cluster, as reported through one monitor."""
 
@@ -77,6 +86,8 @@ class CephState:
     """The names of the OSDs whose flag `noup` an observer has set, and reports itself."""
     space: Mapping[int, tuple[int, int]] = field(default_factory=dict)
     """The used bytes and the size of each OSD."""
+    growth: tuple[Growth, ...] = ()
+    """The file systems that grow fastest. They are read only if Ceph lacks space."""
 
 
 async def read_state(host: Host, nodes: Sequence[Node]) -> CephState:

@@ -27,10 +27,11 @@ from meshctl.services.parsing import parser
 from meshctl.topology import Node, Topology
 
 from .checks import OLD_DAEMON_KEYS
-from .diagnosis import FLAG_LEFT, FULL_OSD, PAUSED, STALLED, STRAY, diagnose, pause_flags, problems, stalled_groups
+from .diagnosis import FLAG_LEFT, PAUSED, STALLED, STRAY, diagnose, pause_flags, problems, stalled_groups
 from .kernel_clients import BLOCKED_CLIENT, blocked_clients
 from .osds_down import DEAD_DISK, OSD_DOWN_CHECKS, STOPPED_OSD, down_alerts, down_osds, smart_warnings
 from .slow_disk import SLOW_DISK
+from .space import FULL_OSD, lacks_space, read_growth
 from .state import CephState, read_state
 
 _SILENT = (Alert("ceph-silent"),)
@@ -61,6 +62,8 @@ async def _data_condition(cluster: Cluster) -> Condition:
     answer = await answer_or_error(read_state(cluster.hosts[in_quorum[0]], cluster.topology.nodes))
     if isinstance(answer, HostError):
         return Condition(State.BROKEN, f"{in_quorum[0]}: {why(answer)}", unknown=why(answer))
+    if lacks_space(answer):
+        answer = replace(answer, growth=await read_growth(cluster))
     found = condition_from_state(cluster.topology, answer)
     dead, blocked = await asyncio.gather(down_osds(cluster, answer), blocked_clients(cluster, answer.blocklist))
     if dead:

@@ -87,3 +87,12 @@ def test_a_silent_incus_keeps_the_last_result_and_leaves_no_gap_in_the_record(ho
     late = record.current(host)
     assert len(late.figures[guest_disks.FIGURE]) == 1
     assert not list(gaps({"node1": Observation(installed=True, record=late)}))
+
+
+def test_the_file_systems_that_have_grown_within_an_hour_are_named(host):
+    def growing(data):
+        metrics = file_system("9e+08") + file_system(data, "/srv")
+        return observed(host, metrics)["node1"].record.figures.get(guest_disks.GROWING)
+
+    assert [growing("9e+08"), growing("8e+08"), growing("6e+08")][::2] == [None, [["web", "/srv", 300_000_000]]]
+    assert [growing("6e+08") for _ in range(30)][-1] is None

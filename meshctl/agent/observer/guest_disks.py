@@ -5,7 +5,8 @@ Incus measures the volumes of a container itself, and asks the agent of a virtua
 
 import math
 import re
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 
 from meshctl.agent.instances import expected
@@ -15,11 +16,16 @@ from .record import Reading
 
 FIGURE, ERROR = "full_instance_disks", "instance_disks_error"
 """The keys of the record's figures that hold the list of full file systems, or the reason why there is none."""
+GROWING = "growing_instances"
+"""The key of the figure with the bytes by which the fastest-growing instances have grown recently."""
 EVERY = 120
 """The seconds between two readings. Incus 7 runs `ceph df` for each request of its metrics."""
 FULL, FREED = 0.9, 0.85
 """The used share from which a file system is reported, and the share below which it no longer is."""
 
+_RECENT = 30
+"""The number of readings, which cover an hour, over which growth is measured."""
+_MOST_GROWING, _LEAST_GROWTH = 3, 16 << 20
 _TIMEOUT = 20
 _MOST_INSTANCES = 100
 _LONGEST_PATH = 100
@@ -43,8 +49,8 @@ class Usage:
     used: float
 
 
-def usages(metrics: str) -> Iterator[Usage]:
-    """Yield the usage of each file system on a disk."""
+def _file_systems(metrics: str) -> Iterator[tuple[str, str, float, float]]:
+    """Yield the instance, the path, the size and the available bytes of each file system on a disk."""
     found: dict[tuple[str, str], dict[str, float]] = {}
     for sample in _SAMPLE.finditer(metrics):
         if sample["type"].lower() in _DISK_FILE_SYSTEMS and sample["path"].isprintable():
@@ -53,7 +59,22 @@ def usages(metrics: str) -> Iterator[Usage]:
     for (instance, path), sizes in found.items():
         size, available = sizes.get("size", 0), sizes.get("avail", math.inf)
         if available <= size and 0 < size < math.inf:
-            yield Usage(instance, path[:_LONGEST_PATH], 1 - available / size)
+            yield instance, path[:_LONGEST_PATH], size, available
+
+
+def usages(metrics: str) -> Iterator[Usage]:
+    """Yield the usage of each file system on a disk."""
+    return (Usage(instance, path, 1 - available / size) for instance, path, size, available in _file_systems(metrics))
+
+
+def fastest_growing(readings: Sequence[Mapping[tuple[str, str], float]]) -> list[tuple[str, str, int]]:
+    """Return the instance, the path and the growth in bytes of the file systems that have grown most.
+
+    Each reading has the used bytes by instance and path. The last one is compared with the lowest.
+    """
+    growth = {key: used - min(one.get(key, used) for one in readings) for key, used in readings[-1].items()}
+    ranked = sorted(growth, key=lambda key: -growth[key])[:_MOST_GROWING]
+    return [(*key, int(growth[key])) for key in ranked if growth[key] >= _LEAST_GROWTH]
 
 
 class GuestDiskProbe:
@@ -62,6 +83,7 @@ class GuestDiskProbe:
     def __init__(self, system: System) -> None:
         self._system = system
         self._fullest: dict[str, Usage] = {}
+        self._used: deque[dict[tuple[str, str], float]] = deque([{}], maxlen=_RECENT)
 
     def read(self) -> Reading:
         """Report the fullest file system of each instance that has a nearly full one.
@@ -70,9 +92,14 @@ class GuestDiskProbe:
         """
         figures: dict[str, object] = {}
         try:
-            self._fullest = self._fullest_by_instance(self._metrics())
+            metrics = self._metrics()
         except OSError as error:
             figures[ERROR] = str(error)
+        else:
+            self._fullest = self._fullest_by_instance(metrics)
+            self._used.append({(name, path): size - free for name, path, size, free in _file_systems(metrics)})
+        if growing := fastest_growing(self._used):
+            figures[GROWING] = growing
         figures[FIGURE] = [asdict(usage) for _, usage in sorted(self._fullest.items())[:_MOST_INSTANCES]]
         return Reading(figures=figures)
 

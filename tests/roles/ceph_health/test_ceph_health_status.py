@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from meshctl.contract.condition import Part, PlacementGroup, State
 from meshctl.roles.ceph_health.diagnosis import diagnose
-from meshctl.roles.ceph_health.state import Group
+from meshctl.roles.ceph_health.state import Group, Growth
 from meshctl.roles.ceph_health.status import condition, condition_from_state, placement
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
@@ -77,6 +77,15 @@ def test_full_osds_and_skewed_clocks() -> None:
         ("clock-skew", "Ceph's monitors report: clock skew detected on mon.node2"),
     ]
     assert condition_from_state(MESH, look).problems == ()
+
+
+def test_a_full_ceph_has_its_own_alert_and_the_advice_stops_the_writer_first() -> None:
+    status = replace(healthy().status, checks={"OSD_FULL": "1 full osd(s)", "POOL_NEARFULL": "1 pool(s) nearfull"})
+    growth = (Growth("shop/db", "/srv", 3 << 30),)
+    full, nearly = diagnose(replace(healthy(), status=status, utilization={0: 95.1}, growth=growth))
+    assert [one.alerts[0].name for one in (full, nearly)] == ["ceph-full", "full-osd"]
+    assert full.evidence.endswith("these have grown most: /srv of shop/db by 3 GiB")
+    assert "`incus stop --force db --project shop & sleep 10; ceph osd set-full-ratio 0.956; wait`" in full.fix
 
 
 def test_slow_heartbeats_say_that_they_may_have_passed() -> None:
