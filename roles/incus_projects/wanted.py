@@ -42,6 +42,9 @@ DISKS, DISK_PATHS = "restricted.devices.disk", "restricted.devices.disk.paths"
 BOUNDLESS = "1EiB"
 """A disk limit so large that it is effectively unlimited."""
 
+IMAGE_ROOM = "100GiB"
+"""The space for a project's own images, which Incus 7.0.2 counts against the total limit."""
+
 _POOL = "limits.disk.pool."
 DEFAULTS = ("cpu", "memory", "processes")
 """The limits that Incus requires on each instance once the project has a total limit of that kind."""
@@ -94,11 +97,11 @@ def share_settings(shares: Sequence[str]) -> dict[str, str]:
 
 
 def disk(project: ProjectSection) -> str:
-    """Return the project's total disk limit: the configured value, or else the sum of its pool limits."""
+    """Return the project's total disk limit: the configured value, or else its pool limits and room for images."""
     sizes = [bytes_of(size) for size in project.pools.values() if size]
     if project.limits.disk or len(sizes) < len(project.pools) or not sizes:
         return project.limits.disk or BOUNDLESS
-    return str(sum(sizes))
+    return str(sum(sizes) + (bytes_of(IMAGE_ROOM) if project.images == "own" else 0))
 
 
 def default_profile(project: ProjectSection, there: Json) -> Json:

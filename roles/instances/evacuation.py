@@ -20,6 +20,9 @@ from . import dead_daemon, survey
 from .movers import Movers, wait_for_earlier_runs
 from .planning import Decision
 
+_OVER_QUOTA = "Reached maximum aggregate value"
+"""The error with which Incus 7.0.2 refuses to move any instance of a project that exceeds one of its limits."""
+
 
 @dataclass
 class Evacuation:
@@ -56,7 +59,7 @@ class Evacuation:
             stuck = await self._move_all(plan, movers)
             if stuck:
                 await self._require_incus()
-            self._abort_if_stuck([one for one in stuck if one.move.action is Action.LIVE])
+            self._abort_if_stuck([one for one in stuck if self._must_keep_running(one)])
             if not self.permanent:
                 await self._stop_the_rest(plan, movers)
         except MeshctlError:
@@ -131,6 +134,11 @@ class Evacuation:
 
     def _crashed(self, instance: Instance) -> bool:
         return CRASHED in self._errors(instance)
+
+    def _must_keep_running(self, decision: Decision) -> bool:
+        """Return whether a failed move ends the evacuation. A tenant who exceeds a quota cannot block it."""
+        is_over_quota = decision.instance.restricted and _OVER_QUOTA in self._errors(decision.instance)
+        return decision.move.action is Action.LIVE and not is_over_quota
 
     def _abort_if_stuck(self, stuck: Sequence[Decision]) -> None:
         if stuck:

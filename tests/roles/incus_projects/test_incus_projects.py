@@ -25,7 +25,9 @@ async def test_a_project_sees_what_it_names_and_nothing_else() -> None:
         "PATCH /1.0",
     ]
     config = host.projects["shop"]["config"]
-    assert config["limits.disk"] == str(5 << 30)  # without it volumes could be made on any pool
+    assert config["limits.disk"] == str(
+        (5 + 100) << 30
+    )  # The total enforces the pools' limits, and has room for images.
     pools = {key.removeprefix("limits.disk.pool."): value for key, value in config.items() if ".pool." in key}
     assert pools == {"local": "5GiB", "remote": "0", "made-by-hand": "0"}
     assert (config["restricted"], config["restricted.networks.access"]) == ("true", "overlay")

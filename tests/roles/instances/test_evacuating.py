@@ -422,6 +422,18 @@ async def test_a_live_migration_that_fails_is_tried_on_another_host(world):
     assert "stop vm" not in world.done
 
 
+async def test_a_tenant_over_its_quota_does_not_block_the_evacuation(world):
+    def refuse_move(_method, path, _body, _seconds):
+        raise OSError(f'Incus: Reached maximum aggregate value "20GiB" for "limits.disk" in {path}')
+
+    world.add_project("shop")
+    world.add("vm", "node3", vm=True, project="shop")
+    world.begin = refuse_move
+    await world.drain()
+    assert "vm" not in world.running
+    assert any(note.startswith("shop/vm is stopped until node3 is restored") for note in world.notes)
+
+
 async def test_an_evacuation_that_is_given_up_leaves_everything_running(world):
     world.add("vm", "node3", vm=True)
     world.add("bound", "node3", devices=HOST_DIRECTORY)
