@@ -168,6 +168,10 @@ class FormerSelfError(RefusedError):
     """The machine that previously had this node's name is still a cluster member. `meshctl replace` removes it."""
 
 
+class OvertakenError(RefusedError):
+    """Another run has changed the cluster since the operator confirmed this one, so the question must be repeated."""
+
+
 class StandaloneIncusError(RefusedError):
     """The first host has a standalone Incus in use, which can become the first member if the operator agrees."""
 

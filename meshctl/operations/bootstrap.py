@@ -17,11 +17,13 @@ from meshctl.engine.plan import Plan, bootstrap_plan, verify_plan, workload_plan
 from meshctl.engine.preview import Preview, Previewer
 from meshctl.engine.settled import settled
 from meshctl.host.views import remembering
+from meshctl.operations import own_topologies
 from meshctl.operations.clients import trust_ability
 from meshctl.operations.edit_history import EditHistory, read_history_and_unused_roles
 from meshctl.operations.fixed_values import refuse_changes
 from meshctl.operations.operation import Operation, Session
 from meshctl.services.apt.distributions import RECOMMENDATION
+from meshctl.topology.standalone import standalone
 
 
 @dataclass
@@ -54,6 +56,10 @@ class Bootstrap(Operation):
         else:
             self._edits, unused = await read_history_and_unused_roles(cluster)
             self._unused = unused - self.limits.roles
+        if self._edits.stored and self._edits.stored == self._edits.text:
+            own_topologies.record_applied(cluster.state, self._edits.text)
+        if not (self.agree or cluster.lacks_hosts):
+            self._edits.refuse_if_outdated(cluster)
         cluster = self._with_choices(cluster)
         async with remembering(cluster.hosts) as hosts:
             seen = replace(cluster, hosts=hosts)
@@ -82,8 +88,15 @@ class Bootstrap(Operation):
         report = await Executor(plan, self._with_choices(session.cluster), session.emit).run()
         if self._is_whole(report):
             await self._edits.complete(session.cluster.leader)
+            own_topologies.record_applied(
+                session.cluster.state, self._edits.text or standalone(session.cluster.topology.source)
+            )
         await self._find_entrance(session.cluster, report)
         return replace(report, notes=(*report.notes, *self._edits.notes, *safeguard_notes(session.cluster.topology)))
+
+    def can_ask_again(self) -> bool:
+        """Return whether the run is interactive."""
+        return self.agree is not None
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON report's `access` key, which contains the endpoints that Incus clients connect to."""

@@ -6,8 +6,9 @@ from dataclasses import dataclass, field, replace
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.unused import unused_roles, used_by
-from meshctl.errors import CommandError, CommandTimeout, RefusedError
+from meshctl.errors import CommandError, CommandTimeout, OvertakenError, RefusedError
 from meshctl.host.base import Host
+from meshctl.operations import own_topologies
 from meshctl.services.ceph import topology_history
 from meshctl.topology import Topology, loads
 from meshctl.topology.deleted import kept_values
@@ -23,6 +24,10 @@ class EditHistory:
     others: list[str] = field(default_factory=list)
     topologies: list[Topology] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    stored: str = ""
+    """The text of the topology that the cluster stores."""
+    outdated: str = ""
+    """The description of the other owners' edits that the current topology lacks, or ""."""
 
     @classmethod
     async def read(cls, cluster: Cluster) -> "EditHistory":
@@ -36,7 +41,10 @@ class EditHistory:
         except (CommandError, CommandTimeout):
             return cls()
         text = standalone(cluster.topology.source)
-        found = cls(text, [one for one in dict.fromkeys([kept, *stored]) if one not in {"", text}])
+        found = cls(text, [one for one in dict.fromkeys([kept, *stored]) if one not in {"", text}], stored=kept)
+        found.outdated = own_topologies.describe_undone_edits(cluster, kept, text)
+        if found.outdated:
+            found.notes.append(found.outdated)
         for other in found.others:
             try:
                 found.topologies.append(loads(other, cluster.topology.source))
@@ -52,11 +60,22 @@ class EditHistory:
         """Return a copy of `cluster` whose `earlier` field contains the earlier versions of the topology."""
         return replace(cluster, earlier=tuple(self.topologies))
 
+    def refuse_if_outdated(self, cluster: Cluster) -> None:
+        """Raise RefusedError if the topology would undo the edits of another owner. Only a question may allow that."""
+        if self.outdated:
+            record = cluster.state.path / own_topologies.APPLIED
+            raise RefusedError(
+                cluster.leader.name,
+                self.outdated,
+                advice=f"Add those edits to your file; `meshctl plan {cluster.topology.source}` shows their effect. To "
+                f"undo them, run bootstrap without --yes, or delete {record} first.",
+            )
+
     async def refuse_if_overtaken(self, cluster: Cluster) -> None:
-        """Raise RefusedError if another run has stored a topology since this history was read without the lock."""
+        """Raise OvertakenError if another run has stored a topology since this history was read without the lock."""
         if self.text and set((await self.read(cluster)).others) - {self.text, *self.others}:
             source = cluster.topology.source
-            raise RefusedError(
+            raise OvertakenError(
                 cluster.leader.name,
                 "another run has applied a different topology since this run made its preview",
                 advice=f"Run `meshctl plan {source}` to see which of its edits your file would undo. "

@@ -12,14 +12,14 @@ from meshctl.contract.cluster import Cluster
 from meshctl.engine.discovery import discover, roles_of
 from meshctl.engine.events import Event, Report, RunFinished
 from meshctl.engine.unused import unused_roles
-from meshctl.errors import MeshctlError
+from meshctl.errors import MeshctlError, OvertakenError
 from meshctl.host.channel import lost
 from meshctl.host.clusterlock import locked
 from meshctl.host.holder import Holder
 from meshctl.host.reconnection import PATIENCE, Reconnection
 from meshctl.host.ssh import SshHost
 from meshctl.host.views import ReadOnlyHost
-from meshctl.operations import connection, history
+from meshctl.operations import connection, history, own_topologies
 from meshctl.operations.attempts import Attempts
 from meshctl.operations.operation import Operation, Session
 from meshctl.operations.operator import Operator
@@ -27,6 +27,7 @@ from meshctl.operations.run_log import RunLog
 from meshctl.pki.ca import protect
 from meshctl.state import StateFolder
 from meshctl.topology import Topology
+from meshctl.topology.standalone import standalone
 
 Reader = Callable[[Event], None]
 Disks = frozenset[tuple[str, str]]
@@ -35,6 +36,8 @@ _OMITTING = frozenset({"add", "disk replace", "evacuate", "reboot", "replace", "
 """The commands that omit unused roles. `bootstrap` does that itself. Those that delete data never do."""
 _WITH_DETOURS = frozenset({"evacuate", "restore"})
 """The commands that need all hosts, but can reach one through a neighbour."""
+_STORING = frozenset({"add", "bootstrap", "disk remove", "disk replace", "recover", "remove", "replace"})
+"""The commands that may store their topology in the cluster."""
 _STOPPING = frozenset({"destroy", "recover", "shutdown"})
 """The commands that stop the daemons of all hosts, and so pause all healing. In the others, each step decides."""
 
@@ -74,6 +77,8 @@ async def run_job(job: Job) -> tuple[Report, tuple[Path, ...]]:
     state.ensure()
     for text in protect(state) if job.operation.changes else ():  # The topology may now require an encrypted CA key.
         job.options.say(text)
+    if job.command in _STORING:
+        own_topologies.record_use(state, standalone(job.topology.source))
     with RunLog.of(job.slug, state.runs, job.options.log_file) as log:
         began, count = Holder.here(log.files[0].stem), len(job.topology.nodes)
         importing = asyncio.create_task(asyncio.to_thread(discover))  # The SSH logins proceed meanwhile.
@@ -117,6 +122,12 @@ class Run:
         while True:
             try:
                 report = await self._look() or await self._operate()
+            except OvertakenError as error:
+                if not self._job.operation.can_ask_again():
+                    return self._stopped_by(error)
+                self._job.options.say("another run has changed the cluster meanwhile, so the preview is repeated")
+                self._approved = False
+                continue
             except MeshctlError as error:
                 if not await self._reconnected_after(error):
                     return self._stopped_by(error)

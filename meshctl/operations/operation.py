@@ -83,6 +83,10 @@ class Operation(ABC):
     async def look(self, cluster: Cluster, emit: Callable[[Event], None]) -> Report | None:  # noqa: B027  (optional)
         """Run checks and prompts before the hosts are locked. Returning a report finishes the run early."""
 
+    def can_ask_again(self) -> bool:
+        """Return whether `look` is repeated if `run` raises OvertakenError."""
+        return False
+
     @abstractmethod
     async def run(self, session: Session) -> Report:
         """Run the operation until it completes, fails or is interrupted."""

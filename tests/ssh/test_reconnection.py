@@ -12,7 +12,7 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.events import StepState
 from meshctl.engine.steps import host_step, in_turn
-from meshctl.errors import HostError, RolledBackError, WaitError
+from meshctl.errors import HostError, OvertakenError, RolledBackError, WaitError
 from meshctl.host.clusterlock import break_lock, look
 from meshctl.host.reconnection import REPEATS, Reconnection
 from meshctl.host.reservations import Reservations
@@ -296,3 +296,29 @@ async def test_an_inspection_without_a_connection_is_repeated_before_any_change(
 
     assert (await rig.run(operation=Inspecting())).ok
     assert calls == ["look", "look", "run", "run"]
+
+
+@dataclass
+class OvertakenOnce(Steps):
+    is_interactive: bool = True
+    questions: int = 0
+
+    async def look(self, _cluster, _emit):
+        self.questions += 1
+
+    def can_ask_again(self):
+        return self.is_interactive
+
+    async def run(self, session):
+        if self.questions == 1:
+            raise OvertakenError("node1", "another run has applied a different topology")
+        return await super().run(session)
+
+
+async def test_an_overtaken_run_asks_again_only_if_it_has_asked_before(rig):
+    steps = in_turn(rig.step("work", lambda host: host.run(["true"], reason="test")))
+    asking = OvertakenOnce(steps, recorded=False)
+    assert ((await rig.run(operation=asking)).ok, asking.questions) == (True, 2)
+    with pytest.raises(OvertakenError):
+        await rig.run(operation=OvertakenOnce(steps, recorded=False, is_interactive=False))
+    await rig.all_free()
