@@ -152,7 +152,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _refused("pool", "Move the instance or volume with Incus first.")
     | _applied("config", "A deleted option is unset. Existing snapshots are kept.")
     | _restart("path", _INSTANCE),
-    "InstanceNic": _restart("network address address6 mac", _INSTANCE)
+    "InstanceNic": _restart("network address address6 mac anycast", _INSTANCE)
     | _applied("acls")
     | _applied("router", _FIXED_IN_LAN),
     "InstanceSection": _applied(
@@ -235,7 +235,7 @@ EDITS: Mapping[str, Mapping[str, Edit]] = {
     | _applied("dns", _DNS),
     "Share": _applied("source user secret options", "Running instances keep the old mount until they restart.")
     | _applied("follow_links", "Turning it off is refused while a disk's source or a backup leads through a link."),
-    "Ups": _applied("host driver device options server port name user secret"),
+    "Ups": _applied("host driver device options shutdown_after server port name user secret"),
     "UserSection": _applied("projects view"),
     "Zabbix": _applied("server port secret"),
     "ZoneSection": _applied("records config"),

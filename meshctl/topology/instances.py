@@ -12,6 +12,7 @@ from meshctl.topology.values import (
     MOST_ENTRIES,
     Address,
     Address6,
+    EitherAddress,
     ImageName,
     LocalPath,
     Mac,
@@ -68,6 +69,12 @@ class InstanceNic(Section):
         max_length=MOST_ENTRIES,
         description="The ACLs of `incus.acls` that filter this interface, in addition to those of its network. They "
         "replace the ACLs that a profile gives the interface.",
+    )
+    anycast: list[EitherAddress] = Field(
+        default_factory=list,
+        max_length=MOST_ENTRIES,
+        description="Addresses from `uplink.bgp.announce` that several instances serve, each in its own OVN network. "
+        "Configure them inside the instance.",
     )
     router: bool = Field(
         False,

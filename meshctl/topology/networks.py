@@ -1,5 +1,6 @@
 """The sections for additional Incus networks, network ACLs and DNS zones."""
 
+import re
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Annotated, Any, Literal
@@ -28,6 +29,7 @@ from meshctl.topology.values import (
 RecordName = Annotated[str, StringConstraints(pattern=r"^(@|[A-Za-z0-9_*][A-Za-z0-9_.*-]{0,62})$")]
 Record = Annotated[str, StringConstraints(pattern=r"^[A-Z]{1,10} [ -~]{1,1024}$")]
 Config = dict[SettingName, SettingValue]
+HEALTH_CHECK = "healthcheck"
 _CONFIG = "Additional Incus configuration keys"
 
 
@@ -42,18 +44,23 @@ class PortTarget:
     ports: str
     addresses: tuple[IPv4Address | IPv6Address, ...]
     to_ports: str = ""
+    guests: tuple[str, ...] = ()
+    """The targets that are written as names of instances, and whose addresses are not known."""
 
     def __str__(self) -> str:
-        to = ",".join(map(str, self.addresses))
+        to = ",".join(map(str, (*self.addresses, *self.guests)))
         return f"{self.protocol} {self.ports} -> {to}" + (f" port {self.to_ports}" if self.to_ports else "")
 
 
 _PORTS = r"[0-9]{1,5}(?:-[0-9]{1,5})?(?:,[0-9]{1,5}(?:-[0-9]{1,5})?){0,63}"
-_TO = r"[0-9a-fA-F.:]{2,45}(?:,[0-9a-fA-F.:]{2,45}){0,63}"
+_TO = r"[0-9A-Za-z.:/_-]{1,127}(?:,[0-9A-Za-z.:/_-]{1,127}){0,63}"
+_GUEST = re.compile(r"([^/]+/)?[A-Za-z][A-Za-z0-9-]*")
 
 
 def _target(protocol: str, ports: str, to: str, to_ports: str | None) -> PortTarget:
-    return PortTarget(protocol, ports, tuple(ip_address(one) for one in to.split(",")), to_ports or "")
+    guests = tuple(one for one in to.split(",") if _GUEST.fullmatch(one))
+    addresses = tuple(ip_address(one) for one in to.split(",") if one not in guests)
+    return PortTarget(protocol, ports, addresses, to_ports or "", guests)
 
 
 Target = Annotated[
@@ -147,11 +154,17 @@ class BalancerSection(Section):
     ports: list[Target] = Field(
         min_length=1,
         max_length=MOST_ENTRIES,
-        description="The ports and their backends, such as `tcp 80,443 -> 10.20.1.10,10.20.1.11`.",
+        description="The ports and their backends, such as `tcp 80,443 -> web1,10.20.1.11`. A name is that of an "
+        "instance with a fixed address in this network.",
     )
     config: Config = Field(
         default_factory=dict, max_length=MOST_ENTRIES, description=f"{_CONFIG}, such as `healthcheck`."
     )
+
+    @property
+    def has_health_check(self) -> bool:
+        """Whether OVN probes the backends."""
+        return self.config.get(HEALTH_CHECK, "").lower() in {"true", "1", "yes", "on"}
 
 
 def _short(value: Any) -> Any:

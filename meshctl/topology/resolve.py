@@ -10,6 +10,7 @@ from pathlib import Path
 
 from meshctl.topology import sharing
 from meshctl.topology.addresses import PARALLEL, ends, link_prefix, loopback, loopback6, node_ids
+from meshctl.topology.backends import with_backend_addresses
 from meshctl.topology.cabling import Cable, Plug, Port, Vlan
 from meshctl.topology.default_names import replacement_names
 from meshctl.topology.document import CableSection, Document, NodeSection, SegmentSection
@@ -98,7 +99,7 @@ class _Resolver:
 
     def _incus(self, source: Path) -> Incus:
         """Return the `incus` section with certificates instead of their file names, and without name collisions."""
-        incus = self.doc.incus.model_copy(update=replacement_names(self.doc))
+        incus = with_backend_addresses(self.doc.incus.model_copy(update=replacement_names(self.doc)))
         read = {name: one.read(source.parent) for name, one in incus.certificates.items()}
         return incus.model_copy(update={"certificates": read}) if read else incus
 

@@ -99,6 +99,9 @@ def _nic(topology: Topology, entry: Entry, name: str) -> Json:
     device[ACLS] = ",".join(acls_of_nic(topology, entry, nic))
     if not resources.is_lan(topology, entry, nic.network):
         device |= {"ipv4.address": nic.address, "ipv6.address": nic.address6}
+    for version in (4, 6):
+        routes = (f"{one}/{one.max_prefixlen}" for one in nic.anycast if one.version == version)
+        device[f"ipv{version}.routes.external"] = ",".join(routes)
     if resources.has_fixed_lan_address(topology, entry):  # cloud-init needs each name or MAC address.
         digest = hashlib.sha256(f"{topology.cluster}/{entry}/{name}".encode()).digest()
         device |= {"name": name, "hwaddr": nic.mac or f"02:{digest[:5].hex(':')}"}

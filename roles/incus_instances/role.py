@@ -11,7 +11,7 @@ from meshctl.services.incus import unanswered, virtualization
 from meshctl.topology import Node, Topology
 from meshctl.topology.instances import Entry, entries
 
-from . import changes, checks, growth, hardware
+from . import changes, checks, growth, hardware, health_checks
 from .differences import kept_tpms
 from .refusals import refuse
 from .renaming import unanswered_former_entry
@@ -38,8 +38,8 @@ class IncusInstancesRole(Role):
         self._booting = False
 
     def is_in_topology(self) -> bool:
-        """Return whether the topology has instances."""
-        return bool(self._entries)
+        """Return whether the topology has instances, or a health check that waits for instances."""
+        return bool(self._entries) or any(health_checks.checked_balancers(self.topology))
 
     async def list_creations(self, cluster: Cluster) -> list[str]:
         """Name the instances that do not exist yet."""
@@ -66,6 +66,7 @@ class IncusInstancesRole(Role):
         del node
         if not self._entries:
             await _report_removed(host, cluster)
+            await health_checks.turn_on(host, cluster)
             return
         survey = await read_survey(host)
         refuse(cluster, self._entries, survey)
@@ -79,6 +80,7 @@ class IncusInstancesRole(Role):
                 errors.append(error)
         if errors:
             raise errors[0] if len(errors) == 1 else HostsError(errors)
+        await health_checks.turn_on(host, cluster)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that each instance matches its entry, runs, and accepts connections on its port."""

@@ -3,7 +3,9 @@
 import asyncio
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
+from meshctl.agent.instances.inventory import TRUE
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host, Result
@@ -11,6 +13,7 @@ from meshctl.services.incus import Resource, resources
 from meshctl.services.incus.creation import undeclared
 from meshctl.services.incus.resources import Declared, Seen
 from meshctl.topology import Topology
+from meshctl.topology.networks import HEALTH_CHECK
 
 from . import acl_egress, acl_reload, checks, definitions, nb, objects
 from .creation import ensure_network
@@ -28,10 +31,26 @@ async def converge(host: Host, cluster: Cluster, networks: Mapping[str, Resource
     await acl_reload.reload_on_members(cluster, named, seen)
     for network in definitions.networks(topology):
         await ensure_network(host, topology, network, networks.get(network.name))
-    await resources.converge(host, inner, seen)
+    await resources.converge(host, [_before_the_instances(one, seen) for one in inner], seen)
     left = (path for path in resources.undeclared([*named, *inner], seen) if path not in deleted)
     for line in _leftover_notes(topology, networks.values(), left):
         cluster.note(line)
+
+
+def _without_health_check(entry: Declared) -> Declared:
+    """Leave out the switch of a load balancer's health check, which the role `incus_instances` turns on."""
+    config = dict(entry.fields["config"])
+    if config.pop(HEALTH_CHECK, "").lower() not in TRUE:
+        return entry
+    return replace(entry, fields={**entry.fields, "config": config})
+
+
+def _before_the_instances(entry: Declared, seen: Seen) -> Declared:
+    """Turn a load balancer's health check off while it is edited. With it, Incus needs the port of every backend."""
+    plain = _without_health_check(entry)
+    if plain is entry or (entry.path in seen and not resources.differing(plain, seen[entry.path])):
+        return plain
+    return replace(plain, fields={**plain.fields, "config": {**plain.fields["config"], HEALTH_CHECK: "false"}})
 
 
 async def _read_resources(
@@ -73,7 +92,7 @@ async def problems(host: Host, topology: Topology, networks: Mapping[str, Resour
         _read_resources(host, named, inner, networks), host.query(nb.objects_command(host, topology), ok=None)
     )
     return [
-        *resources.problems(host.name, [*named, *inner], seen),
+        *resources.problems(host.name, [*named, *(_without_health_check(one) for one in inner)], seen),
         *acl_reload.problems(topology, named, seen),
         *(problem for one in wanted for problem in checks.network(host.name, one, networks.get(one.name))),
         *objects.problems(topology, host.name, networks, routers, listing),

@@ -65,5 +65,13 @@ def ingress(topology: Topology, name: str) -> dict[str, str]:
     return {"ovn.ingress_mode": "routed"} if any(own) else {}
 
 
+def anycast(topology: Topology) -> dict[str, str]:
+    """Return the settings of the cluster's uplink with which Incus accepts one address on several instances."""
+    nics = (nic for instance in topology.incus.instances.values() for nic in instance.networks.values())
+    versions = sorted({address.version for nic in nics for address in nic.anycast})
+    settings = {f"ipv{version}.routes.anycast": "true" for version in versions}
+    return settings | {"ovn.ingress_mode": "routed"} if settings else {}
+
+
 def _own_ipv6(section: NetworkSection) -> bool:
     return section.address6 is not None and not section.translated6

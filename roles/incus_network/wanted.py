@@ -9,7 +9,7 @@ from meshctl.topology.domain import transfer_listener
 
 from . import bgp, definitions
 from .nb import connection
-from .uplink_config import ingress, physical_settings
+from .uplink_config import anycast, ingress, physical_settings
 
 PREFIX = "network.ovn."
 
@@ -36,7 +36,7 @@ def uplink(topology: Topology) -> Wanted | None:
     if topology.uplink is None:
         return None
     config = physical_settings(topology.uplink, bgp.announced_prefixes(topology)) | bgp.uplink(topology)
-    config |= ingress(topology, topology.incus.uplink)
+    config |= ingress(topology, topology.incus.uplink) | anycast(topology)
     parents = {node.name: uplink_settings(node) for node in topology.nodes}
     return Wanted("networks", topology.incus.uplink, "physical", config, parents)
 

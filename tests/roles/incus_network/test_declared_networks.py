@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from meshctl.roles.incus_network import definitions
+from meshctl.topology import loads
 from tests.fakes import incus as incusworld
 from tests.roles import golden
 from tests.roles.incus_network.declared import answer, apply, hosts, incus, topology, verify
@@ -100,3 +101,22 @@ async def test_the_zone_of_the_domain_is_created_before_the_overlay_that_names_i
         line for line in hosts["node1"].ran if '"name": "guests.' in line or '"name": "overlay"' in line
     )
     assert (zone.split()[-1], '"dns.zone.forward": "guests.example.net"' in overlay) == ("/1.0/network-zones", True)
+
+
+async def test_a_health_check_is_off_while_its_load_balancer_is_created_or_edited(topology, hosts, incus):
+    def with_backends(addresses):
+        section = f"{{ports: ['tcp 80 -> {addresses}'], config: {{healthcheck: true}}}}"
+        text = topology.source.read_text().replace('["tcp 80,443 -> 10.20.1.10,10.20.1.11"]', section)
+        return loads(text, topology.source)
+
+    def config():
+        return incus.declared["/1.0/networks/web/load-balancers"]["203.0.113.52"]["config"]
+
+    first = with_backends("10.20.1.10")
+    await apply(first, hosts)
+    assert (config()["healthcheck"], await verify(first, hosts)) == ("false", [])
+    config()["healthcheck"] = "true"
+    await apply(first, hosts)
+    assert config()["healthcheck"] == "true"
+    await apply(with_backends("10.20.1.10,10.20.1.12"), hosts)
+    assert config()["healthcheck"] == "false"

@@ -80,6 +80,11 @@ def in_lan(address: str, networks: str = "", sections: str = "") -> str:
     return f"{head}\n{sections}\nincus: {{networks: {{{home}, {networks}}}, instances: {{{web}}}}}\n"
 
 
+def with_balancer(section: str, instances: str = "") -> str:
+    shop = f"shop: {{address: 10.20.1.1/24, load_balancers: {{203.0.113.60: {section}}}}}"
+    return f"{TRIANGLE}incus: {{networks: {{{shop}}}, instances: {{{instances}}}}}\n"
+
+
 def with_image(image: str, instance: str = "web", shop: str = "") -> str:
     project = f"projects: {{shop: {{pools: {{remote: 1TiB}}, {shop}}}}}"
     instances = f"instances: {{{instance}: {{image: '{image}'}}}}"
@@ -287,6 +292,9 @@ CASES = {
     "instance-addresses": TRIANGLE + "incus: {instances: {a: {networks: {e: {network: overlay, address: 1.0.0.1}}}}}\n",
     "instance-address-taken": in_lan("200"),
     "instance-address-in-range": in_lan("239"),
+    "instance-anycast": UPLINK + "incus: {instances: {a: {networks: {e: {network: overlay, anycast: [192.0.2.7]}}}}}\n",
+    "backend-names": with_balancer("[tcp 80 -> web]"),
+    "balancer-options": with_balancer("{ports: [tcp 80 -> 10.20.1.9], config: {healthcheck.intervall: 1}}"),
     "instance-image": with_image("debain"),
     "instance-config": TRIANGLE + "incus: {instances: {web: {cloud_init: 'packages: [nginx]'}}}\n",
     "voter-count": TRIANGLE + "voters: [node1]\n",
