@@ -142,6 +142,8 @@ WHERE project_id IN {_RESTRICTED}
 UNION ALL SELECT 'ovn', p.name, n.name FROM networks n JOIN projects p ON p.id = n.project_id WHERE n.type = {OVN}
 UNION ALL SELECT 'volume', p.name, v.name FROM storage_volumes v JOIN projects p ON p.id = v.project_id
 WHERE v.type = {CUSTOM} AND v.content_type != {_FILE_SYSTEM}
+UNION ALL SELECT 'image', MIN(n.name), substr(i.fingerprint, 1, 12) FROM images i JOIN images_nodes ON image_id = i.id
+JOIN nodes n ON n.id = node_id GROUP BY i.fingerprint HAVING COUNT(DISTINCT n.id) = 1
 UNION ALL SELECT 'config', key, value FROM config WHERE key = '{marks.APART}'"""
 
 INVENTORY = (_CONFIG, _DEVICES, _INSTANCES, _MEMBERS, _SETTINGS)

@@ -19,7 +19,7 @@ from .system import ANSWER, System
 
 T = TypeVar("T")
 
-_CGROUPS = "/sys/fs/cgroup"
+CGROUPS = "/sys/fs/cgroup"
 _MONITOR = r"\[lxc monitor\] /var/lib/incus/containers "
 _QEMU = "^[^ ]*qemu-system[^ ]* .*/run/incus/"
 _IMAGE = re.compile("(zombie_)?(container|virtual-machine|custom|image)_")
@@ -54,17 +54,17 @@ def main(system: System) -> None:
 
 def close_disks(system: System) -> None:
     """Kill all processes that use a volume on Ceph, and unmount and unmap the volumes."""
-    containers = [name for name in running_containers(system) if _uses_ceph(system, name)]
+    containers = containers_on_ceph(system)
     for name in containers:
         sys.stdout.write(f"{name} is stopped: it has disks on Ceph\n")
-    try_each(system.kill, _machines(system))
+    try_each(system.kill, machines_on_ceph(system))
     try_each(lambda name: kill_container(system, name), containers)
     volumes = [one for one in reversed(mounts(system)) if is_ceph_volume(one)]
     try_each(system.kill, _holders(system, volumes))
     try_each(lambda one: unmount(system, one), volumes)
     try_each(lambda device: unmap(system, device), _mapped(system))
     unplug(system)
-    try_each(_remove_group, system.path(_CGROUPS).glob("lxc.payload.*"))
+    try_each(_remove_group, system.path(CGROUPS).glob("lxc.payload.*"))
 
 
 def list_open_disks(system: System) -> list[str]:
@@ -73,22 +73,27 @@ def list_open_disks(system: System) -> list[str]:
     clients = list(system.path("/sys/class/bdi").glob("ceph-*"))
     table = mount_table.rows(mount_table.read(system, "/proc/1/mountinfo")) if clients else ()
     mounted = {row[2] for row in table if row[row.index("-") + 1] == "ceph"}
-    machines = (f"the virtual machine with the process ID {pid}" for pid in _machines(system))
+    machines = (f"the virtual machine with the process ID {pid}" for pid in machines_on_ceph(system))
     return [*_mapped(system).values(), *machines, *["CephFS"] * (len(clients) > len(mounted))]
 
 
 def running_containers(system: System) -> set[str]:
     """Return the directory names of the containers of Incus that have processes. LXC and LXD name cgroups alike."""
-    groups = system.path(_CGROUPS).glob("lxc.payload.*")
+    groups = system.path(CGROUPS).glob("lxc.payload.*")
     populated = {group.name.removeprefix("lxc.payload.") for group in groups if _is_populated(group)}
     listing = system.run("pgrep", "-af", f"^{_MONITOR}", check=False) if populated else ""
     monitors = re.findall(rf"^([0-9]+) {_MONITOR}(\S+)", listing, re.MULTILINE)
     return populated & {name for pid, name in monitors if not host_processes.is_in_container(system, pid)}
 
 
+def containers_on_ceph(system: System) -> list[str]:
+    """Return the directory names of the running containers that have a disk on Ceph."""
+    return [name for name in running_containers(system) if _uses_ceph(system, name)]
+
+
 def kill_container(system: System, name: str) -> None:
     """Kill a container, beginning with its monitor. Its cgroups are removed, or the next start would get other ones."""
-    for group in (system.path(f"{_CGROUPS}/lxc.{kind}.{name}") for kind in ("monitor", "payload")):
+    for group in (system.path(f"{CGROUPS}/lxc.{kind}.{name}") for kind in ("monitor", "payload")):
         with suppress(FileNotFoundError):
             (group / "cgroup.kill").write_text("1")
         deadline = system.monotonic() + system.stretched(10)
@@ -145,7 +150,7 @@ def try_each(action: Callable[[T], None], items: Iterable[T]) -> None:
         list(pool.map(attempt, items))
 
 
-def _read(file: Path) -> str:
+def read_if_present(file: Path) -> str:
     """Return the content of a file in /proc or /sys, or "" if its process or cgroup has disappeared."""
     try:
         return file.read_text(errors="replace")
@@ -154,11 +159,11 @@ def _read(file: Path) -> str:
 
 
 def _is_populated(group: Path) -> bool:
-    return "populated 1" in _read(group / "cgroup.events")
+    return "populated 1" in read_if_present(group / "cgroup.events")
 
 
 def _remove_group(group: Path) -> None:
-    if "populated 0" in _read(group / "cgroup.events"):
+    if "populated 0" in read_if_present(group / "cgroup.events"):
         for directory in sorted(group.glob("**/"), reverse=True):
             directory.rmdir()
 
@@ -172,16 +177,17 @@ def _uses_ceph(system: System, container: str) -> bool:
     own = re.compile(rf"/var/lib/incus/(storage-pools/[^/]+/containers|devices)/{re.escape(container)}(/|$)")
     if any(is_ceph_volume(one) and own.match(one.place) for one in mounts(system)):
         return True
-    lists = system.path(f"{_CGROUPS}/lxc.payload.{container}").rglob("cgroup.procs")
-    tables = (_read(system.path(f"/proc/{pid}/mountinfo")) for file in lists for pid in _read(file).split())
+    lists = system.path(f"{CGROUPS}/lxc.payload.{container}").rglob("cgroup.procs")
+    pids = (pid for file in lists for pid in read_if_present(file).split())
+    tables = (read_if_present(system.path(f"/proc/{pid}/mountinfo")) for pid in pids)
     return bool(re.search(r" - (\S+ /dev/rbd|ceph )", next(filter(None, tables), "")))
 
 
-def _machines(system: System) -> list[int]:
+def machines_on_ceph(system: System) -> list[int]:
     """Return the process IDs of the virtual machines whose QEMU is itself a client of Ceph."""
     pids = host_processes.matching(system, _QEMU)
     threads = {pid: system.path(f"/proc/{pid}/task").glob("*/comm") for pid in pids}
-    return [pid for pid, names in threads.items() if "msgr-worker-0\n" in map(_read, names)]
+    return [pid for pid, names in threads.items() if "msgr-worker-0\n" in map(read_if_present, names)]
 
 
 def _mapped(system: System) -> dict[str, str]:
@@ -201,11 +207,11 @@ def _holders(system: System, volumes: Iterable[Mount]) -> set[int]:
     """
     places = tuple(f"{one.place}/" for one in volumes)
     processes = system.path("/proc").glob("[0-9]*")
-    pids = {int(one.name) for one in processes if any(f"{file}/".startswith(places) for file in _open_files(one))}
+    pids = {int(one.name) for one in processes if any(f"{file}/".startswith(places) for file in open_files(one))}
     return pids - {int(system.run("systemctl", "show", "-P", "MainPID", "incus.service"))}
 
 
-def _open_files(process: Path) -> Iterator[Path]:
+def open_files(process: Path) -> Iterator[Path]:
     """Yield the directory and the files of a process. Only the links are read, because a volume may hang."""
     with suppress(OSError):  # The process has ended.
         for link in (process / "cwd", *(process / "fd").iterdir()):

@@ -55,7 +55,8 @@ class HealingRole(Role):
         lan = (f"{name}={address}" for name, address in lan_addresses(self.topology, node).items())
         command = agent.command(self.topology, "heal", node.name, bracketed(node.loopback), delay, *ports, *lan)
         template = environment(__package__).get_template("healing.service.j2")
-        unit = template.render(command=command, watchdog=resident.watchdog_settings(self.topology))
+        resume = agent.command(self.topology, "resume-after-stop", "${SERVICE_RESULT}")
+        unit = template.render(command=command, resume=resume, watchdog=resident.watchdog_settings(self.topology))
         return {resident.unit_file(UNIT): text(unit)}
 
     async def foresee(self, cluster: Cluster) -> None:

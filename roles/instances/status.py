@@ -19,7 +19,7 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.systemd import agent
 from meshctl.topology import Node, Topology
 
-from . import crashed, presence, role, stateful_stop
+from . import crashed, presence, role, single_copies, stateful_stop
 from .down_alert import with_down_alert
 from .host_needs import unmet_needs
 from .role import HostFacts
@@ -128,6 +128,7 @@ def build_condition(
         host_parts(hosts, problems, {}),
         findings=tuple(findings),
         problems=problems,
+        carries=single_copies.by_host(topology, inventory),
         lacks=partial(_shortfall_text, inventory),
         successors=partial(placement.successors, inventory),
         has_instances=any(not one.runs_an_osd for one in inventory.instances),

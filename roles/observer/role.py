@@ -56,7 +56,7 @@ class ObserverRole(Role):
             "uplink": self._uplink(node),
             "nbctl": remote_options(topology, node),
             "limits": self._limits(),
-            "lans": [name for name, one in topology.incus.networks.items() if one.type in {"lan", "macvlan"}],
+            "lan_ports": {one.network: _nic_below(node, one.parent) for one in node.attachments},
         }
 
     def _limits(self) -> dict[str, list[str]] | None:
@@ -95,6 +95,12 @@ class ObserverRole(Role):
         resident.note_missing(cluster, UNIT, {name: one.installed for name, one in seen.items()})
         faults = (one for one in issues.findings(self.topology, seen) if one.issue not in issues.BESIDE_MAINTENANCE)
         return [*(Problem(one.host, one.evidence, "", "", one.command, one.fix) for one in faults), *gaps(seen)]
+
+
+def _nic_below(node: Node, interface: str) -> str:
+    """Return the NIC or bond below an interface. A bridge has a carrier as long as any instance is connected to it."""
+    below = {node.management_device: node.management_nic, node.uplink_nic: node.uplink_plug}
+    return below.get(interface) or interface
 
 
 def gaps(seen: Mapping[str, Observation]) -> Iterator[Problem]:

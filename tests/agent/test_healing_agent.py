@@ -243,12 +243,10 @@ def test_a_host_that_flaps_stays_out_until_it_has_run_for_a_day(returned):
 
 
 @pytest.mark.parametrize(
-    ("neighbours", "locked", "done"), [(False, False, ["release"]), (True, False, []), (False, True, [])]
+    ("neighbours", "locked", "done"), [(False, False, ["silence"]), (True, False, []), (False, True, [])]
 )
-def test_only_a_host_that_is_alone_ends_its_instances(world, neighbours, locked, done):
+def test_only_a_host_that_is_alone_silences_its_instances(world, neighbours, locked, done):
     world.failing, world.neighbours, world.locked = {"sql", "ceph"}, neighbours, locked
-    world.passes(18, world.others[0])
-    assert world.done == []
     world.passes(600, world.others[0])
     assert world.done == done
 

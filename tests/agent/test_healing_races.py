@@ -47,6 +47,10 @@ def test_the_simulation_notices_a_fence_that_is_lifted_while_an_old_copy_has_its
         faults.isolate(cluster.hosts["node3"], FOR_GOOD)
         cluster.scheduler.run(100)
         cluster.blocklist.clear()
+        with pytest.raises(AssertionError, match=r"\w+ has two writers"):
+            cluster.assert_one_writer()
+        for copy in cluster.hosts["node3"].copies.values():
+            copy.running = False
         with pytest.raises(AssertionError, match=r"the old copy of \w+ on node3 can write"):
             cluster.assert_one_writer()
 

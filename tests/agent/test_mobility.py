@@ -58,6 +58,7 @@ def test_an_instance_that_is_stopped_ephemeral_or_bound_to_its_host_is_not_heale
     assert not heals(instance(**settings))
 
 
-def test_an_instance_that_shares_an_rbd_volume_is_not_healed():
+def test_instances_that_share_an_rbd_volume_are_healed_only_if_all_can_move():
     volume = Device(DISK, {"source": "data", "pool": "remote"})
-    assert (heals(instance(volume)), heals(instance(volume), instance(volume, number=2))) == (True, False)
+    assert heals(instance(volume), instance(volume, number=2))
+    assert not heals(instance(volume), instance(volume, "stop", number=2, running=False))

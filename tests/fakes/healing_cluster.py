@@ -8,6 +8,7 @@ import itertools
 import math
 from dataclasses import dataclass, field
 
+from meshctl.agent import silencing
 from meshctl.agent.instances import marks
 from tests.fakes.healing_world import World
 from tests.fakes.simulated_time import Scheduler
@@ -28,6 +29,7 @@ class Copy:
     running: bool = True
     superseded: bool = False
     """Whether a newer copy has started on another host."""
+    silenced: bool = False
 
 
 @dataclass(eq=False)
@@ -287,6 +289,20 @@ class Cluster(World):
         except OSError:
             self.database.execute("UPDATE nodes SET state = 2 WHERE id = ?", [host.number])
             raise
+
+    def set_silenced(self, host, *, silenced):
+        """Do what `silencing.silence` and `silencing.resume` do."""
+        for copy in host.copies.values():
+            copy.silenced = silenced
+        if silenced:
+            host.files[silencing.RECORD] = ""
+        else:
+            del host.files[silencing.RECORD]
+
+    def address_owners(self, name):
+        """Return the hosts on which a copy of an instance answers in the LAN."""
+        hosts = (host for host in self.hosts.values() if self.runs(host, name) and not host.copies[name].silenced)
+        return [host.name for host in hosts if not self.suffers(host, "LAN outage")]
 
     def release_disks(self, host):
         """Do what `release.main` does. The kernel closes a disk only when Ceph has answered."""

@@ -57,6 +57,11 @@ class Faults:
             if host.name in cable:
                 self.cut(cable, seconds)
 
+    def reboot_switch(self, _host, seconds):
+        """Cut all hosts off from each other and from the LAN."""
+        for host in self.cluster.hosts.values():
+            self.isolate(host, seconds)
+
     def lock(self, seconds, reservation=reserved.CLUSTER):
         self.cluster.note(f"FAULT meshctl reserves the {reservation} for {seconds:.0f} s")
         self.cluster.reserving = [reservation]
@@ -107,6 +112,7 @@ class SeededFaults(Faults):
             self.power_off,
             self.isolate,
             self.reset_card,
+            self.reboot_switch,
             self._power_off_all,
             lambda host, _: self.kill_agent(host, choose(SERVICES)),
             lambda _, seconds: self.cut(choose(cluster.cables()), seconds),

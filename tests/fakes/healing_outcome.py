@@ -54,6 +54,8 @@ def _host_problem(cluster, host):
     """Return what is wrong with a host that has power. Only a host without power may still be fenced."""
     if cluster.fenced(host):
         return f"{host.name} is still fenced"
+    if silenced := [name for name, copy in host.copies.items() if copy.silenced]:
+        return f"{silenced} are still silenced on {host.name}"
     state, reason = host.process.agent.report
     if state != ("flapping" if _flaps(cluster, host) else "watching"):
         return f"the agent of {host.name} is {state} ({host.process.failure or reason})"

@@ -163,9 +163,13 @@ class Process(SimulatedSystem):
         return self._cluster.wait(operation, seconds)
 
     def run_program(self, program, seconds):
-        assert program == "release"
-        release = partial(self._cluster.release_disks, self._host)
-        self._call("host", release, change="close the disks", takes=2, timeout=seconds)
+        cluster, host = self._cluster, self._host
+        action, change, takes = {
+            "release": (partial(cluster.release_disks, host), "close the disks", 2),
+            "silence": (partial(cluster.set_silenced, host, silenced=True), "silence the instances", 0.5),
+            "resume": (partial(cluster.set_silenced, host, silenced=False), "end the silence", 0.5),
+        }[program]
+        self._call("host", action, change=change, takes=takes, timeout=seconds)
         return ""
 
     def run(self, *argv, seconds=60):

@@ -25,6 +25,8 @@ CREATE TABLE networks_forwards (id, network_id, listen_address, ports);
 CREATE TABLE networks_forwards_config (network_forward_id, key);
 CREATE TABLE networks_load_balancers (network_id, listen_address, ports);
 CREATE TABLE networks_acls (id, project_id, name);
+CREATE TABLE images (id, fingerprint);
+CREATE TABLE images_nodes (image_id, node_id);
 CREATE TABLE cluster_groups (id, name);
 CREATE TABLE nodes_cluster_groups (node_id, group_id);
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from meshctl.agent import database
 from meshctl.agent.instances import capacity, expected, moving
 from meshctl.agent.instances.capacity import Capacity, Reservation
+from meshctl.agent.observer.connections import cut_off_networks
 from meshctl.agent.system import System
 
 _STEP = 64 * capacity.MIB
@@ -63,7 +64,7 @@ def publish(system: System, name: str, reservation: Reservation, *, ready: bool 
     """Write the capacity of the member `name` to the Incus database if it has changed, and return it."""
     drivers = system.incus("GET", "/1.0", seconds=60)["environment"]["driver"]
     now = replace(measure_capacity(system, reservation, runs_vms="qemu" in drivers), ready=ready)
-    now = with_tenants(system, name, now)
+    now = with_tenants(system, name, replace(now, cut_off=cut_off_networks(system)))
     stored, started = system.sql(database.member_keys(capacity.KEY), database.OBSOLETE_FAILURES)
     if not any((member, value) == (name, str(now)) for member, value, _ in stored):
         system.sql(database.set_member_key(name, capacity.KEY, str(now)))

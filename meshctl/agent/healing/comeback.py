@@ -91,7 +91,7 @@ class Comeback:
             self._resume(member)
         if waiting := self._start_waiting(member.name, record):
             return Report(HealingState.RETURNING, f"waiting to start {', '.join(map(str, waiting))}")
-        self._take_back_machines(member.name)
+        self.take_back_machines(member.name)
         self._close_record(member.name, record)
         _log.warning("%s is restored; instances that cannot move live stay where they are", member.name)
         return Report(HealingState.WATCHING)
@@ -159,7 +159,7 @@ class Comeback:
         )
         return [one for one in own if one.config.get(marks.START) == marks.PENDING]
 
-    def _take_back_machines(self, name: str) -> None:
+    def take_back_machines(self, name: str) -> None:
         """Live-migrate this host's virtual machines back to it.
 
         Instances that cannot migrate live stay where they are, because moving them would cause a second outage.

@@ -1,28 +1,26 @@
 """The main loop of the healing agent. While all members are in service, each check is one query to Incus."""
 
 import logging
+import threading
 from collections.abc import Mapping, Sequence
 
-from meshctl.agent import fencing, verdict
+from meshctl.agent import fencing, silencing, verdict
 from meshctl.agent.system import System
 
 from . import facts, states
 from .comeback import Comeback
+from .cut_off import CutOffInstances
 from .facts import Member, Storage
+from .isolation import Isolation
 from .lease import Lease
 from .ovn_filter import OvnFilter
 from .states import LOCKED, HealingState, Report
-from .takeover import BUSY, Takeover
+from .takeover import Takeover
 from .watch import Watch
 
 EVERY = 3
 GLANCE = 0.25
 """The interval in seconds at which the agent looks for news between two checks."""
-ALONE = 20
-"""The number of seconds without contact to any other host after which this host stops its instances on Ceph.
-
-The actual delay is longer, because the agent's queries must first time out.
-"""
 
 _log = logging.getLogger(__name__)
 
@@ -37,11 +35,12 @@ class Agent:
     def __init__(
         self, system: System, name: str, address: str, delay: float, *ovn: str, lan: Mapping[str, str] | None = None
     ) -> None:
-        self._lan, self._patience = lan or {}, BUSY * max(verdict.SILENCE, delay)
+        lan = lan or {}
         self._name, self._address, self._system, self._watch = name, address, system, Watch(system)
         self._lease, self._comeback = Lease(system, self._watch, name), Comeback(system, self._watch, address)
-        self._takeover = Takeover(system, self._watch, self._lease, delay, self._lan)
-        self._ovn_filter, self._alone = OvnFilter(system, ovn), max(ALONE, delay)
+        self._takeover = Takeover(system, self._watch, self._lease, delay, lan)
+        self._isolation = Isolation(system, self._watch, address, delay, lan.values())
+        self._ovn_filter = OvnFilter(system, ovn)
         self._peers: list[str] = []
         self._verdict = ""
         self.report = Report(HealingState.STARTING)
@@ -57,29 +56,26 @@ class Agent:
         """
         self._watch.next_check()
         self._verdict, started = verdict.latest(self._system), self._takeover.restarts.collect_started()
+        if self._isolation.has_silenced:
+            facts.storage(self._system)  # While this fails, waiting for Incus would only delay the end of the silence.
         members = self._members()
+        if not members:
+            self._silence_if_alone()
         serving = [one.name for one in members.values() if one.serves]
         absent = [one for one in members.values() if not one.serves and not self._system.host_reserved(one.name)]
         if all(one.online for one in absent) and (members or self._system.operated()):
             self._avoid([])
-        if self._name in serving and self.report.state is HealingState.WATCHING and not absent:
+        is_settled = self.report.state is HealingState.WATCHING and not silencing.is_active(self._system)
+        if self._name in serving and is_settled and not absent:
             self._takeover.release_lease()
             return False
-        storage = self._storage(members)
+        storage = facts.storage(self._system)
         self._update_own_host(members.get(self._name), storage)
         if members:
             self._avoid([one.address for one in absent if self._down(one, storage)])
         if self._name not in serving or self._watch.stale():
             return False
         return self._takeover.step(absent, serving, storage, started)
-
-    def _storage(self, members: Mapping[str, Member]) -> Storage:
-        try:
-            return facts.storage(self._system)
-        except OSError:
-            if not members:
-                self._without_quorum()
-            raise
 
     def _down(self, member: Member, storage: Storage) -> bool:
         """Return whether a member appears to be down. This test succeeds a few seconds before a takeover can begin."""
@@ -108,30 +104,22 @@ class Agent:
         self._takeover.met |= {one.name for one in members.values() if one.online}
         return members
 
-    def _without_quorum(self) -> None:
-        """Stop this host's instances on Ceph if the host has been isolated for long enough.
-
-        In a two-host cluster the instances keep running. The other host has no quorum either, so it cannot start a
-        second copy of them. A host that reaches another in the LAN waits as long as the others wait for it.
-        """
-        if not self._peers[1:] or self._system.operated() or any(map(self._system.reaches, self._peers)):
+    def _silence_if_alone(self) -> None:
+        if self._isolation.has_silenced or not self._isolation.may_be_taken_over(self._peers):
             return
-        is_due, is_overdue = self._watch.lasted("alone", self._alone), self._watch.lasted("alone", self._patience)
-        if not is_due or self.report.state is HealingState.ALONE:
-            return
-        if is_overdue or not self._system.reaches_any(*self._lan.values()):
-            self.report = Report(
-                HealingState.ALONE, "the host cannot reach any other host, and has stopped its instances on Ceph"
-            )
-            self._comeback.release()
+        self._takeover.met.clear()  # The ports of a switch that has rebooted do not all return at the same time.
+        self.report = Report(HealingState.ALONE, "the host reaches no other host, and silences its instances on Ceph")
+        self._isolation.silence()
 
     def _update_own_host(self, member: Member | None, storage: Storage) -> None:
         out = storage.record(self._name).out
         if not (member and member.online):
             self._system.ceph({**fencing.record("set", f"{self._name}/alive"), "val": str(self._system.date())})
+        self._isolation.resume_if_safe(self._name, member, storage)
         if out and storage.fenced(self._address):
             self.report = Report(HealingState.FENCED, "other hosts have taken over this host's instances")
             self._comeback.unfence(self._name)
+            self._isolation.end_silence()
             self.report = Report(HealingState.RETURNING, "Incus is starting")
         elif self._comeback.releasing:
             if not self._system.operated():  # `recover` may be changing Incus
@@ -152,6 +140,8 @@ def main(system: System, name: str, address: str, delay: str, *arguments: str) -
     ovn = [one for one in arguments if "=" not in one]
     lan = dict(one.split("=") for one in arguments if "=" in one)
     agent, last = Agent(system, name, address, float(delay), *ovn, lan=lan), ""
+    cut_off = CutOffInstances(system, name, Comeback(system, Watch(system), address).take_back_machines)
+    threading.Thread(target=cut_off.watch, daemon=True).start()
     while True:
         try:
             busy, failure = agent.check_cluster(), ""

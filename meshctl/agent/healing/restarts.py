@@ -1,7 +1,7 @@
 """Place the instances of lost hosts, and move and start them concurrently. The hosts must be fenced first."""
 
 import logging
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from meshctl.agent import database, fencing, rescue
@@ -55,22 +55,37 @@ class Restarts:
             if one.instance.id not in starting and now >= self._not_before.get(one.instance.id, 0)
         }
         sources = {one.instance.id: one.source.name for one in orphans}
+        located = {one.id: replace(one) for one in found.instances}
         for one in found.instances:
             one.member = starting.get(one.id, one.member)
             if sources.get(one.id, one.member) != one.member:
                 one.observation = None  # The instance has moved, and needs its memory although it has no processes yet.
-        self.starts.begin_due(self._placed(due, found), lambda one: self._restart(due[one.id], one, found, read_at))
+
+        def restart(placed: Instance) -> None:
+            companions = [located[other.id] for other in found.with_companions(placed)[1:]]
+            self._restart(due[placed.id], placed, companions, found, read_at)
+
+        self.starts.begin_due(self._placed(due, found), restart)
 
     def _placed(self, due: Mapping[int, Orphan], found: Inventory) -> Iterator[Instance]:
-        """Assign each instance to the best host with enough memory, and yield those that have a host."""
+        """Assign each instance to the best host with enough memory, and yield those that have a host.
+
+        Instances that share volumes take turns, because the first one moves them all.
+        """
+        busy = set(self.starts.hosts)
         for one in placement.in_order([one for one in found.instances if one.id in due]):
+            if any(other.id in busy for other in found.with_companions(one)):
+                continue
             if one.member == due[one.id].source.name:
                 if reason := placement.not_healed_because(one, found):
                     if self._unplaced.get(one.id) != reason:
                         _log_failure(due[one.id], reason)
                     self._unplaced[one.id] = reason
                     continue
-                one.member = self._planned[one.id] = self._host_for(one, found)
+                self._planned[one.id] = self._host_for(one, found)
+                for other in placement.left_behind(one, found):
+                    other.member = self._planned[one.id]
+            busy.add(one.id)
             self._unplaced.pop(one.id, None)
             yield one
 
@@ -83,11 +98,16 @@ class Restarts:
         def rank(name: str) -> tuple[bool, bool, bool]:
             return self._system.host_reserved(name), not found.members[name].ready, name != self._planned.get(one.id)
 
-        return min((name for name in placement.candidates(one, found) if placement.fits(one, found, name)), key=rank)
+        return min(placement.healing_hosts(one, found), key=rank)
 
-    def _restart(self, orphan: Orphan, placed: Instance, found: Inventory, read_at: float) -> None:
+    def _restart(
+        self, orphan: Orphan, placed: Instance, companions: Sequence[Instance], found: Inventory, read_at: float
+    ) -> None:
+        """Move and start an instance. Incus starts it only after its `companions`, which share its volumes, moved."""
         try:
             if placed.member != orphan.instance.member:
+                for other in (other for other in companions if other.member == orphan.source.name):
+                    self._move(Orphan(other, orphan.source), placed.member, found, read_at)
                 self._move(orphan, placed.member, found, read_at)
             self._require_lease()
             moving.start_or_mark(self._system, placed)

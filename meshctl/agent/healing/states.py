@@ -26,7 +26,7 @@ class HealingState(str, Enum):  # noqa: UP042  (Python 3.10 has no StrEnum)
     WATCHING = "watching"
     """Healing has not taken the host out of service."""
     ALONE = "alone"
-    """The host reaches no other host, and has killed its instances on Ceph."""
+    """The host reaches no other host, and has silenced its instances on Ceph."""
     FENCED = "fenced"
     """Ceph blocks the host until it has closed its disks."""
     RETURNING = "returning"

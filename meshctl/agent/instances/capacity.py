@@ -26,6 +26,9 @@ MOST_HOTPLUG_CPUS = 64
 THREADS = "sys/devices/system/cpu/cpu[0-9]*/topology"
 """The pattern, relative to the root directory, that matches once for each CPU thread that Incus counts."""
 
+ALL_OVN_NETWORKS = "*ovn"
+"""The name that stands for every OVN network in `Capacity.cut_off`."""
+
 _USED, _RUNS = "used:", "runs:"
 _SIZE = re.compile(r"([0-9]+) ?(?:([kKMGTPE])(i?)B|B|bytes|)")
 
@@ -56,12 +59,15 @@ class Capacity:
     """A checksum of the CPU's family, model and name, which no update changes."""
     flags: frozenset[str] = frozenset()
     """The CPU's flags. An update of the kernel or the microcode can add or remove some."""
+    cut_off: frozenset[str] = frozenset()
+    """The networks that instances cannot reach on this host."""
 
     def __str__(self) -> str:
         own = {"total": self.total, "reserved": self.reserved, "vms": int(self.runs_vms), "vendor": self.vendor}
         own |= {} if self.ready else {"ready": 0}
         own |= {"model": self.model} if self.model else {}
         own |= {"processor": self.processor, "flags": ",".join(sorted(self.flags))} if self.processor else {}
+        own |= {"cut": ",".join(sorted(self.cut_off))} if self.cut_off else {}
         own |= {"checked": self.tenants_checked} if self.tenants_checked else {}
         own |= {f"{_RUNS}{name}": 1 for name in sorted(self.tenants_running)}
         used = {f"{_USED}{name}": size for name, size in sorted(self.used.items())}
@@ -92,6 +98,7 @@ def published(text: str) -> Capacity | None:
             tenants_checked=int(pairs.get("checked", 0)),
             processor=pairs.get("processor", ""),
             flags=frozenset(pairs.get("flags", "").replace(",", " ").split()),
+            cut_off=frozenset(pairs.get("cut", "").replace(",", " ").split()),
         )
     except (KeyError, ValueError):
         return None

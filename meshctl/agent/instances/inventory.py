@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from . import capacity, keys, marks
-from .capacity import GIB, MIB, Capacity
+from .capacity import ALL_OVN_NETWORKS, GIB, MIB, Capacity
 
 VM_MEMORY = GIB
 """The memory that Incus gives a virtual machine without `limits.memory`."""
@@ -187,10 +187,12 @@ class Inventory:
     """The project and the name of each OVN network."""
     multiple_hosts: Collection[tuple[str, str]] = ()
     """The project and the name of each volume that several hosts may attach, because it has no file system."""
+    single_images: Collection[tuple[str, str]] = ()
+    """The member and the short fingerprint of each image whose file no other member has."""
 
     @cached_property
-    def shared_volumes(self) -> dict[int, str]:
-        """By instance ID, an RBD volume that another instance has too. Incus keeps its users on one host."""
+    def _volume_users(self) -> dict[tuple[str, str, str], set[int]]:
+        """The IDs of the instances that share each RBD volume. Incus keeps them on one host."""
         users: dict[tuple[str, str, str], set[int]] = defaultdict(set)
         for one in self.instances:
             for disk in (device.settings for device in one.devices.values()):
@@ -198,7 +200,23 @@ class Inventory:
                 is_free = any((project, name) in self.multiple_hosts for project in (one.project, "default"))
                 if name and self.drivers.get(pool) == "ceph" and not is_free:
                     users[one.project, pool, name].add(one.id)
-        return {number: name for (*_, name), numbers in users.items() if len(numbers) > 1 for number in numbers}
+        return {volume: numbers for volume, numbers in users.items() if len(numbers) > 1}
+
+    @cached_property
+    def shared_volumes(self) -> dict[int, str]:
+        """By instance ID, an RBD volume that another instance has too."""
+        return {number: name for (*_, name), numbers in self._volume_users.items() for number in numbers}
+
+    def with_companions(self, one: Instance) -> list[Instance]:
+        """Return an instance, followed by all that shared volumes keep on its host, directly or through others."""
+        if one.id not in self.shared_volumes:
+            return [one]
+        group: set[int] = set()
+        grown = {one.id}
+        while grown != group:
+            group = grown
+            grown = group.union(*(users for users in self._volume_users.values() if users & group))
+        return [one, *(other for other in self.instances if other.id in group and other.id != one.id)]
 
     def on(self, member: str) -> list[Instance]:
         """Return the instances that are located on a member."""
@@ -212,6 +230,17 @@ class Inventory:
         """Return the project and the name of the OVN network to which a device connects the instance, if any."""
         visible = ((project, device.settings.get("network", "")) for project in (one.project, "default"))
         return next((each for each in visible if device.kind == NIC and each in self.ovn_networks), None)
+
+    def uses_network(self, one: Instance, names: Collection[str]) -> bool:
+        """Return whether an instance has a NIC in one of the networks, which are named as in `Capacity.cut_off`."""
+        nics = (device for device in one.devices.values() if device.kind == NIC)
+        used = (ALL_OVN_NETWORKS if self.ovn_network(one, nic) else nic.settings.get("network") for nic in nics)
+        return any(name in names for name in used)
+
+    def is_cut_off(self, one: Instance, member: str) -> bool:
+        """Return whether a member has published that it lacks one of an instance's networks."""
+        published = self.members[member].capacity
+        return published is not None and self.uses_network(one, published.cut_off)
 
     def neighbours_to_avoid(self, one: Instance, member: str) -> list[Instance]:
         """Return a member's instances that should not share a host with the given instance (`incus.keep_apart`)."""
@@ -244,6 +273,7 @@ def inventory(results: Sequence[Sequence[Any]]) -> Inventory:
         next((json.loads(value) for kind, _, value in settings if kind == "config"), ()),
         {(project, name) for kind, project, name in settings if kind == "ovn"},
         {(project, name) for kind, project, name in settings if kind == "volume"},
+        {(member, fingerprint) for kind, member, fingerprint in settings if kind == "image"},
     )
 
 

@@ -21,12 +21,16 @@ def mode(one: Instance) -> str:
 
 def bound_because(one: Instance, found: Inventory) -> str:
     """Return why an instance cannot leave its host under the evacuation rules of Incus, or "" if it can."""
+    if (shared := found.shared_volumes.get(one.id)) and mode(one) not in STOP_MODES:
+        return f"it shares the RBD volume {shared} with another instance"
+    return _own_obstacle(one, found)
+
+
+def _own_obstacle(one: Instance, found: Inventory) -> str:
     if mode(one) in STOP_MODES:
         return f"it has cluster.evacuate={mode(one)}"
     if one.ephemeral:
         return "it is ephemeral, so Incus deletes it when it stops"
-    if shared := found.shared_volumes.get(one.id):
-        return f"it shares the RBD volume {shared} with another instance"
     bound = [name for name, device in one.devices.items() if not _portable(device, found)]
     return f"its device {bound[0]} belongs to this host" if bound and mode(one) == "auto" else ""
 
@@ -72,7 +76,18 @@ def is_on_ceph(one: Instance, found: Inventory) -> bool:
 
 def heals(one: Instance, found: Inventory) -> bool:
     """Return whether automatic failover (healing) would restart the instance on another host."""
-    return one.running and is_on_ceph(one, found) and not (bound_because(one, found) or second_writer(one))
+    return one.running and not waits_for_host_because(one, found)
+
+
+def waits_for_host_because(one: Instance, found: Inventory) -> str:
+    """Return why healing would leave an instance on its lost host, or "". Those that share volumes move together."""
+    for other in found.with_companions(one):
+        obstacle = _own_obstacle(other, found) or second_writer(other)
+        if not is_on_ceph(other, found):
+            obstacle = "it has a disk on a local pool"
+        if obstacle:
+            return obstacle if other is one else f"it shares an RBD volume with {other}, which cannot move"
+    return ""
 
 
 def restarts_because(one: Instance, found: Inventory) -> str:

@@ -25,14 +25,15 @@ def free_memory(found: Inventory, member: str) -> int:
 def candidates(one: Instance, found: Inventory) -> list[str]:
     """Return the other members that may run the instance, best first, even if they lack the memory.
 
-    Members that satisfy `incus.keep_apart` come first, then the instance's original member, then those from which a
-    virtual machine could return live, and then the members with the most free memory.
+    Members that have the instance's networks come first, then those that satisfy `incus.keep_apart`, then its original
+    member, then those from which a virtual machine could return live, and then those with the most free memory.
     """
     members = [other for other in found.members.values() if other.name != one.member and _may_run(one, other, found)]
 
-    def rank(name: str) -> tuple[int, bool, bool, int]:
+    def rank(name: str) -> tuple[bool, int, bool, bool, int]:
         other_cpu = bool(processors.migration_obstacle(one, found, name))
-        return len(found.neighbours_to_avoid(one, name)), name != one.origin, other_cpu, -free_memory(found, name)
+        neighbours = len(found.neighbours_to_avoid(one, name))
+        return found.is_cut_off(one, name), neighbours, name != one.origin, other_cpu, -free_memory(found, name)
 
     return sorted((member.name for member in members), key=rank)
 
@@ -49,6 +50,33 @@ def _may_run(one: Instance, member: Member, found: Inventory) -> bool:
 def fits(one: Instance, found: Inventory, member: str) -> bool:
     """Return whether a member has enough memory for the instance. An instance that stays stopped always fits."""
     return not one.should_run or one.memory <= free_memory(found, member)
+
+
+def healing_candidates(one: Instance, found: Inventory) -> list[str]:
+    """Return the members that may run an instance and those that share its volumes, best first.
+
+    If one of them has already moved, the others must follow it.
+    """
+    names = candidates(one, found)
+    for other in found.with_companions(one)[1:]:
+        allowed = candidates(other, found) if other.member == one.member else [other.member]
+        names = [name for name in names if name in allowed]
+    return names
+
+
+def left_behind(one: Instance, found: Inventory) -> list[Instance]:
+    """Return an instance, and those that share its volumes and are still on its member."""
+    return [other for other in found.with_companions(one) if other.member == one.member]
+
+
+def _group_memory(one: Instance, found: Inventory) -> int:
+    return sum(other.memory for other in left_behind(one, found) if other.should_run)
+
+
+def healing_hosts(one: Instance, found: Inventory) -> list[str]:
+    """Return the `healing_candidates` that have enough memory. Instances that stay stopped always fit."""
+    needed = _group_memory(one, found)
+    return [name for name in healing_candidates(one, found) if not needed or needed <= free_memory(found, name)]
 
 
 def by_priority(instances: Collection[Instance]) -> list[Instance]:
@@ -100,7 +128,7 @@ def shortfall(found: Inventory, lost: Collection[str]) -> Shortfall:
         after.members[name].online = False
     running = (one for name in leaving for one in after.on(name) if one.takes_memory)
     healed = in_order([one for one in running if mobility.heals(one, after)])
-    left = [one for one in healed if not _place(one, after) and candidates(one, after)]
+    left = [one for one in healed if one.member in leaving and not _place(one, after) and candidates(one, after)]
     return Shortfall(sum(overcommit(one, after, candidates(one, after)) for one in left), tuple(map(str, left)))
 
 
@@ -111,9 +139,10 @@ def successors(found: Inventory, lost: Collection[str]) -> set[str]:
 
 
 def _place(one: Instance, found: Inventory) -> bool:
-    target = next((name for name in candidates(one, found) if fits(one, found, name)), "")
-    one.member = target or one.member
-    return bool(target)
+    hosts = healing_hosts(one, found)
+    for other in left_behind(one, found) if hosts else ():
+        other.member = hosts[0]
+    return bool(hosts)
 
 
 def overcommit(one: Instance, found: Inventory, members: Collection[str]) -> int:
@@ -129,14 +158,14 @@ def overcommit(one: Instance, found: Inventory, members: Collection[str]) -> int
 
 def not_healed_because(one: Instance, found: Inventory) -> str:
     """Return why an instance of a failed host cannot start elsewhere now, or "" if no reason is known."""
-    if one.backup:
+    if any(other.backup for other in left_behind(one, found)):
         return "Incus cannot move an instance that has a backup record"
-    members = candidates(one, found)
+    members = healing_candidates(one, found)
     if not members:
         return "no other online host is eligible to run it"
-    if not any(fits(one, found, name) for name in members):
-        most = max(0, *(free_memory(found, name) for name in members))
-        return f"it needs {format_size(one.memory)} of memory, and no host has more than {format_size(most)} free"
+    if not healing_hosts(one, found):
+        needed, most = _group_memory(one, found), max(0, *(free_memory(found, name) for name in members))
+        return f"it needs {format_size(needed)} of memory, and no host has more than {format_size(most)} free"
     return ""
 
 

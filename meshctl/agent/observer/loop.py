@@ -11,7 +11,7 @@ from typing import Any
 
 from meshctl.agent.system import System
 
-from . import daemons, files, guest_disks, guests, networks, packet_filter, probation, router_filter
+from . import connections, daemons, files, guest_disks, guests, networks, packet_filter, probation, router_filter
 from .osds import OsdProbe
 from .peers import Peers
 from .record import Fault, ObserverRecord, Reading
@@ -120,7 +120,8 @@ def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Prob
     if settings["pool"]:
         probes["writes"] = Probe(WriteProbe(system, name, settings["pool"]).read, 2)
         probes["the networks"] = Probe(partial(networks.read, system, settings), 30, lasting=5)
-        probes["the instances"] = Probe(partial(guests.read, system, name, settings["lans"]), 30, lasting=15)
+        probes["the instances"] = Probe(partial(guests.read, system, name, settings["lan_ports"]), 30, lasting=15)
+        probes["the instances' networks"] = Probe(partial(connections.read, system, settings), connections.EVERY)
         probes["the instances' disks"] = Probe(
             guest_disks.GuestDiskProbe(system).read, guest_disks.EVERY, optional=True
         )

@@ -65,6 +65,7 @@ _LIFECYCLE = ", ".join(
     for key in ("action", "project", "name", "location", "user", "protocol", "timestamp")
 )
 _HEALING, _FAILOVER, _OBSERVER = "meshctl-healing", "meshctl-ceph-failover", "meshctl-observer"
+_GATEWAY = "meshctl-gateway-watch"
 
 # fmt: off
 _LINKS = (
@@ -83,9 +84,15 @@ _LINKS = (
     Rule("frr", _BGP + "Down (?P<reason>.*)", "bgp-down", "{host} lost its BGP session with {peer} ({reason})",
          "bgp:{host}:{peer}", "links:{host} uplink:{host} incus:{host} run"),
     Rule("frr", _BGP + "Up", "recovery", "{host} restored its BGP session with {peer}", "bgp:{host}:{peer}"),
-    Rule("meshctl-gateway-watch", "^the uplink has no carrier", "nic-down", "The uplink of {host} lost its carrier",
+    Rule(_GATEWAY, "^the uplink has no carrier", "nic-down", "The uplink of {host} lost its carrier",
          "uplink:{host}", "links:{host} incus:{host} run", "uplink:{host}"),
-    Rule("meshctl-gateway-watch", "^the uplink is back", "recovery", "The uplink of {host} came back", "uplink:{host}"),
+    Rule(_GATEWAY, "^the uplink is back", "recovery", "The uplink of {host} came back", "uplink:{host}"),
+    Rule(_GATEWAY, r"^(?P<host>\S+) does not answer, and is no gateway", "detail",
+         "meshctl took the gateways of the OVN networks away from {host}", "gateway:{host}", "host:{host}"),
+    Rule(_GATEWAY, "^this host can be the gateway again", "recovery", "{host} could be a gateway again",
+         "gateway:{host}"),
+    Rule(_GATEWAY, r"^the load balancer (?P<listen>\S+) sends new connections to (?P<backends>.*)", "detail",
+         "The load balancer {listen} sent new connections to {backends}", depends="host:{host} *ovn run"),
 )
 
 _SYSTEM = (
@@ -168,6 +175,20 @@ _INSTANCES = (
          "instance-failed", "Instance {instances} failed to start on another host: {error}", depends="host:{host}"),
     Rule(_HEALING, "^alone the host cannot reach", "detail",
          "{host} stopped its instances on Ceph, because it reached no other host", depends="host:{host}"),
+    Rule(_HEALING, "^this host reaches no other host", "observed-effect",
+         "{host} cut its instances on Ceph off from the network, because it reached no other host", "silence:{host}",
+         "host:{host} links:{host}"),
+    Rule(_HEALING, "^this host reaches Ceph again", "recovery", "The instances of {host} continued", "silence:{host}"),
+    Rule(_HEALING, "^this host has closed all its disks", "recovery",
+         "{host} killed what remained of its instances on Ceph, and lifted its fence", "silence:{host}",
+         "host:{host}"),
+    Rule(_HEALING, r"^instance (?P<instances>\S+) is cut off from its network, and moves to (?P<target>\S+)",
+         "observed-effect", "Instance {instances} was cut off on {host}, so meshctl moved it to {target}",
+         "cut-off:{instances}", "uplink:{host} links:{host} host:{host} *ovn"),
+    Rule(_HEALING, r"^instance (?P<instances>\S+) has its network again on (?P<target>\S+)", "recovery",
+         "Instance {instances} had its network again on {target}", "cut-off:{instances}"),
+    Rule(_HEALING, r"^instance (?P<instances>\S+) (?P<outcome>failed to move .*)", "instance-failed",
+         "Instance {instances} {outcome}", depends="uplink:{host} host:{host} *ovn"),
     Rule(_HEALING, "^flapping (?P<reason>.*)", "detail", "{host} stayed out of service, because {reason}",
          depends="host:{host}"),
     Rule(_HEALING, r"^(?P<host>\S+) is restored", "recovery", "{host} returned to service", "fence:{host}"),
