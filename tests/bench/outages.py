@@ -1,6 +1,6 @@
-"""Take a web service on three PCs through faults and maintenance, and report what a client in the LAN sees.
+"""Take a web service through faults and maintenance, and report what a client in the LAN sees.
 
-python -m tests.bench.outages [ROUNDS]
+python -m tests.bench.outages [ROUNDS [LAYOUT]]
 """
 
 import sys
@@ -10,9 +10,20 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.guests import until
-from tests.lab.network.web_service import arrange_around_gateway, client_of, running_service, wait_for_service
+from tests.lab.guests import instances, until
+from tests.lab.network import faults
+from tests.lab.network.web_service import (
+    LAYOUTS,
+    arrange_around_gateway,
+    client_of,
+    guest_processes,
+    lost_commits,
+    running_service,
+    wait_for_service,
+)
 from tests.lab.steps import NODES, hardware
+
+SWITCH_REBOOT, WRITES_RESUME = 600, 10
 
 
 def power_on(lab, host):
@@ -22,7 +33,18 @@ def power_on(lab, host):
     lab.ssh(host, f"ceph config-key rm meshctl/healing/{host}")  # The third loss would count as flapping.
 
 
-def events(lab, host):
+def pull_lan_cable(lab):
+    with faults.lan_cable_pulled(lab, instances(lab)["intranet"][0]):
+        time.sleep(5)
+
+
+def break_switch_daemon(lab, client):
+    with faults.switch_daemon_broken(lab, instances(lab)["single"][0]):
+        time.sleep(10)
+        wait_for_service(client)
+
+
+def events(lab, client, host):
     """Return the name, the action and the budget of each event. A budget has the seconds for each service."""
 
     def run(*words):
@@ -34,24 +56,48 @@ def events(lab, host):
         ("reboot", run("reboot", *NODES), {"balancer": 0, "name": 0}),
         ("power loss", partial(hardware, lab, "power-off", host), {"balancer": 10, "forward": 10}),
         ("return", partial(power_on, lab, host), {"balancer": 1, "forward": 1, "name": 1}),
+        ("Open vSwitch", partial(break_switch_daemon, lab, client), {"forward": 180}),
+        ("LAN cable", partial(pull_lan_cable, lab), {"LAN guest": 180}),
     ]
+
+
+def measure_event(client, event, action, budget):
+    began = time.monotonic()
+    action()
+    time.sleep(5)  # The client must notice a fault before it can wait for its end.
+    wait_for_service(client)
+    for service, outage in client.outages(began).items():
+        verdict = "" if service not in budget else "; met" if outage.span <= budget[service] else "; MISSED"
+        print(f"{event}, {service}: {outage}{verdict}", flush=True)
+
+
+def measure_switch(lab, client, seconds=SWITCH_REBOOT):
+    wait_until_healthy(lab, 600)
+    before = guest_processes(lab)
+    faults.reboot_switch(lab, seconds)
+    back = time.monotonic()
+    wait_for_service(client)
+    for service in ("balancer", "LAN guest", "commit"):
+        print(f"switch, {service}: it answers {client.first_answer(service, back):.1f} s after the return")
+    wait_until_healthy(lab, 600)
+    restarted = [name for name, process in guest_processes(lab).items() if process != before[name]]
+    is_met = not restarted and client.first_answer("commit", back) <= WRITES_RESUME
+    print(f"switch: {len(restarted)} guests restarted; {'met' if is_met else 'MISSED'}", flush=True)
 
 
 def measure(lab):
     host = arrange_around_gateway(lab)
     with client_of(lab) as client:
-        for event, action, budget in events(lab, host):
-            began = time.monotonic()
-            action()
-            time.sleep(5)  # The client must notice a fault before it can wait for its end.
-            wait_for_service(client)
-            for service, outage in client.outages(began).items():
-                verdict = "" if service not in budget else "; met" if outage.span <= budget[service] else "; MISSED"
-                print(f"{event}, {service}: {outage}{verdict}", flush=True)
+        for event in events(lab, client, host):
+            measure_event(client, *event)
+        measure_switch(lab, client)
+        print(f"{len(lost_commits(lab, client))} acknowledged commits were lost", flush=True)
 
 
 if __name__ == "__main__":
-    with TemporaryDirectory() as directory:
-        for made in running_service("outages", Path(directory)):
-            for _ in range(int(sys.argv[1]) if sys.argv[1:] else 3):
-                measure(made)
+    for layout in sys.argv[2:] or LAYOUTS:
+        print(layout, flush=True)
+        with TemporaryDirectory() as directory:
+            for made in running_service("outages", Path(directory), layout):
+                for _ in range(int(sys.argv[1]) if sys.argv[1:] else 3):
+                    measure(made)

@@ -40,6 +40,28 @@ def cut(cluster):
     return _lose_and_return(cluster, cut_off)
 
 
+def switch(cluster):
+    """All hosts lose each other. The writer is silenced, and then continues without a restart."""
+    prepare_loss(cluster)
+    guest, hosts = cluster.workload.guests[WRITER], (*CONTAINERS, KERNEL)
+    ends = [cable.split(" <-> ") for cable in cluster.daemons.topology["cables"]]
+    cables = [[end.partition(":")[0] for end in pair] for pair in ends]
+    try:
+        for cable in cables:
+            cluster.hardware("cut", *cable)
+        cluster.wait_for(KERNEL, "the silence", "journalctl -b -u meshctl-healing | grep 'has cut its instances'")
+        assert cluster.workload.request(guest, "state") is None
+    finally:
+        for cable in cables:
+            cluster.hardware("heal", *cable)
+    began = time.monotonic()
+    cluster.check()
+    for host in hosts:
+        cluster.wait_for(host, f"the end of the silence on {host}", "test ! -e /run/meshctl-silenced")
+    assert cluster.location() == KERNEL
+    return f"healthy again after {time.monotonic() - began:.0f} s"
+
+
 def pause(cluster):
     """The host is paused and healed. No write of the old copy arrives, and the host returns by itself."""
     return _lose_and_return(cluster, paused)

@@ -10,7 +10,7 @@ pytestmark = [*MARKS, pytest.mark.stages, pytest.mark.time_limit(hours=3.5)]
 
 STAGES = (
     *(building.bootstrap, building.guests, restoring.backup),
-    *(fencing.cut, fencing.pause, fencing.without_healing),
+    *(fencing.switch, fencing.cut, fencing.pause, fencing.without_healing),
     *(hardware.partition_label, hardware.apparmor, hardware.clock, hardware.time_server, hardware.vlan),
     *(stalling.stall, power.shutdown, power.panic, power.hang),
     *(hardware.encrypted_osd, replacing.moved_disk, replacing.running_machine),

@@ -18,11 +18,11 @@ INTERVAL, TIMEOUT = 0.25, 2
 """A request survives one lost packet, because TCP repeats its SYN after a second."""
 
 
-def fetch_page(address):
-    """Return the text at the root of a web server, or "" if it does not answer."""
+def fetch_page(address, path="/"):
+    """Return a page of a web server, or "" if it does not answer."""
     with closing(http.client.HTTPConnection(address, timeout=TIMEOUT)) as link:
         try:
-            link.request("GET", "/")
+            link.request("GET", path)
             return link.getresponse().read().decode().strip()
         except (OSError, http.client.HTTPException):
             return ""
@@ -66,13 +66,16 @@ class LanClient:
     def __init__(self, services):
         self._services, self._results = services, defaultdict(list)
 
+    def add(self, name, service):
+        self._services = self._services | {name: service}
+
     def _ask(self, name):
         began = time.monotonic()
         answer = self._services[name]()
         self._results[name].append((began, answer))
 
     def ask_until(self, stop):
-        with ThreadPoolExecutor(max_workers=int(len(self._services) * 2 * TIMEOUT / INTERVAL)) as pool:
+        with ThreadPoolExecutor(max_workers=int((len(self._services) + 1) * 2 * TIMEOUT / INTERVAL)) as pool:
             while not stop.wait(INTERVAL):
                 for name in self._services:
                     pool.submit(self._ask, name)
@@ -81,13 +84,17 @@ class LanClient:
         """Return the different answers of a service in the last seconds."""
         return {answer for began, answer in list(self._results[name]) if began > time.monotonic() - seconds}
 
+    def first_answer(self, name, since):
+        """Return the seconds after which a service first answered a request that began at `since` or later."""
+        return min(began for began, answer in list(self._results[name]) if answer and began >= since) - since
+
     def outages(self, since):
         """Wait for the open requests, and return the outage of each service from the given time on."""
         until = time.monotonic()
         time.sleep(2 * TIMEOUT)
         return {
             name: _outage(sorted(one for one in list(results) if since <= one[0] <= until))
-            for name, results in self._results.items()
+            for name, results in list(self._results.items())
         }
 
 

@@ -3,10 +3,14 @@
 import time
 from types import SimpleNamespace
 
+from meshctl.services.apt import PIN
 from tests.lab.guests import wait_for
+from tests.life import serving
 from tests.life.checker import wait_until_none
 
-UPGRADE_BY_HAND = "apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qqy upgrade"
+UPGRADE_BY_HAND = f"""[ ! -e {PIN} ] || {{ mv {PIN} /root/pin && trap 'mv /root/pin {PIN}' EXIT; }}
+apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qqy upgrade"""
+"""An upgrade by an owner who gets around meshctl's pin."""
 WITHOUT_CHECK = SimpleNamespace(random=lambda: 1)
 """The chance with which `wait_for_return` neither runs the checker nor brings instances home."""
 
@@ -68,6 +72,7 @@ def lose_host(cluster, host, fail):
     cluster.say(f"  all guests work without {host} after {time.monotonic() - began:.0f} s")
     if lost:
         cluster.checker.check_fenced(host)
+    serving.check_withdrawn(cluster, host, lost)
     if cluster.inbox:
         wait_for(f"an alert about {host}", lambda: any(host in text for text in _alerts(cluster, began)), 300)
 

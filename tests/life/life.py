@@ -13,7 +13,7 @@ from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
 from tests.lab.conftest import ROOT, Lab
 from tests.lab.nas import Nas
-from tests.life import topologies
+from tests.life import serving, topologies
 from tests.life.cluster import Cluster, Memory
 from tests.life.workload import running_workload
 from tests.released.source import source_of
@@ -32,6 +32,8 @@ class Life:
     """Whether the cluster has a virtual machine, alerts and scheduled backups, which take the most time."""
     to_repository: bool = False
     """Whether the owner backs up to a repository instead of archives."""
+    with_balancer: bool = False
+    """Whether two guests share a load balancer, which a client in the LAN uses during each event."""
     sections: dict = field(default_factory=dict)
     """Further sections of the topology."""
     lab_options: tuple = ()
@@ -78,6 +80,8 @@ class Life:
         memory = Memory(topologies.create_topology(self.layout, self.directory) | self.sections)
         if self.all_features:
             topologies.add_slow_features(memory.topology, self.directory, topologies.own_address(self.layout))
+        if self.with_balancer:
+            serving.add_balancer(memory.topology)
         for image in ("workload.tar", "workload-vm.tar"):
             (self.directory / image).touch()  # The images are built when the lab is up, but `lab up` looks for them.
         memory.write_topology(self.lab)
@@ -130,8 +134,10 @@ class Life:
         for number, (name, event) in list(enumerate(self.events, 1))[memory.finished_events :]:
             self.say(f"event {number} of {len(self.events)}: {name}")
             began = time.monotonic()
-            event(cluster, random.Random(f"{self.seed} {number}"))  # noqa: S311  (a seed must repeat its choices)
-            cluster.check()
+            with serving.watched_from_the_lan(cluster):
+                event(cluster, random.Random(f"{self.seed} {number}"))  # noqa: S311  (a seed must repeat its choices)
+                cluster.check()
+            serving.check_serving(cluster)
             memory.finished_events = number
             self.say(f"  passed after {time.monotonic() - began:.0f} s")
         self.say(f"all {len(self.events)} events passed, with {memory.history.acknowledged()} acknowledged records")

@@ -26,5 +26,6 @@ def test_guests_and_their_data_survive_a_short_life(events):
         events,
         all_features=False,
         to_repository=True,
+        with_balancer=True,
         lab_options=("--no-backports",),  # The other tests run on Incus 7.0, and existing clusters still have 6.0.
     ).run()

@@ -54,7 +54,7 @@ systemd-run -q dnsmasq -k --no-resolv --no-hosts --cache-size=0 --bind-interface
 _ADD_REPOSITORY = "echo 'deb [trusted=yes] file:/srv/extra ./' >/etc/apt/sources.list.d/extra.list"
 
 
-def build_image(directory, *, default_route=False):
+def build_image(directory, *, default_route=False, own_address=""):
     """Write the image of a container that uses DHCP, and serves its name on two ports."""
     root = directory / "rootfs"
     for name in ("bin", "dev", "etc", "proc", "sbin", "sys", "www"):
@@ -62,7 +62,10 @@ def build_image(directory, *, default_route=False):
     shutil.copy(BUSYBOX, root / "bin")
     for applet in ("hostname", "httpd", "ip", "sh", "sleep", "udhcpc"):
         (root / "bin" / applet).symlink_to("busybox")
-    for name, script in (("init", _INIT), ("lease", _LEASE + _DEFAULT_ROUTE if default_route else _LEASE)):
+    lease = _LEASE + _DEFAULT_ROUTE if default_route else _LEASE
+    if own_address:
+        lease += f'[ "$1" != bound ] || ip address add {own_address}/32 dev eth0\n'
+    for name, script in (("init", _INIT), ("lease", lease)):
         (root / "sbin" / name).write_text(script)
         (root / "sbin" / name).chmod(0o755)
     (directory / "metadata.yaml").write_text(f"architecture: {platform.machine()}\ncreation_date: 1\n")
