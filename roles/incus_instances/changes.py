@@ -16,7 +16,7 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.secret_keys import private
 from meshctl.topology.instances import Entry
 
-from . import growth, iso
+from . import growth, iso, shared_volumes
 from .definition import PROFILES, WINDOWS_SIZES, Settings, iso_volume, volumes, wanted_settings
 from .differences import Difference, describe, differences
 from .generated_disks import MAY_SEED, missing_disks
@@ -38,7 +38,8 @@ async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     wanted = (WINDOWS_SIZES if section.windows else {}) | wanted
     body = edited({"config": {}, "devices": {}, "profiles": ["default"]}, wanted | records, entry, survey)
     options = [f"--profile={name}" for name in body.pop("profiles")] or ["--no-profiles"]
-    options += [*(["--vm"] if section.is_vm else []), *([f"--target={section.host}"] if section.host else [])]
+    target = await shared_volumes.required_host(host, cluster.topology, entry) or section.host
+    options += [*(["--vm"] if section.is_vm else []), *([f"--target={target}"] if target else [])]
     argv = [*entry.command("create", "-q", section.image or "--empty"), *options]
     stdin = json.dumps(body, ensure_ascii=False)
     advice = "Check the entry, and that the hosts can get its image. To continue without it, use --skip-instances."

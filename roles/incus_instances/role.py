@@ -11,7 +11,7 @@ from meshctl.services.incus import unanswered, virtualization
 from meshctl.topology import Node, Topology
 from meshctl.topology.instances import Entry, entries
 
-from . import changes, checks, growth, hardware, health_checks
+from . import changes, checks, growth, hardware, health_checks, shared_volumes
 from .differences import kept_tpms
 from .refusals import refuse
 from .renaming import unanswered_former_entry
@@ -72,7 +72,7 @@ class IncusInstancesRole(Role):
         refuse(cluster, self._entries, survey)
         await _report_removed(host, cluster)  # After the refusals, so that it never offers to delete a renamed entry.
         errors = []
-        for entry in self._entries:
+        for entry in shared_volumes.in_creation_order(self.topology, self._entries, survey.instances):
             cluster.progress(str(entry))
             try:
                 await _converge(host, cluster, entry, survey)

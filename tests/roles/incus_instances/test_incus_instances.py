@@ -41,6 +41,16 @@ async def test_a_failed_instance_does_not_hold_up_the_others():
     assert [line for line in host.ran if "start" in line] == ["incus start -q b", "incus start -q c"]
 
 
+async def test_an_instance_that_attaches_the_volume_of_another_follows_it_to_its_host():
+    host = Incus().on("incus query */instances/owner?*", json.dumps({"location": "node2"}))
+    await host.apply(
+        "reader: {image: a, devices: {srv: {type: disk, pool: remote, source: owner_data, path: /srv}}}, "
+        "owner: {image: a, disks: {data: {size: 1GiB, path: /srv}}}"
+    )
+    created = [line.split()[4:] for line in host.ran if line.startswith("incus create")]
+    assert created == [["owner", "--profile=default"], ["reader", "--profile=default", "--target=node2"]]
+
+
 async def test_an_update_keeps_what_the_owner_set():
     host = Incus(instance({"limits.cpu": "1", "limits.processes": "9"}))
     (body,) = (await host.apply("web: {memory: 1GiB}", "web: {cpu: 1}")).bodies
