@@ -15,7 +15,7 @@ _INIT = """#!/bin/sh
 export PATH="$(echo /usr/lib/postgresql/*/bin):/usr/sbin:/usr/bin"
 cd / && busybox ip link set lo up && busybox ip link set eth0 up
 busybox udhcpc -f -T 1 -A 1 -s /sbin/lease &
-install -d -o postgres /srv/data /run/postgresql
+install -d -m 700 -o postgres /srv/data /run/postgresql
 as_postgres() { setpriv --reuid postgres --regid postgres --clear-groups "$@"; }
 if [ ! -e /srv/data/PG_VERSION ]; then
     as_postgres initdb --no-sync --no-locale -D /srv/data
