@@ -24,8 +24,7 @@ def balancer(cluster, tmp_path):
     manage = "incus network load-balancer"
     commands = [
         "incus image import -q /var/tmp/small.tar --alias small",
-        "incus network create shop --type=ovn network=UPLINK"
-        " ipv4.address=10.20.9.1/24 ipv4.nat=true ipv6.address=none",
+        "incus network create shop --type=ovn network=UPLINK ipv4.address=10.20.9.1/24 ipv4.nat=true ipv6.address=none",
         f"{manage} create shop {BALANCER}",
     ]
     for node, address in BACKENDS.items():

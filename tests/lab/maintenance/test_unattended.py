@@ -68,6 +68,11 @@ def test_apts_timer_renews_all_but_the_cluster(lab: Lab) -> None:
     assert renewed(lab) == set(), "lists of several files add up"
 
 
+def test_apt_upgrade_leaves_the_cluster_s_packages(lab):
+    for command in ("upgrade", "full-upgrade"):
+        assert re.findall(r"^Inst (\S+)", lab.ssh(HOST, f"apt-get --simulate {command}"), re.MULTILINE) == [OWN]
+
+
 def test_status_says_that_the_cluster_has_newer_packages(lab: Lab) -> None:
     seen = json.loads(lab.call("-o", "json", "status", lab.topology).stdout)["layers"]["system"]["detail"]
     assert "updates are available for FRR, OVN, OVS, Ceph, Incus: run `meshctl upgrade`" in seen
