@@ -2,8 +2,10 @@
 
 import time
 from contextlib import contextmanager
+from pathlib import Path
 
 from meshctl.lab.hosts.cgroups import host_cgroup
+from meshctl.topology import load
 from tests.kernel.cluster import CONTAINERS, KERNEL, NEIGHBOURS, WRITER
 from tests.lab.advice import follow
 
@@ -44,8 +46,7 @@ def switch(cluster):
     """All hosts lose each other. The writer is silenced, and then continues without a restart."""
     prepare_loss(cluster)
     guest, hosts = cluster.workload.guests[WRITER], (*CONTAINERS, KERNEL)
-    ends = [cable.split(" <-> ") for cable in cluster.daemons.topology["cables"]]
-    cables = [[end.partition(":")[0] for end in pair] for pair in ends]
+    cables = [(cable.a.node, cable.b.node) for cable in load(Path(cluster.lab.topology)).cables]
     try:
         for cable in cables:
             cluster.hardware("cut", *cable)
