@@ -33,6 +33,22 @@ def test_a_switch_that_reboots_restarts_no_instance(seconds, late):
         assert destructive_events(cluster) == []
 
 
+def test_stalled_connections_are_closed_only_while_no_peer_answers():
+    def closings():
+        return [event for event in cluster.events if "close the connections" in event]
+
+    with simulation() as cluster:
+        faults = Faults(cluster)
+        cluster.scheduler.run(20)
+        assert closings() == []
+        faults.reboot_switch(None, 200)
+        cluster.scheduler.run(203)
+        during = closings()
+        assert len(during) > 6
+        assert_settles(cluster)
+        assert closings() == during
+
+
 def test_a_host_whose_port_never_returns_is_taken_over():
     with simulation() as cluster:
         faults = Faults(cluster)

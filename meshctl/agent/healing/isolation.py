@@ -45,6 +45,16 @@ class Isolation:
         self.has_silenced = True
         _log.warning("this host reaches no other host, and has cut its instances on Ceph off from the network")
 
+    def close_stalled_connections(self, peers: Collection[str]) -> None:
+        """Close the TCP connections to the peers while none of them answers, so that the clients connect anew.
+
+        TCP repeats a segment only every two minutes after a long outage. CephFS evicts a client that is so late.
+        """
+        if self._system.reaches_any(*peers):
+            return
+        for peer in peers:
+            self._system.run("ss", "--kill", "--tcp", "--numeric", "dst", f"[{peer}]")
+
     def resume_if_safe(self, name: str, member: Member | None, storage: Storage) -> None:
         """Let silenced instances continue unless a takeover has begun. A member that is online is fenced no longer."""
         if not silencing.is_active(self._system) or storage.fenced(self._address):

@@ -57,6 +57,7 @@ class Agent:
         self._watch.next_check()
         self._verdict, started = verdict.latest(self._system), self._takeover.restarts.collect_started()
         if self._isolation.has_silenced:
+            self._isolation.close_stalled_connections(self._peers)
             facts.storage(self._system)  # While this fails, waiting for Incus would only delay the end of the silence.
         members = self._members()
         if not members:
