@@ -212,6 +212,14 @@ class Noted:
 
 
 @dataclass(frozen=True, slots=True)
+class NotSettled:
+    """The fast check of a bootstrap has ended at this step, so all steps will run. Only the log shows the reason."""
+
+    step: Step
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
 class StepFinished:
     """A step has finished. `traceback` is set only for a bug in meshctl, and is written only to the log."""
 
@@ -226,4 +234,4 @@ class RunFinished:
     report: Report
 
 
-Event = RunStarted | StepStarted | Changed | GateWaits | Progressed | Noted | StepFinished | RunFinished
+Event = NotSettled | RunStarted | StepStarted | Changed | GateWaits | Progressed | Noted | StepFinished | RunFinished

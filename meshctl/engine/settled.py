@@ -8,7 +8,6 @@ problem, the check stops. The normal bootstrap then starts, and reuses none of t
 import asyncio
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import NoReturn
 
@@ -16,6 +15,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.engine.events import (
     Event,
     Kind,
+    NotSettled,
     Report,
     RunFinished,
     RunStarted,
@@ -44,13 +44,15 @@ async def settled(plan: Plan, cluster: Cluster, emit: Callable[[Event], None]) -
     because several roles issue the same queries.
     """
     check = _NoChangeCheck(plan, cluster)
-    # The ordered run reports the error.
-    with suppress(Exception), waiting_for("the inspection of the hosts"):
-        async with asyncio.TaskGroup() as tasks:
-            for name in dict.fromkeys(step.role for step in plan.order()):
-                tasks.create_task(check.at(name))
-        return check.report(emit)
-    return None
+    try:
+        with waiting_for("the inspection of the hosts"):
+            async with asyncio.TaskGroup() as tasks:
+                for name in dict.fromkeys(step.role for step in plan.order()):
+                    tasks.create_task(check.at(name))
+    except ExceptionGroup:  # The ordered run reports the error.
+        emit(check.obstacles[0])
+        return None
+    return check.report(emit)
 
 
 @dataclass
@@ -59,6 +61,7 @@ class _NoChangeCheck:
 
     plan: Plan
     cluster: Cluster
+    obstacles: list[NotSettled] = field(default_factory=list)
     _results: dict[str, StepResult] = field(default_factory=dict)
     _notes: dict[str, None] = field(default_factory=dict)
     _began: float = field(default_factory=time.monotonic)
@@ -84,9 +87,16 @@ class _NoChangeCheck:
 
     async def _step(self, step: Step) -> None:
         started = self._now()
-        if await step.do(self._view):
-            raise _Unsettled(step.id)
+        try:
+            await self._require_no_problem(step)
+        except Exception as error:
+            self.obstacles.append(NotSettled(step, str(error) or type(error).__name__))
+            raise
         self._results[step.id] = StepResult(step, StepState.OK, started, self._now())
+
+    async def _require_no_problem(self, step: Step) -> None:
+        if problems := await step.do(self._view):
+            raise _Unsettled(problems[0].what)
 
     def _note(self, text: str) -> None:
         self._notes[text] = None
@@ -109,8 +119,8 @@ class _NoChangeCheck:
 
 
 def _pending() -> NoReturn:
-    raise _Unsettled
+    raise _Unsettled("the step has work to do")
 
 
 def _refuse(change: HostChange) -> NoReturn:
-    raise _Unsettled(change.target)
+    raise _Unsettled(f"{change.host} would be changed: {change.reason}")

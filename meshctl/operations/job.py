@@ -10,7 +10,7 @@ from pathlib import Path
 from meshctl.agent import reserved
 from meshctl.contract.cluster import Cluster
 from meshctl.engine.discovery import discover, roles_of
-from meshctl.engine.events import Event, Report, RunFinished
+from meshctl.engine.events import Event, NotSettled, Report, RunFinished
 from meshctl.engine.unused import unused_roles
 from meshctl.errors import MeshctlError, OvertakenError
 from meshctl.host.channel import lost
@@ -158,8 +158,15 @@ class Run:
         if self._approved:
             return None
         events: list[Event] = []
+
+        def emit(event: Event) -> None:
+            if isinstance(event, NotSettled):
+                self._log.take(event)
+            else:
+                events.append(event)
+
         noting = replace(self._cluster, note=lambda text: self._job.options.say(f"note: {text}"))
-        report = await self._job.operation.look(noting, events.append)
+        report = await self._job.operation.look(noting, emit)
         if lost_hosts := self._reconnection.lost_hosts:  # The checks tolerate errors, and may have missed a refusal.
             raise lost(lost_hosts[0], "the inspection of the hosts")
         if report:

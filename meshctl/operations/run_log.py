@@ -16,6 +16,7 @@ from meshctl.engine.events import (
     Event,
     GateWaits,
     Noted,
+    NotSettled,
     Progressed,
     RunFinished,
     RunStarted,
@@ -85,6 +86,8 @@ class RunLog:
     def take(self, event: Event) -> None:
         """Log an event of the run, such as the start or end of a step."""
         match event:
+            case NotSettled(step, reason):
+                self.note("not_settled", step=step.id, reason=reason)
             case RunStarted(cluster, steps):
                 graph = [{"id": step.id, "needs": step.needs} for step in steps]
                 self.note("run_started", cluster=cluster, steps=graph)

@@ -4,7 +4,7 @@ import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
-from meshctl.engine.events import Event, Report, RunFinished, StepState
+from meshctl.engine.events import Event, NotSettled, Report, RunFinished, StepState
 from meshctl.engine.plan import bootstrap_plan
 from meshctl.engine.settled import settled
 from meshctl.host.fake import FakeHost
@@ -53,5 +53,7 @@ async def test_anything_else_is_left_to_the_ordered_run(
     diary.sick = {"b": 1} if trouble == "a gate" else {}
     events: list[Event] = []
     assert await look(cluster, make_role("b", "a"), make_role("a"), events=events) is None
-    assert events == []
+    (event,) = events
+    assert (type(event), event.step.id) == (NotSettled, "b.verify" if trouble == "a gate" else "b@node2")
+    assert event.reason
     assert all(isinstance(host, FakeHost) and not host.ran and not host.written for host in cluster.hosts.values())
