@@ -10,7 +10,10 @@ _COMMANDS = {
     "apply": "bootstrap",
     "deploy": "bootstrap",
     "up": "bootstrap",
+    "install": "bootstrap",
     "diff": "plan",
+    "check": "validate",
+    "benchmark": "certify",
     "drain": "evacuate",
     "version": "--version",
     "help": "--help",
@@ -23,7 +26,9 @@ _NEW_HOST = "Write the host and its address under `nodes` in the topology, and t
 _OPTIONS = {
     "bootstrap": dict.fromkeys(("--dry-run", "--check", "-n"), _DRY_RUN),
     "add": dict.fromkeys(("--host", "--address"), _NEW_HOST),
+    "validate": dict.fromkeys(("-f", "--file"), "Pass the file without an option: `meshctl validate FILE`."),
 }
+_JSON = "Pass `-o json`."
 _UNKNOWN_COMMAND = re.compile(r"No such command '([^']*)'")
 _FILES = {
     "import": (r".*\.(ov[af]|vmdk|qcow2|vdi|vhdx?|raw|img|(vma|tar)(\.\w+)?)", "import a guest", "instance import"),
@@ -32,17 +37,29 @@ _FILES = {
 
 
 def hint(error: click.ClickException) -> str:
-    """Return the advice for an unknown command or option, or ""."""
+    """Return the advice for an unknown command, option or argument, or ""."""
     if not (isinstance(error, click.UsageError) and error.ctx):
         return ""
     if isinstance(error, click.NoSuchOption):
-        return _OPTIONS.get(error.ctx.info_name or "", {}).get(error.option_name, "")
-    unknown, below_instance = _UNKNOWN_COMMAND.match(error.message), error.ctx.info_name == "instance"
-    if not unknown or (error.ctx.parent and not below_instance):
+        return {"--json": _JSON, **_OPTIONS.get(error.ctx.info_name or "", {})}.get(error.option_name, "")
+    if isinstance(error, click.BadParameter) and error.param and "--output" in error.param.opts:
+        has_out = any("--out" in one.opts for one in error.ctx.command.params)
+        return "To choose where the files go, pass `--out`." if has_out else ""
+    if error.ctx.info_name == "init" and "unexpected extra argument" in error.message:
+        return "To name the cluster, pass `--name NAME`."
+    return _command_hint(error.message, error.ctx)
+
+
+def _command_hint(error: str, ctx: click.Context) -> str:
+    unknown, below_instance = _UNKNOWN_COMMAND.match(error), ctx.info_name == "instance"
+    if not unknown or (ctx.parent and not below_instance):
         return ""
     if meant := (_INSTANCE_COMMANDS if below_instance else _COMMANDS).get(unknown[1]):
         return f"The command for that is `meshctl {meant}`."
-    return guest_commands.unknown_command_advice(unknown[1], below_instance=below_instance)
+    advice = guest_commands.unknown_command_advice(unknown[1], below_instance=below_instance)
+    if unknown[1] == "logs" and not below_instance:
+        return f"`meshctl why` tells what happened in the cluster. {advice}"
+    return advice
 
 
 def message(error: click.ClickException) -> str:

@@ -37,10 +37,10 @@ def existing_default_topology() -> Path:
         return path
     if os.environ.get(VARIABLE):
         raise click.UsageError(f"${VARIABLE} names {path}, which does not exist. Correct it, or pass TOPOLOGY.")
-    raise click.UsageError(
-        f"There is no {FILE_NAME} in this directory. Pass TOPOLOGY or set ${VARIABLE}. "
-        "To write a topology, run `meshctl discover` or `meshctl init`."
-    )
+    advice = "To write a topology, run `meshctl discover` or `meshctl init`."
+    if len(others := [*Path().glob("*.yaml"), *Path().glob("*.yml")]) == 1:
+        advice = f"The only YAML file here is {others[0]}."
+    raise click.UsageError(f"There is no {FILE_NAME} in this directory. Pass TOPOLOGY or set ${VARIABLE}. {advice}")
 
 
 class _TopologyArgument(click.Argument):
@@ -70,7 +70,10 @@ class _TopologyArgument(click.Argument):
 
 
 def _check_topology_word(ctx: click.Context, word: str) -> None:
-    """Raise UsageError if the word for the topology is no file, but a host or a guest of the default topology."""
+    """Raise UsageError if the word for the topology is no file, but lacks its suffix, or is a host or a guest."""
+    for file in (f"{word}.yaml", f"{word}.yml"):
+        if _is_name(word) and os.path.lexists(file):
+            raise click.UsageError(f"There is no file {word}. Pass its whole name, {file}.", ctx)
     if not (_is_name(word) and os.path.lexists(default_topology())):
         return
     topology = _load(default_topology())

@@ -98,6 +98,18 @@ def lan_bond(topology: Topology) -> Iterator[Hit]:
             yield from ((("nodes", node.name, "bond"), text) for text in _lan_bond_faults(node, node.bond))
 
 
+@rule(Severity.WARNING)
+def bond_under_bridge(topology: Topology) -> Iterator[Hit]:
+    """Check that the bond below the LAN's bridge keeps the addresses and the order of the instances' frames.
+
+    `balance-tlb` and `balance-alb` replace the source address of frames, and `balance-rr` reorders them.
+    """
+    for node in topology.nodes:
+        if node.bond and node.management_bridge and node.bond.mode in {*_ONE_SIDED, "balance-rr"}:
+            text = f"{node.bond.mode} can cut off the instances in the LAN; use 802.3ad or active-backup"
+            yield ("nodes", node.name, "bond"), text
+
+
 def _lan_bond_faults(node: Node, bond: LanBond) -> Iterator[str]:
     name = node.management_trunk
     if not _LAN_BOND_NAME.fullmatch(node.management_nic):

@@ -64,3 +64,14 @@ def incus_moves_instances(topology: Topology) -> Iterator[Hit]:
     for key, text in _MOVING_KEYS.items():
         if topology.incus.config.get(key, "") not in {"", "0"}:
             yield ("incus", "config", key), text
+
+
+@rule(Severity.ERROR)
+def incus_acme(topology: Topology) -> Iterator[Hit]:
+    """Check that Incus is not told to fetch its certificate with ACME.
+
+    Incus needs the program `lego` for that, which meshctl does not install, so the keys would have no effect.
+    """
+    for key in topology.incus.config:
+        if key.startswith("acme."):
+            yield ("incus", "config", key), "ACME is not supported; delete the key, and use a reverse proxy instead"

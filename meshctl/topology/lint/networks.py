@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from itertools import chain
 
 from meshctl.topology.lint.cabling import GENEVE_OVERHEAD
@@ -221,3 +221,26 @@ def network_secrets(topology: Topology) -> Iterator[Hit]:
             for key in section.config:
                 if _SECRETS.fullmatch(key.removeprefix("bgp.")):
                     yield ("incus", kind, name, "config", key), f"{key} is a secret; set it in Incus"
+
+
+@rule(Severity.WARNING)
+def zone_peer(topology: Topology) -> Iterator[Hit]:
+    """Check that the name server that fetches a zone is no instance in an OVN network.
+
+    The hosts serve zone transfers on their loopback addresses, which such an instance cannot reach.
+    """
+    networks = {name: one for name, one in topology.incus.networks.items() if one.type == "ovn"}
+    for name, zone in topology.incus.zones.items():
+        for key, value in zone.config.items():
+            inside = [network for network, one in networks.items() if _has_address(one, value)]
+            if inside and re.fullmatch(r"peers\..*\.address", key):
+                text = f"{value} is in the OVN network {inside[0]}, which gets no transfers; put the server in the LAN"
+                yield ("incus", "zones", name, "config", key), text
+
+
+def _has_address(network: NetworkSection, text: str) -> bool:
+    try:
+        address = ip_address(text)
+    except ValueError:
+        return False
+    return any(own and address in own.network for own in (network.address, network.address6))

@@ -41,6 +41,14 @@ def parse(line):
         ("list", "incus list"),
         ("exec dns -- sh", "incus exec NAME -- COMMAND"),
         ("restart dns", "meshctl instance restart NAME"),
+        ("install", "meshctl bootstrap"),
+        ("check", "meshctl validate"),
+        ("benchmark", "meshctl certify"),
+        ("logs", "meshctl why"),
+        ("render -o out", "--out"),
+        ("init home", "--name NAME"),
+        ("validate -f other.yaml", "meshctl validate FILE"),
+        ("validate --json", "-o json"),
         ("version", "meshctl --version"),
         ("add pve4 --host 192.0.2.14", "meshctl add NODE"),
         ("bootstrap --dry-run", "meshctl plan"),
@@ -89,3 +97,11 @@ def test_a_misspelt_command_still_gets_the_guess(typed, capsys):
 def test_json_has_the_advice_too(capsys):
     assert run(["-o", "json", "instance", "stop", "dns"]) == 1
     assert "`incus stop NAME`" in json.loads(capsys.readouterr().out)["errors"][0]["advice"]
+
+
+def test_a_topology_with_another_name_is_named(capsys):
+    assert run(["validate", "other"]) == 1
+    assert "Pass its whole name, other.yaml." in capsys.readouterr().err
+    Path("meshctl.yaml").unlink()
+    assert run(["validate"]) == 1
+    assert "The only YAML file here is other.yaml." in capsys.readouterr().err

@@ -127,6 +127,11 @@ CASES = {
     + "packages: {security_mirror: 'http://a.example/b', ceph: {url: 'http://a.example:81/c', key: /etc/passwd}}\n",
     "incus-option-names": TRIANGLE + "incus: {instances: {a: {config: {limit.cpu: 2}}}}\n",
     "incus-moves-instances": TRIANGLE + "incus: {config: {cluster.healing_threshold: 30}}\n",
+    "incus-acme": TRIANGLE + "incus: {config: {acme.domain: example.net}}\n",
+    "zone-peer": TRIANGLE + "incus: {zone_transfers: 8853, networks: {a: {address: 10.9.0.1/24}},"
+    " zones: {a.example: {config: {peers.ns.address: 10.9.0.53}}}}\n",
+    "bond-under-bridge": lan_bonded("management_nic: bond0, bond: {nics: [eth0, eth7], mode: balance-alb}")
+    + "incus: {networks: {home: {type: lan, nic: eth0, nodes: {node1: bond0}}}}\n",
     "share-login": TRIANGLE + "shares: {films: {source: //nas/films, user: me}}\n",
     "share-or-all-paths": tenant("shop: {pools: [remote], shares: [nas], allow: [devices.disk]}")
     + "shares: {nas: 'nas:/a'}\n",
