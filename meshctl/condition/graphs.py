@@ -14,6 +14,15 @@ RATE, STEP = "$rate", "$step"
 MOST_MARKS = 100
 """The number of faults that are marked, and the number of actions."""
 
+_NEW_HOST = "A host needs three minutes for its first figures."
+_WHY_EMPTY = {
+    "Hosts": _NEW_HOST,
+    "Instances": "An instance reports only while it runs, and a virtual machine needs the agent of Incus.",
+    "Storage": "These figures need a working Ceph.",
+    "Cables": f"Only cables between hosts are measured. {_NEW_HOST}",
+    "Sensors": "The hosts have no such sensors, or Linux has no driver for them.",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Graph:
@@ -26,6 +35,11 @@ class Graph:
     labels: str = "host"
     """The labels that name a line, separated by spaces."""
     is_in_overview: bool = False
+
+    @property
+    def why_empty(self) -> str:
+        """The sentences that stand in place of the graph if its query has no series."""
+        return f"Nothing was reported in this period. {_WHY_EMPTY[self.group]}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ from meshctl.roles.instances.status import ENOUGH_MEMORY, SHORT
 _DAY, _MONTH, _YEAR = 24 * 3600, 30 * 24 * 3600, 365 * 24 * 3600
 _FULL_SOON = _MONTH
 _FAR_AWAY = 5 * _YEAR
+_MOST_VOLUMES = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,11 +26,13 @@ class Overview:
 
     def __init__(self, found: Examination) -> None:
         self._found = found
+        usages = [fact for fact in found.activity if isinstance(fact, Usage)]
         self._usages = {
             (fact.owner, fact.name, fact.resource): fact
-            for fact in found.activity
-            if isinstance(fact, Usage) and not (fact.owner == "host" and fact.name in found.unreachable)
+            for fact in usages
+            if not fact.path and not (fact.owner == "host" and fact.name in found.down)
         }
+        self._volumes = sorted((fact for fact in usages if fact.path), key=lambda one: -one.used / (one.size or 1))
         self._backups = {fact.name: fact.at for fact in found.activity if isinstance(fact, LastBackup)}
         instances = (fact for fact in found.activity if isinstance(fact, Instance))
         self.instances = sorted(instances, key=lambda one: (one.project != "default", one.project, one.name))
@@ -43,12 +46,18 @@ class Overview:
         is_running = instance.state in {"running", "frozen"}
         return self._usages.get(("instance", instance.full_name, resource)) if is_running else None
 
+    def volumes_of(self, instance: Instance) -> dict[str, Usage]:
+        """Return the fullest file systems of an instance besides its root, by their mount points."""
+        own = [one for one in self._volumes if one.name == instance.full_name]
+        return {one.path: one for one in own[:_MOST_VOLUMES]}
+
     def total(self, resource: Resource) -> Usage | None:
         """Return Ceph's usable space, or the sum of the CPU threads or the memory of the hosts that are up."""
         if resource == "storage":
             return self._usages.get(("cluster", "", "storage"))
         parts = [usage for node in self._found.topology.nodes if (usage := self.of_host(node.name, resource))]
-        if not parts:
+        measured = [node for node in self._found.topology.nodes if self.of_host(node.name, "memory")]
+        if not parts or len(parts) < len(measured):  # A host that has just returned has no rate of its CPU yet.
             return None
         used, available = sum(part.used for part in parts), sum(part.size or 0 for part in parts)
         return Usage("cluster", "", resource, used, available)

@@ -69,6 +69,8 @@ class Usage:
     used: float
     size: float | None
     """The amount that is available in all, or None if it is unknown."""
+    path: str = ""
+    """The mount point of an instance's file system, unless that is the root file system."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,6 +19,7 @@ from .state import CephState, read_state
 from .status import has_quorum
 
 _SPACE: Command = {"prefix": "df", "detail": "detail"}
+_OSD_SPACE: Command = {"prefix": "osd df"}
 
 
 async def read_storage(cluster: Cluster) -> list[Usage | LastBackup]:
@@ -32,7 +33,11 @@ async def read_storage(cluster: Cluster) -> list[Usage | LastBackup]:
     )
     pool = topology.ceph.pool
     replicas = osd_map.read(pool_sizes).get(pool)
-    usable = usable_space(space.read(pool_space), pool, replicas, _pools_on_other_disks(topology))
+    stored = space.read(pool_space)
+    if state.osds.hosts.keys() - state.osds.up:
+        (osd_df,) = await ask(host, _OSD_SPACE)
+        stored = without_down_osds(stored, space.read(allocated_by_pools), osd_df.read(allocated_on_up_osds))
+    usable = usable_space(stored, pool, replicas, _pools_on_other_disks(topology))
     return [*usable, *_space_of_hosts(state), *backups.read(last_backups)]
 
 
@@ -57,6 +62,27 @@ def usable_space(
     stored = sum(used for name, (used, _) in space.items() if name not in others)
     size = stored + space[pool][1] // replicas if pool in space and replicas else 0
     return [Usage("cluster", "", "storage", stored, size)] if size else []
+
+
+def without_down_osds(space: Mapping[str, tuple[int, int]], counted: int, up: int) -> dict[str, tuple[int, int]]:
+    """Correct the stored bytes, given the bytes that Ceph has `counted` and those on the OSDs that are `up`.
+
+    Ceph divides by the number of copies that are up, but keeps counting the last report of an OSD that is down.
+    """
+    share = min(1, up / counted) if counted and up else 1
+    return {name: (round(stored * share), free) for name, (stored, free) in space.items()}
+
+
+@parser
+def allocated_by_pools(df_detail: str) -> int:
+    """Return the bytes that all copies of all pools have allocated."""
+    return sum(int(pool["stats"]["data_bytes_used"]) for pool in json.loads(df_detail)["pools"])
+
+
+@parser
+def allocated_on_up_osds(osd_df: str) -> int:
+    """Return the bytes of data on the OSDs that are up."""
+    return sum(1024 * int(osd["kb_used_data"]) for osd in json.loads(osd_df)["nodes"] if osd["status"] == "up")
 
 
 @parser

@@ -24,6 +24,10 @@ _CEPH_USED = (
     f"[7d:{_TREND_STEP}s]"
 )
 _ROOT_DISK = 'max by (project, name) (incus_filesystem_%s_bytes{mountpoint="/"})'
+_VOLUME = (
+    'max by (project, name, mountpoint) (incus_filesystem_%s_bytes{mountpoint!~"/|/boot.*|/dev.*|/run.*",'
+    ' fstype=~"ext[234]|xfs|btrfs|zfs"})'
+)
 
 FIGURES = {
     "host cpu used": promql.host_cpu("150s"),
@@ -34,6 +38,8 @@ FIGURES = {
     "instance memory used": promql.INSTANCE_MEMORY,
     "instance storage used": f"{_ROOT_DISK % 'size'} - {_ROOT_DISK % 'avail'}",
     "instance storage size": _ROOT_DISK % "size",
+    "volume used": f"{_VOLUME % 'size'} - {_VOLUME % 'avail'}",
+    "volume size": _VOLUME % "size",
     "growth": f"86400 * deriv({_CEPH_USED}) / max(meshctl_ceph_size_bytes)",
     "growth seconds": f"{_TREND_STEP} * (count_over_time({_CEPH_USED}) - 1)",
 }
@@ -65,13 +71,18 @@ async def read_usage(cluster: Cluster) -> list[Usage | StorageTrend]:
 def parse_usage(response: str) -> list[Usage | StorageTrend]:
     """Parse the answer to `QUERY`. The agent of a virtual machine can report values that are no amounts."""
     figures: dict[str, dict[str, float]] = {figure: {} for figure in FIGURES}
+    volumes: dict[tuple[str, str], dict[str, float]] = {}
     for sample in json.loads(response)["data"]["result"]:
         labels, value = sample["metric"], float(sample["value"][1])
-        if math.isfinite(value):
+        if not math.isfinite(value):
+            continue
+        if "mountpoint" in labels:
+            volumes.setdefault((_name(labels), labels["mountpoint"]), {})[labels["figure"]] = value
+        else:
             figures[labels["figure"]][_name(labels)] = value
     growth, seconds = figures["growth"].get(""), figures["growth seconds"].get("", 0)
     trends = [StorageTrend(growth, seconds)] if growth is not None and seconds >= _SHORTEST_TREND else []
-    return [*_usages(figures), *trends]
+    return [*_usages(figures), *_volume_usages(volumes), *trends]
 
 
 def _name(labels: Mapping[str, str]) -> str:
@@ -86,6 +97,12 @@ def _usages(figures: Mapping[str, Mapping[str, float]]) -> Iterator[Usage]:
             sizes = figures.get(f"{owner} {resource} size", {})
             for name, used in figures.get(f"{owner} {resource} used", {}).items():
                 yield Usage(owner, name, resource, max(0, used), sizes[name] if sizes.get(name, 0) > 0 else None)
+
+
+def _volume_usages(volumes: Mapping[tuple[str, str], Mapping[str, float]]) -> Iterator[Usage]:
+    for (name, path), figures in volumes.items():
+        if "volume used" in figures and figures.get("volume size", 0) > 0:
+            yield Usage("instance", name, "storage", max(0, figures["volume used"]), figures["volume size"], path)
 
 
 ACTIVITY = Activity(subject="the usage of CPU and memory", look=read_usage)

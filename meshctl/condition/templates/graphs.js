@@ -8,11 +8,14 @@ const TICK_DISTANCES = [120, 300, 600, 3600, 2 * 3600, 4 * 3600, 86400, 3 * 8640
 const SCRAPE_INTERVAL = 60;
 const MOST_INSTANCES = 6;
 const MOST_TEXTS = 2;
+const SMOKE_PROJECT = "meshctl-smoke/";
 const COLOURS = ["#3b7ddd", "#e08a1e", "#2a9d78", "#9a6fd6", "#d45d9c", "#22a6c4", "#8a9a2b", "#a1785c"];
 
 const instanceSelect = document.getElementById("shown-instance");
 const themeColour = (name) => getComputedStyle(document.body).getPropertyValue(name);
 const lastRequests = new WeakMap();
+const drawnChoices = new WeakMap();
+const chosenInstance = () => decodeURIComponent(location.hash.match(/^#graphs\/(.*)/)?.[1] ?? "");
 
 function withPrefix(value, base, units) {
   const exponent = Math.min(units.length - 1, Math.max(0, Math.floor(Math.log(value) / Math.log(base))));
@@ -43,6 +46,16 @@ async function fetchSeries(figure, period, end) {
   return figure.dataset.labels === "project name" ? chosenInstances(series) : series;
 }
 
+// A rate over an hour understates a series of a few minutes, so a short past is fetched again with smaller steps.
+async function fetchDetailedSeries(figure, period, end) {
+  const series = await fetchSeries(figure, period, end);
+  const length = end - firstTime(series, end) + period.step;
+  const step = Math.max(PERIODS.hour.step, Math.ceil(length / 240));
+  return series.length && step < period.step / 6 ? fetchSeries(figure, { length, step }, end) : series;
+}
+
+const firstTime = (series, end) => Math.min(end, ...series.map((one) => one.data[0]?.x ?? end));
+
 function lineName(labels, metric) {
   if (labels === "project name") return `${metric.project}/${metric.name}`.replace(/^default\//, "");
   return labels.split(" ").map((label) => metric[label]).join(" ") || "used";
@@ -50,9 +63,10 @@ function lineName(labels, metric) {
 
 // The browser selects the series, so that no instance's name becomes part of a query.
 function chosenInstances(series) {
-  if (choices.instance) return series.filter((one) => one.label === choices.instance);
+  if (chosenInstance()) return series.filter((one) => one.label === chosenInstance());
   const total = (one) => one.data.reduce((sum, point) => sum + point.y, 0);
-  return series.sort((one, other) => total(other) - total(one)).slice(0, MOST_INSTANCES);
+  const owned = series.filter((one) => !one.label.startsWith(SMOKE_PROJECT));
+  return owned.sort((one, other) => total(other) - total(one)).slice(0, MOST_INSTANCES);
 }
 
 function lines(series, period) {
@@ -97,7 +111,7 @@ function incidentLine({ time, isFault, texts }) {
 
 // A new cluster or instance has a short past, so the axis shrinks to its data, but to no less than a sixth.
 function shownPeriod(series, period, end) {
-  const first = Math.min(end, ...series.map((one) => one.data[0]?.x ?? end));
+  const first = firstTime(series, end);
   const sixths = Math.min(6, Math.max(1, Math.ceil((6 * (end - first)) / period.length)));
   const length = (sixths * period.length) / 6;
   return { ...period, length, tick: TICK_DISTANCES.find((tick) => length <= 6 * tick) };
@@ -183,23 +197,29 @@ function draw(figure, series, period, end) {
 async function updateGraph(figure) {
   const period = PERIODS[choices.period];
   const end = Math.floor(now());
-  const request = fetchSeries(figure, period, end);
+  const message = figure.querySelector("p");
+  const choice = `${choices.period} ${chosenInstance()}`;
+  if (drawnChoices.get(figure) !== choice) {
+    Chart.getChart(figure.querySelector("canvas"))?.destroy();
+    Object.assign(message, { hidden: false, textContent: "Loading …" });
+  }
+  drawnChoices.set(figure, choice);
+  const request = fetchDetailedSeries(figure, period, end);
   lastRequests.set(figure, request);
   const outcome = await request.catch((error) => error);
   if (lastRequests.get(figure) !== request) return;
-  const message = figure.querySelector("p");
   const hasFailed = outcome instanceof Error;
   message.hidden = !hasFailed && outcome.length > 0;
-  message.textContent = hasFailed ? `The data could not be loaded (${outcome.message}).` : "Nothing was reported in this period.";
+  message.textContent = hasFailed ? `The data could not be loaded (${outcome.message}).` : figure.dataset.empty;
   if (message.hidden) draw(figure, outcome, shownPeriod(outcome, period, end), end);
 }
 
 function showChoices() {
   for (const button of all("[data-period]")) button.ariaPressed = button.dataset.period === choices.period;
-  const names = new Set([choices.instance, ...instanceRows().map((row) => row.dataset.name)].filter(Boolean));
+  const names = new Set([chosenInstance(), ...instanceRows().map((row) => row.dataset.name)].filter(Boolean));
   const options = [...names].sort(collator.compare).map((name) => new Option(name, name));
   instanceSelect.replaceChildren(new Option(`The ${MOST_INSTANCES} that use the most`, ""), ...options);
-  instanceSelect.value = choices.instance;
+  instanceSelect.value = chosenInstance();
 }
 
 function updateGraphs() {
@@ -216,14 +236,10 @@ function loadLibrary() {
 
 document.addEventListener("click", (event) => {
   const button = event.target.closest("[data-period]");
-  const link = event.target.closest(".instances .name a");
   if (button) choose({ period: button.dataset.period });
-  if (link) {
-    choose({ instance: link.closest("tr").dataset.name });
-    addEventListener("hashchange", () => instanceSelect.parentElement.scrollIntoView(), { once: true });
-  }
 });
-instanceSelect.addEventListener("change", () => choose({ instance: instanceSelect.value }));
+instanceSelect.addEventListener("change", () => (location.hash = `#graphs/${encodeURIComponent(instanceSelect.value)}`));
+addEventListener("hashchange", () => location.hash.startsWith("#graphs/") && instanceSelect.parentElement.scrollIntoView());
 document.addEventListener("chosen", updateGraphs);
 document.addEventListener("replaced", updateGraphs);
 // The graphs go on while examinations pause.

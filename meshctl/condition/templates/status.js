@@ -7,7 +7,7 @@ const isServed = "served" in document.body.dataset;
 const all = (selector, parent = document) => [...parent.querySelectorAll(selector)];
 
 // The reader's choices are kept in the history entry, which survives a reload.
-const choices = { filter: "", column: 0, descending: false, period: "hour", instance: "", ...history.state };
+const choices = { filter: "", column: 0, descending: false, period: "hour", ...history.state };
 
 function choose(changes) {
   Object.assign(choices, changes);
@@ -41,19 +41,29 @@ function showAges() {
     element.textContent = `${duration(now() - date / 1000)} ago`;
     element.title ||= date.toString();
   }
-  const age = now() - document.getElementById("verdict").dataset.time;
+  showWarning();
+}
+
+// An old page has no verdict, because the cluster may have changed.
+function showWarning() {
+  const verdict = document.getElementById("verdict");
+  const age = now() - verdict.dataset.time;
   const reason = isServed ? "Examinations pause during a run of meshctl. If none is active, run meshctl doctor." : "";
   const isStale = Boolean(failure) || age >= OLD_SECONDS;
   const alarm = document.getElementById("stale");
   const warning = isStale ? `This page is ${duration(age)} old. ${failure || reason}` : "";
-  if (alarm.textContent !== warning) alarm.textContent = warning; // A screen reader announces each change.
+  const text = alarm.firstElementChild;
+  if (text.textContent !== warning) text.textContent = warning; // A screen reader announces each change.
+  for (const link of all("a", alarm)) link.hidden = !failure || link.host === location.host;
   alarm.hidden = !isStale;
+  document.title = isStale ? verdict.dataset.unknown : verdict.dataset.headline;
+  if (verdict.firstElementChild.textContent !== document.title) verdict.firstElementChild.textContent = document.title;
   document.body.classList.toggle("is-stale", isStale);
 }
 
 function showView() {
   const views = all("[data-view]");
-  const current = views.find((view) => `#${view.dataset.view}` === location.hash) ?? views[0];
+  const current = views.find((view) => `#${view.dataset.view}` === location.hash.split("/")[0]) ?? views[0];
   for (const view of views) view.hidden = view !== current;
   for (const link of all("nav a")) link.ariaCurrent = link.hash === `#${current.dataset.view}` ? "page" : null;
 }
@@ -66,27 +76,42 @@ async function fetchPage() {
   return new DOMParser().parseFromString(await response.text(), "text/html");
 }
 
+// A host that has just booted serves a page without an examination.
+const examinationTime = (page) => page.getElementById("verdict")?.dataset.time;
+
+// Return a function that gives the focus to the same control after the page's parts have been replaced.
+function focusRestorer() {
+  const controls = () => all("a, button, summary, input, select");
+  const identity = (control) => `${control.tagName} ${control.parentElement.id} ${control.textContent}`;
+  const focused = controls().find((control) => control === document.activeElement);
+  const wanted = focused && identity(focused);
+  return () => focused?.isConnected || controls().find((one) => identity(one) === wanted)?.focus({ preventScroll: true });
+}
+
 function adopt(newer) {
-  const time = (page) => page.getElementById("verdict")?.dataset.time;
   const policy = (page) => page.querySelector("meta[http-equiv=Content-Security-Policy]").content;
-  if (!time(newer) || time(newer) === time(document)) return;
   if (policy(newer) !== policy(document)) return location.reload(); // Another release has rendered it.
+  const restoreFocus = focusRestorer();
   const opened = all("details[open]").map((details) => details.id);
   for (const element of all("[data-live]")) element.replaceWith(newer.getElementById(element.id));
   for (const details of all("details")) details.open = opened.includes(details.id);
-  document.title = newer.title;
   showView();
   showTimes();
   document.dispatchEvent(new Event("replaced"));
+  restoreFocus();
 }
 
 async function refresh() {
   if (document.hidden) return;
-  try {
-    adopt(await fetchPage());
+  const page = await fetchPage().catch((error) => error);
+  if (page instanceof Error) {
+    const status = page.message.startsWith("status") ? ` (${page.message})` : "";
+    failure = `${location.hostname} does not answer${status}. Try the address of another host:`;
+  } else if (examinationTime(page) && examinationTime(page) !== examinationTime(document)) {
     failure = "";
-  } catch (error) {
-    failure = `${location.hostname} does not answer (${error.message}). Try the address of another host.`;
+    adopt(page);
+  } else if (failure || !examinationTime(page)) {
+    failure = `${location.hostname} has no newer examination yet. Try the address of another host:`;
   }
   showAges();
 }

@@ -80,6 +80,11 @@ def usable_gibibytes(browser):
     return float(re.search(r"of ([\d.]+) GiB", browser.text(".total:last-child"))[1])
 
 
+def used_mebibytes(browser):
+    amount, unit = re.search(r"([\d.]+) ([MG])iB of", browser.text(".total:last-child")).groups()
+    return float(amount) * (1024 if unit == "G" else 1)
+
+
 def test_the_page_is_added_while_the_guests_keep_running(lab):
     before = lab.ssh("node1", "incus list -f csv -c np")
     assert f"the status page is at https://{FLOATING}:8444/" in str(lab.bootstrap())
@@ -186,12 +191,13 @@ def test_a_renewed_certificate_is_served(lab, browser):
 def test_the_page_works_without_the_examining_host_and_then_without_ceph(lab, browser):
     lab.ssh("node1", "incus profile set default cluster.evacuate=stop")
     browser.open(NODE1)
-    usable = usable_gibibytes(browser)
+    usable, used = usable_gibibytes(browser), used_mebibytes(browser)
     with without_power(lab, "node1"):
         wait_for_text(browser, "172.31.0.11 does not answer", "Try the address of another host")
         assert browser.open(f"https://{FLOATING}:8444/") == 200
         wait_for_text(browser, "node1 is down", "no host to spare", seconds=300)
         assert usable_gibibytes(browser) == pytest.approx(usable, rel=0.05)
+        assert used_mebibytes(browser) == pytest.approx(used, rel=0.05)
         assert {"node1", "node2", "node3"} <= graphs(browser)["Load: CPU of the hosts"].keys()
         photograph(browser, PICTURES, "lost-host")
         photograph(browser, PICTURES, "history", "history")

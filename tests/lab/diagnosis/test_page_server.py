@@ -216,6 +216,37 @@ def test_a_newer_page_keeps_the_readers_choices_and_an_old_one_is_marked(root, b
     assert [row[0] for row in rows(browser)] == ["database"]
 
 
+def test_a_page_has_no_verdict_until_its_booted_host_has_a_newer_one(root, browser):
+    publish(root, age=timedelta(seconds=30))
+    browser.open(URL)
+    (root / files.DOCUMENT_ROOT.lstrip("/") / "index.html").unlink()
+    wait_for("the warning", lambda: "has no newer examination yet" in browser.text("#stale"), 40)
+    assert browser.evaluate("document.title") == browser.text("h1") == "the state of triangle is unknown"
+    links = browser.evaluate("[...document.querySelectorAll('#stale a:not([hidden])')].map((link) => link.href)")
+    assert links == [f"https://{node.management}:8444/" for node in TOPOLOGY.nodes[1:]]
+    browser.evaluate("scrollTo(0, 2000); document.querySelector(`nav a[href='#history']`).focus({preventScroll: true})")
+    assert browser.evaluate("document.getElementById('stale').getBoundingClientRect().top") >= 0
+    publish(root)
+    wait_for("the newer page", lambda: browser.text("h1") == "triangle is healthy", 40)
+    assert browser.evaluate("document.activeElement.hash") == "#history"
+
+
+def test_the_graphs_of_an_instance_have_an_address(root, browser):
+    def shown():
+        return [name for name in graphs(browser)["Instances: Memory"] if " " not in name]
+
+    publish(root)
+    browser.open(f"{URL}#instances")
+    browser.click("[data-name=web] a")
+    wait_for("the first instance", lambda: browser.evaluate("location.hash") == "#graphs/web", 10)
+    browser.choose("#shown-instance", "database")
+    wait_for("the second instance", lambda: shown() == ["database"], 30)
+    browser.evaluate("history.back()")
+    wait_for("the first instance", lambda: shown() == ["web"], 30)
+    show(browser, "graphs")
+    wait_for("all instances", lambda: {"web", "database"} <= set(shown()), 30)
+
+
 def test_the_file_works_by_itself(browser, tmp_path):
     (file := tmp_path / "cluster.html").write_text(page(examination(), datetime.now(UTC)))
     browser.open(file.as_uri())

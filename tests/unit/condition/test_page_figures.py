@@ -16,7 +16,7 @@ from meshctl.contract.condition import Condition, State
 from meshctl.contract.trust import Entrance
 from meshctl.errors import HostError
 from meshctl.host.fake import FakeHost
-from meshctl.roles.ceph_health.activity import last_backups, pool_space, usable_space
+from meshctl.roles.ceph_health.activity import last_backups, pool_space, usable_space, without_down_osds
 from meshctl.roles.incus.activity import parse_instances
 from meshctl.roles.instances.status import ENOUGH_MEMORY, SHORT
 from meshctl.roles.monitoring.activity import read_usage
@@ -73,6 +73,12 @@ def test_a_failed_attempt_and_the_backup_of_a_namesake_are_no_backup():
     (backup,) = last_backups(json.dumps({f"meshctl/backups/{key}": json.dumps(one) for key, one in states.items()}))
     assert backup == LastBackup("web", datetime.fromtimestamp(100, UTC))
     assert [overview(backup).last_backup(one) for one in (WEB, replace(WEB, created=NOW))] == [backup.at, None]
+
+
+@pytest.mark.parametrize(("stored", "counted"), [(150, 300), (100, 200)])
+def test_the_stored_data_does_not_grow_while_one_of_three_osds_is_down(stored, counted):
+    """A manager that has started after the loss has no report of that OSD."""
+    assert without_down_osds({"incus": (stored, 900)}, counted, up=200) == {"incus": (100, 900)}
 
 
 def test_usable_space_counts_one_replica_of_the_pools_on_the_same_disks():
