@@ -42,6 +42,11 @@ timeout_option = click.option(
 )
 
 
+def json_state(state: str) -> str:
+    """Return the value of the JSON key `state`, whose schema has three values. The key `verdict` has all four."""
+    return "broken" if state == "unknown" else state
+
+
 def patience(topology: "Topology", seconds: float) -> float:
     """Return the value of `--timeout`. Its default is multiplied by `timeouts.slow`."""
     source = click.get_current_context().get_parameter_source("timeout")

@@ -22,6 +22,7 @@ LOGIN_ADVICE = (
 )
 _DAEMON_ROLES = ("frr", "ovn", "incus")
 """The roles whose alert is `daemon-silent` if they are broken on a host, unless their report has other alerts."""
+_SILENCE_ALERTS = frozenset({"daemon-silent", "ceph-silent"})
 
 
 class ExaminedAlert(BaseModel, frozen=True):
@@ -59,8 +60,8 @@ def _sightings(found: Examination) -> Iterator[tuple[ExaminedAlert, bool]]:
     """Yield the alert of each fault, and whether it may begin. That of a mere consequence may only go on."""
     for role, condition in found.conditions.items():
         for alert in _own_alerts(role, condition):
-            yield alert, True
-    for name, error in found.unreachable.items():
+            yield alert, _may_begin(found, condition, alert)
+    for name, error in found.down.items():
         yield _failed_check("ssh", name, error.message, LOGIN_ADVICE), True
     unhealthy = {role: report for role, report in found.conditions.items() if report.state is not State.HEALTHY}
     causes, consequences = problems_by_cause(replace(found, conditions=unhealthy))
@@ -69,9 +70,18 @@ def _sightings(found: Examination) -> Iterator[tuple[ExaminedAlert, bool]]:
             if not problem.alerts and not _is_health_check_of_ceph(role, unhealthy[role]):
                 host = problem.host or found.topology.cluster
                 yield _failed_check(role, host, _evidence(problem), problem.advice), is_cause
+    for finding in found.late_findings:
+        yield _failed_check("replies", finding.host, finding.evidence, finding.fix), not causes
     for role, condition in unhealthy.items():
         if _is_broken_without_fault(condition):
             yield _failed_check(role, found.topology.cluster, condition.detail, ""), not causes
+
+
+def _may_begin(found: Examination, condition: Condition, alert: ExaminedAlert) -> bool:
+    """Return whether a role's alert may begin. Silence counts only if the instances suffer, or the host is not busy."""
+    if condition.state is not State.UNKNOWN or alert.name not in _SILENCE_ALERTS or found.effect:
+        return True
+    return alert.name == "daemon-silent" and alert.labels["host"] not in found.busy_hosts
 
 
 def _own_alerts(role: str, condition: Condition) -> Iterator[ExaminedAlert]:
@@ -113,7 +123,7 @@ def _is_health_check_of_ceph(role: str, condition: Condition) -> bool:
 def _is_broken_without_fault(condition: Condition) -> bool:
     """Return whether a role's state is unknown although its report blames neither a fault nor a host."""
     is_explained = bool(condition.problems or condition.alerts or condition.nodes)
-    return condition.state is State.BROKEN and bool(condition.unknown) and not is_explained
+    return condition.state in {State.BROKEN, State.UNKNOWN} and bool(condition.unknown) and not is_explained
 
 
 def _failed_check(role: str, host: str, evidence: str, fix: str) -> ExaminedAlert:
@@ -141,4 +151,5 @@ def _was_checked(found: Examination, alert: ExaminedAlert) -> bool:
     if (report := found.conditions.get(alert.layer)) is None:  # The role's gate has passed, or was skipped.
         return lower_states <= {State.HEALTHY}
     is_silent_on_host = host in report.nodes and report.nodes[host].state is State.BROKEN
-    return not (report.unknown or late_hosts(report.nodes) or is_silent_on_host or State.BROKEN in lower_states)
+    is_blind = bool(lower_states & {State.BROKEN, State.UNKNOWN})
+    return not (report.unknown or late_hosts(report.nodes) or is_silent_on_host or is_blind)

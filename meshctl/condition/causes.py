@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import UNREACHABLE, Condition, Finding, State
+from meshctl.contract.condition import Condition, Finding, hosts_with_silent_daemon
 from meshctl.contract.role import Problem
 from meshctl.services.systemd.silence import Silence, read_silences, with_cause
 
@@ -27,8 +27,8 @@ def _unanswered(condition: Condition) -> Iterator[Problem]:
     """Yield a problem for each running host on which the role's daemon has not answered, unless a finding says why."""
     explained = {finding.host for finding in condition.findings if not finding.advisory}
     name = condition.unit.removesuffix(".service")
-    for host, part in condition.nodes.items():
-        if condition.unit and part.state is State.BROKEN and part.detail != UNREACHABLE and host not in explained:
+    for host in hosts_with_silent_daemon(condition.nodes):
+        if condition.unit and host not in explained:
             yield Problem(host, f"{name} does not answer", "", "", f"systemctl status {name}", unit=condition.unit)
 
 

@@ -3,11 +3,13 @@
 import asyncio
 import math
 import time
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from meshctl.condition.causes import add_causes
 from meshctl.condition.hosts import AbsentHost, ImpatientHost, with_deadline
+from meshctl.condition.late_replies import LATE_HOST, late_host_findings
 from meshctl.condition.management import management_condition
 from meshctl.condition.margin import Facts, collect_facts
 from meshctl.condition.role_checks import Ability, check_roles
@@ -15,18 +17,19 @@ from meshctl.condition.safeguards import SAFEGUARD_ISSUES, safeguards_condition
 from meshctl.contract.activity import Activity, Fact
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
-    TOO_SLOW,
     Condition,
     Finding,
     KnownIssue,
     State,
     Status,
     answer_or_error,
+    is_late,
     is_majority,
     late_hosts,
     why,
     worst,
 )
+from meshctl.contract.layers import LAYERS, layer_of
 from meshctl.contract.role import Role
 from meshctl.contract.trust import Entrance
 from meshctl.engine.abilities import offered
@@ -43,8 +46,6 @@ PATIENCE = 5.0
 
 _CAUSES_SHARE = 0.5
 """The share of the patience that the look at silent daemons may take, after all checks have ended."""
-
-UNKNOWN = "unknown"
 
 ORDER = (
     "links",
@@ -82,11 +83,21 @@ class Examination:
     """The sentences that name the overloaded hosts, or ""."""
 
     @property
-    def slowness(self) -> str:
-        """The explanation of late replies, or "" if all came in time or a finding explains them."""
-        if any(one.root_cause for one in self.findings) or not any(map(_late_without_reason, self.conditions.values())):
-            return ""
-        return f"{self.overload or 'Hosts or daemons are slow or hanging.'} Pass --timeout 30 to wait longer."
+    def late_findings(self) -> tuple[Finding, ...]:
+        """One finding for each host that answered late without a known cause."""
+        return tuple(late_host_findings(str(self.topology.source), self.conditions, self.unreachable, self.overload))
+
+    @property
+    def down(self) -> dict[str, HostError]:
+        """The unreachable hosts, except those whose login was only too slow."""
+        return {name: error for name, error in self.unreachable.items() if not is_late(error)}
+
+    @property
+    def busy_hosts(self) -> frozenset[str]:
+        """The hosts that were late in more than one layer, for which no single daemon is to blame."""
+        late = [(host, layer_of(role)) for role, one in self.conditions.items() for host in late_hosts(one.nodes)]
+        layers = Counter(host for host, layer in set(late) if layer in LAYERS)
+        return frozenset(host for host, count in layers.items() if count > 1)
 
     @property
     def state(self) -> State:
@@ -103,8 +114,8 @@ class Examination:
     @property
     def headline(self) -> str:
         """A sentence with the cluster's name and its overall state."""
-        subject = "the state of " if self.verdict() == UNKNOWN else ""
-        return f"{subject}{self.topology.cluster} is {self.verdict()}"
+        subject = "the state of " if self.state is State.UNKNOWN else ""
+        return f"{subject}{self.topology.cluster} is {self.state}"
 
     @property
     def effect(self) -> str:
@@ -113,15 +124,8 @@ class Examination:
 
     @property
     def timed_out(self) -> tuple[str, ...]:
-        """The roles that count as broken only because their queries timed out."""
-        return tuple(role for role, one in self.conditions.items() if _timed_out(one))
-
-    def verdict(self, role: str | None = None) -> str:
-        """Return the state of a role or of the cluster, or "unknown" if it counts as broken only due to timeouts."""
-        if role is not None:
-            return UNKNOWN if role in self.timed_out else self.conditions[role].state
-        verdicts = {self.verdict(name) for name in self.conditions}
-        return UNKNOWN if UNKNOWN in verdicts and State.BROKEN not in verdicts else self.state
+        """The roles whose state is unknown."""
+        return tuple(role for role, one in self.conditions.items() if one.state is State.UNKNOWN)
 
     def _found(self) -> list[State]:
         return [State.DEGRADED for _ in self.findings]
@@ -131,7 +135,7 @@ class Examination:
         """The detected known issues, excluding advisories and the temporary settings of an active run."""
         found = (finding for condition in self.conditions.values() for finding in condition.findings)
         faults = (finding for finding in found if not (finding.advisory or (finding.leftover and self.locks)))
-        return tuple(sorted(faults, key=lambda finding: not finding.root_cause))
+        return (*sorted(faults, key=lambda finding: not finding.root_cause), *self.late_findings)
 
     @property
     def advisories(self) -> tuple[Finding, ...]:
@@ -154,17 +158,6 @@ class Examination:
         """The data from which the cluster's fault tolerance is calculated."""
         up = [node.name for node in self.topology.nodes if node.name not in self.unreachable]
         return collect_facts(self.topology, up, self.conditions)
-
-
-def _timed_out(condition: Condition) -> bool:
-    return condition.state is State.BROKEN and TOO_SLOW in {condition.unknown, condition.detail}
-
-
-def _late_without_reason(condition: Condition) -> bool:
-    late = late_hosts(condition.nodes)
-    explained = {finding.host for finding in condition.findings if not finding.advisory}
-    explained |= {problem.host for problem in condition.problems if problem.cause}
-    return bool(late - explained) if late else _timed_out(condition)
 
 
 async def examine(
@@ -231,9 +224,9 @@ def activities() -> list[Activity]:
 
 
 def known_issues() -> dict[str, KnownIssue]:
-    """Return the known issues of all roles and of the safeguards, keyed by name."""
+    """Return the known issues of all roles, of the safeguards and of late replies, keyed by name."""
     of_roles = (issue for _, status in _statuses() for issue in status.known_issues)
-    return {issue.name: issue for issue in (*of_roles, *SAFEGUARD_ISSUES)}
+    return {issue.name: issue for issue in (*of_roles, *SAFEGUARD_ISSUES, LATE_HOST)}
 
 
 def _statuses() -> list[tuple[str, Status]]:

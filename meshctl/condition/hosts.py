@@ -1,6 +1,7 @@
 """Host wrappers for health checks, which enforce a shared deadline or stand in for an unreachable host."""
 
 import asyncio
+import signal
 import time
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -8,7 +9,7 @@ from dataclasses import replace
 from typing import NoReturn
 
 from meshctl.contract.cluster import Cluster
-from meshctl.errors import CommandTimeout, ConnectionLost, HostError
+from meshctl.errors import CommandTimeout, ConnectionLost, HostError, LoginStalledError
 from meshctl.host.base import QUERY_TIMEOUT, Files, Host, Result
 from meshctl.host.views import ReadOnlyHost
 
@@ -17,6 +18,9 @@ MARGIN = 0.15
 
 The host needs this time to terminate the command and report the timeout.
 """
+
+_ALARM = frozenset({-signal.SIGALRM, 128 + signal.SIGALRM})
+"""The statuses with which the programs of Open vSwitch and OVN end at their own timeout."""
 
 
 class ImpatientHost(ReadOnlyHost):
@@ -40,7 +44,10 @@ class ImpatientHost(ReadOnlyHost):
     ) -> Result:
         """Run a query within the time that remains until the deadline."""
         async with self._in_time(argv, timeout) as limit:
-            return await super().query(argv, stdin=stdin, timeout=limit, ok=ok)
+            result = await super().query(argv, stdin=stdin, timeout=limit, ok=ok)
+            if result.status in _ALARM:
+                raise CommandTimeout(self.name, argv, limit)
+            return result
 
     async def differing(self, files: Files) -> frozenset[str]:
         """Compare files within the time that remains until the deadline."""
@@ -63,7 +70,7 @@ class ImpatientHost(ReadOnlyHost):
         except TimeoutError:
             self.late = True
             raise CommandTimeout(self.name, argv, limit) from None
-        except CommandTimeout:
+        except (CommandTimeout, LoginStalledError):
             self.late = True
             raise
         except ConnectionLost as error:

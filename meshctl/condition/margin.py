@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import combinations
 
-from meshctl.contract.condition import TOO_SLOW, Condition, PlacementGroup, Quorum, late_hosts
+from meshctl.contract.condition import Condition, PlacementGroup, Quorum, State, late_hosts
 from meshctl.contract.layers import title_of
 from meshctl.topology import Topology
 from meshctl.topology.connectivity import parts, unreachable_pairs
@@ -82,7 +82,7 @@ def collect_facts(topology: Topology, up: Collection[str], conditions: Mapping[s
             if problem.blocks_starts
         },
         frozenset(name for condition in conditions.values() for name in late_hosts(condition.nodes)),
-        frozenset(name for one in conditions.values() if one.detail == TOO_SLOW for name in late_hosts(one.nodes)),
+        frozenset(name for one in conditions.values() if one.state is State.UNKNOWN for name in late_hosts(one.nodes)),
         {name: part for condition in conditions.values() for name, part in condition.unreliable.items()},
     )
 

@@ -11,8 +11,8 @@ from meshctl.contract.activity import Instance, Traffic
 from meshctl.contract.condition import State
 
 HELP = {
-    "meshctl_state": "State of the cluster: 0 healthy, 1 degraded, 2 broken.",
-    "meshctl_layer_state": "State of a role: 0 healthy, 1 degraded, 2 broken.",
+    "meshctl_state": "State of the cluster: 0 healthy, 1 degraded, 2 broken or unknown.",
+    "meshctl_layer_state": "State of a role: 0 healthy, 1 degraded, 2 broken or unknown.",
     "meshctl_issue": "1 for each known issue that meshctl doctor finds. The 'fix' label says what to do.",
     "meshctl_margin_hosts": "Largest N for which any N hosts can currently fail without an outage.",
     "meshctl_host_up": "1 if the host is reachable over SSH.",
@@ -26,6 +26,7 @@ HELP = {
     "meshctl_look_timestamp_seconds": "Unix time at which these metrics were collected.",
 }
 
+_LEVELS = {State.HEALTHY: 0, State.DEGRADED: 1, State.UNKNOWN: 2, State.BROKEN: 2}
 _ESCAPED = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 
@@ -46,10 +47,9 @@ def samples(found: Examination, now: datetime) -> list[Sample]:
 
 
 def _health(found: Examination) -> Iterator[Sample]:
-    level = list(State).index
-    yield Sample("meshctl_state", level(found.state))
+    yield Sample("meshctl_state", _LEVELS[found.state])
     for name, report in found.conditions.items():
-        yield Sample("meshctl_layer_state", level(report.state), {"layer": name})
+        yield Sample("meshctl_layer_state", _LEVELS[report.state], {"layer": name})
     # Omit the evidence. Its numbers change with every check, and each change would create a new time series.
     for issue, host, fix in dict.fromkeys((one.issue, one.host, one.fix) for one in found.findings):
         yield Sample("meshctl_issue", 1, {"issue": issue, "host": host, "fix": fix})
@@ -58,16 +58,17 @@ def _health(found: Examination) -> Iterator[Sample]:
 
 def _margin(found: Examination) -> Iterator[Sample]:
     facts, expected = found.facts, prognosis(found)
-    yield Sample("meshctl_margin_hosts", expected.hosts)
+    if expected.is_known:
+        yield Sample("meshctl_margin_hosts", expected.hosts)
+        for name, reasons in expected.nodes.items():
+            yield Sample("meshctl_host_may_fail", not reasons, {"host": name})
     for node in found.topology.nodes:
         yield Sample("meshctl_host_up", node.name in facts.up, {"host": node.name})
-    for name, reasons in expected.nodes.items():
-        yield Sample("meshctl_host_may_fail", not reasons, {"host": name})
     seen = {one.host for one in found.activity if isinstance(one, Traffic)}
     for index, cable in enumerate(found.topology.cables):
         if index in facts.dead_cables or seen & {cable.a.node, cable.b.node}:
             yield Sample("meshctl_cable_up", index not in facts.dead_cables, {"cable": str(cable)})
-    for quorum in facts.quorums:
+    for quorum in () if facts.late else facts.quorums:
         yield Sample("meshctl_quorum_voters_up", len(quorum.alive & quorum.voters), {"quorum": quorum.name})
         yield Sample("meshctl_quorum_voters_needed", quorum.needed, {"quorum": quorum.name})
 

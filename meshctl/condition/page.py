@@ -15,7 +15,7 @@ from jinja2 import Environment
 
 from meshctl.agent.sizes import format_size
 from meshctl.condition import graphs, usage
-from meshctl.condition.gather import UNKNOWN, Examination
+from meshctl.condition.gather import Examination
 from meshctl.condition.prognosis import Prognosis, merge_advisories, problems_by_cause, prognosis
 from meshctl.condition.rows import status_rows
 from meshctl.condition.timeline.model import Timeline
@@ -23,8 +23,10 @@ from meshctl.contract.activity import RECENT, Event, Traffic
 from meshctl.contract.condition import State, worst
 from meshctl.contract.layers import title_of
 from meshctl.services.pages import environment, picture
+from meshctl.topology import Topology
+from meshctl.topology.duties import page_servers
 
-VERDICTS = {State.HEALTHY: "pass", State.DEGRADED: "warn", State.BROKEN: "fail", UNKNOWN: "warn"}
+VERDICTS = {State.HEALTHY: "pass", State.DEGRADED: "warn", State.BROKEN: "fail", State.UNKNOWN: "warn"}
 
 BUSY = 0.8
 """The link utilisation at or above which a cable is drawn in the warning colour."""
@@ -58,6 +60,7 @@ def page(
         found=found,
         now=now,
         served=served,
+        servers=_server_addresses(found.topology) if served else {},
         style=style,
         script=script,
         policy=_policy(style, script, is_served=served is not None),
@@ -73,6 +76,13 @@ def page(
         timeline=timeline,
         events=events(found, now),
     )  # fmt: skip
+
+
+def _server_addresses(topology: Topology) -> dict[str, str]:
+    if not (settings := topology.monitoring and topology.monitoring.page):
+        return {}
+    hosts = {node.name: node.management for node in page_servers(topology)}
+    return {name: f"https://{f'[{host}]' if ':' in host else host}:{settings.port}/" for name, host in hosts.items()}
 
 
 @cache  # The examiner compiles the templates only once.
@@ -98,7 +108,7 @@ def _policy(style: str, script: str, *, is_served: bool) -> str:
 
 
 def _state(found: Examination, host: str) -> State:
-    if host in found.unreachable:
+    if host in found.down:
         return State.BROKEN
     parts = (report.nodes[host].state for report in found.conditions.values() if host in report.nodes)
     return worst(*parts, *(State.DEGRADED for finding in found.findings if finding.host == host))

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from meshctl.condition.gather import Examination
 from meshctl.condition.margin import Reason, cable_may_fail, margin, may_fail, survival
-from meshctl.contract.condition import TOO_SLOW, Condition, Finding, State
+from meshctl.contract.condition import Condition, Finding, State, is_majority
 from meshctl.contract.layers import LAYERS, title_of
 from meshctl.contract.role import Problem
 from meshctl.engine.discovery import discover, roots
@@ -19,6 +19,8 @@ class Prognosis:
     hosts: int
     nodes: Mapping[str, Sequence[Reason]]
     cables: Mapping[str, Sequence[Reason]]
+    is_known: bool = True
+    """Whether the reasons are facts. If answers are missing, they only say why maintenance must wait."""
 
     def __str__(self) -> str:
         return f"it {self.predicate}"
@@ -26,6 +28,8 @@ class Prognosis:
     @property
     def predicate(self) -> str:
         """The rest of a sentence that begins with "The cluster"."""
+        if not self.is_known:
+            return "has an unknown failure margin"
         free = [name for name, reasons in self.nodes.items() if not reasons]
         if self.hosts or not free:
             return survival(self.hosts)
@@ -42,11 +46,20 @@ def prognosis(found: Examination) -> Prognosis:
         for index, cable in enumerate(topology.cables)
         if index not in facts.dead_cables and {cable.a.node, cable.b.node} <= facts.up
     ]
+    spare = margin(facts)
     return Prognosis(
-        margin(facts),
+        spare,
         {name: may_fail(facts, name) for name in alive},
         {str(topology.cables[index]): cable_may_fail(facts, index) for index in whole},
+        is_known=spare > 0 or not (facts.late or found.timed_out) or _has_lost_spare_voters(found),
     )
+
+
+def _has_lost_spare_voters(found: Examination) -> bool:
+    """Return whether the hosts that are down alone prove that no other voter may fail."""
+    voters = [node.name for node in found.topology.voters]
+    running = [name for name in voters if name not in found.down]
+    return not is_majority(running[1:], voters)
 
 
 def problems_by_cause(found: Examination) -> tuple[list[tuple[str, Problem]], list[tuple[str, Problem]]]:
@@ -82,11 +95,10 @@ def problems(found: Examination) -> Iterator[tuple[str, Problem]]:
 def _unexplained_problems(role: str, condition: Condition) -> Iterator[Problem]:
     """Yield a problem for each host on which the role is broken although no cause was reported.
 
-    This happens, for example, when a daemon hangs.
+    This happens, for example, when a daemon's socket is missing.
     """
     explained = {one.host for one in condition.problems} | {one.host for one in condition.findings}
     subject = title_of(role) if title_of(role) in LAYERS else f"the role {role}"
     for name, part in condition.nodes.items():
         if part.state is State.BROKEN and name not in explained:
-            what = f"the state of {subject} is unknown" if part.detail == TOO_SLOW else f"{subject} is {part.state}"
-            yield Problem(name, f"{what} on {name}", "", part.detail)
+            yield Problem(name, f"{subject} is broken on {name}", "", part.detail)

@@ -17,8 +17,8 @@ from meshctl.condition.page import page
 from meshctl.condition.prognosis import Prognosis, problems_by_cause, prognosis
 from meshctl.condition.timeline.model import Timeline
 from meshctl.contract.activity import Event, Fact, Instance, LastBackup, StorageTrend, Traffic, Usage
-from meshctl.contract.condition import Condition
-from meshctl.errors import HostError
+from meshctl.contract.condition import Condition, is_late
+from meshctl.errors import HostError, LoginStalledError
 from meshctl.host.clusterlock import Shown
 from meshctl.topology import Topology
 
@@ -38,6 +38,14 @@ class Absence(BaseModel, frozen=True):
 
     message: str
     advice: str
+    is_late: bool = False
+
+    @classmethod
+    def of(cls, error: HostError) -> Self:
+        return cls(message=error.message, advice=error.advice, is_late=is_late(error))
+
+    def error(self, host: str) -> HostError:
+        return (LoginStalledError if self.is_late else HostError)(host, self.message, advice=self.advice)
 
 
 class Published(BaseModel, frozen=True):
@@ -80,13 +88,11 @@ class Published(BaseModel, frozen=True):
             examiner=examiner,
             majority=found.has_majority,
             seconds=round(found.seconds, 3),
-            verdict=found.verdict(),
+            verdict=found.state,
             faults=tuple(faults(found)),
             margin=prognosis(found),
             layers={name: _without_margin_inputs(report) for name, report in found.conditions.items()},
-            unreachable={
-                name: Absence(message=error.message, advice=error.advice) for name, error in found.unreachable.items()
-            },
+            unreachable={name: Absence.of(error) for name, error in found.unreachable.items()},
             locks=dict(found.locks),
             traffic=tuple(fact for fact in found.activity if isinstance(fact, Traffic)),
             instances=tuple(fact for fact in found.activity if isinstance(fact, Instance)),
@@ -100,7 +106,7 @@ class Published(BaseModel, frozen=True):
 
     def examination(self, topology: Topology) -> Examination:
         """Return the examination. Its failure margin cannot be calculated again, and is in `margin`."""
-        errors = {name: HostError(name, one.message, advice=one.advice) for name, one in self.unreachable.items()}
+        errors = {name: one.error(name) for name, one in self.unreachable.items()}
         activity: tuple[Fact, ...] = (*self.traffic, *self.instances, *self.events, *self.figures)
         return Examination(
             topology, self.layers, errors, self.locks, self.seconds, activity, self.unread, self.overload
@@ -118,7 +124,7 @@ def _without_margin_inputs(report: Condition) -> Condition:
 
 def faults(found: Examination) -> Iterator[Fault]:
     """Yield the unreachable hosts, the known issues, and the failed checks that no lower role explains."""
-    for name, error in found.unreachable.items():
+    for name, error in found.down.items():
         yield Fault(layer="ssh", host=name, evidence=error.message, fix=LOGIN_ADVICE)
     for finding in found.findings:
         yield Fault(issue=finding.issue, host=finding.host, evidence=finding.evidence, fix=finding.fix)

@@ -7,16 +7,16 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from meshctl.condition.hosts import ImpatientHost
+from meshctl.condition.late_replies import proves_fault, unknown_unless_faulty, without_partial_counts
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     TOO_SLOW,
     UNREACHABLE,
     Condition,
-    Part,
     State,
     answer_or_error,
     host_parts,
-    late_hosts,
+    is_late,
     why,
 )
 from meshctl.contract.role import Role, Scope, problem_of
@@ -40,17 +40,16 @@ class _Check:
     @property
     def explains_timeouts(self) -> bool:
         """Whether the role reports an outage, which makes the queries of the roles above it wait."""
-        if self.report is None or not self.unhealthy:
+        if self.report is None or not self.unhealthy or not proves_fault(self.report):
             return False
-        return State.BROKEN in {self.report.state, *(part.state for part in self.report.nodes.values())}
+        states = {self.report.state, *(part.state for part in self.report.nodes.values())}
+        return State.BROKEN in states or State.UNKNOWN in states
 
     @property
     def condition(self) -> Condition | None:
         if not self.late:
             return self.report
-        if self.report is None or not self.unhealthy:
-            return _unknown(self.late, self.report)
-        return _with_late_hosts(self.report)
+        return unknown_unless_faulty(self.report, self.late)
 
 
 async def check_roles(
@@ -86,7 +85,7 @@ def _status_reports(checks: Mapping[str, _Check]) -> dict[str, Condition]:
         name: check.condition if check.late and name in roots(outages | {name}, discover()) else check.report
         for name, check in checks.items()
     }
-    return {name: report for name, report in reports.items() if report}
+    return {name: without_partial_counts(report) for name, report in reports.items() if report}
 
 
 async def _check(ask: Ability, cluster: Cluster, patience: float) -> _Check:
@@ -96,27 +95,13 @@ async def _check(ask: Ability, cluster: Cluster, patience: float) -> _Check:
     return _Check(report, tuple(name for name, host in hosts.items() if host.late))
 
 
-def _unknown(late: Sequence[str], report: Condition | None = None) -> Condition:
-    """Return the report of a role whose state is unknown, with whatever else the role has found."""
-    known = report or Condition(State.BROKEN, "", unknown=TOO_SLOW)
-    nodes = {**known.nodes, **dict.fromkeys(late, Part(State.BROKEN, TOO_SLOW))}
-    return replace(known, state=State.BROKEN, detail=TOO_SLOW, nodes=nodes)
-
-
-def _with_late_hosts(report: Condition) -> Condition:
-    """Name the late hosts in the summary, so that a count such as "2 of 6 adjacencies" is not read as a loss."""
-    late = sorted(late_hosts(report.nodes))
-    if not late or TOO_SLOW in report.detail:
-        return report
-    return replace(report, detail=f"{report.detail}; {TOO_SLOW} from {', '.join(late)}")
-
-
 async def _read_status(ability: Ability, cluster: Cluster) -> Condition | None:
     answer = await answer_or_error(ability(cluster))
-    if isinstance(answer, HostError):
-        detail = TOO_SLOW if why(answer) == TOO_SLOW else str(answer)
-        return Condition(State.BROKEN, detail, unknown=why(answer), problems=(problem_of(answer, answer.host),))
-    return answer
+    if not isinstance(answer, HostError):
+        return answer
+    if is_late(answer):
+        return unknown_unless_faulty(None, [answer.host])
+    return Condition(State.BROKEN, str(answer), unknown=why(answer), problems=(problem_of(answer, answer.host),))
 
 
 async def _read_gate(role: Role, cluster: Cluster) -> Condition | None:
@@ -124,10 +109,10 @@ async def _read_gate(role: Role, cluster: Cluster) -> Condition | None:
     try:
         problems = [problem for problem in await role.verify(cluster) if not problem.unproven]
     except MeshctlError as error:
-        late = [one.host for one in single(error) if isinstance(one, HostError) and why(one) == TOO_SLOW]
+        late = [one.host for one in single(error) if isinstance(one, HostError) and is_late(one)]
         problems = [problem_of(one, "") for one in single(error) if not _is_silence(one)]
         if late and not problems:
-            return _unknown(late)
+            return unknown_unless_faulty(None, late)
     if not problems:
         return None
     hosts = [node.name for node in cluster.topology.nodes if role.scope is not Scope.CLUSTER]

@@ -2,11 +2,9 @@
 
 from dataclasses import dataclass
 
-from meshctl.condition.gather import UNKNOWN, Examination
+from meshctl.condition.gather import Examination
 from meshctl.contract.condition import State
 from meshctl.contract.layers import LAYERS, title_of
-
-_WORST_FIRST = (State.BROKEN, UNKNOWN, State.DEGRADED, State.HEALTHY)
 
 
 @dataclass(frozen=True, slots=True)
@@ -14,7 +12,7 @@ class StatusRow:
     """The health of a layer, or of a subject such as the clocks."""
 
     title: str
-    verdict: str
+    verdict: State
     """The worst verdict of the row's roles."""
     details: tuple[str, ...]
     """The summary of each role, beginning with the least healthy one."""
@@ -33,16 +31,16 @@ def status_rows(found: Examination, issues_are: str = "below") -> list[StatusRow
 
 
 def _row(found: Examination, title: str, roles: list[str], issues_are: str) -> StatusRow:
-    worst_first = sorted(roles, key=lambda role: _WORST_FIRST.index(found.verdict(role)))
+    worst_first = sorted(roles, key=lambda role: -list(State).index(found.conditions[role].state))
     details = dict.fromkeys(_detail(found, role, issues_are) for role in worst_first)
-    return StatusRow(title, found.verdict(worst_first[0]), tuple(filter(None, details)))
+    return StatusRow(title, found.conditions[worst_first[0]].state, tuple(filter(None, details)))
 
 
 def _detail(found: Examination, role: str, issues_are: str) -> str:
     """Return a role's summary. It names the role's known issues, because the figures alone may look healthy."""
     condition = found.conditions[role]
     remarks = []
-    if unseen := [name for name in found.unreachable if name in condition.nodes]:
+    if unseen := [name for name in found.down if name in condition.nodes]:
         remarks.append(f"{', '.join(unseen)} not seen")
     if issues := dict.fromkeys(finding.issue for finding in found.findings if finding in condition.findings):
         remarks.append(f"see {', '.join(issues)} {issues_are}")

@@ -16,7 +16,7 @@ from meshctl.contract.alert import Alert, RaisesAlerts
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.contract.trust import Entrance
-from meshctl.errors import CommandError, CommandTimeout, ConnectError, ConnectionLost, HostError
+from meshctl.errors import CommandError, CommandTimeout, ConnectError, ConnectionLost, HostError, LoginStalledError
 
 T = TypeVar("T")
 
@@ -27,8 +27,10 @@ class State(StrEnum):
     HEALTHY = "healthy"
     DEGRADED = "degraded"
     """The service works, but a component is missing or misconfigured."""
+    UNKNOWN = "unknown"
+    """An answer came too late, or an election is under way. The service may be working."""
     BROKEN = "broken"
-    """The service does not work, or its state is unknown."""
+    """The service does not work."""
 
 
 def worst(*states: State) -> State:
@@ -176,6 +178,9 @@ class Status(Ability):
 
 UNREACHABLE = "host unreachable"
 TOO_SLOW = "no answer in time"
+ELECTION = "an election is under way"
+LATE = Part(State.UNKNOWN, TOO_SLOW)
+"""The entry of a host whose answer did not arrive in time."""
 
 
 async def answer_or_error(asking: Awaitable[T]) -> T | HostError:
@@ -187,28 +192,40 @@ async def answer_or_error(asking: Awaitable[T]) -> T | HostError:
 
 
 def split(looks: Mapping[str, T | HostError]) -> tuple[dict[str, T], dict[str, Part]]:
-    """Split per-host results into the successful results and a BROKEN health entry for each host that failed."""
-    silent = {name: Part(State.BROKEN, why(look)) for name, look in looks.items() if isinstance(look, HostError)}
+    """Split per-host results into the successful results and a health entry for each host that failed."""
+    errors = {name: look for name, look in looks.items() if isinstance(look, HostError)}
+    silent = {name: LATE if is_late(error) else Part(State.BROKEN, why(error)) for name, error in errors.items()}
     return {name: look for name, look in looks.items() if not isinstance(look, HostError)}, silent
 
 
 def why(error: HostError) -> str:
     """Return a short description of why a query failed."""
-    if isinstance(error, ConnectError | ConnectionLost):
-        return UNREACHABLE
+    if is_late(error):
+        return TOO_SLOW
+    return UNREACHABLE if isinstance(error, ConnectError | ConnectionLost) else error.message
+
+
+def is_late(error: HostError) -> bool:
+    """Return whether an error only says that an answer did not arrive in time."""
     reported = isinstance(error, CommandError) and error.status == errno.ETIMEDOUT  # Ceph has timeouts of its own.
-    return TOO_SLOW if reported or isinstance(error, CommandTimeout) else error.message
+    return reported or isinstance(error, CommandTimeout | LoginStalledError)
 
 
 def late_hosts(silent: Mapping[str, Part]) -> frozenset[str]:
     """Return the hosts whose replies did not arrive in time. Their daemons may be working."""
-    return frozenset(name for name, part in silent.items() if part.detail == TOO_SLOW)
+    return frozenset(name for name, part in silent.items() if part.state is State.UNKNOWN)
 
 
 def silence_alerts(subject: str, parts: Mapping[str, Part]) -> tuple[Alert, ...]:
-    """Return the alert `daemon-silent` for each host that answers, but on which the subject is broken."""
-    hosts = [name for name, part in parts.items() if part.state is State.BROKEN and part.detail != UNREACHABLE]
+    """Return the alert `daemon-silent` for each of the `hosts_with_silent_daemon`."""
+    hosts = hosts_with_silent_daemon(parts)
     return tuple(Alert("daemon-silent", {"subject": subject, "host": host}) for host in hosts)
+
+
+def hosts_with_silent_daemon(parts: Mapping[str, Part]) -> list[str]:
+    """Return the reachable hosts on which a role's query has failed or was late."""
+    failed = {name: part for name, part in parts.items() if part.state in {State.BROKEN, State.UNKNOWN}}
+    return [name for name, part in failed.items() if part.detail != UNREACHABLE]
 
 
 def is_majority(hosts: Collection[str], voters: Collection[str]) -> bool:
@@ -218,8 +235,8 @@ def is_majority(hosts: Collection[str], voters: Collection[str]) -> bool:
 
 def no_answer(silent: Mapping[str, Part]) -> Condition:
     """Return the health report for a role whose state is unknown because queries failed on these hosts."""
-    reason = TOO_SLOW if late_hosts(silent) else "no host answers"
-    return Condition(State.BROKEN, reason, nodes=silent, unknown=reason)
+    state, reason = (State.UNKNOWN, TOO_SLOW) if late_hosts(silent) else (State.BROKEN, "no host answers")
+    return Condition(state, reason, nodes=silent, unknown=reason)
 
 
 def host_parts(hosts: Collection[str], problems: Sequence[Problem], details: Mapping[str, str]) -> dict[str, Part]:

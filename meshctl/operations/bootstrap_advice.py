@@ -1,12 +1,13 @@
-"""Make sure that `doctor` advises a bootstrap only where a bootstrap would not be refused."""
+"""Make sure that an examination advises a bootstrap only where a bootstrap would not be refused."""
 
 import asyncio
-import re
+import math
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 
 from meshctl.condition.gather import Examination
+from meshctl.contract.advice import BootstrapFirst
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition
 from meshctl.contract.role import Problem, problem_of
@@ -19,16 +20,12 @@ from meshctl.operations.edit_history import read_history_and_unused_roles
 from meshctl.operations.fixed_values import refuse_changes
 
 PreviewerOf = Callable[[Cluster], Awaitable[Previewer]]
+RefusalsOf = Callable[[Cluster, float], Awaitable[list[Problem]]]
 
 LONGEST_PREVIEW = 10.0
 """The seconds after which the preview ends. It takes that long only if it waits for a daemon that hangs."""
-
-_BOOTSTRAP_FIRST = re.compile(r"(Run |`)`?(meshctl )?bootstrap\b(?![^`]*--only)")
-
-
-def begins_with_bootstrap(advice: str) -> bool:
-    """Return whether the first step of the advice is a whole bootstrap. Any earlier step may end a refusal."""
-    return bool(_BOOTSTRAP_FIRST.match(advice))
+PREVIEW_EVERY = 600
+"""The seconds for which the examiner reuses a preview, which asks the hosts as much as a whole examination."""
 
 
 async def _bootstrap_previewer(cluster: Cluster) -> Previewer:
@@ -39,21 +36,9 @@ async def _bootstrap_previewer(cluster: Cluster) -> Previewer:
     return Previewer(bootstrap_plan(cluster.topology, roles_of(cluster.topology)).without(unused), cluster)
 
 
-async def with_workable_advice(
-    found: Examination, cluster: Cluster, seconds: float, previewer_of: PreviewerOf = _bootstrap_previewer
-) -> Examination:
-    """Correct the advice that begins with a bootstrap which cannot run. Without such advice, no host is asked."""
-    if found.locks or not any(map(begins_with_bootstrap, _all_advice(found))):
-        return found
-    if found.unreachable:
-        first = f"First bring back {', '.join(found.unreachable)}, because a bootstrap needs all hosts."
-        return _with_advice(found, lambda advice: f"{first} {advice}")
-    limit = min(seconds, cluster.topology.timeouts.stretched(LONGEST_PREVIEW))
-    refusals = await _refusals(cluster, limit, previewer_of)
-    return _with_advice(found, lambda _advice: _way_around(refusals[0])) if refusals else found
-
-
-async def _refusals(cluster: Cluster, seconds: float, previewer_of: PreviewerOf) -> list[Problem]:
+async def read_refusals(
+    cluster: Cluster, seconds: float, previewer_of: PreviewerOf = _bootstrap_previewer
+) -> list[Problem]:
     """Return the refusals that the preview of a bootstrap finds within `seconds`. The hosts are not changed."""
     previewer = None
     async with remembering(cluster.hosts) as hosts:
@@ -65,6 +50,35 @@ async def _refusals(cluster: Cluster, seconds: float, previewer_of: PreviewerOf)
         except MeshctlError as error:
             return [problem for one in single(error) if (problem := problem_of(one, "")).refused]
     return previewer.refusals() if previewer else []
+
+
+class RecentRefusals:
+    """The refusals of the last preview, for a caller that examines the cluster every minute."""
+
+    def __init__(self, clock: Callable[[], float], refusals_of: RefusalsOf = read_refusals) -> None:
+        self._clock, self._refusals_of = clock, refusals_of
+        self._refusals: list[Problem] = []
+        self._expires = -math.inf
+
+    async def read(self, cluster: Cluster, seconds: float) -> list[Problem]:
+        if self._clock() >= self._expires:
+            self._refusals = await self._refusals_of(cluster, seconds)
+            self._expires = self._clock() + PREVIEW_EVERY
+        return self._refusals
+
+
+async def with_workable_advice(
+    found: Examination, cluster: Cluster, seconds: float, refusals_of: RefusalsOf = read_refusals
+) -> Examination:
+    """Correct the advice that begins with a bootstrap which cannot run. Without such advice, no host is asked."""
+    if found.locks or not any(isinstance(advice, BootstrapFirst) for advice in _all_advice(found)):
+        return found
+    if found.unreachable:
+        first = f"First bring back {', '.join(found.unreachable)}, because a bootstrap needs all hosts."
+        return _with_advice(found, lambda advice: f"{first} {advice}")
+    limit = min(seconds, cluster.topology.timeouts.stretched(LONGEST_PREVIEW))
+    refusals = await refusals_of(cluster, limit)
+    return _with_advice(found, lambda _advice: _way_around(refusals[0])) if refusals else found
 
 
 def _way_around(refusal: Problem) -> str:
@@ -80,7 +94,7 @@ def _all_advice(found: Examination) -> Iterator[str]:
 
 def _with_advice(found: Examination, rewrite: Callable[[str], str]) -> Examination:
     def corrected(advice: str) -> str:
-        return rewrite(advice) if begins_with_bootstrap(advice) else advice
+        return rewrite(advice) if isinstance(advice, BootstrapFirst) else advice
 
     def corrected_report(condition: Condition) -> Condition:
         return replace(

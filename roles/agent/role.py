@@ -3,6 +3,7 @@
 from typing import ClassVar
 
 from meshctl.agent.observer import record
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -48,7 +49,10 @@ class AgentRole(Role):
         """Check that the service runs."""
         states = await cluster.each(lambda _node, host: units(host, UNIT, files=False))
         resident.note_missing(cluster, UNIT, {name: seen[UNIT].installed for name, seen in states.items()})
-        what, advice = "containers that another host takes over would keep running", "Run bootstrap to start the unit."
+        what, advice = (
+            "containers that another host takes over would keep running",
+            bootstrap_first("Run bootstrap to start the unit."),
+        )
         return [
             Problem(name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice, unit=UNIT)
             for name, seen in states.items()

@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, KnownIssue, Part, State, Status, answer_or_error, split
 from meshctl.services.systemd import agent
@@ -17,7 +18,9 @@ async def condition(cluster: Cluster) -> Condition | None:
         return None
     ((usual, _),) = Counter(versions.values()).most_common(1)
     others = {name: f"its version is {one}, not {usual}" for name, one in versions.items() if one != usual}
-    fix = f"Run `meshctl bootstrap {cluster.topology.source}` to install the same version on all hosts."
+    fix = bootstrap_first(
+        f"Run `meshctl bootstrap {cluster.topology.source}` to install the same version on all hosts."
+    )
     return Condition(
         State.HEALTHY,
         f"another version runs on {', '.join(others)}",

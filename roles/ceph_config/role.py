@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import ParseError, RefusedError
@@ -162,7 +163,9 @@ class CephConfigRole(Role):
         for name, (store, conf) in states.items():
             if store != "complete" and self.topology.node(name).voter:
                 what = "the monitor has no store"
-                advice = "Run bootstrap again to create the store. The monitor then fetches the map from its peers."
+                advice = bootstrap_first(
+                    "Run bootstrap again to create the store. The monitor then fetches the map from its peers."
+                )
                 problems.append(Problem(name, what, "a complete store", store, "ls /var/lib/ceph/mon", advice))
             if conf is None or len(fsids) > 1:
                 seen = conf or "no fsid"

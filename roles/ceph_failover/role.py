@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from meshctl.agent.failover.beacons import HEARD, PORT
 from meshctl.agent.verdict import SILENCE
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -88,7 +89,7 @@ def _problems(node: Node, services: Mapping[str, tuple[Unit, list[str]]]) -> Ite
     (unit, heard), what = services[node.name], "the loss of a host would stall all instances for about 20 s"
     senders = {port.peer for port in node.ports if port.peer in services and services[port.peer][0].active}
     if not unit.active:
-        advice = "Run bootstrap to start the service."
+        advice = bootstrap_first("Run bootstrap to start the service.")
         yield Problem(node.name, what, f"{UNIT} active", unit.state, f"journalctl -u {UNIT}", advice, unit=UNIT)
     elif unheard := ", ".join(sorted(senders - set(heard))):
         advice = f"Let UDP port {PORT} pass between the hosts, and check that all have the same key for client.admin."

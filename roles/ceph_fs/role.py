@@ -2,6 +2,7 @@
 
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
@@ -103,7 +104,7 @@ class CephFsRole(Role):
                 words = {True: "allowed", False: "not allowed"}
                 what, advice = (
                     f"the snapshot setting of '{name}' differs from the topology",
-                    "Run bootstrap to apply the topology.",
+                    bootstrap_first("Run bootstrap to apply the topology."),
                 )
                 expected, found = words[configured.snapshots], words[current.snapshots]
                 problems.append(Problem(leader.name, what, expected, found, f"ceph fs get {name}", advice))

@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host
@@ -82,7 +83,7 @@ class CephGatewayRole(Role):
             return []
         addresses = {node.name: str(node.loopback) for node in self.topology.nodes if runs_gateway(self.topology, node)}
         if not await has_object_storage(host):
-            what, advice = "there is no object storage", "Run bootstrap to create the object storage."
+            what, advice = "there is no object storage", bootstrap_first("Run bootstrap to create the object storage.")
             return [Problem(host.name, what, f"a pool {ROOT}", "none", "ceph osd lspools", advice)]
         seconds = int(host.patience(_SECONDS))
         ca = (await https_paths(host)).trusted if (await gateway_in_effect(host, gateway)).tls else ""
@@ -115,7 +116,7 @@ class CephGatewayRole(Role):
                 user,
                 ", ".join(sorted(seen.users - {USER})) or "none",
                 "radosgw-admin user list",
-                "Run bootstrap to create the user.",
+                bootstrap_first("Run bootstrap to create the user."),
             )
             for user in missing
         ]

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.alert import Alert
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Finding, KnownIssue, answer_or_error, split
@@ -87,8 +88,10 @@ def diagnose_osds(node: Node, osds: Mapping[int, str], found: Sequence[DiskFacts
                 STOPPED_OSD.name,
                 node.name,
                 f"osd.{osd} on {home.title} is not running",
-                f"Run `meshctl bootstrap {topology}` to start the OSD. If it stops again, check its disk: "
-                f"`journalctl -u ceph-osd@{osd}`, `smartctl -a {home.path}`",
+                bootstrap_first(
+                    f"Run `meshctl bootstrap {topology}` to start the OSD. If it stops again, check its disk: "
+                    f"`journalctl -u ceph-osd@{osd}`, `smartctl -a {home.path}`"
+                ),
                 f"systemctl status ceph-osd@{osd}",
                 leftover=True,
                 unit=f"ceph-osd@{osd}.service",

@@ -7,12 +7,15 @@ from dataclasses import replace
 from meshctl.contract.alert import Alert
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
+    ELECTION,
+    LATE,
     Condition,
     Part,
     PlacementGroup,
     State,
     Status,
     answer_or_error,
+    is_late,
     is_majority,
     late_hosts,
     no_answer,
@@ -35,6 +38,9 @@ from .space import FULL_OSD, lacks_space, read_growth
 from .state import CephState, read_state
 
 _SILENT = (Alert("ceph-silent"),)
+_IN_QUORUM = "in quorum"
+_PASSING = frozenset({"peering", "activating"})
+"""The states through which a placement group passes when an OSD starts. Ceph warns if one of them lasts."""
 
 
 async def condition(cluster: Cluster) -> Condition:
@@ -51,15 +57,19 @@ async def _data_condition(cluster: Cluster) -> Condition:
 
     The query is sent to a host whose monitor is in quorum. On any other host, the query would hang for a long time.
     """
-    quorums, silent = split(await cluster.each(lambda node, host: answer_or_error(_has_quorum(node, host))))
-    in_quorum = [name for name, has in quorums.items() if has]
+    quorums, silent = split(await cluster.each(lambda node, host: answer_or_error(_monitor_state(node, host))))
+    in_quorum = [name for name, state in quorums.items() if state == _IN_QUORUM]
     voters = [node.name for node in cluster.topology.voters]
     if not quorums or (not in_quorum and is_majority(late_hosts(silent), voters)):
         return replace(no_answer(silent), alerts=_SILENT)
+    if not in_quorum and "electing" in quorums.values():
+        return Condition(State.UNKNOWN, ELECTION, unknown=ELECTION, alerts=_SILENT)
     if not in_quorum:
         detail = "no reachable monitor has a quorum"
         return Condition(State.BROKEN, detail, unknown=detail, alerts=_SILENT)
     answer = await answer_or_error(read_state(cluster.hosts[in_quorum[0]], cluster.topology.nodes))
+    if isinstance(answer, HostError) and is_late(answer):
+        return no_answer({in_quorum[0]: LATE})
     if isinstance(answer, HostError):
         return Condition(State.BROKEN, f"{in_quorum[0]}: {why(answer)}", unknown=why(answer))
     if lacks_space(answer):
@@ -71,9 +81,17 @@ async def _data_condition(cluster: Cluster) -> Condition:
     return replace(found, findings=(*found.findings, *dead, *blocked))
 
 
-async def _has_quorum(node: Node, host: Host) -> bool:
+async def _monitor_state(node: Node, host: Host) -> str:
+    """Return `_IN_QUORUM`, another state such as "electing", or "" if the host runs no monitor."""
     answer = await ask_monitor(host, node.name)
-    return answer.status == 0 and answer.read(has_quorum)
+    if answer.status != 0:
+        return ""
+    return _IN_QUORUM if answer.read(has_quorum) else answer.read(_stated_state)
+
+
+@parser
+def _stated_state(mon_status: str) -> str:
+    return str(json.loads(mon_status)["state"])
 
 
 @parser
@@ -97,6 +115,8 @@ def _only_old_keys(ceph: CephState) -> bool:
 def condition_from_state(topology: Topology, ceph: CephState) -> Condition:
     """Summarize Ceph's state for `meshctl status`. Ceph counts as broken if any data cannot be read or written."""
     stuck = [state for state in ceph.status.pgs if not state.startswith("active")]
+    if "PG_AVAILABILITY" not in ceph.status.checks:
+        stuck = [state for state in stuck if _PASSING.isdisjoint(state.split("+"))]
     broken = (
         bool(stuck or stalled_groups(ceph) or pause_flags(ceph))
         or "POOL_FULL" in ceph.status.checks

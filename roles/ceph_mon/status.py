@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
+    ELECTION,
     Condition,
     Part,
     Quorum,
@@ -41,7 +42,7 @@ async def condition(cluster: Cluster) -> Condition:
     )
     statuses, silent = split(answers)
     problems = [problem for some in low_space.values() if not isinstance(some, HostError) for problem in some]
-    quiet = [node for node in voters if node.name in late_hosts(silent) or statuses.get(node.name, True) is None]
+    quiet = [node for node in voters if _is_missing(node.name, statuses, silent)]
     failures = await asyncio.gather(
         *(answer_or_error(silence.read_failure(node, cluster.host(node))) for node in quiet)
     )
@@ -54,7 +55,16 @@ async def condition(cluster: Cluster) -> Condition:
     found = quorum_condition(cluster.topology, statuses, silent) if statuses else no_answer(silent)
     found = replace(found, findings=(*found.findings, *unencrypted))
     unequal = tuple(timers.problems(cluster.topology, running))
-    return replace(found, state=worst(found.state, *[State.DEGRADED] * bool(unequal)), problems=(*problems, *unequal))
+    state = worst(found.state, State.DEGRADED) if unequal else found.state
+    return replace(found, state=state, problems=(*problems, *unequal))
+
+
+def _is_missing(name: str, statuses: Mapping[str, parse.MonStatus | None], silent: Mapping[str, Part]) -> bool:
+    """Return whether a monitor does not run, or is late while the others have formed a quorum without it."""
+    if name in statuses:
+        return statuses[name] is None
+    quorums = [status.quorum for status in statuses.values() if status and status.quorum]
+    return name in late_hosts(silent) and bool(quorums) and all(name not in quorum for quorum in quorums)
 
 
 async def _read_status(node: Node, host: Host) -> parse.MonStatus | None:
@@ -94,6 +104,8 @@ def quorum_condition(
     quorum = Quorum(NAME, voters, alive, leader)
     if not alive and is_majority(late_hosts(silent), voters):
         return no_answer(silent)
+    if not alive and any(status.state == "electing" for status in answers.values()):
+        return Condition(State.UNKNOWN, ELECTION, silent, unknown=ELECTION)
     healthy = quorum.holds and alive == voters and not silent
     detail = f"{len(alive)} of {len(voters)} monitors in quorum" + (f", led by {leader}" if leader else ", no leader")
     return Condition(

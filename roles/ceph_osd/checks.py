@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.services.ceph.osdmap import Osd
 from meshctl.services.disks import DiskFacts, describe
@@ -42,7 +43,7 @@ def osd_problems(node: Node, disk: Disk, seen: DiskFacts, osds: Mapping[str, Osd
         what = f"{where} has no OSD of this cluster"
         contents = f"osd.{label.osd} {label.uuid}" if label else describe(seen) or "nothing"
         command = f"ceph-bluestore-tool show-label --dev {disk.path}"
-        advice = "Run bootstrap, which creates an OSD if the disk is empty."
+        advice = bootstrap_first("Run bootstrap, which creates an OSD if the disk is empty.")
         if seen.kind != "block":
             advice = "If the disk has failed, run `meshctl disk replace` to identify the disk and see the next steps."
         return [Problem(node.name, what, "an OSD", contents, command, advice)]
@@ -71,7 +72,7 @@ def _crush_problems(node: Node, disk: Disk, seen: DiskFacts, osd: int, places: P
     if other := places.strays.get(osd):
         what, advice = (
             f"CRUSH lists osd.{osd} under the host {other}",
-            "Run bootstrap to move the OSD to the correct host.",
+            bootstrap_first("Run bootstrap to move the OSD to the correct host."),
         )
         yield Problem(node.name, what, node.name, other, "ceph osd tree", advice)
     if places.weights.get(osd) == 0:
@@ -80,9 +81,11 @@ def _crush_problems(node: Node, disk: Disk, seen: DiskFacts, osd: int, places: P
         yield Problem(node.name, what, "a weight above 0", "0", "ceph osd tree", advice)
     if disk.primary_affinity is not None and not places.prefers(osd, disk.primary_affinity):
         what, seen_ = f"osd.{osd} on {where} has the wrong primary affinity", f"{places.affinities.get(osd, 1):g}"
-        advice = "Run bootstrap to set the configured primary affinity."
+        advice = bootstrap_first("Run bootstrap to set the configured primary affinity.")
         yield Problem(node.name, what, f"{disk.primary_affinity:g}", seen_, "ceph osd tree", advice)
     if disk.device_class not in {"auto", kind := places.classes.get(osd, "")}:
-        advice = "Run bootstrap to change the class. `meshctl plan` shows beforehand how much data will move."
+        advice = bootstrap_first(
+            "Run bootstrap to change the class. `meshctl plan` shows beforehand how much data will move."
+        )
         what = f"osd.{osd} on {where} has the wrong device class"
         yield Problem(node.name, what, disk.device_class, kind or "none", "ceph osd tree", advice)

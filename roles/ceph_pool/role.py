@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import HostError, RefusedError
@@ -79,7 +80,7 @@ class CephPoolRole(Role):
         """Check that every pool exists with its configured settings. The `ceph_health` role checks their health."""
         leader, seen = cluster.leader, await self._read_state(cluster.leader)
         pools_ = (problem for pool in self._pools for problem in self._pool_problems(leader.name, pool, seen))
-        advice = "Run bootstrap to give all OSDs of the class the same primary affinity."
+        advice = bootstrap_first("Run bootstrap to give all OSDs of the class the same primary affinity.")
         affinities = (
             Problem(
                 leader.name,
@@ -102,14 +103,18 @@ class CephPoolRole(Role):
             what, found, advice = (
                 f"there is no pool '{name}'",
                 ", ".join(seen.pools) or "none",
-                "Run bootstrap to create the pool.",
+                bootstrap_first("Run bootstrap to create the pool."),
             )
             return [Problem(host, what, name, found, "ceph osd lspools", advice)] if name != MGR_POOL else []
         command, what, problems = f"ceph osd pool get {name} all", f"pool '{name}' differs from the topology", []
         if copies.pool_differs(current, wanted := copies.wanted_pool(self.topology, pool, current)):
-            advice = "Run bootstrap to apply the topology. For a different number of copies, set ceph.replicas."
+            advice = bootstrap_first(
+                "Run bootstrap to apply the topology. For a different number of copies, set ceph.replicas."
+            )
             problems.append(Problem(host, what, f"{wanted}", f"{current}", command, advice))
-        advice = "Run bootstrap to apply the topology. `meshctl plan` shows beforehand how much data will move."
+        advice = bootstrap_first(
+            "Run bootstrap to apply the topology. `meshctl plan` shows beforehand how much data will move."
+        )
         others = settings.differences(pool, current, wanted, seen.rules)
         return [*problems, *(Problem(host, what, one.wanted, one.seen, command, advice) for one in others)]
 

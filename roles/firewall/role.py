@@ -4,6 +4,7 @@ import asyncio
 from pathlib import Path
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -87,7 +88,7 @@ class Firewall(Role):
         return [
             Problem(
                 name, "the packet filter lets outside machines into the mesh", "meshctl's rules", fault,
-                "nft list table inet meshctl", "Run bootstrap to load the rules again.",
+                "nft list table inet meshctl", bootstrap_first("Run bootstrap to load the rules again."),
             )
             for name, fault in found.items()
             if fault

@@ -2,7 +2,7 @@
 # The health checks that keepalived runs. Each exits with 0 if it passes.
 #
 #   mesh SOURCE VOTER...   a majority of the voters' loopbacks answers
-#   incus ADDRESS:PORT     Incus answers a request that needs no database
+#   incus ADDRESS:PORT [S] Incus answers a request that needs no database, within S seconds or 2.5
 #   s3 PORT                the gateway listens, which it does only after it has connected to Ceph
 #   uplink RECORD          the observer's current record does not call the uplink silent
 check=$1
@@ -16,7 +16,7 @@ mesh)
     ;;
 incus)
     printf 'GET / HTTP/1.0\r\n\r\n' |
-        timeout 2.5 openssl s_client -quiet -no-CAfile -no-CApath -no-CAstore -connect "$1" 2>/dev/null |
+        timeout "${2:-2.5}" openssl s_client -quiet -no-CAfile -no-CApath -no-CAstore -connect "$1" 2>/dev/null |
         grep -q '^HTTP/1\.. 200 '
     ;;
 s3) ss -Hltn "sport = :$1" | grep -q . ;;

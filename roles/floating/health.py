@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.services.floating import SOCKET, UNIT, holds_address
@@ -15,6 +16,7 @@ from meshctl.topology.site import VRRP_GROUPS, Floating
 from . import files
 
 _LOG = f"journalctl -u {UNIT}"
+_INCUS_SECONDS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,17 +37,22 @@ async def read_state(topology: Topology, floating: Floating, node: Node, host: H
     if node.witness:
         return None
     checks, port = files.checks(topology, node), topology.incus.port
-    api = endpoint(floating.address, port)
+    api, seconds = endpoint(floating.address, port), host.patience(_INCUS_SECONDS)
     holds, seen, sockets, reached, results = await asyncio.gather(
         holds_address(host, str(floating.address)),
         units(host, UNIT, files=False),
         host.query(["ss", "-Hltn", f"sport = :{port}"]),
-        host.query([files.CHECK, "incus", api], ok=None),
-        asyncio.gather(*(host.query(check.command, ok=None) for check in checks)),
+        host.query([files.CHECK, "incus", api, seconds], ok=None),
+        asyncio.gather(*(host.query(_patient_command(check, seconds), ok=None) for check in checks)),
     )
     failed = tuple(check for check, result in zip(checks, results, strict=True) if not result.ok)
     listens = bool({api, f"*:{port}", f"0.0.0.0:{port}"}.intersection(sockets.stdout.split()))
     return HostState(holds, seen[UNIT].active, failed, listens, reached.ok)
+
+
+def _patient_command(check: files.Check, seconds: str) -> tuple[str, ...]:
+    """Return the command of a check, with more time for Incus than keepalived can give it."""
+    return (*check.command, seconds) if check.name == "incus" else check.command
 
 
 def problems(topology: Topology, floating: Floating, states: Mapping[str, HostState]) -> list[Problem]:
@@ -86,5 +93,5 @@ def _host_problems(topology: Topology, name: str, state: HostState) -> Iterator[
     if not state.listens and not state.failed:
         yield Problem(
             name, "nothing listens for Incus clients on the floating address", "a listening socket", "none",
-            f"systemctl status {SOCKET}", f"Run {bootstrap}.",
+            f"systemctl status {SOCKET}", bootstrap_first(f"Run {bootstrap}."),
         )  # fmt: skip

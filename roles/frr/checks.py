@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.services.network import policyrules
 from meshctl.topology import Node, Port, Topology
@@ -71,7 +72,7 @@ def _zebra_problem(node: Node) -> Problem:
         expected="zebra among FRR's daemons",
         seen="only the other daemons are running",
         command="vtysh -c 'show daemons'",
-        advice="Run bootstrap again to start FRR. `journalctl -u frr` shows why zebra stopped.",
+        advice=bootstrap_first("Run bootstrap again to start FRR. `journalctl -u frr` shows why zebra stopped."),
         unit=_UNIT,
     ).with_alert("daemon-silent", subject="frr", host=node.name)
 
@@ -83,7 +84,7 @@ def _held_routes_problem(node: Node) -> Problem:
         expected="only OSPF's routes to the other hosts",
         seen="temporary copies of these routes",
         command=f"ip route show metric {HELD_METRIC}",
-        advice="Run bootstrap on all hosts to finish the change.",
+        advice=bootstrap_first("Run bootstrap on all hosts to finish the change."),
     )
 
 
@@ -133,7 +134,7 @@ def _unsigned(node: Node, igp: Igp, seen: Mapping[str, Interface]) -> Iterator[P
                 expected="every packet is signed with the cluster's key",
                 seen="no key chain on this interface",
                 command=f"vtysh -c '{igp.interfaces.removesuffix(' json')}'",
-                advice="Run bootstrap again to apply the topology's configuration to the interface.",
+                advice=bootstrap_first("Run bootstrap again to apply the topology's configuration to the interface."),
             )
 
 
@@ -148,7 +149,7 @@ def different_key_problem(host: str, same: tuple[str, ...]) -> Problem:
         expected=f"the key that {', '.join(same)} use",
         seen="a different key",
         command="vtysh -c 'show running-config' | sed -n 's/^ *key-string //p' | sha256sum",
-        advice="Run bootstrap again to install the key from your state directory on every host.",
+        advice=bootstrap_first("Run bootstrap again to install the key from your state directory on every host."),
     )
 
 
@@ -234,7 +235,9 @@ def _bad_route(
     target, source = wanted
     if refused:
         seen = "refused by the kernel when FRR installed it"
-        advice = "Run bootstrap again so that FRR reinstalls its routes. `journalctl -u frr` shows the kernel's reason."
+        advice = bootstrap_first(
+            "Run bootstrap again so that FRR reinstalls its routes. `journalctl -u frr` shows the kernel's reason."
+        )
     elif route is None:
         seen = f"no {igp.label} route"
         advice = f"Check with `vtysh -c '{igp.database}'` that {other.name} advertises its loopback."

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.errors import HostError, RefusedError
@@ -172,7 +173,9 @@ def route_problems(topology: Topology, node: Node, routes: tuple[parse.Route, ..
                 expected=f"via {wanted.gateway}, metric {wanted.metric}, source {wanted.source}",
                 seen="no such route" if route is None else f"a route with source {route.source or 'address unset'}",
                 command=f"ip {'-6 ' if ':' in wanted.target else ''}route show {wanted.target}",
-                advice=f"Run bootstrap again. As a temporary fix, run: networkctl reconfigure {wanted.port.nic}",
+                advice=bootstrap_first(
+                    f"Run bootstrap again. As a temporary fix, run: networkctl reconfigure {wanted.port.nic}"
+                ),
             )
 
 

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     Condition,
@@ -126,7 +127,7 @@ async def _unsigned_by_default(cluster: Cluster, answers: Mapping[str, HostStatu
     unsigned = [name for name, status in answers.items() if _lacks_key_chain(topology.node(name), status)]
     if not unsigned:
         return []
-    fix = f"Run `meshctl bootstrap {topology.source}`. It interrupts no traffic."
+    fix = bootstrap_first(f"Run `meshctl bootstrap {topology.source}`. It interrupts no traffic.")
     if old := await key.hosts_unable_to_sign({name: cluster.hosts[name] for name in answers}):
         fix = (
             f"FRR on {', '.join(old)} is too old to sign. Upgrade to Debian 13 or Ubuntu 26.04 "
@@ -228,7 +229,9 @@ def _other_key(topology: Topology, host: str, same: tuple[str, ...]) -> Finding:
         OTHER_KEY.name,
         host,
         f"the OSPF authentication key differs from the key of {', '.join(same)}",
-        f"Run `meshctl bootstrap {topology.source}` to install the key from your state directory on every host.",
+        bootstrap_first(
+            f"Run `meshctl bootstrap {topology.source}` to install the key from your state directory on every host."
+        ),
         "vtysh -c 'show running-config' | sed -n 's/^ *key-string //p' | sha256sum",
     )
 
@@ -245,8 +248,10 @@ def _mtu_findings(topology: Topology, igp: Igp, node: Node, looks: Mapping[str, 
                 node.name,
                 f"{node.name}:{port.nic} has MTU {mine}, {port.peer}:{port.peer_nic} has {other}; "
                 f"the adjacency is {state} and {stuck}",
-                f"Run `meshctl bootstrap {topology.source}` to set the MTU of both ends to {port.mtu}. "
-                f"Check what else changes the MTU on {node.name}.",
+                bootstrap_first(
+                    f"Run `meshctl bootstrap {topology.source}` to set the MTU of both ends to {port.mtu}. "
+                    f"Check what else changes the MTU on {node.name}."
+                ),
                 f"ip link show {port.nic}; vtysh -c '{igp.neighbours.removesuffix(' json')}'",
             ).with_alert(UNEQUAL_MTU.name, cable=topology.cables[port.cable].label)
 
@@ -291,7 +296,9 @@ def _diversion_findings(topology: Topology, igp: Igp, node: Node, speaker: Speak
             TRAFFIC_KEPT_AWAY.name,
             node.name,
             f"traffic is diverted because {igp.daemon} has {what}",
-            f"Run `meshctl bootstrap {topology.source}` to restore the routing configuration from the topology.",
+            bootstrap_first(
+                f"Run `meshctl bootstrap {topology.source}` to restore the routing configuration from the topology."
+            ),
             f"vtysh {' '.join(f'-c {show!r}' for show in igp.details)}",
             leftover=True,
         )

@@ -5,6 +5,7 @@ The source code of the service is in `meshctl/agent/gateway/`.
 
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -83,5 +84,8 @@ def problems(host: str, unit: Unit) -> list[Problem]:
     """Return a problem if the service is installed but not running."""
     if unit.active or not unit.installed:
         return []
-    what, advice = "the host would remain the gateway if its uplink failed", "Run bootstrap to start the service."
+    what, advice = (
+        "the host would remain the gateway if its uplink failed",
+        bootstrap_first("Run bootstrap to start the service."),
+    )
     return [Problem(host, what, f"{UNIT} active", unit.state, JOURNAL, advice, unit=UNIT)]

@@ -7,6 +7,7 @@ from dataclasses import replace
 from meshctl.agent.observer.uplink import DOWN, SILENT
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
+    LATE,
     Condition,
     KnownIssue,
     State,
@@ -48,7 +49,8 @@ async def condition(cluster: Cluster) -> Condition | None:
         return no_answer(silent)
     problems = [one for _, _, own in looks.values() for one in own]
     found = derive_condition(cluster.topology, {name: carrier for name, (carrier, _, _) in looks.items()}, problems)
-    return replace(found, uplinks=found.uplinks - {name for name, (_, is_silent, _) in looks.items() if is_silent})
+    uplinks = found.uplinks - {name for name, (_, is_silent, _) in looks.items() if is_silent}
+    return replace(found, uplinks=uplinks, nodes={**found.nodes, **dict.fromkeys(late_hosts(silent), LATE)})
 
 
 async def _read_uplink(topology: Topology, node: Node, host: Host) -> tuple[bool, bool, list[Problem]]:

@@ -5,6 +5,7 @@ import errno
 from dataclasses import replace
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
@@ -56,7 +57,7 @@ class HandoverRole(Role):
         if kept and kept.topology:
             return []
         what, command = "the cluster has no stored copy of the topology", f"ceph config-key get {HANDOVER_KEY}"
-        advice = "Run bootstrap to store a copy, so that another operator can take over."
+        advice = bootstrap_first("Run bootstrap to store a copy, so that another operator can take over.")
         return [Problem(cluster.leader.name, what, "a topology", "nothing", command, advice)]
 
 

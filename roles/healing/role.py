@@ -3,6 +3,7 @@
 from typing import ClassVar
 
 from meshctl.agent.healing.states import HealingState
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
@@ -19,7 +20,7 @@ from .service import state
 
 JOURNAL = f"journalctl -u {UNIT}"
 _ADVICE = {
-    HealingState.STOPPED: "Run bootstrap to start the agent.",
+    HealingState.STOPPED: bootstrap_first("Run bootstrap to start the agent."),
     HealingState.STARTING: "Check that Incus and the Ceph monitors respond; the agent needs both.",
     HealingState.SILENT: (
         f"systemd restarts a silent agent by itself. If this lasts, run `systemctl restart {UNIT}` there."

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.services import incus as incusapi
 from meshctl.services.incus import Member, Resource
@@ -12,7 +13,9 @@ from .joining import address, count_voters, voters
 
 LIST = " ".join(incusapi.query(f"'{incusapi.MEMBERS}'"))
 
-_JOIN = "Run bootstrap again to join the host. If it was permanently lost, remove it from the topology."
+_JOIN = bootstrap_first(
+    "Run bootstrap again to join the host. If it was permanently lost, remove it from the topology."
+)
 _MOVED = "Incus cannot change a member's address. Restore the node's old loopback, or remove the member and rejoin it."
 
 
@@ -72,7 +75,7 @@ def pool(topology: Topology, host: str, seen: Resource | None) -> list[Problem]:
         return []
     found = f"{seen.status} on {', '.join(sorted(seen.locations))}" if seen else "missing"
     expected = f"Created on {', '.join(node.name for node in topology.nodes)}"
-    advice = "Run bootstrap again to create the pool where it is missing."
+    advice = bootstrap_first("Run bootstrap again to create the pool where it is missing.")
     what = f"storage pool {name} does not exist on every member"
     return [Problem(host, what, expected, found, f"incus storage show {name}", advice)]
 
@@ -80,7 +83,7 @@ def pool(topology: Topology, host: str, seen: Resource | None) -> list[Problem]:
 def incomplete_pools(pool: str, statuses: Mapping[str, str]) -> list[Problem]:
     """Report the members on which the local pool is incomplete, although the cluster lists it as Created."""
     what = f"storage pool {pool} is only partly created on this host"
-    advice = (
+    advice = bootstrap_first(
         "Run bootstrap again to recreate the pool. If the pool is in use, move its contents away first "
         f"(`incus storage show {pool}` lists them)."
     )
@@ -96,7 +99,9 @@ def closed_addresses(addresses: Mapping[str, str]) -> list[Problem]:
 
     `addresses` maps each host to the configured address on which nothing listens, or to "" if the host is fine.
     """
-    advice = "Run bootstrap again so that Incus listens. To find the cause, run `systemctl status meshctl-incus-api`."
+    advice = bootstrap_first(
+        "Run bootstrap again so that Incus listens. To find the cause, run `systemctl status meshctl-incus-api`."
+    )
     return [
         Problem(host, "Incus is not listening for clients", f"a socket at {address}", "none", "ss -ltnp", advice)
         for host, address in addresses.items()

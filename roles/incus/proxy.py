@@ -9,6 +9,7 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_network
 from pathlib import Path
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.host.base import Files, Host, text
 from meshctl.services.incus.daemon import UNIT
@@ -81,5 +82,7 @@ def problem(topology: Topology, name: str) -> Problem:
         f"{topology.loopbacks} in its no_proxy",
         "it was started with https_proxy, and without these addresses",
         "grep -i _proxy /etc/environment /etc/default/incus",
-        f"Run `meshctl bootstrap {topology.source}` to restart Incus with these addresses. Instances keep running.",
+        bootstrap_first(
+            f"Run `meshctl bootstrap {topology.source}` to restart Incus with these addresses. Instances keep running."
+        ),
     )

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from meshctl.agent import database
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     TOO_SLOW,
@@ -142,8 +143,10 @@ def _untested(daemons: Mapping[str, Daemon]) -> Iterator[Finding]:
 
 
 def _damaged(topology: Topology, reasons: Mapping[str, str], found: Condition) -> Iterator[Finding]:
-    fix = f"Run `meshctl bootstrap {topology.source}` to move the damaged database aside and fetch a new copy."
-    if found.state is State.BROKEN and found.unknown != TOO_SLOW:
+    fix = bootstrap_first(
+        f"Run `meshctl bootstrap {topology.source}` to move the damaged database aside and fetch a new copy."
+    )
+    if found.state is State.BROKEN:
         fix = (
             "Keep the damaged database file, because too few hosts have an intact copy to form a quorum. "
             "See docs/how-to/recover.md."
@@ -382,8 +385,10 @@ def _half_joined(topology: Topology, host: str, evidence: str) -> Finding:
         HALF_JOINED.name,
         host,
         evidence,
-        f"Run `meshctl bootstrap {topology.source}`. If Incus on this host has no data, bootstrap resets Incus "
-        "and joins the host to the cluster again.",
+        bootstrap_first(
+            f"Run `meshctl bootstrap {topology.source}`. If Incus on this host has no data, bootstrap resets Incus "
+            "and joins the host to the cluster again."
+        ),
         "incus cluster list; incus query /1.0 | grep server_clustered",
     )
 

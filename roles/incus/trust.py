@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from hashlib import sha256
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error
 from meshctl.contract.membership import FAILURE_DETECTION
@@ -63,7 +64,7 @@ def _api_advice(topology: Topology) -> str:
     """Return advice on how to make the API reachable from outside the mesh."""
     if topology.incus.api == "mesh":
         return f"Remove `api: mesh` from {topology.source}, and run bootstrap."
-    return "Run bootstrap. If the hosts are behind NAT, set `incus.api: all` first."
+    return bootstrap_first("Run bootstrap. If the hosts are behind NAT, set `incus.api: all` first.")
 
 
 async def admit(client: Client, certificate: bytes, cluster: Cluster) -> Client:

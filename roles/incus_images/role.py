@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
@@ -81,7 +82,7 @@ class IncusImagesRole(Role):
                 display_value(name, value),
                 display_value(name, seen),
                 f"incus config get {name}",
-                "Run bootstrap to set it.",
+                bootstrap_first("Run bootstrap to set it."),
             )
             for name, (value, seen) in (await self._settings(host)).items()
         ]
@@ -94,7 +95,10 @@ class IncusImagesRole(Role):
                 continue
             what = f"the image {image.name} of the project {image.project} {'differs' if found else 'is missing'}"
             seen = found.description or found.fingerprint if found else "none"
-            command, advice = f"incus image list --project {image.project}", "Run bootstrap to fetch the image."
+            command, advice = (
+                f"incus image list --project {image.project}",
+                bootstrap_first("Run bootstrap to fetch the image."),
+            )
             problems.append(Problem(host.name, what, image.description, seen, command, advice))
         return problems
 

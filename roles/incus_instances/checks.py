@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from meshctl.agent.instances import keys, marks
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.services.incus import ports, unanswered
@@ -63,9 +64,16 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
         what, advice = _wrong_status(entry, instance)
         return problem(what, expected, instance["status"], advice)
     if found := [one for one in differences(cluster, entry, survey) if not one.needs_restart]:
-        return problem("differs from its entry", "no difference", describe(found), "Run bootstrap, or edit the entry.")
+        return problem(
+            "differs from its entry",
+            "no difference",
+            describe(found),
+            bootstrap_first("Run bootstrap, or edit the entry."),
+        )
     if section.running and (disks := ", ".join(unfinished_disks(instance))):
-        return problem("has not finished growing its disks", "no unfinished growth", disks, "Run bootstrap.")
+        return problem(
+            "has not finished growing its disks", "no unfinished growth", disks, bootstrap_first("Run bootstrap.")
+        )
     if section.port and section.running and (why := await ports.why_closed(cluster, entry)):
         advice = "Check the service in the instance, and `cloud-init status --long` if it uses cloud-init."
         return problem(f"does not answer on port {section.port}", _PORT_OPEN, why, advice)
@@ -79,7 +87,7 @@ def _wrong_status(entry: Entry, instance: Json) -> tuple[str, str]:
     if instance["status"] == "Error":
         command = " ".join(entry.command("stop", "--force"))
         return "is unavailable", f"If it stays so, cut its power with `{command}` on a host, and then run bootstrap."
-    return f"is {instance['status'].lower()}", "Run bootstrap, or change `running` in its entry."
+    return f"is {instance['status'].lower()}", bootstrap_first("Run bootstrap, or change `running` in its entry.")
 
 
 def _missing_advice(cluster: Cluster, entry: Entry, survey: Survey) -> str:

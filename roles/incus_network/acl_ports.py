@@ -15,6 +15,7 @@ from typing import Any
 
 from meshctl.agent import database
 from meshctl.agent.instances.inventory import Instance
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
@@ -139,7 +140,9 @@ async def problems(host: Host, topology: Topology) -> list[Problem]:
             "the port groups of the configured ACLs",
             "the port groups from when the instance started",
             "ovn-nbctl --no-leader-only list Port_Group",
-            f"Run `meshctl bootstrap {topology.source}` to apply the ACLs without restarting the instance.",
+            bootstrap_first(
+                f"Run `meshctl bootstrap {topology.source}` to apply the ACLs without restarting the instance."
+            ),
         )
         for one in await read_stale_ports(host, topology)
         if one.project == "default"

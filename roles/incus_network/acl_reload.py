@@ -8,6 +8,7 @@ also records these members in the ACL. Each of them then gets a request of its o
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
@@ -67,5 +68,7 @@ def problems(topology: Topology, declared: Iterable[Declared], seen: Seen) -> It
                 "the current rules",
                 "a change that was interrupted",
                 f"incus network acl get {acl.name} {PENDING}",
-                f"Run `meshctl bootstrap {topology.source}` to apply the rules without restarting an instance.",
+                bootstrap_first(
+                    f"Run `meshctl bootstrap {topology.source}` to apply the rules without restarting an instance."
+                ),
             )

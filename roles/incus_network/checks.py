@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.host.base import Result
 from meshctl.services.incus import Resource
@@ -23,7 +24,7 @@ def connection(topology: Topology, host: str, config: Mapping[str, str]) -> list
     expected, seen = nb.connection(topology), config.get(key, "")
     if expected == seen:
         return []
-    advice = (
+    advice = bootstrap_first(
         "Run bootstrap to correct the setting. If the setting changes again, a different program is overwriting it."
     )
     return [
@@ -41,11 +42,13 @@ def network(host: str, network: Wanted, seen: Resource | None) -> list[Problem]:
     """Check that a network exists on all members and has the configured settings."""
     command = f"incus network show {network.name}"
     if seen is None:
-        advice = "Run bootstrap to create the network."
+        advice = bootstrap_first("Run bootstrap to create the network.")
         return [Problem(host, f"there is no network {network.name}", network.kind, "missing", command, advice)]
     if not seen.created_on(network.per_member):
         expected, found = f"Created on {_list(network.per_member)}", f"{seen.status} on {_list(seen.locations)}"
-        advice = "Run bootstrap again to recreate a broken network, or to define it on the members that lack it."
+        advice = bootstrap_first(
+            "Run bootstrap again to recreate a broken network, or to define it on the members that lack it."
+        )
         return [Problem(host, f"network {network.name} is not ready on every member", expected, found, command, advice)]
     return wrong_settings(host, network, seen, command)
 
@@ -55,7 +58,7 @@ def nic(topology: Topology, host: str, devices: Mapping[str, Mapping[str, str]],
     if name in devices:
         return []
     what, seen = "the default profile has no NIC", _list(devices) or "no device"
-    advice = "Run bootstrap to add the NIC, or add a NIC with the expected name yourself."
+    advice = bootstrap_first("Run bootstrap to add the NIC, or add a NIC with the expected name yourself.")
     return [Problem(host, what, f"{name} on {topology.default_network}", seen, "incus profile show default", advice)]
 
 
@@ -117,7 +120,7 @@ def _no_router(host: str, found: nb.Routers, network: Routed, command: str) -> P
         f"a router port with {network.address}",
         _list(found.ports) or "no port",
         command,
-        "Run bootstrap, which makes Incus create the router again.",
+        bootstrap_first("Run bootstrap, which makes Incus create the router again."),
     )
 
 
@@ -128,7 +131,10 @@ def _gateways(topology: Topology, host: str, found: nb.Routers, name: str, comma
     what = f"not every host can be the gateway of {name}"
     advice = "If the missing host is evacuated, restore it; otherwise restart incus on the missing host."
     if any(node.witness and node.name in seen for node in topology.nodes):
-        what, advice = f"a witness can become the gateway of {name}", "Run bootstrap to correct the members' roles."
+        what, advice = (
+            f"a witness can become the gateway of {name}",
+            bootstrap_first("Run bootstrap to correct the members' roles."),
+        )
     return [Problem(host, what, _list(hosts), _list(seen) or "none", command, advice)]
 
 

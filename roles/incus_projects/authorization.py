@@ -8,6 +8,7 @@ import asyncio
 import json
 from collections.abc import Callable, Iterator, Mapping
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error, split
 from meshctl.contract.role import Problem
@@ -160,7 +161,9 @@ async def _probe_problems(cluster: Cluster, there: Tenants) -> list[Problem]:
     answers = dict(zip(cluster.hosts, await asyncio.gather(*map(answer_or_error, asked)), strict=True))
     if isinstance(error := answers[cluster.leader.name], HostError):
         raise error
-    advice = "Run bootstrap, which makes Incus ask the scriptlet. If that changes nothing, restart Incus on this host."
+    advice = bootstrap_first(
+        "Run bootstrap, which makes Incus ask the scriptlet. If that changes nothing, restart Incus on this host."
+    )
     return [
         Problem(name, probe.fault, f"HTTP {probe.status:d}", f"HTTP {status}", "incus config show", advice)
         for name, failed in split(answers)[0].items()
@@ -174,5 +177,10 @@ def _setting_problems(host: str, topology: Topology, there: Tenants) -> Iterator
     for key, value in _differing(settings, there).items():
         seen, command = there.config.get(key, "") or "unset", f"incus config get {key}"
         yield Problem(
-            host, f"the Incus setting {key} differs", value or "unset", seen, command, "Run bootstrap to set it."
+            host,
+            f"the Incus setting {key} differs",
+            value or "unset",
+            seen,
+            command,
+            bootstrap_first("Run bootstrap to set it."),
         )

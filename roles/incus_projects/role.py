@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, ClassVar
 from urllib.parse import quote
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.errors import RefusedError
@@ -181,7 +182,7 @@ def _profile_problems(host: str, projects: dict[str, ProjectSection], there: Ten
                     display_value(key, after[key]),
                     display_value(key, profile[key]),
                     f"incus profile show default --project {name}",
-                    "Run bootstrap to update the profile.",
+                    bootstrap_first("Run bootstrap to update the profile."),
                 )
 
 
@@ -189,7 +190,7 @@ def _stale(host: str, certificates: list[Json]) -> Iterator[Problem]:
     for one in certificates:
         what = f"an earlier certificate of {one['name']} is still trusted"
         seen, command = one["fingerprint"], "incus config trust list"
-        yield Problem(host, what, "not trusted", seen, command, "Run bootstrap to remove it.")
+        yield Problem(host, what, "not trusted", seen, command, bootstrap_first("Run bootstrap to remove it."))
 
 
 def _undeclared(projects: dict[str, ProjectSection], there: Tenants) -> Iterator[str]:

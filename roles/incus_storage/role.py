@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
@@ -63,4 +64,13 @@ def _root(host: str, devices: Mapping[str, Mapping[str, str]]) -> list[Problem]:
         return []
     what = "the default profile has no root disk"
     seen = ", ".join(devices) or "no device"
-    return [Problem(host, what, "a disk with path=/", seen, "incus profile show default", "Run bootstrap to add one.")]
+    return [
+        Problem(
+            host,
+            what,
+            "a disk with path=/",
+            seen,
+            "incus profile show default",
+            bootstrap_first("Run bootstrap to add one."),
+        )
+    ]

@@ -4,6 +4,7 @@ import asyncio
 from pathlib import Path
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Rollout
 from meshctl.host.base import Files, Host, text
@@ -67,7 +68,10 @@ class IncusUiRole(Role):
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every member returns the interface's start page."""
         faults = await cluster.each(self._fault) if self.topology.incus.web_ui else {}
-        what, advice = "Incus does not serve its web interface", "Run bootstrap. Check that nothing else sets INCUS_UI."
+        what, advice = (
+            "Incus does not serve its web interface",
+            bootstrap_first("Run bootstrap. Check that nothing else sets INCUS_UI."),
+        )
         return [
             Problem(name, what, f"{files.DIRECTORY}/index.html", fault, "systemctl cat incus.service", advice)
             for name, fault in faults.items()

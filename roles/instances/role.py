@@ -11,6 +11,7 @@ from typing import ClassVar
 from meshctl.agent.instances import conflicts
 from meshctl.agent.instances.inventory import Inventory
 from meshctl.agent.instances.marks import APART
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host
@@ -137,7 +138,7 @@ async def read_host_facts(_node: Node, host: Host) -> HostFacts:
 def problems(topology: Topology, node: Node, facts: HostFacts, inventory: Inventory) -> Iterator[Problem]:
     """Yield the problems with one host's migration monitor, shutdown service and support for virtual machines."""
     capacity = inventory.members[node.name].capacity if node.name in inventory.members else None
-    bootstrap = "Run bootstrap to start meshctl-instances.service."
+    bootstrap = bootstrap_first("Run bootstrap to start meshctl-instances.service.")
     if not facts.guard.active:
         yield Problem(
             node.name,
@@ -154,11 +155,20 @@ def problems(topology: Topology, node: Node, facts: HostFacts, inventory: Invent
     if facts.shutdown.enabled and not facts.shutdown.runs:
         what, expected = "at shutdown, instances would not be stopped before Ceph", f"{service.SHUTDOWN_UNIT} active"
         shown = f"systemctl status {service.SHUTDOWN_UNIT}"
-        yield Problem(node.name, what, expected, facts.shutdown.state, shown, "Run bootstrap to start the unit.")
+        yield Problem(
+            node.name, what, expected, facts.shutdown.state, shown, bootstrap_first("Run bootstrap to start the unit.")
+        )
     if not node.runs_instances:
         if (member := inventory.members.get(node.name)) and member.scheduler != "manual":
             what, shown = "Incus may place instances on this host", f"incus cluster get {node.name} scheduler.instance"
-            yield Problem(node.name, what, "manual", member.scheduler, shown, "Run bootstrap to correct the setting.")
+            yield Problem(
+                node.name,
+                what,
+                "manual",
+                member.scheduler,
+                shown,
+                bootstrap_first("Run bootstrap to correct the setting."),
+            )
     elif topology.incus.virtual_machines and facts.support.kvm and facts.support.firmware and not facts.runs_vms:
         yield Problem(
             node.name,

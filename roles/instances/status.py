@@ -9,6 +9,7 @@ from functools import partial
 from meshctl.agent.instances import conflicts, marks, mobility, placement
 from meshctl.agent.instances.inventory import Instance, Inventory
 from meshctl.agent.sizes import format_size
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error, host_parts, split
 from meshctl.errors import HostError
@@ -218,8 +219,10 @@ def _host_findings(topology: Topology, hosts: Mapping[str, HostFacts]) -> Iterat
         if reason := facts.support.without_kvm:
             yield NO_VMS.on(name, reason, f"Containers still work on this host. {off}", "ls -l /dev/kvm")
         elif not facts.support.firmware:
-            fix = f"Run `meshctl bootstrap {topology.source}`. If `packages.install` is off, first run "
-            fix += f"`apt-get install {' '.join(MACHINES)}` on this host. {off}"
+            fix = bootstrap_first(
+                f"Run `meshctl bootstrap {topology.source}`. If `packages.install` is off, first run "
+                f"`apt-get install {' '.join(MACHINES)}` on this host. {off}"
+            )
             yield NO_VMS.on(name, "the UEFI firmware for virtual machines is not installed", fix, "dpkg-query -W ovmf")
     support = {name: facts.support for name, facts in hosts.items()}
     if evidence := virtualization.threads_differ(support):

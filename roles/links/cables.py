@@ -2,9 +2,10 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host, Result
@@ -40,10 +41,13 @@ def _difference(device: Device, link: Link | None) -> str:
     return ""
 
 
-def check(node: Node, links: Mapping[str, Link], known: Mapping[str, str]) -> Iterator[Problem]:
+def check(
+    node: Node, links: Mapping[str, Link], known: Mapping[str, str], ignored_cables: Collection[int] = ()
+) -> Iterator[Problem]:
     """Yield the problems with one host's interfaces.
 
-    `known` maps NIC names to their MAC addresses at the last bootstrap.
+    `known` maps NIC names to their MAC addresses at the last bootstrap. The caller reports the carrier of the
+    `ignored_cables`.
     """
     virtual = {device.name for device in devices(node) if device.virtual}  # A bond shares its first member's MAC.
     now = {link.name: link.mac for link in links.values() if link.name not in virtual}
@@ -57,11 +61,11 @@ def check(node: Node, links: Mapping[str, Link], known: Mapping[str, str]) -> It
         what = f"{wrong} (cable {cable})" if (cable := _cable_name(node, nic)) else wrong
         yield Problem(
             node.name, what, _expected(node, nic), wrong, f"ip addr show {nic}; networkctl status {nic}",
-            "Run bootstrap again. If the problem persists, another program configures this NIC."
+            bootstrap_first("Run bootstrap again. If the problem persists, another program configures this NIC.")
             if nic in links or nic in virtual else naming.missing(node, nic),
         )  # fmt: skip
     for port in {port.nic: port for port in reversed(node.ports)}.values():
-        link = links.get(port.nic)
+        link = None if port.cable in ignored_cables else links.get(port.nic)
         if link and link.up and not link.carrier:
             yield Problem(
                 node.name, f"no carrier on {_cable_name(node, port.nic)}", "a link", f"{port.nic} has no carrier",

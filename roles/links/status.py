@@ -22,7 +22,7 @@ from meshctl.host.base import Host
 from meshctl.services.network import deadman
 from meshctl.services.network.bonds import Bond
 from meshctl.services.parsing import parse_output
-from meshctl.topology import End, Node, Topology
+from meshctl.topology import Cable, End, Node, Topology
 from meshctl.topology.connectivity import parts
 
 from . import bonds, direction, loss
@@ -89,12 +89,18 @@ def derive_condition(
 ) -> Condition:
     """Derive the condition of the links layer. `deaf` maps each one-way cable to the end that receives nothing."""
     nodes = {node.name: node for node in topology.nodes}
-    problems = [problem for name, look in looks.items() for problem in check(nodes[name], look.links, look.known)]
+    unplugged = _unplugged_cables(topology, looks)
+    problems = [
+        problem
+        for name, look in looks.items()
+        for problem in check(nodes[name], look.links, look.known, ignored_cables=unplugged)
+    ]
+    problems += [_unplugged_problem(topology.cables[index]) for index in sorted(unplugged)]
     every = {name: look.links for name, look in looks.items()}
     problems += [one for name, look in looks.items() for one in bonds.check(topology, nodes[name], look.bonds, every)]
     dead, narrow = _cables(topology, looks)
     problems += [direction.problem(topology, topology.cables[cable], end) for cable, end in deaf.items()]
-    silence = sorted((dead | narrow) - deaf.keys())
+    silence = sorted((dead | narrow) - deaf.keys() - unplugged)
     problems += [_problem(topology, looks, cable, narrow=cable in narrow) for cable in silence]
     lossy = _lossy(topology, looks)
     problems += lossy.values()
@@ -113,6 +119,28 @@ def derive_condition(
         dead_cables=frozenset(dead),
         problems=tuple(problems),
     )
+
+
+def _unplugged_cables(topology: Topology, looks: Mapping[str, HostStatus]) -> set[int]:
+    """Return the indexes of the direct cables that have no carrier at either end, although both hosts answer."""
+
+    def lacks_carrier(end: End) -> bool:
+        link = looks[end.node].links.get(end.nic) if end.node in looks else None
+        return link is not None and link.up and not link.carrier
+
+    direct = {index: cable for index, cable in enumerate(topology.cables) if not cable.shared}
+    return {index for index, cable in direct.items() if lacks_carrier(cable.a) and lacks_carrier(cable.b)}
+
+
+def _unplugged_problem(cable: Cable) -> Problem:
+    return Problem(
+        cable.a.node,
+        f"no carrier on {cable}",
+        "a link",
+        "neither end has a carrier",
+        f"ip link show {cable.a.nic}",
+        "Both hosts are running. Plug the cable in at both ends, or replace it.",
+    ).with_alert("cable-down", cable=cable.label)
 
 
 def _cables(topology: Topology, looks: Mapping[str, HostStatus]) -> tuple[set[int], set[int]]:
@@ -152,8 +180,14 @@ def _problem(topology: Topology, looks: Mapping[str, HostStatus], index: int, *,
         " ".join(way.ping(way.size)),
         "Compare the MTUs of both ends (`ip link`)."
         if narrow
-        else f"Check that the cable is plugged in and that {port.peer} is switched on.",
+        else _silence_advice(port.peer, is_running=port.peer in looks),
     ).with_alert("unequal-mtu" if narrow else "cable-down", cable=cable.label)
+
+
+def _silence_advice(peer: str, *, is_running: bool) -> str:
+    if is_running:
+        return "Both hosts are running. Check that the cable connects the ports that the topology names."
+    return f"Check that the cable is plugged in and that {peer} is switched on."
 
 
 def _names(topology: Topology, cables: set[int], what: str) -> str:

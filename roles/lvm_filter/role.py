@@ -3,6 +3,7 @@
 import asyncio
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
@@ -52,7 +53,7 @@ class LvmFilterRole(Role):
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that LVM uses the filter on every host where meshctl has written it."""
         found = await cluster.each(lambda _node, host: _read_filter(host))
-        what, advice = "LVM scans the disks of instances", "Run bootstrap to write the filter."
+        what, advice = "LVM scans the disks of instances", bootstrap_first("Run bootstrap to write the filter.")
         return [
             Problem(name, what, PATTERN, active or "no filter", " ".join(_FILTER), advice, final=True)
             for name, (content, active) in found.items()

@@ -5,6 +5,7 @@ import json
 import re
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import CommandError, RefusedError
@@ -104,7 +105,10 @@ class MonitoringRole(Role):
         Each Prometheus must scrape every host and evaluate its rules, and each Alertmanager must see all its peers.
         """
         faults = await cluster.each(self._faults) if self.topology.monitoring else {}
-        command, advice = "systemctl status 'meshctl-*'", "Run bootstrap to start the stopped services."
+        command, advice = (
+            "systemctl status 'meshctl-*'",
+            bootstrap_first("Run bootstrap to start the stopped services."),
+        )
         return [
             Problem(
                 name,

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from meshctl.agent.examination import FILE, OVERDUE, UNIT
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, KnownIssue, State, Status, answer_or_error, split
 from meshctl.host.base import Host
@@ -50,7 +51,9 @@ def _age(output: str) -> int | None:
 def _note(topology: Topology, ages: dict[str, int | None]) -> Finding | None:
     host, known = next(iter(ages)), [age for age in ages.values() if age is not None]
     if not known:
-        fix = f"Run `meshctl bootstrap {topology.source}`, which installs it, or says what it lacks for that."
+        fix = bootstrap_first(
+            f"Run `meshctl bootstrap {topology.source}`, which installs it, or says what it lacks for that."
+        )
         return MISSING.on(host, "the examiner is not installed", fix, f"systemctl status {UNIT}")
     if min(known) < OVERDUE:
         return None

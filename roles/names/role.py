@@ -4,6 +4,7 @@ import asyncio
 from pathlib import Path
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host
@@ -94,6 +95,9 @@ async def _check_publisher(host: Host) -> Problem | None:
     unit = (await units(host, PUBLISHER, files=False))[PUBLISHER]
     if unit.active:
         return None
-    what, advice = "the host's instances in the LAN get no names", "Run bootstrap to start the service."
+    what, advice = (
+        "the host's instances in the LAN get no names",
+        bootstrap_first("Run bootstrap to start the service."),
+    )
     command = f"journalctl -u {PUBLISHER}"
     return Problem(host.name, what, f"{PUBLISHER} active", unit.state, command, advice, unit=PUBLISHER)

@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.errors import RolledBackError
@@ -67,7 +68,7 @@ async def problems(cluster: Cluster) -> list[Problem]:
         Problem(
             node.name, f"the bond's interface {node.management_nic} does not exist", node.management_nic,
             "no such interface", "ip -br link",
-            "Run bootstrap to create the bond, which takes over the host's address.",
+            bootstrap_first("Run bootstrap to create the bond, which takes over the host's address."),
         )
         for node, now in zip(nodes, looks, strict=True)
         if node.management_nic not in now

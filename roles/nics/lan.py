@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from ipaddress import ip_address
 from pathlib import Path
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.errors import RefusedError
@@ -96,7 +97,7 @@ async def problems(cluster: Cluster) -> list[Problem]:
             f"a port of {node.management_bridge}",
             now[node.management_nic].master or "in no bridge",
             f"ip link show {node.management_nic}",
-            "Run bootstrap to create the bridge, which takes over the host's address.",
+            bootstrap_first("Run bootstrap to create the bridge, which takes over the host's address."),
         )
         for node, now in zip(nodes, looks, strict=True)
         if node.management_nic in now and now[node.management_nic].master != node.management_bridge

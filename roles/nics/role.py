@@ -7,6 +7,7 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
@@ -168,7 +169,7 @@ def _problems(node: Node, nics: Mapping[str, str]) -> list[Problem]:
         Problem(
             node.name, f"{nic} is not the NIC that the topology pins", f"{mac} as {nic}",
             f"{mac} as {nics[mac]}" if mac in nics else f"no NIC with {mac}", "ip -br link",
-            "Run bootstrap again." if mac in nics else naming.missing(node, nic),
+            bootstrap_first("Run bootstrap again.") if mac in nics else naming.missing(node, nic),
         )
         for nic, mac in node.pins
         if nics.get(mac) != nic

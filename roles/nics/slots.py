@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.services.network import nicnames
@@ -52,6 +53,13 @@ async def problems(node: Node, host: Host) -> list[Problem]:
     """Check that each NIC that is pinned by path exists and has its name."""
     found = await read_paths(node, host)
     return missing_nics(node, found) or [
-        Problem(node.name, f"{new} is not the NIC that the topology pins", new, old, "ip -br link", "Run bootstrap.")
+        Problem(
+            node.name,
+            f"{new} is not the NIC that the topology pins",
+            new,
+            old,
+            "ip -br link",
+            bootstrap_first("Run bootstrap."),
+        )
         for old, new in wrong_names(node, found).items()
     ]

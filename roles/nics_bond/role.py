@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Host
@@ -47,7 +48,14 @@ def _problems(node: Node, name: str, bond: Bond) -> Iterator[Problem]:
             command, f"Check the cable and the switch port. If {nic} is not in the bond, run bootstrap.",
         )  # fmt: skip
     if node.bond and bond.mode != node.bond.mode:
-        yield Problem(node.name, f"{place} has the wrong mode", node.bond.mode, bond.mode, command, "Run bootstrap.")
+        yield Problem(
+            node.name,
+            f"{place} has the wrong mode",
+            node.bond.mode,
+            bond.mode,
+            command,
+            bootstrap_first("Run bootstrap."),
+        )
     elif bond.mode == "802.3ad" and alive and not bond.has_partner:
         yield Problem(
             node.name, f"the switch does not answer LACP on the bond {place}", "the switch as the LACP partner",

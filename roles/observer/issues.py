@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from meshctl.agent.observer import daemons, files, guests, networks, osds, system_disk, uplink, writes
 from meshctl.agent.observer.record import FILE, UNIT, Fault, ObserverRecord
+from meshctl.contract.advice import BootstrapFirst, bootstrap_first
 from meshctl.contract.condition import Finding, KnownIssue
 from meshctl.host.wait import listed
 from meshctl.services.observations import Observation
@@ -62,7 +63,7 @@ _ISSUES = {
     SILENT: ("A host's observer publishes no record, so the state of its instances is unknown.", "{ladder}"),
     networks.INCOMPLETE: (
         "OVN lacks a router or a forward that Incus has, so instances cannot be reached through it.",
-        "Run `meshctl bootstrap {source}`, which makes Incus create it again.",
+        bootstrap_first("Run `meshctl bootstrap {source}`, which makes Incus create it again."),
     ),
     networks.CONFLICT: (
         "Another device uses the uplink address of a router or a forward, and receives its traffic.",
@@ -141,6 +142,8 @@ def _finding(topology: Topology, host: str, fault: Fault) -> Finding:
         reread=remedies.reread(host, fault.details.get("reader", "")),
         **fault.details,
     )
+    if isinstance(advice, BootstrapFirst):
+        fix = bootstrap_first(fix)
     command = f"journalctl -u {unit}" if unit and fault.issue != daemons.HUNG else f"cat {FILE}"
     root_cause = fault.issue in _ROOT_CAUSES or (unit or "").startswith(_LOWEST_UNITS)
     failed_unit = unit if unit and fault.issue == daemons.FAILED else ""

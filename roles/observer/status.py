@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from meshctl.agent.observer import daemons, networks, osds, system_disk, uplink, writes
 from meshctl.agent.observer.record import ObserverRecord
 from meshctl.contract.cluster import Cluster
-from meshctl.contract.condition import TOO_SLOW, Condition, Part, State, Status, answer_or_error, split
+from meshctl.contract.condition import LATE, TOO_SLOW, Condition, Part, State, Status, answer_or_error, split
 from meshctl.services.observations import Observation, read_observation
 from meshctl.topology import Topology
 
@@ -24,10 +24,10 @@ def derive_condition(topology: Topology, seen: Mapping[str, Observation]) -> Con
     """Call the role broken if instances cannot write or be reached, and unknown if a record is old."""
     records = {name: one.record for name, one in seen.items() if one.record}
     findings, problems = issues.findings(topology, seen), tuple(gaps(seen))
-    old = {one.host: Part(State.BROKEN, TOO_SLOW) for one in findings if one.issue == issues.SILENT}
+    old = {one.host: LATE for one in findings if one.issue == issues.SILENT}
     effect, faulty = ", and ".join(_effects(records)), {one.host for one in findings} | {one.host for one in problems}
     return Condition(
-        State.BROKEN if effect or old else State.DEGRADED if faulty else State.HEALTHY,
+        State.BROKEN if effect else State.UNKNOWN if old else State.DEGRADED if faulty else State.HEALTHY,
         effect or (TOO_SLOW if old else "; ".join([*_write_time(records), *(one.what for one in problems[:1])])),
         {name: Part(State.DEGRADED if name in faulty else State.HEALTHY) for name in records} | old,
         findings=(*findings, *issues.notes(records), *guest_disks.notes(topology, records)),

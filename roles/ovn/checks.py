@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.topology import Node, Topology, bracketed
 
@@ -228,7 +229,9 @@ def _chassis(topology: Topology, registered: tuple[Chassis, ...]) -> Iterator[Pr
         rows = [row for row in registered if row.name == node.name]
         if len(rows) != 1 or rows[0].encapsulations != {end}:
             seen = "; ".join(_list(f"{kind} {address}" for kind, address in row.encapsulations) for row in rows)
-            advice = f"`meshctl bootstrap {topology.source}` configures and starts ovn-controller on this host."
+            advice = bootstrap_first(
+                f"`meshctl bootstrap {topology.source}` configures and starts ovn-controller on this host."
+            )
             yield _chassis_problem(
                 node.name, f"registered once, with {end[0]} {end[1]}", seen or "not registered", advice
             )

@@ -8,6 +8,7 @@ conversion record that newer versions write (see ovsdb(7)).
 import asyncio
 from collections.abc import Awaitable, Sequence
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.maintenance import STOP_TIMEOUT
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError
@@ -97,8 +98,10 @@ async def problems(host: Host, topology: Topology) -> list[Problem]:
             expected=f"the schemas {_text(own)}",
             seen=_text(used),
             command="grep 'commit failed' /var/log/ovn/ovn-northd.log",
-            advice=f"Run `meshctl bootstrap {topology.source}`. It converts the schemas, or stops this northd while "
-            "another voter has an older OVN.",
+            advice=bootstrap_first(
+                f"Run `meshctl bootstrap {topology.source}`. It converts the schemas, or stops this northd while "
+                "another voter has an older OVN."
+            ),
             final=True,
         )
     ]

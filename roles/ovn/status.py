@@ -5,9 +5,11 @@ import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
-    TOO_SLOW,
+    ELECTION,
+    LATE,
     Condition,
     Finding,
     KnownIssue,
@@ -129,7 +131,7 @@ def derive_condition(topology: Topology, looks: Mapping[str, HostStatus], silent
     late = {letter: late_hosts(silent) | {name for name in looks if letter in looks[name].late} for letter in lost}
     # If every reachable server is late, the voters are only a guess. After `recover`, one server is the whole quorum.
     if lost and all(looks.keys() <= late[one] or is_majority(late[one], seen.voters) for one, seen in lost.items()):
-        return no_answer({**silent, **{name: Part(State.BROKEN, TOO_SLOW) for name in looks if looks[name].late}})
+        return no_answer({**silent, **{name: LATE for name in looks if looks[name].late}})
     daemons = {name: look.daemons for name, look in looks.items()}
     rows = next((look.chassis for look in looks.values() if look.chassis is not None), None)
     encapsulation = topology.ovn.encapsulation
@@ -137,19 +139,28 @@ def derive_condition(topology: Topology, looks: Mapping[str, HostStatus], silent
     if rows is not None:
         ends = ((row.name, frozenset((encapsulation, end) for end in row.ends)) for row in rows)
         registered = tuple(parse.Chassis(name, encapsulations) for name, encapsulations in ends)
-    problems = list(ovn_problems(topology, daemons, registered)) if looks else []
+    silent = {**silent, **{name: LATE for name, look in looks.items() if look.late}}
+    problems = [one for one in ovn_problems(topology, daemons, registered) if one.host not in late_hosts(silent)]
     roles = {name: _roles(name, look, rows) for name, look in looks.items()}
     has_quorum = all(quorum.alive for quorum in quorums)  # A member that knows its leader proves a majority.
     state = State.DEGRADED if problems or silent else State.HEALTHY
+    detail = "; ".join(_quorum_summary(quorum) for quorum in quorums) + f"; {len(rows or ())} hosts registered"
+    if not has_quorum:
+        is_election = all(_has_running_majority(letter, seen, looks) for letter, seen in lost.items())
+        state, detail = (State.UNKNOWN, ELECTION) if is_election else (State.BROKEN, detail)
     return Condition(
-        state if has_quorum else State.BROKEN,
-        "; ".join(_quorum_summary(quorum) for quorum in quorums) + f"; {len(rows or ())} hosts registered",
+        state,
+        detail,
         nodes={**host_parts(looks, problems, {name: ", ".join(duties) for name, duties in roles.items()}), **silent},
         findings=tuple(diagnose(topology, looks)),
         quorums=quorums,
         carries={name: tuple(f"OVN's {role}" for role in duties) for name, duties in roles.items()},
         problems=tuple(problems),
     )
+
+
+def _has_running_majority(letter: str, seen: Quorum, looks: Mapping[str, HostStatus]) -> bool:
+    return is_majority([name for name, look in looks.items() if look.daemons.servers[letter]], seen.voters)
 
 
 def quorum(topology: Topology, database: Database, looks: Mapping[str, HostStatus]) -> Quorum:
@@ -204,7 +215,7 @@ def diagnose(topology: Topology, looks: Mapping[str, HostStatus]) -> Iterator[Fi
     for database in databases(topology):
         for member, host in (former := _former_members(database, looks)).items():
             evidence = f"{host} has lost its copy of {_NAMES[database.letter]}, which still counts its old id {member}"
-            fix = f"Run `meshctl bootstrap {topology.source}` to remove that voter."
+            fix = bootstrap_first(f"Run `meshctl bootstrap {topology.source}` to remove that voter.")
             finding = STALE_RAFT_MEMBER.on(host, evidence, fix, " ".join(database.status()))
             yield finding.with_alert(STALE_RAFT_MEMBER.name, part=database.letter)
         yield from _stale(database, quorum(topology, database, looks), frozenset({*nodes, *former}), looks)
@@ -239,7 +250,7 @@ def _encapsulation(topology: Topology, node: Node, look: HostStatus) -> Iterator
             WRONG_ENCAPSULATION.name,
             node.name,
             f"the tunnel address is {seen} instead of the loopback {node.loopback}",
-            f"Run `meshctl bootstrap {topology.source}` to correct the address.",
+            bootstrap_first(f"Run `meshctl bootstrap {topology.source}` to correct the address."),
             "ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip",
         ).with_alert("wrong-chassis", host=node.name)
 

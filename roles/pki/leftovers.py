@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Finding, KnownIssue, answer_or_error, split
 from meshctl.pki.ca import is_for_ovn, is_issuer_made_here
@@ -22,7 +23,9 @@ def former_ca_findings(topology: Topology, certificates: Mapping[str, Mapping[st
     """Yield a finding for each use of an earlier CA. `certificates` has each host's certificates by path."""
     for host, found in certificates.items():
         if any(path.startswith(tls.CA) and (path != tls.CA or not is_for_ovn(pem)) for path, pem in found.items()):
-            fix = f"Run `meshctl bootstrap {topology.source}`, which completes the change without an outage."
+            fix = bootstrap_first(
+                f"Run `meshctl bootstrap {topology.source}`, which completes the change without an outage."
+            )
             yield FORMER_CA.on(host, "OVN trusts an earlier CA", fix, f"meshctl certs list {topology.source}")
         served = found.get(tls.HTTPS_CERTIFICATE)
         if served and is_issuer_made_here(served) and not issued_by(served, found.get(tls.HTTPS_CA, "")):

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Rollout
 from meshctl.errors import SecretsError
@@ -129,6 +130,8 @@ async def _renew_https(https: HttpsCertificates, node: Node, host: Host) -> None
 def _unfinished_error(cluster: Cluster) -> SecretsError:
     return SecretsError(
         "the hosts have not finished changing to a new CA",
-        advice=f"Run `meshctl bootstrap {cluster.topology.source}`, which completes that change and gives OVN new "
-        "certificates.",
+        advice=bootstrap_first(
+            f"Run `meshctl bootstrap {cluster.topology.source}`, which completes that change and gives OVN new "
+            "certificates."
+        ),
     )

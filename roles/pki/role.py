@@ -2,6 +2,7 @@
 
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host
@@ -104,6 +105,6 @@ def _problem(host: str, reason: str) -> Problem:
         expected=f"a certificate and key in {tls.FOLDER} issued by the cluster's CA",
         seen=reason,
         command=f"openssl verify -CAfile {tls.CA} {tls.CERTIFICATE}; openssl x509 -noout -text -in {tls.CERTIFICATE}",
-        advice="Run `meshctl bootstrap` again to replace the invalid files.",
+        advice=bootstrap_first("Run `meshctl bootstrap` again to replace the invalid files."),
         final=True,
     )

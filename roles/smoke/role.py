@@ -3,6 +3,7 @@
 import asyncio
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role, Scope
 from meshctl.host.base import Host
@@ -65,7 +66,7 @@ class SmokeRole(Role):
         if seen == wanted:
             return []
         what = "the smoke test has not passed for this configuration"
-        advice = f"`meshctl bootstrap {self.topology.source}` runs the test."
+        advice = bootstrap_first(f"`meshctl bootstrap {self.topology.source}` runs the test.")
         return [Problem(host.name, what, wanted, seen or "no record", f"incus config get {RECORD}", advice, final=True)]
 
 

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import File, Files, Host, text
@@ -297,7 +298,9 @@ def _names(node: Node, names: dict[str, str], resolved: dict[str, str], hostname
         if resolved.get(name) != address
     ]  # fmt: skip
     if hostname != node.name:
-        advice = "Run bootstrap to set the hostname. If it changes back, check whether cloud-init or DHCP sets it."
+        advice = bootstrap_first(
+            "Run bootstrap to set the hostname. If it changes back, check whether cloud-init or DHCP sets it."
+        )
         problems.append(
             Problem(node.name, "the hostname differs from the topology", node.name, hostname, "hostname", advice)
         )

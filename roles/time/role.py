@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error, split
 from meshctl.contract.role import Problem, Role
@@ -72,7 +73,8 @@ class Time(Role):
         if clock is None:
             yield Problem(
                 node.name, "chronyd does not answer", "a running chronyd", "no answer", " ".join(_TRACKING),
-                f"Run `meshctl bootstrap {self.topology.source}` to start chronyd.", unit="chrony.service",
+                bootstrap_first(f"Run `meshctl bootstrap {self.topology.source}` to start chronyd."),
+                unit="chrony.service",
             )  # fmt: skip
         elif (not clock.tracking.synchronised or node.name in local[1:]) and not self._has_peer_source(node, clock):
             yield Problem(

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Collection
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import HostError, MeshctlError, RefusedError, single
@@ -165,7 +166,9 @@ class TimersRole(Role):
         faults += [] if mark.startswith(f"{platform} ") else [f"meshctl is not installed for {platform}"]
         faults += [] if let_in.ok else [let_in.stderr.strip()]
         what = "the host cannot run the timers"
-        advice = "Run bootstrap. If a login is refused, check `journalctl -t sshd` on the host that refuses it."
+        advice = bootstrap_first(
+            "Run bootstrap. If a login is refused, check `journalctl -t sshd` on the host that refuses it."
+        )
         expected = "active units, an installed meshctl, and SSH access to the other hosts"
         return [Problem(node.name, what, expected, "; ".join(faults), " ".join(login), advice)] if faults else []
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.services.network import routers
 from meshctl.services.network.vtysh import ESTABLISHED
@@ -34,7 +35,9 @@ def uplink_problems(topology: Topology, bgp: BgpSection, looks: Mapping[str, Upl
         yield from _sessions(node, bgp, look)
         yield from _announced(node, bgp, look)
         for what in look.missing:
-            advice = "Run bootstrap to restore the missing setting. meshctl-uplink.service also restores it at boot."
+            advice = bootstrap_first(
+                "Run bootstrap to restore the missing setting. meshctl-uplink.service also restores it at boot."
+            )
             yield Problem(
                 node.name,
                 what,
@@ -85,7 +88,7 @@ def _announced(node: Node, bgp: BgpSection, look: UplinkState) -> Iterator[Probl
             f"only prefixes within {', '.join(map(str, bgp.announce))}" if bgp.announce else "no prefixes",
             ", ".join(sorted(unexpected)),
             "vtysh -c 'show bgp ipv4 unicast'",
-            "Run bootstrap to apply the topology's route filters to FRR.",
+            bootstrap_first("Run bootstrap to apply the topology's route filters to FRR."),
         )
 
 

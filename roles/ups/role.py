@@ -9,6 +9,7 @@ import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.errors import RefusedError
@@ -119,7 +120,7 @@ def problems(topology: Topology, ups: Ups, readings: Mapping[str, Reading]) -> I
     address, what = topology.ups_address, "the host would not shut down on low battery"
     for name, reading in readings.items():
         if not reading.monitor.active:
-            advice = f"`meshctl bootstrap {topology.source}` starts the UPS monitor."
+            advice = bootstrap_first(f"`meshctl bootstrap {topology.source}` starts the UPS monitor.")
             yield Problem(
                 name, what, f"{MONITOR_UNIT} active", reading.monitor.state, "journalctl -u nut-monitor", advice
             )

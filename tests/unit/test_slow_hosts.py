@@ -71,7 +71,7 @@ async def test_a_health_check_that_runs_out_of_time_names_an_overloaded_host(pre
 
 
 def test_a_late_reply_makes_the_margin_unknown_instead_of_proving_a_fault():
-    uplinks = Condition(State.DEGRADED, "", {"node2": Part(State.BROKEN, TOO_SLOW)}, uplinks=frozenset({"node1"}))
+    uplinks = Condition(State.DEGRADED, "", {"node2": Part(State.UNKNOWN, TOO_SLOW)}, uplinks=frozenset({"node1"}))
     facts = collect_facts(MESH, ["node1", "node2", "node3"], {"gateway_watch": uplinks})
     assert [one.about for one in may_fail(facts, "node1")] == ["late replies"]
     assert [one.about for one in may_fail(replace(facts, late=frozenset()), "node1")] == ["the uplink"]

@@ -23,6 +23,7 @@ class Need:
     command: str
     shown: str
     advice: str
+    is_met_by_bootstrap: bool = False
 
 
 # Until its first restart, Incus may keep a connection to the local socket, which was its default when it joined.
@@ -60,6 +61,7 @@ def needs(pool: str, source: str) -> tuple[Need, ...]:
             _CEPH.format(pool=shlex.quote(pool)),
             f"rbd --id incus ls {shlex.quote(pool)}",
             f"Run `meshctl bootstrap {source}` to restore this host's configuration and key for Ceph.",
+            is_met_by_bootstrap=True,
         ),
         Need(
             "subordinate IDs",

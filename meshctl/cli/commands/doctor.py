@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli.examining import COLOURS, examination, patience, timeout_option
+from meshctl.cli.examining import COLOURS, examination, json_state, patience, timeout_option
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.helptext import examples
 from meshctl.cli.options import Options
@@ -94,9 +94,9 @@ def lines(
     """Yield the lines of the text report: the faults, the failure margin, and the notes."""
     from meshctl.condition.prognosis import merge_advisories
 
-    headline = style(found.headline, COLOURS[found.verdict()])
+    headline = style(found.headline, COLOURS[found.state])
     yield from hanging(f"{headline}: " if found.effect else headline, found.effect, columns)
-    for name in found.unreachable:
+    for name in found.down:
         yield from _unreachable_lines(found, name, (power or {}).get(name), columns)
     for finding in found.findings:
         yield from _finding_lines(finding, style(finding.issue, "red"), columns)
@@ -119,6 +119,8 @@ def _finding_lines(finding: "Finding", title: str, columns: int | None) -> Itera
 def _margin_lines(found: "Examination", expected: "Prognosis", style: Style, columns: int | None) -> Iterator[str]:
     """Yield the losses that the cluster survives, and why it needs each of the other hosts and cables."""
     yield from hanging("", f"The cluster {expected.predicate}.", columns)
+    if not expected.is_known:
+        return
     for name, reasons in expected.nodes.items():
         if reasons:
             yield from _needed_lines(found, name, reasons, style, columns)
@@ -156,7 +158,7 @@ def _switch_reasons(found: "Examination") -> list["Reason"]:
     from meshctl.condition.margin import Reason
     from meshctl.topology.connectivity import switch_failure
 
-    effect = switch_failure(found.topology, down=found.unreachable.keys(), dead=found.facts.dead_cables)
+    effect = switch_failure(found.topology, down=found.down.keys(), dead=found.facts.dead_cables)
     return [Reason("the mesh", f"{effect}; direct cables would prevent that")] if effect else []
 
 
@@ -189,7 +191,8 @@ def as_json(found: "Examination", expected: "Prognosis", power: "PowerStates | N
     switched = any(cable.shared for cable in found.topology.cables)
     return {
         "cluster": found.topology.cluster,
-        "state": found.state,
+        "state": json_state(found.state),
+        "verdict": found.state,
         "effect": found.effect,
         "margin": {
             "hosts": expected.hosts,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from meshctl.cli.examining import COLOURS, examination, patience, timeline_of, timeout_option
+from meshctl.cli.examining import COLOURS, examination, json_state, patience, timeline_of, timeout_option
 from meshctl.cli.exits import UNHEALTHY
 from meshctl.cli.files import rewrite
 from meshctl.cli.helptext import examples
@@ -24,6 +24,7 @@ from meshctl.cli.view.wrapping import hanging, terminal_width
 if TYPE_CHECKING:
     from meshctl.condition.gather import Examination
     from meshctl.condition.timeline.model import Timeline
+    from meshctl.contract.condition import Condition, Part
     from meshctl.topology import Topology
 
 _TIMELINE_SECONDS = 30
@@ -54,7 +55,7 @@ def status(options: Options, topology: Path, *, watch: bool, every: float, html:
     The output covers cables, OSPF adjacencies, quorums, leaders, storage, instances, versions, certificates, pending
     reboots and the cluster lock.
 
-    Exits with 0 if the cluster is healthy, and with 4 if it is degraded (working, but with faults) or broken. This
+    Exits with 0 if the cluster is healthy, and with 4 if it is degraded, broken or unknown. This
     command changes nothing and takes no lock. Each check may take --timeout seconds. Some checks wait for others, so
     all together can take twice that time. With --html, the command then reads the logs for the timeline, with a new
     timeout.
@@ -101,7 +102,7 @@ def _page_writer(topology: "Topology", options: Options, timeout: float, file: P
     timelines, addresses = _timelines(topology, options, timeout), AddressCache()
 
     def examine_and_write() -> "Examination":
-        found = asyncio.run(examination(topology, options, timeout, activity=True, addresses=addresses))
+        found = asyncio.run(examination(topology, options, timeout, activity=True, advice=True, addresses=addresses))
         rewrite(file, page(found, datetime.now().astimezone(), next(timelines)), "--html")
         return found
 
@@ -124,8 +125,8 @@ def lines(found: "Examination", *, style: Style, columns: int | None, doctor: st
     """Yield the lines of the status screen."""
     from meshctl.condition.rows import status_rows
 
-    nodes, away = found.topology.nodes, found.unreachable
-    yield style(found.headline, COLOURS[found.verdict()]) + f"  {len(nodes) - len(away)} of {len(nodes)} hosts answer"
+    nodes, away = found.topology.nodes, found.down
+    yield style(found.headline, COLOURS[found.state]) + f"  {len(nodes) - len(away)} of {len(nodes)} hosts answer"
     if found.effect:
         yield from hanging("  effect: ", found.effect, columns)
     rows = status_rows(found)
@@ -145,8 +146,8 @@ def _host(found: "Examination", name: str) -> str:
     from meshctl.contract.condition import TOO_SLOW
     from meshctl.contract.layers import title_of
 
-    if name in found.unreachable:
-        return f"unreachable: {found.unreachable[name].message}"
+    if name in found.down:
+        return f"unreachable: {found.down[name].message}"
     parts = {role: condition.nodes[name] for role, condition in found.conditions.items() if name in condition.nodes}
     silent = dict.fromkeys(title_of(role) for role, part in parts.items() if part.detail == TOO_SLOW)
     details = [part.detail for part in parts.values() if part.detail not in {"", TOO_SLOW}]
@@ -167,8 +168,6 @@ def _remarks(found: "Examination", columns: int | None, doctor: str) -> Iterator
         if cause:
             yield from hanging("  cause: ", f"{host}: {cause}", columns)
     yield from _notes(found, columns)
-    if found.slowness:
-        yield from hanging("  ", found.slowness, columns)
     if found.state != "healthy":
         yield from hanging("  What to do: ", doctor, columns)
 
@@ -187,10 +186,11 @@ def as_json(found: "Examination") -> dict[str, Any]:
     """Return the JSON output of `status`, without the `schema` key."""
     return {
         "cluster": found.topology.cluster,
-        "state": found.state,
+        "state": json_state(found.state),
+        "verdict": found.state,
         "effect": found.effect,
         "seconds": round(found.seconds, 3),
-        "layers": {name: {"state": one.state, "detail": one.detail} for name, one in found.conditions.items()},
+        "layers": {name: _state_and_detail(one) for name, one in found.conditions.items()},
         "timed_out": list(found.timed_out),
         "nodes": {node.name: _node(found, node.name) for node in found.topology.nodes},
         "lock": [
@@ -210,5 +210,9 @@ def _node(found: "Examination", name: str) -> dict[str, Any]:
     return {
         "reachable": error is None,
         "error": error.message if error else None,
-        "layers": {role: {"state": part.state, "detail": part.detail} for role, part in parts.items()},
+        "layers": {role: _state_and_detail(part) for role, part in parts.items()},
     }
+
+
+def _state_and_detail(health: "Condition | Part") -> dict[str, str]:
+    return {"state": json_state(health.state), "detail": health.detail}

@@ -6,6 +6,7 @@ from urllib.parse import quote
 
 from tenacity import AsyncRetrying, RetryError, retry_if_result, stop_after_attempt
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.errors import CommandError, HostError, RefusedError
 from meshctl.host.base import Host
@@ -146,7 +147,7 @@ def _effective(key: str, value: str) -> str:
 
 def wrong_settings(host: str, wanted: Wanted, seen: Resource, command: str) -> list[Problem]:
     """Return a problem for each setting of a storage pool or network that differs from the topology."""
-    advice = "Run bootstrap to set the key. To keep the current value, configure it in the topology."
+    advice = bootstrap_first("Run bootstrap to set the key. To keep the current value, configure it in the topology.")
     name = f"{wanted.word} {wanted.name}"
     return [
         Problem(

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
@@ -131,11 +132,18 @@ def _problems(host: str, one: Declared, entry: Json) -> Iterable[Problem]:
     command = f"incus query '{one.path}'"
     if entry is None:
         yield Problem(
-            host, f"there is no {one.word} '{one.name}'", one.name, "missing", command, "Run bootstrap to create it."
+            host,
+            f"there is no {one.word} '{one.name}'",
+            one.name,
+            "missing",
+            command,
+            bootstrap_first("Run bootstrap to create it."),
         )
         return
     for name, (value, current) in differing(one, entry).items():
-        advice = "Run bootstrap to set the value. To keep the current value, configure it in the topology."
+        advice = bootstrap_first(
+            "Run bootstrap to set the value. To keep the current value, configure it in the topology."
+        )
         what = f"the setting {name} of the {one.word} {one.name} differs from the topology"
         yield Problem(host, what, display_value(name, value), display_value(name, current), command, advice)
 

@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
 from meshctl.errors import HostError
@@ -88,7 +89,7 @@ async def _is_removed(host: Host, package: str) -> bool:
 def _missing_package(topology: Topology, host: str, package: str) -> Silence:
     bootstrap = f"`meshctl bootstrap {topology.source}`"
     if topology.packages.install:
-        advice = f"Run {bootstrap} to install {package} on {host}."
+        advice = bootstrap_first(f"Run {bootstrap} to install {package} on {host}.")
     else:
         advice = f"On {host}, run `apt-get install -y {package}`. Then run {bootstrap}."
     return Silence(f"the package {package} is not installed", advice=advice)
@@ -111,7 +112,7 @@ def _unit_silence(topology: Topology, host: str, unit: str, failure: UnitFailure
 
 def _missing_unit_advice(host: str, unit: str, bootstrap: str) -> str:
     if unit.startswith("meshctl-"):
-        return f"Run {bootstrap} to create it."
+        return bootstrap_first(f"Run {bootstrap} to create it.")
     return f"On {host}, reinstall the package that `dpkg -S {_file_name(unit)}` names. Then run {bootstrap}."
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from tests.lab.advice import is_healthy, layer, status, wait_for_status
 from tests.lab.conftest import ROOT, Lab
+from tests.lab.diagnosis.late_answers import check_late_answers
 
 pytestmark = pytest.mark.lab
 
@@ -28,6 +29,11 @@ def test_a_healthy_cluster(cluster: Lab) -> None:
     assert "a synced write takes" in layer(report, "observer")
     assert all(node["reachable"] and len(node["layers"]) == 13 for node in report["nodes"].values())
     assert report["lock"] == report["issues"] == []
+
+
+def test_late_answers_make_no_line_false(cluster: Lab) -> None:
+    wait_for_status(cluster)
+    check_late_answers(cluster, examples=50)
 
 
 def test_the_page_has_what_goes_on(cluster: Lab, tmp_path) -> None:

@@ -174,6 +174,7 @@ def test_a_check_that_hangs_is_unknown_until_it_answers_again(lab):
     done = lab.call("-o", "json", "status", lab.topology, "--timeout=15")
     lab.ssh("node2", "rm /usr/local/bin/ps")
     assert (done.returncode, json.loads(done.stdout)["timed_out"]) == (4, ["agent"])
+    assert [(one["issue"], one["host"]) for one in json.loads(done.stdout)["issues"]] == [("late-host", "node2")]
 
 
 def test_guests_keep_running_on_a_host_whose_incus_cannot_start(lab, writers):

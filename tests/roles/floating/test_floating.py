@@ -82,7 +82,7 @@ async def test_a_witness_gets_neither_the_address_nor_a_gateway():
         ([], "nothing", State.BROKEN, [f"no host holds {ADDRESS}"]),
         (["node1", "node2"], "nothing", State.BROKEN, [f"several hosts hold {ADDRESS}"]),
         (["node2"], "mesh *", State.DEGRADED, ["the host is cut off from the mesh"]),
-        (["node1"], f"incus {ADDRESS}:8443", State.BROKEN, [f"Incus does not answer on {ADDRESS}"]),
+        (["node1"], f"incus {ADDRESS}:8443 3", State.BROKEN, [f"Incus does not answer on {ADDRESS}"]),
     ],
 )
 async def test_the_gate_and_status_report_faults(holders, failing, state, problems):

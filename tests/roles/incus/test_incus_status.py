@@ -23,7 +23,7 @@ MEMBERS = {
 }
 SHARED = Shared(dict.fromkeys(NAMES, MEMBERS), {"node1": 2, "node2": 1})
 OFF = Part(State.BROKEN, "host unreachable")
-STUCK = Part(State.BROKEN, "no answer in time")
+STUCK = Part(State.UNKNOWN, "no answer in time")
 
 
 def known_issues(daemons: dict[str, Daemon], silent: dict[str, Part], shared: Shared) -> list[tuple[str, str]]:

@@ -28,6 +28,16 @@ def test_cables(said: dict[str, HostStatus], state: State, detail: str, dead: se
     assert bool(found.problems) is (state is not State.HEALTHY)
 
 
+def test_a_pulled_cable_is_one_problem():
+    said = looks(cable0=NOTHING)
+    for end in (MESH.cables[0].a, MESH.cables[0].b):
+        said[end.node].links[end.nic] = replace(said[end.node].links[end.nic], carrier=False)
+    (problem,) = derive_condition(MESH, said, {}, {}).problems
+    assert problem.what == "no carrier on node1:eth1 <-> node2:eth2"
+    assert [alert.name for alert in problem.alerts] == ["cable-down"]
+    assert "switched on" not in problem.advice
+
+
 def test_a_host_that_is_off_breaks_nothing() -> None:
     found = derive_condition(MESH, looks("node1", "node2", cable1=NOTHING, cable2=NOTHING), {"node3": OFF}, {})
     assert (found.state, found.dead_cables) == (State.DEGRADED, frozenset({1, 2}))

@@ -38,7 +38,7 @@ async def examined(cluster, *others):
 
 async def test_a_disk_that_stalls_the_instances_comes_first_and_its_copy_does_not_count():
     found = await examined(cluster_with("writes-stalled", "disk-stalling"), Finding("other", "node1", "", ""))
-    assert (found.verdict(), found.effect) == ("broken", "instances on node2 cannot write")
+    assert (found.state, found.effect) == ("broken", "instances on node2 cannot write")
     assert [one.issue for one in found.findings] == ["disk-stalling", "other", "writes-stalled"]
     assert str(prognosis(found)) == "it survives the loss of node2, but needs node1 and node3"
 
@@ -46,22 +46,22 @@ async def test_a_disk_that_stalls_the_instances_comes_first_and_its_copy_does_no
 async def test_a_disk_that_lags_is_only_a_note_and_blocks_no_maintenance():
     found = await examined(cluster := cluster_with(slow_disks=["osd.1 took 0.66 s for a commit"]))
     (note,) = (await condition(cluster)).findings
-    assert (note.issue, note.host, note.advisory, found.verdict()) == ("disk-lagging", "node2", True, "healthy")
+    assert (note.issue, note.host, note.advisory, found.state) == ("disk-lagging", "node2", True, "healthy")
     assert await ObserverRole(TRIANGLE).verify(cluster) == []
 
 
 async def test_an_empty_host_that_is_fenced_does_not_break_the_cluster():
-    assert (await examined(cluster_with("writes-stalled", instances=[]))).verdict() == "degraded"
+    assert (await examined(cluster_with("writes-stalled", instances=[]))).state == "degraded"
 
 
 @pytest.mark.parametrize(("age", "verdict"), [(5, "healthy"), (25, "unknown")])
 async def test_an_old_record_is_unknown(age, verdict):
-    assert (await examined(cluster_with(age=age))).verdict() == verdict
+    assert (await examined(cluster_with(age=age))).state == verdict
 
 
 async def test_one_instances_trouble_blocks_no_maintenance():
     found = await examined(cluster := cluster_with("instance-read-only"))
-    assert (found.verdict(), str(prognosis(found))) == ("degraded", "it survives the loss of any one host")
+    assert (found.state, str(prognosis(found))) == ("degraded", "it survives the loss of any one host")
     assert await ObserverRole(TRIANGLE).verify(cluster) == []
 
 

@@ -38,7 +38,7 @@ AWAY = Examination(
             ),
         ),
         "ceph_health": Condition(State.DEGRADED, "HEALTH_WARN", findings=(NOOUT,)),
-        "time": Condition(State.DEGRADED, "", nodes={"node1": Part(State.BROKEN, "no answer in time")}),
+        "time": Condition(State.DEGRADED, "", nodes={"node1": Part(State.UNKNOWN, "no answer in time")}),
     },
     {"node3": ConnectError("node3", "port 22 of 172.31.0.13 does not answer")},
 )

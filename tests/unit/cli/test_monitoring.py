@@ -79,7 +79,7 @@ def test_metrics_of_a_cluster_that_has_lost_a_host():
         'meshctl_host_may_fail{host="node1"} 0',
         'meshctl_issue{issue="flag-left-behind",host="node1",fix="`ceph osd unset noout`"} 1',
     } <= set(exposed(AWAY))
-    assert not [line for line in exposed(LOCKED) if line.startswith("meshctl_issue")]
+    assert not [line for line in exposed(LOCKED) if "flag-left-behind" in line]
 
 
 def test_a_series_stands_once_and_on_one_line():

@@ -20,7 +20,7 @@ from tests.unit.cli.conditions import AWAY, HEALTHY, LOCKED, OVN, THREE, TRIANGL
 from tests.unit.cli.recorded import UNREACHABLE
 from tests.unit.cli.schemas import check
 
-BLIND = Condition(State.BROKEN, TOO_SLOW, unknown=TOO_SLOW)
+BLIND = Condition(State.UNKNOWN, TOO_SLOW, unknown=TOO_SLOW)
 
 
 def screen(found: Examination, columns: int | None = None) -> list[str]:
@@ -47,7 +47,7 @@ def test_hosts_away_and_leftovers_are_on_the_screen() -> None:
         "  node2",
         "  node3  unreachable: port 22 of 172.31.0.13 does not answer",
         "  flag-left-behind: node1: noout is set",
-        "  Hosts or daemons are slow or hanging. Pass --timeout 30 to wait longer.",
+        "  late-host: node1: no answer in time about Clocks",
         "  What to do: meshctl doctor t.yaml",
     ]
 
@@ -92,14 +92,19 @@ def test_a_doctor_s_report() -> None:
         "  shown by: ceph osd dump",
         "  fix:      `ceph osd unset noout`",
         "",
+        "late-host on node1",
+        "  seen:     no answer in time about Clocks",
+        "  shown by: uptime",
+        (
+            f"  fix:      Run `meshctl doctor {AWAY.topology.source} --timeout 30` to wait longer. "
+            "If node1 is late then too, a daemon or a disk hangs. Read `journalctl -p warning -e` on that host."
+        ),
+        "",
         "OVN on node2: northd is down",
         "  expected: active",
         "  seen:     failed",
         "  command:  systemctl status ovn-northd",
         "  advice:   Start it.",
-        "",
-        "Clocks on node1: the state of the role time is unknown on node1",
-        "  seen:     no answer in time",
         "",
         "The cluster has no host to spare.",
         "  node1 is needed:",
@@ -158,27 +163,25 @@ def test_a_cluster_that_is_all_away_is_broken_and_no_error(
 
 
 def test_late_answers_are_unknown_and_not_broken():
-    late = dict.fromkeys(sorted(THREE), Part(State.BROKEN, TOO_SLOW))
+    late = dict.fromkeys(sorted(THREE), Part(State.UNKNOWN, TOO_SLOW))
     found = Examination(TRIANGLE, {"ovn": OVN, "frr": no_answer(late)})
     assert screen(found)[0] == "the state of triangle is unknown  3 of 3 hosts answer"
     assert "  Routing  unknown   no answer in time" in screen(found)
     assert report(found)[0] == "the state of triangle is unknown"
-    assert "    Routing: fault tolerance is unknown: no answer in time" in report(
-        replace(found, conditions={"frr": BLIND})
-    )
+    assert report(replace(found, conditions={"frr": BLIND}))[-1] == "The cluster has an unknown failure margin."
     told = check(json.dumps({"schema": "meshctl/status/1", **status.as_json(found)}), "meshctl/status/1")
-    assert (told["state"], told["timed_out"]) == ("broken", ["frr"])
+    assert (told["state"], told["verdict"], told["timed_out"]) == ("broken", "unknown", ["frr"])
 
 
 def test_late_answers_beside_a_lost_host_are_unknown_too():
-    parts = {"node1": Part(State.BROKEN, TOO_SLOW), "node3": Part(State.BROKEN, "host unreachable")}
+    parts = {"node1": Part(State.UNKNOWN, TOO_SLOW), "node3": Part(State.BROKEN, "host unreachable")}
     lines = report(Examination(TRIANGLE, {"links": no_answer(parts)}, AWAY.unreachable))
     assert lines[0] == "the state of triangle is unknown"
     assert not any("broken" in line for line in lines)
 
 
 def test_an_answer_that_shows_a_fault_outweighs_late_ones():
-    parts = {"node1": Part(State.BROKEN, TOO_SLOW), "node2": Part(State.BROKEN, "no quorum")}
+    parts = {"node1": Part(State.UNKNOWN, TOO_SLOW), "node2": Part(State.BROKEN, "no quorum")}
     found = Examination(
         TRIANGLE, {"frr": no_answer({"node1": parts["node1"]}), "ovn": Condition(State.BROKEN, "", parts)}
     )

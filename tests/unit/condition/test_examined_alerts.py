@@ -56,7 +56,7 @@ def test_an_alert_is_confirmed_by_the_second_examination_and_ends_with_the_secon
         examination("node2", ceph_health=HEALTHY),
         examination("node1", "node3", ceph_health=HEALTHY),
         examination(ceph_health=NO_QUORUM),
-        examination(ceph_health=replace(HEALTHY, nodes={"node1": Part(State.BROKEN, TOO_SLOW)})),
+        examination(ceph_health=replace(HEALTHY, nodes={"node1": Part(State.UNKNOWN, TOO_SLOW)})),
         examination(ceph_health=replace(HEALTHY, nodes={"node2": Part(State.BROKEN, "an error")})),
         examination(ceph_health=HEALTHY, ceph_mon=Condition(State.BROKEN, "")),
         examination(ceph_mon=Condition(State.DEGRADED, "")),
@@ -91,13 +91,13 @@ def test_a_run_such_as_a_backup_hides_no_fault():
 
 
 def test_a_daemon_is_silent_only_on_a_host_that_answers():
-    parts = {"node2": Part(State.BROKEN, TOO_SLOW), "node3": Part(State.BROKEN, UNREACHABLE)}
+    parts = {"node2": Part(State.UNKNOWN, TOO_SLOW), "node3": Part(State.BROKEN, UNREACHABLE)}
     found = names(examination("node3", incus=Condition(State.DEGRADED, "", parts)))
     assert [alert for alert in found if alert[0] == "daemon-silent"] == [("daemon-silent", "incus", "node2")]
 
 
 def test_a_layer_that_names_its_silent_daemon_spares_the_hosts_that_only_waited_for_it():
-    late = Part(State.BROKEN, TOO_SLOW)
+    late = Part(State.UNKNOWN, TOO_SLOW)
     report = no_answer(dict.fromkeys(["node1", "node2", "node3"], late))
     found = examination(incus=replace(report, alerts=silence_alerts("incus", {"node3": late})))
     assert [alert for alert in names(found) if alert[0] == "daemon-silent"] == [("daemon-silent", "incus", "node3")]

@@ -1,6 +1,7 @@
 """Asking everybody: who is away or hangs is a fact, and nobody waits for it."""
 
 import asyncio
+import signal
 import time
 from collections.abc import Collection, Sequence
 from dataclasses import replace
@@ -17,7 +18,15 @@ from meshctl.condition.role_checks import check_roles
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Condition, Finding, Part, State, answer_or_error
 from meshctl.contract.role import Problem, Role
-from meshctl.errors import CommandError, CommandTimeout, ConnectError, ConnectionLost, HostError, HostsError
+from meshctl.errors import (
+    CommandError,
+    CommandTimeout,
+    ConnectError,
+    ConnectionLost,
+    HostError,
+    HostsError,
+    LoginStalledError,
+)
 from meshctl.host.base import File, Files, Host, Result, text
 from meshctl.host.clusterlock import Shown
 from meshctl.host.fake import FakeHost
@@ -95,8 +104,9 @@ async def test_hosts_that_hang_are_not_waited_for() -> None:
     began = time.monotonic()
     found = await examine(cluster({node.name: Mute(node.name) for node in TRIANGLE.nodes}), patience=0.6)
     assert time.monotonic() - began < 20
-    assert {one.state for one in found.conditions.values()} == {State.BROKEN}
-    assert found.conditions["frr"].nodes["node1"] == Part(State.BROKEN, "no answer in time")
+    assert {one.state for one in found.conditions.values()} == {State.UNKNOWN}
+    assert [(one.issue, one.host) for one in found.findings] == [("late-host", f"node{number}") for number in (1, 2, 3)]
+    assert found.conditions["frr"].nodes["node1"] == Part(State.UNKNOWN, "no answer in time")
 
 
 async def test_a_host_that_is_lost_while_it_is_asked_is_away() -> None:
@@ -216,7 +226,7 @@ LATE = CommandTimeout("node2", ["probe"], 5)
 )
 async def test_a_gate_that_did_not_finish_has_not_passed(error, verdict):
     found = await check_gates(cluster({}), {}, [type("_", (Storage,), {"fails": error})])
-    assert Examination(TRIANGLE, found).verdict() == verdict
+    assert Examination(TRIANGLE, found).state == verdict
 
 
 def ignoring_errors(report):
@@ -231,7 +241,7 @@ def ignoring_errors(report):
 async def test_a_layer_that_ignores_a_timeout_is_unknown_and_so_is_the_margin(report):
     hosts = cluster({"node2": Mute("node2")})
     found = Examination(TRIANGLE, await check_roles(hosts, {"instances": ignoring_errors(report)}, [], 0.2))
-    assert (found.verdict(), found.timed_out) == ("unknown", ("instances",))
+    assert (found.state, found.timed_out) == ("unknown", ("instances",))
     assert "unknown" in may_fail(found.facts, "node1")[0].text
     assert bool(may_fail(found.facts, "node2")) is (report is None)
 
@@ -242,10 +252,28 @@ async def test_a_timeout_above_a_known_outage_does_not_hide_that_outage():
     assert await check_roles(cluster({"node2": Mute("node2")}), statuses, [], 0.2) == {"incus": outage}
 
 
-async def test_a_count_that_lacks_a_late_host_says_so():
-    report = Condition(State.DEGRADED, "4 of 6 adjacencies Full", {"node2": Part(State.BROKEN, "no answer in time")})
+async def test_a_count_that_lacks_a_late_host_is_left_out():
+    report = Condition(State.DEGRADED, "4 of 6 adjacencies Full", {"node2": Part(State.UNKNOWN, "no answer in time")})
     found = await check_roles(cluster({"node2": Mute("node2")}), {"frr": ignoring_errors(report)}, [], 0.2)
-    assert found["frr"].detail == "4 of 6 adjacencies Full; no answer in time from node2"
+    assert (found["frr"].state, found["frr"].detail) == ("unknown", "no answer in time")
+    report = replace(report, problems=(Problem("node1", "no adjacency with node3", "", ""),))
+    found = await check_roles(cluster({"node2": Mute("node2")}), {"frr": ignoring_errors(report)}, [], 0.2)
+    assert found["frr"].state == "degraded"
+    assert found["frr"].detail == "no adjacency with node3; no answer in time from node2"
+
+
+async def test_a_slow_login_is_no_lost_host():
+    stalled = {node.name: LoginStalledError(node.name, "the login timed out") for node in TRIANGLE.nodes}
+    found = await examine(cluster({}), stalled)
+    assert (found.state, found.down) == ("unknown", {})
+    assert {(one.issue, one.evidence) for one in found.findings} == {("late-host", "the login timed out")}
+
+
+async def test_a_program_that_ends_at_its_own_timeout_is_late():
+    host = ImpatientHost(FakeHost("node1").on("ovs-appctl *", status=-signal.SIGALRM), time.monotonic() + 60)
+    with pytest.raises(CommandTimeout):
+        await host.query(["ovs-appctl", "-T", "3", "version"], ok=None)
+    assert host.late
 
 
 async def test_a_slow_layer_does_not_use_up_the_time_of_a_gate():

@@ -26,12 +26,12 @@ from tests.roles.incus.member_daemons import DAEMONS
 from tests.roles.ovn.healthy_hosts import healthy
 
 MESH = golden.topology("triangle")
-LATE, OFF = Part(State.BROKEN, TOO_SLOW), Part(State.BROKEN, UNREACHABLE)
+LATE, OFF = Part(State.UNKNOWN, TOO_SLOW), Part(State.BROKEN, UNREACHABLE)
 MAJORITIES = pytest.mark.parametrize(("third", "expected"), [(LATE, "unknown"), (OFF, "broken")])
 
 
 def verdict(condition):
-    return Examination(MESH, {"layer": condition}).verdict()
+    return Examination(MESH, {"layer": condition}).state
 
 
 def absent(name, part):
@@ -49,6 +49,16 @@ def failing_monitor(name, error):
 async def test_ceph_may_have_a_quorum_among_the_late_monitors(layer, third, expected):
     hosts = [failing_monitor("node1", "FileNotFoundError"), failing_monitor("node2", "TimeoutError: timed out")]
     assert verdict(await layer.condition(cluster_of(MESH, [*hosts, absent("node3", third)]))) == expected
+
+
+@pytest.mark.parametrize(("state", "expected"), [("electing", "unknown"), ("probing", "broken")])
+@pytest.mark.parametrize("layer", [ceph_mon, ceph_health])
+async def test_an_election_of_the_monitors_is_no_outage(layer, state, expected):
+    monitors = [{"name": f"node{rank + 1}", "rank": rank, "public_addrs": {"addrvec": []}} for rank in range(3)]
+    seen = json.dumps({"state": state, "quorum": [], "monmap": {"mons": monitors}})
+    answer = json.dumps([{"status": 0, "output": seen, "error": ""}])
+    hosts = [FakeHost(node.name).on("*", status=1).on("*mon_status*", answer) for node in MESH.nodes]
+    assert verdict(await layer.condition(cluster_of(MESH, hosts))) == expected
 
 
 def test_a_timeout_that_ceph_reports_is_a_late_reply():

@@ -177,11 +177,11 @@ async def test_status_and_doctor_name_a_removed_chrony():
 
 
 async def test_a_late_daemon_that_has_failed_is_not_blamed_on_the_load():
-    reports = {"incus": Condition(State.DEGRADED, "", {"node2": Part(State.BROKEN, TOO_SLOW)}, unit=INCUS)}
-    assert Examination(MESH, reports, overload="Overloaded.").slowness
+    reports = {"incus": Condition(State.DEGRADED, "", {"node2": Part(State.UNKNOWN, TOO_SLOW)}, unit=INCUS)}
+    assert "Overloaded." in Examination(MESH, reports, overload="Overloaded.").late_findings[0].fix
     explained = await add_causes(cluster_with(INCUS, "failed failed", log="Error: no space left\n"), reports)
     assert explained["incus"].problems[0].seen == f"{INCUS} has failed\nError: no space left"
-    assert Examination(MESH, explained, overload="Overloaded.").slowness == ""
+    assert Examination(MESH, explained, overload="Overloaded.").late_findings == ()
 
 
 async def test_a_known_issue_gets_the_last_error_or_the_way_to_its_package():

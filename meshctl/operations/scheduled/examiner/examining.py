@@ -19,6 +19,7 @@ from meshctl.condition.timeline.model import Timeline
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import answer_or_error
 from meshctl.errors import HostError
+from meshctl.operations.bootstrap_advice import RecentRefusals, with_workable_advice
 from meshctl.operations.connection import probe_hosts
 from meshctl.operations.operator import Operator
 from meshctl.roles.timers.files import SSH_CONFIG, STATE, TOPOLOGY
@@ -65,6 +66,7 @@ class Examiner:
         self._timeline: Timeline | None = None
         self._timeline_due = -math.inf
         self._unwritten: dict[str, str] = {}
+        self._refusals = RecentRefusals(system.monotonic)
         self._page = PageWriter(system, name, topology)
 
     @classmethod
@@ -87,6 +89,7 @@ class Examiner:
         for name, host in cluster.hosts.items():
             host.via = detours.get(name, "")
         found = await examine(cluster, away, patience=patience, activity=True)
+        found = await with_workable_advice(found, cluster, patience, self._refusals.read)
         now = datetime.now().astimezone()
         before, self._faults = self._faults, {(fault.issue, fault.layer, fault.host) for fault in faults(found)}
         has_changed = self._faults != before

@@ -2,13 +2,14 @@
 
 from collections.abc import Mapping
 
+from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.role import Problem
 from meshctl.services.incus import Resource
 from meshctl.services.incus.creation import Wanted, wrong_settings
 
 from . import wanted
 
-_CREATE_ADVICE = "Run bootstrap again to create the pool, or to finish a partly created pool."
+_CREATE_ADVICE = bootstrap_first("Run bootstrap again to create the pool, or to finish a partly created pool.")
 
 
 def pool(host: str, pool: Wanted, pools: Mapping[str, Resource]) -> list[Problem]:
