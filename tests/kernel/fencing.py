@@ -11,6 +11,8 @@ from tests.lab.advice import follow
 
 REJECTED = "result -108"
 """The end of the RBD driver's message about a request that Ceph has rejected because of the blocklist."""
+SWITCH_OFF = 300
+"""The seconds after which CephFS evicts a client, unless it returns within a minute of the metadata server."""
 
 
 @contextmanager
@@ -47,11 +49,13 @@ def switch(cluster):
     prepare_loss(cluster)
     guest, hosts = cluster.workload.guests[WRITER], (*CONTAINERS, KERNEL)
     cables = [(cable.a.node, cable.b.node) for cable in load(Path(cluster.lab.topology)).cables]
+    ends = time.monotonic() + SWITCH_OFF
     try:
         for cable in cables:
             cluster.hardware("cut", *cable)
         cluster.wait_for(KERNEL, "the silence", "journalctl -b -u meshctl-healing | grep 'has cut its instances'")
         assert cluster.workload.request(guest, "state") is None
+        time.sleep(max(0, ends - time.monotonic()))
     finally:
         for cable in cables:
             cluster.hardware("heal", *cable)
