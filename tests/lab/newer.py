@@ -7,7 +7,7 @@ from pathlib import Path
 
 from meshctl.lab.hosts.machines import leader
 from meshctl.lab.image.build import ensure
-from meshctl.lab.releases import NEWEST
+from meshctl.lab.releases import BACKPORTS
 from tests.lab.conftest import Lab
 from tests.lab.repacked import SOURCES, repository
 from tests.lab.steps import NODES
@@ -23,7 +23,7 @@ class Newer:
     versions: dict[str, str]
 
     @classmethod
-    def made(cls, folder: Path, suffix: str, sources: tuple[str, ...] = SOURCES, release: str = NEWEST) -> "Newer":
+    def made(cls, folder: Path, suffix: str, sources: tuple[str, ...] = SOURCES, release: str = BACKPORTS) -> "Newer":
         """From what the lab's image has installed. A suffix that sorts later is newer than an earlier one."""
         return cls(folder, repository(asyncio.run(ensure("full", print, release)) / "rootfs", folder, suffix, sources))
 
