@@ -21,7 +21,7 @@ GROWTH = "grep -rqs growing_instances /run/meshctl-observer"
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    shop = {"pools": {"remote": "1GiB"}, "networks": ["shopnet"]}
+    shop = {"pools": {"remote": "1GiB"}, "networks": ["shopnet"], "instance": {"disk": "1GiB"}}
     networks = {"shopnet": {"address": "10.20.5.1/24"}}
     content = example("triangle", virtual_machines=False, networks=networks, projects={"shop": shop})
     yield from running_cluster("greedy", topology=write(tmp_path_factory.mktemp("greedy") / "my.yaml", content))
