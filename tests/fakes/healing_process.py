@@ -175,7 +175,7 @@ class Process(SimulatedSystem):
     def run(self, *argv, seconds=60):
         if argv[0] == "rbd" and "map" in argv:
             self._call("Ceph", self._map_image, timeout=seconds)
-        if argv[0] == "ss":
+        if argv[:2] == ("ss", "--kill"):
             self._call("host", lambda: None, change=f"close the connections to {argv[-1]}", takes=0.01)
         if argv[:2] == ("rbd", "status"):
             return self._call("Ceph", lambda: '{"watchers": []}', timeout=seconds)

@@ -140,10 +140,8 @@ def test_deadlines_in_scripts_grow_with_a_slow_host() -> None:
     sources = (one for one in files if one.suffix in {".py", ".sh", ".pl", ".j2"})
     found = {str(one.relative_to(ROOT)) for one in sources if fixed.search(one.read_text())}
     assert {name for name in found if not name.startswith(("meshctl/lab/", "meshctl/cli/", "meshctl/installer/"))} == {
-        "meshctl/condition/gather.py",  # It advises the owner to pass --timeout.
         "roles/monitoring/files.py",  # They are intervals of Alertmanager, which ends nothing when they expire.
         "meshctl/operations/rehearsal/failures.py",  # It passes --timeout to doctor on this machine.
-        "roles/floating/check.sh",  # It defines how fast Incus must answer on the host that holds the address.
         "roles/incus/templates/incus.service.conf.j2",  # It only ends one of unlimited attempts.
     }
 

@@ -23,7 +23,7 @@ _NO_NETWORK = "the twin reaches no real network"
 _OMITTED = {
     _NO_NETWORK: (
         *("ntp", "shares", "monitoring/*", "nodes/*/bmc", "smoke/image", "incus/oidc", "incus/users"),
-        *(f"incus/config/{prefix}*" for prefix in ("acme.", "core.proxy_", "logging.", "loki.", "openfga.")),
+        *(f"incus/config/{prefix}*" for prefix in ("core.proxy_", "logging.", "loki.", "openfga.")),
     ),
     "the twin runs no scheduled jobs": ("backup", "backups", "reboot", "renewal"),
     "the twin's hosts use the lab's image": (

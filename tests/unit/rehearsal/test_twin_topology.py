@@ -21,7 +21,7 @@ backup: {{to: "rclone:example:backups", rclone_config: example.conf}}
 monitoring: {{ntfy: {{url: "https://ntfy.example.net/a", secret: example.token}}}}
 incus:
   web_ui: true
-  config: {{acme.domain: example.net, images.auto_update_interval: 0}}
+  config: {{loki.api.url: "https://example.net", images.auto_update_interval: 0}}
   images: {{served: example/13, local: {{file: local.tar}}, gone: {{file: example.tar}}}}
   instances:
     a: {{image: served, port: 80}}
