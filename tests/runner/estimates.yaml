@@ -33,6 +33,7 @@ lab/instances/slow_qemu: 914
 lab/instances/usual_guests: 3382
 lab/itself/parallel: 184
 lab/maintenance/unattended: 43
+lab/network/anycast: 217
 lab/network/deadman: 111
 lab/network/ipv6_only: 245
 lab/network/ipv6_uplink: 507
@@ -42,6 +43,7 @@ lab/network/names: 106
 lab/network/one_port: 356
 lab/network/protocols: 275
 lab/network/renderers: 552
+lab/network/serving: 1550
 lab/network/single_address: 421
 lab/network/unnumbered: 234
 lab/network/uplink: 395
