@@ -117,7 +117,8 @@ def instance_devices(topology: Topology) -> Iterator[Hit]:
 def _volume_options(where: tuple[str | int, ...], disk: InstanceDisk, *, is_root: bool) -> Iterator[Hit]:
     for key in disk.config:
         if is_root:
-            yield (*where, key), "the root disk has no `config`; move this option to the instance's `devices.root`"
+            place = "config" if key.startswith("snapshots.") else "devices.root"
+            yield (*where, key), f"the root disk has no options of its own; move this one to the instance's `{place}`"
         elif key not in VOLUME_OPTIONS:
             yield (*where, key), f"a disk has no option {key}; use one of {', '.join(VOLUME_OPTIONS)}"
 

@@ -271,6 +271,7 @@ async def test_only_a_schedule_from_the_topology_is_set_or_unset(current, topolo
     ("disk", "message"),
     [
         ("root: {config: {snapshots.expiry: 1d}}", "the instance's `config`"),
+        ("root: {config: {io.cache: none}}", "the instance's `devices.root`"),
         ("data: {path: /srv, config: {size: 1GiB}}", "no option size"),
     ],
 )
