@@ -43,12 +43,13 @@ def check_withdrawn(cluster, lost, guests):
     """Check that a lost host is no gateway, and that its guests have been taken out of the load balancer."""
     if not _has_balancer(cluster):
         return
-    hosts, left = cluster.others(lost), [cluster.guests[name].address for name in _BACKENDS if name not in guests]
+    hosts, daemons = cluster.others(lost), cluster.checker.daemons
+    left = [cluster.guests[name].address for name in _BACKENDS if name not in guests]
 
     def faults():
         if priority := priorities(cluster.lab, hosts[0], BALANCER).get(lost):
             yield f"{lost} is lost, but has the gateway priority {priority}"
-        logs = "".join(cluster.daemons.ask(host, "journalctl -o cat -u meshctl-gateway-watch") for host in hosts)
+        logs = "".join(daemons.ask(host, "journalctl -o cat -u meshctl-gateway-watch") for host in hosts)
         if len(left) == 1 and f"sends new connections to {left[0]}:80\n" not in logs:
             yield f"the load balancer has kept its backend on {lost}"
 
