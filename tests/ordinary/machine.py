@@ -10,6 +10,8 @@ import shutil
 import subprocess
 from contextlib import contextmanager
 
+from packaging.requirements import Requirement
+
 from meshctl.lab.image import guest
 from meshctl.lab.image.build import ensure
 from meshctl.lab.image.rootfiles import RootFiles
@@ -18,7 +20,7 @@ from tests import qemu
 from tests.qemu import ROOT
 from tests.vagrant.box import install
 
-PYTHON = {"bookworm": "3.11", "trixie": "3.13"}
+PYTHON = {"bookworm": "3.11.2", "trixie": "3.13.5"}
 """Releases of Debian, and the Python that each has."""
 
 _SYSTEM = (
@@ -118,12 +120,25 @@ def _configure_system(root, release, public_key):
     _run("systemctl", f"--root={root}", "disable", *off)
 
 
+def _locked_for(python):
+    """Return the lock file for another Python. pip evaluates markers for the one that it runs on."""
+    entries = []
+    for entry in (ROOT / "requirements.lock").read_text().replace("\\\n", "").splitlines()[1:]:
+        text, separator, hashes = entry.partition(" --hash")
+        needed = Requirement(text)
+        if needed.marker is None or needed.marker.evaluate({"python_full_version": python}):
+            entries.append(f"{needed.name}{needed.specifier}{separator}{hashes}\n")
+    return "".join(entries)
+
+
 def _install_meshctl(root, release):
     """Create the clone and its virtual environment with this machine's CPU, and not with an emulated one."""
     wheels = root / "srv/wheels"
     _run("git", "clone", "-q", ROOT, root / "root/meshctl")
     download = [ROOT / ".venv/bin/pip", "download", "-q", "--no-deps", "--only-binary=:all:"]
-    wanted = ["--require-hashes", "-r", ROOT / "requirements.lock", "-d", wheels]
+    wheels.mkdir(parents=True)
+    (wheels / "requirements.txt").write_text(_locked_for(PYTHON[release]))
+    wanted = ["--require-hashes", "-r", wheels / "requirements.txt", "-d", wheels]
     _run(*download, f"--python-version={PYTHON[release]}", *wanted)
     offline = ["env", "-i", "HOME=/root", "PATH=/usr/sbin:/usr/bin", "PIP_NO_INDEX=1", "PIP_FIND_LINKS=/srv/wheels"]
     _run("chroot", root, *offline, "make", "-C", "/root/meshctl", "setup")
