@@ -1,7 +1,8 @@
 """Install a copy of meshctl on a host, with the same version and libraries as on the operator's machine.
 
 Debian 12 lacks some of the libraries, and hosts may have no internet access. pip on the operator's machine therefore
-downloads wheels for the hosts' Python.
+downloads wheels for the hosts' Python. If the operator's version of a library needs a newer Python than the hosts
+have, they get the newest earlier version that meshctl accepts.
 """
 
 import asyncio
@@ -134,8 +135,8 @@ def wheels(platform: Platform) -> list[Path]:
 
 
 def _download(platform: Platform, scratch: Path) -> Path:
-    pins = {dist.name: f"{dist.name}=={dist.version}\n" for dist in reversed(list(metadata.distributions()))}
-    (scratch / "versions").write_text("".join(pins.values()))
+    limits = {dist.name: f"{dist.name}<={dist.version}\n" for dist in reversed(list(metadata.distributions()))}
+    (scratch / "versions").write_text("".join(limits.values()))
     tags = ("manylinux2014", *(f"manylinux_2_{minor}" for minor in range(17, platform.glibc + 1)))
     argv = [sys.executable, "-m", "pip", "download", "-q", "--disable-pip-version-check", "--only-binary=:all:"]
     argv += [f"--python-version=3.{platform.python}", *(f"--platform={tag}_{platform.machine}" for tag in tags)]
@@ -159,15 +160,20 @@ def _version(platform: Platform) -> str:
 
 
 def _libraries() -> list[str]:
-    """Return the requirements of meshctl and of external roles, pinned to the versions on the controller."""
+    """Return the requirements of meshctl and of external roles, each up to its version on the controller."""
     bundled = {"meshctl", *(entry.dist.name for entry in external_roles() if entry.dist)}
     required = [Requirement(line) for name in sorted(bundled) for line in metadata.requires(name) or ()]
     omitted = {"pip", *map(canonicalize_name, bundled)}
     return [
-        f"{needed.name}=={metadata.version(needed.name)}"
+        _up_to_installed_version(needed)
         for needed in required
         if canonicalize_name(needed.name) not in omitted and (not needed.marker or needed.marker.evaluate())
     ]
+
+
+def _up_to_installed_version(needed: Requirement) -> str:
+    versions = needed.specifier & f"<={metadata.version(needed.name)}"
+    return f"{needed.name}{versions}"
 
 
 def _sources() -> dict[str, bytes]:
