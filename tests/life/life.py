@@ -36,6 +36,8 @@ class Life:
     """Whether two guests share a load balancer, which a client in the LAN uses during each event."""
     sections: dict = field(default_factory=dict)
     """Further sections of the topology."""
+    secret_files: dict = field(default_factory=dict)
+    """The names and the contents of the files that these sections name."""
     lab_options: tuple = ()
     built_by: str = ""
     """The commit of an earlier release that builds the cluster. Today's code then takes it over."""
@@ -80,6 +82,9 @@ class Life:
         memory = Memory(topologies.create_topology(self.layout, self.directory) | self.sections)
         if self.all_features:
             topologies.add_slow_features(memory.topology, self.directory, topologies.own_address(self.layout))
+        for name, content in self.secret_files.items():
+            (self.directory / name).touch(0o600)
+            (self.directory / name).write_text(content)
         if self.with_balancer:
             serving.add_balancer(memory.topology)
         for image in ("workload.tar", "workload-vm.tar"):

@@ -73,6 +73,11 @@ def rows(browser):
     return browser.evaluate(_ROWS)
 
 
+def used_mebibytes(browser):
+    amount, unit = re.search(r"([\d.]+) ([MG])iB of", browser.text(".total:last-child")).groups()
+    return float(amount) * (1024 if unit == "G" else 1)
+
+
 def photograph(browser, directory, name, view="overview"):
     """Save a view at the widths of a phone and a laptop, and check that nothing is wider than the screen."""
     show(browser, view)

@@ -24,6 +24,7 @@ from tests.lab.diagnosis.page_reading import (
     photograph,
     rows,
     show,
+    used_mebibytes,
     write_topology,
 )
 from tests.lab.guests import SMALL, wait_for
@@ -78,11 +79,6 @@ def wait_for_text(browser, *words, seconds=240):
 
 def usable_gibibytes(browser):
     return float(re.search(r"of ([\d.]+) GiB", browser.text(".total:last-child"))[1])
-
-
-def used_mebibytes(browser):
-    amount, unit = re.search(r"([\d.]+) ([MG])iB of", browser.text(".total:last-child")).groups()
-    return float(amount) * (1024 if unit == "G" else 1)
 
 
 def test_the_page_is_added_while_the_guests_keep_running(lab):
