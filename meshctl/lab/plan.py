@@ -218,7 +218,8 @@ def _host_from(raw: dict[str, Any]) -> HostPlan:
     disks = tuple(DiskPlan(**d) for d in raw.pop("disks"))
     files = tuple((path, content) for path, content in raw.pop("files", ()))
     pc = PcPlan(**raw.pop("pc")) if "pc" in raw else None
-    return HostPlan(**raw | {"mesh": tuple(raw["mesh"])}, nics=nics, disks=disks, files=files, pc=pc)
+    mesh = tuple(raw.pop("mesh"))
+    return HostPlan(**raw, mesh=mesh, nics=nics, disks=disks, files=files, pc=pc)
 
 
 def from_topology(

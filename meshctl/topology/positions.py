@@ -101,7 +101,7 @@ class _Loader(yaml.SafeLoader):
     `no` is therefore not a boolean, and a MAC address that has only digits is not a base-60 number.
     """
 
-    yaml_implicit_resolvers: ClassVar[dict[str, Any]] = {}  # type: ignore[misc]
+    yaml_implicit_resolvers: ClassVar[dict[str | None, Any]] = {}  # type: ignore[misc]
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -109,7 +109,7 @@ class _Loader(yaml.SafeLoader):
         self._size = len(text)  # It grows by the text that each alias repeats.
         self._anchored_sizes: dict[str, int] = {}
 
-    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node | None:
+    def compose_node(self, parent: yaml.Node | None, index: Any) -> yaml.Node:
         """Compose a YAML node, rejecting tags and excessive nesting."""
         event = self.peek_event()  # type: ignore[no-untyped-call]
         place = _place(event.start_mark)
@@ -128,7 +128,7 @@ class _Loader(yaml.SafeLoader):
             self._anchored_sizes[event.anchor] = node.end_mark.index - node.start_mark.index + self._size - size_before
         return cast("yaml.Node", node)
 
-    def _alias(self, event: Any, anchored: yaml.Node | None) -> AliasNode:
+    def _alias(self, event: Any, anchored: yaml.Node) -> AliasNode:
         """Return the node of an alias. Its size is counted here, before anything is copied."""
         place = _place(event.start_mark)
         if event.anchor not in self._anchored_sizes:

@@ -84,6 +84,8 @@ class _Resolver:
         addresses = {name: address for name, address in loopbacks.items() if address}
         nodes = [self._node(name, addresses, strung) for name in addresses]
         doc = self.doc
+        settings = {section.name: getattr(doc, section.name) for section in fields(Settings)}
+        settings["incus"] = self._incus(source)
         return Topology(
             source=source,
             cluster=doc.cluster,
@@ -93,8 +95,7 @@ class _Resolver:
             links=doc.mesh.links,
             loopbacks6=doc.mesh.loopbacks6,
             uplink=doc.uplink,
-            **{section.name: getattr(doc, section.name) for section in fields(Settings)}
-            | {"incus": self._incus(source)},
+            **settings,
         )
 
     def _incus(self, source: Path) -> Incus:

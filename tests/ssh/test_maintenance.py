@@ -8,7 +8,7 @@ import signal
 import pytest
 
 from meshctl.errors import LockedError, LostLockError, RefusedError
-from meshctl.host.clusterlock import locked, look
+from meshctl.host.clusterlock import RETAKE, locked, look
 from meshctl.host.hostlock import HostLock, Limits
 from meshctl.host.wait import until
 from tests.ssh.operators import ANNA, BOB, Locked, Operators, apart, of_host, pid_of_holder
@@ -70,7 +70,7 @@ async def _later(theirs: HostLock, lease: locked) -> None:
     async def tried() -> str:
         return "" if lease._locks[0] is not first else "not yet"
 
-    await until("an attempt", tried, timeout=5, every=0.01)
+    await until("an attempt", tried, timeout=RETAKE, every=0.01)  # A slow attempt is followed by a long pause.
     await theirs.release()
 
 

@@ -5,6 +5,7 @@ import sys
 import zipfile
 
 import pytest
+from packaging.requirements import Requirement
 
 from meshctl import __version__
 from meshctl.contract.removal import Removal
@@ -63,4 +64,4 @@ def test_the_copy_for_timers_has_the_role_and_its_dependencies(package, tmp_path
     script = "from meshctl.engine.discovery import discover; print(discover()['motd'].__module__)"
     assert subprocess.check_output([sys.executable, "-c", script], cwd=tmp_path / "host") == b"meshctl_motd.role\n"
     assert not (tmp_path / "host/meshctl/examples").exists()
-    assert {line.split("==")[0] for line in program._libraries()} & {"pluggy", "absent", "pip"} == {"pluggy"}
+    assert {Requirement(line).name for line in program._libraries()} & {"pluggy", "absent", "pip"} == {"pluggy"}

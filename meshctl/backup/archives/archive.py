@@ -216,7 +216,7 @@ def _walk(plain: IO[bytes], files: dict[str, bytes] | None) -> tuple[list[Member
             if files is not None and not info.name.endswith(_COMPRESSED):
                 files[info.name] = file.read()
                 file = io.BytesIO(files[info.name])
-            seen.append(Member(info.name, info.size, hashlib.file_digest(file, "sha256").hexdigest()))  # type: ignore[arg-type]
+            seen.append(Member(info.name, info.size, hashlib.file_digest(file, "sha256").hexdigest()))  # type: ignore[call-overload]
     while plain.read(1 << 20):  # age detects a truncated file only at the end
         pass
     return seen, listed

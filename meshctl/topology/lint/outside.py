@@ -39,7 +39,7 @@ def network_without_nat(topology: Topology) -> Iterator[Hit]:
     routes = [*uplink.routes, *(uplink.bgp.announce if uplink.bgp else ())]
     for where, address in _addresses_without_nat(topology):
         network = address.network
-        if not any(network.version == route.version and network.subnet_of(route) for route in routes):
+        if not any(network[0] in route and network[-1] in route for route in routes):
             yield where, f"{network} has no NAT and is not covered by a route of the uplink (`uplink.routes`)"
 
 

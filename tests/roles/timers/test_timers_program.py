@@ -1,9 +1,9 @@
 """The download and the cache of the hosts' Python libraries."""
 
-import multiprocessing
 import os
 import time
 import zipfile
+from concurrent.futures import ThreadPoolExecutor
 from importlib import metadata
 
 import pytest
@@ -23,8 +23,8 @@ def test_runs_that_start_together_download_the_wheels_once(tmp_path, monkeypatch
 
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(program, "_download", download)
-    with multiprocessing.get_context("fork").Pool(2) as runs:
-        found = runs.map(program.wheels, [program.Platform(13, "x86_64", 41)] * 2)
+    with ThreadPoolExecutor(2) as runs:
+        found = list(runs.map(program.wheels, [program.Platform(13, "x86_64", 41)] * 2))
     assert [[wheel.name for wheel in wheels] for wheels in found] == [["library.whl"]] * 2
     assert (tmp_path / "downloads").read_text() == "python3.13-x86_64\n"
 

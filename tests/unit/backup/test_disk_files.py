@@ -31,5 +31,5 @@ def copy_as(user, image):
 @pytest.mark.needs("root")
 @pytest.mark.parametrize(("user", "parser"), [(0, 65534), (4321, 4321)])
 def test_the_journal_of_a_partition_is_replayed_without_privileges(user, parser):
-    with multiprocessing.get_context("fork").Pool(1) as pool:
+    with multiprocessing.get_context("forkserver").Pool(1) as pool:
         assert pool.apply(copy_as, (user, crashed_machine_disk("a", b"synced"))) == (b"synced", parser)

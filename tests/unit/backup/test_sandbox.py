@@ -58,7 +58,10 @@ def attempt_without_landlock(user, directory):
 @pytest.fixture
 def in_new_process():
     """Return a function that calls another with a user and a directory that is open to all users."""
-    with tempfile.TemporaryDirectory(dir="/tmp") as directory, multiprocessing.get_context("fork").Pool(1) as pool:
+    with (
+        tempfile.TemporaryDirectory(dir="/tmp") as directory,
+        multiprocessing.get_context("forkserver").Pool(1) as pool,
+    ):
         Path(directory).chmod(0o777)
         yield lambda function, user: pool.apply(function, (user, directory))
 
