@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from email.message import EmailMessage
 from email.utils import formatdate, make_msgid
 from typing import Any
+from urllib.error import HTTPError
 from urllib.parse import quote, urlsplit
 
 from .sample import Settings
@@ -73,7 +74,12 @@ def _http(method: str, url: str, token: str, body: object = None) -> None:
     request = urllib.request.Request(url, content, headers, method=method)  # noqa: S310  (a `Url`)
     if token:
         request.add_unredirected_header("Authorization", f"Bearer {token}")
-    with urllib.request.urlopen(request, timeout=SECONDS) as answer:  # noqa: S310  (the same)
+    try:
+        answer = urllib.request.urlopen(request, timeout=SECONDS)  # noqa: S310  (the same)
+    except HTTPError as error:
+        error.close()  # The error holds the connection.
+        raise
+    with answer:
         if answer.url != url:  # urllib followed a redirect, without the body and the token.
             raise OSError(f"the server redirects to a different address on {urlsplit(answer.url).netloc}")
 
