@@ -1,6 +1,7 @@
 """Generation of Prometheus rules from the alerts in `templates/alerts.yaml.j2`.
 
-The rules send one alert for each root cause, and suppress new alerts for what a meshctl run is changing.
+The rules suppress new alerts for what a meshctl run is changing, and for the consequences that
+`meshctl/contract/consequences.py` lists.
 """
 
 import re
@@ -11,6 +12,7 @@ import yaml
 
 from meshctl.agent.examination import CONFIRMED, OVERDUE
 from meshctl.agent.exporter.messages import HEARTBEAT
+from meshctl.contract.consequences import CAUSES, INFRASTRUCTURE, SELF_CONTAINED, Causes
 from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.duties import has_non_voters, watchers
@@ -68,12 +70,6 @@ _RECORDED = {
     "meshctl:explained": 'count(count_over_time(ALERTS{alertname=~"EXPLAINING", alertstate="firing"}[5m])'
     ' or count_over_time(ALERTS{alertname=~"EXPLAINING"}[1m]) or meshctl:recent_alert{alert=~"EXPLAINING"})',
 }
-_SELF_CONTAINED = re.compile(
-    r".*instance.*|address-conflict|duplicate-address|memory-.*|timer-.*|backup-outdated|certificate-expiring"
-    r"|worn-battery|too-hot|fan-stopped|raid-degraded|message-failed|examination-overdue|known-issue|check-failed"
-    r"|examiner-missing|ceph-warning|failing-disk"
-)
-"""The names of the alerts whose faults make no other check fail, so that they explain nothing that `doctor` finds."""
 
 
 def alerts(topology: Topology) -> dict[str, dict[str, Any]]:
@@ -143,7 +139,7 @@ def _placeholders(definitions: Mapping[str, Mapping[str, Any]], node: Node) -> d
         "HOST": node.name,
         "RECENT": RECENT,
         "WITH_OWN_RULE": "|".join(name for name in definitions if name != "known-issue"),
-        "EXPLAINING": "|".join(name for name in definitions if not _SELF_CONTAINED.fullmatch(name)),
+        "EXPLAINING": "|".join(name for name in definitions if name not in SELF_CONTAINED),
     }
 
 
@@ -165,7 +161,8 @@ def _rule(name: str, alert: Mapping[str, Any], values: Mapping[str, str]) -> dic
         begins = persists = alert["when"]
     if "also" in alert:
         begins, persists = f"{begins} or {alert['also']}", f"{persists} or {alert['also']}"
-    new = f"max by ({labels}) ({begins}) {_suppression(alert, labels)}"
+    explained = "".join(f" unless on ({labels}) ({_explained(persists, causes)})" for causes in CAUSES.get(name, ()))
+    new = f"max by ({labels}) ({begins}) {_suppression(alert, labels)}{explained}"
     firing = f'max by ({labels}) ({persists}) and on ({labels}) ALERTS{{alertname="{name}", alertstate="firing"}}'
     texts = {key: _LABEL.sub(r"{{ $labels.\1 }}", alert[key]) for key in ("summary", "risk", "fix")}
     return {
@@ -175,6 +172,15 @@ def _rule(name: str, alert: Mapping[str, Any], values: Mapping[str, str]) -> dic
         "labels": {"severity": "critical" if alert.get("critical") else "warning"},
         "annotations": texts,
     }
+
+
+def _explained(faults: str, causes: Causes) -> str:
+    """Return the query for those `faults` that an active cause explains. With `only`, `faults` must be a selector."""
+    for label, pattern in causes.only.items():
+        faults = f'{faults.removesuffix("}")}, {label}=~"{pattern}"}}'
+    names = "|".join(causes.alerts)
+    active = f'ALERTS{{alertname=~"{names}"}} or meshctl:recent_alert{{alert=~"{names}"}}'
+    return f"({faults}) and on ({causes.same}) ({'meshctl:explained' if causes.alerts == INFRASTRUCTURE else active})"
 
 
 def _suppression(alert: Mapping[str, Any], labels: str) -> str:

@@ -16,6 +16,7 @@ from meshctl.agent.exporter.network import adjacent_nics
 from meshctl.agent.exporter.sample import sample
 from meshctl.agent.exporter.server import HEARTBEAT_FAILURE, Exporter
 from meshctl.agent.system import System
+from meshctl.contract.consequences import CAUSES, SELF_CONTAINED
 from meshctl.errors import RefusedError
 from meshctl.roles.monitoring import files, rules
 from meshctl.roles.monitoring.role import MonitoringRole
@@ -47,10 +48,20 @@ def test_the_texts_of_an_alert_use_only_the_labels_of_its_summary():
 
 def test_only_critical_alerts_about_hosts_and_ceph_suppress_the_one_about_stalled_writes():
     alerts = rules.alerts(monitored("triangle"))
-    (causes,) = re.findall(r'ALERTS\{alertname=~"([^"]+)"\}', alerts["writes-stalled"]["unless"])
-    for cause in causes.split("|"):
+    (causes,) = CAUSES["writes-stalled"]
+    for cause in causes.alerts:
         assert alerts[cause]["critical"]
         assert "instance" not in alerts[cause]["summary"]
+
+
+def test_the_causes_and_their_consequences_are_alerts():
+    alerts = rules.alerts(monitored("triangle"))
+    causes = {name for listed in CAUSES.values() for one in listed for name in one.alerts}
+    assert {*CAUSES, *causes, *SELF_CONTAINED} <= alerts.keys()
+
+
+def test_no_alert_about_an_instance_holds_back_a_failed_check():
+    assert {name for name in rules.alerts(monitored("triangle")) if "instance" in name} <= SELF_CONTAINED
 
 
 def test_no_alert_about_one_instance_has_a_host_by_which_it_could_suppress_another():
