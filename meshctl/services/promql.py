@@ -14,6 +14,7 @@ uses more than its limit, the available memory of Incus 6.0.4 wraps around.
 """
 
 _BUSY = 'mode!~"idle|iowait|steal"'
+_IDLE_TIME_OF_MACHINES = 'incus_cpu_seconds_total{type="virtual-machine", mode="idle"}'
 
 
 def host_cpu(period: str) -> str:
@@ -22,8 +23,14 @@ def host_cpu(period: str) -> str:
 
 
 def instance_cpu(period: str) -> str:
-    """Return the query for the number of CPU threads that each instance has kept busy during a period."""
-    return per_instance(f"rate(incus_cpu_seconds_total{{{_BUSY}}}[{period}])")
+    """Return the query for the number of CPU threads that each instance has kept busy during a period.
+
+    A virtual machine without the agent has no figure. Incus reports no idle time for it, and leaves the guest's own
+    time out of its CPU time, so that a busy machine would look idle.
+    """
+    without_agent = f"max by (project, name) (min_over_time({_IDLE_TIME_OF_MACHINES}[{period}])) == 0"
+    threads = per_instance(f"rate(incus_cpu_seconds_total{{{_BUSY}}}[{period}])")
+    return f"({threads} unless {without_agent})"
 
 
 def per_instance(query: str) -> str:

@@ -49,9 +49,10 @@ def _host_series(number, host, now):
 
 
 def _instance_series(project, name, threads):
-    own = f'host="node1",project="{project}",name="{name}"'
+    kind = "virtual-machine" if name == "database" else "container"
+    own = f'host="node1",project="{project}",name="{name}",type="{kind}"'
     yield "incus_cpu_seconds_total", f'{own},cpu="0",mode="user"', lambda time: threads * time
-    yield "incus_cpu_seconds_total", f'{own},cpu="0",mode="idle"', lambda time: time
+    yield "incus_cpu_seconds_total", f'{own},cpu="0",mode="idle"', lambda time: 0 if kind == "container" else time
     yield "incus_memory_MemTotal_bytes", own, lambda _: 4 * GIB
     yield "incus_memory_MemAvailable_bytes", own, lambda _: 2**64 - GIB if name == "database" else 3 * GIB
     yield "incus_filesystem_size_bytes", f'{own},mountpoint="/"', lambda _: 10 * GIB
@@ -60,11 +61,18 @@ def _instance_series(project, name, threads):
         yield f"incus_{metric}_bytes_total", f'{own},device="first"', _busy_seconds(1e5 * threads, 1)
 
 
+def _series_without_agent():
+    own = 'host="node1",project="default",name="desktop",type="virtual-machine",cpu="0"'
+    yield "incus_cpu_seconds_total", f'{own},mode="user"', lambda time: 0.01 * time
+    yield "incus_cpu_seconds_total", f'{own},mode="idle"', lambda _: 0
+
+
 def open_metrics(now):
     series = [one for number, host in enumerate(HOSTS, 1) for one in _host_series(number, host, now)]
     series += [
         one for (project, name), threads in INSTANCES.items() for one in _instance_series(project, name, threads)
     ]
+    series += _series_without_agent()
     lines = (
         f"{name}{{{labels}}} {value(time)} {time}\n" for name, labels, value in series for time in sample_times(now)
     )

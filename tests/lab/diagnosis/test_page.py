@@ -40,7 +40,7 @@ INSTANCE_CPU = "Instances: CPU, where 100 % is one thread"
 
 
 def launch_machine(lab):
-    """Incus measures a virtual machine's CPU and memory even if this machine delegates no cgroup controller."""
+    """Incus measures a virtual machine's memory even if this machine delegates no cgroup controller."""
     lab.ssh("node3", f"incus image import -q {ON_HOSTS} --alias guest")
     options = f"--vm -c security.secureboot=false {SMALL} --target node3"
     lab.ssh("node3", f"incus launch -q guest desktop {options} </dev/null")
@@ -133,20 +133,17 @@ def test_graphs_rise_when_guests_work(lab, browser):
     wait_for("an idle container", lambda: latest(INSTANCE_NETWORK, "builder") < 1e4, 180)
     assert [name for name in graphs(browser)[INSTANCE_NETWORK] if " " not in name] == ["builder"]
     browser.choose("#shown-instance", "")
-    wait_for("the prompt", lambda: "~ #" in lab.there("node3", "incus console desktop --show-log").stdout, 300)
-    wait_for("an idle virtual machine", lambda: latest(INSTANCE_CPU, "desktop") < 0.1, 300)
-    keys = "sleep 2; echo; echo 'while :; do :; done'; sleep 2"
-    lab.there("node3", f"({keys}) | timeout 8 script -qc 'incus console desktop' /dev/null")
     ping = "incus exec builder -- ping -q -w 240 -i 0.02 -s 1200 $(incus list wiki -f csv -c 4 | cut -d' ' -f1)"
     lab.ssh("node2", f"systemd-run -q {ping}")
-    wait_for("the CPU", lambda: latest(INSTANCE_CPU, "desktop") > 0.2, 240)
     wait_for("the network", lambda: latest(INSTANCE_NETWORK, "builder") > 2e5, 240)
     photograph(browser, PICTURES, "graphs", "graphs")
+    assert math.isnan(latest(INSTANCE_CPU, "desktop")), "Incus cannot measure a machine without the agent"
     empty = [title for title, lines in graphs(browser).items() if isinstance(lines, str)]
-    assert [title for title in empty if not title.startswith("Sensors")] == []
+    assert [title for title in empty if not title.startswith(("Sensors", INSTANCE_CPU))] == []
     show(browser, "instances")
-    browser.click("[data-column='4']")
-    wait_for("the busiest guest", lambda: rows(browser)[0][:2] == ["desktop VM", "running"], 120)
+    browser.click("[data-column='5']")
+    wait_for("the largest guest", lambda: rows(browser)[0][:2] == ["desktop VM", "running"], 120)
+    assert rows(browser)[0][4] == NOTHING
     assert rows(browser)[0][5].endswith("MiB")
     photograph(browser, PICTURES, "instances", "instances")
     photograph(browser, PICTURES, "healthy")

@@ -175,6 +175,8 @@ def test_the_figures_are_those_of_the_metrics_and_a_lost_disk_is_no_growth():
     assert usages["node2", "memory"] == (12 * GIB, 32 * GIB)
     assert usages["node2", "cpu"][1] == 4
     assert usages["database", "cpu"][0] == pytest.approx(1.2, rel=0.01)
+    assert usages["web", "cpu"][0] == pytest.approx(0.3, rel=0.01)
+    assert ("desktop", "cpu") not in usages
     assert (usages["web", "memory"][0], usages["database", "memory"][0]) == (GIB, 4 * GIB)
     assert usages["web", "storage"] == (2 * GIB, 10 * GIB)
     (trend,) = [one for one in found if isinstance(one, StorageTrend)]
