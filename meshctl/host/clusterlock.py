@@ -17,7 +17,7 @@ from meshctl.errors import CommandError, LockedError, LostLockError, RefusedErro
 from meshctl.host import lockscripts
 from meshctl.host.base import Host
 from meshctl.host.holder import Holder
-from meshctl.host.hostlock import HostLock, Limits
+from meshctl.host.hostlock import HostLock, Limits, locked_by
 from meshctl.host.ssh import SshHost
 from meshctl.host.wait import until
 
@@ -185,6 +185,13 @@ async def look(host: Host, limits: Limits = LIMITS) -> Shown | None:
     """Return the current lock of a host, or None if no running process holds it."""
     lines = (await host.query(lockscripts.show(limits.folder))).stdout.splitlines()
     return Shown(lines[0], Holder.decode("".join(lines[1:]))) if lines else None
+
+
+async def require_unlocked(hosts: Mapping[str, Host]) -> None:
+    """Raise LockedError if another run holds the lock of the host that is locked first."""
+    first = hosts[min(hosts)]
+    if shown := await look(first):
+        raise locked_by(first.name, shown.holder)
 
 
 async def break_lock(host: Host, shown: Shown, limits: Limits = LIMITS) -> bool:

@@ -4,7 +4,7 @@ import getpass
 import json
 import os
 import socket
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass, fields, replace
 from datetime import UTC, datetime
 from typing import Self
 
@@ -23,7 +23,7 @@ class Holder:
     where: str
     """The machine that meshctl runs on."""
     since: str
-    """The run's start time in UTC, according to the operator's machine."""
+    """The time in UTC at which the run started or took the lock, according to the operator's machine."""
     run: str
     """The name of the run's log file in the operator's state directory, without `.jsonl`."""
     process: str = UNKNOWN
@@ -49,6 +49,10 @@ class Holder:
         if not isinstance(found, dict):
             found = {}
         return cls(*(_printable(found.get(field.name)) for field in fields(cls)))
+
+    def from_now(self) -> Self:
+        """Return this record with the current time."""
+        return replace(self, since=datetime.now(UTC).strftime(TIME))
 
     def encode(self) -> str:
         """Serialise this record as one line of ASCII JSON."""

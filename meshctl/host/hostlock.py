@@ -184,7 +184,7 @@ class HostLock:
             self._answered = time.monotonic()
             self._held.set_result(None)
         elif word == "busy":
-            self._held.set_exception(LockedError(self.host.name, f"locked by {Holder.decode(rest)}", advice=_ADVICE))
+            self._held.set_exception(locked_by(self.host.name, Holder.decode(rest)))
         elif word == "overtaken":
             self._held.set_exception(_overtaken(self.host.name, rest))
         elif word == "failed":
@@ -254,6 +254,11 @@ class HostLock:
         return LockedError(
             self.host.name, text, advice="Wait for the command or check on the host why it hangs, then try again."
         )
+
+
+def locked_by(host: str, holder: Holder) -> LockedError:
+    """Return the error for a host whose lock another run holds."""
+    return LockedError(host, f"locked by {holder}", advice=_ADVICE)
 
 
 def _overtaken(host: str, holder: str) -> LostLockError:

@@ -10,6 +10,7 @@ from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Event, Report
 from meshctl.errors import HostError
+from meshctl.host.clusterlock import require_unlocked
 from meshctl.operations.operation import Operation, Session
 from meshctl.topology import Node
 
@@ -47,7 +48,8 @@ class Announced(Operation):
         return self.operation.reserves
 
     async def look(self, cluster: Cluster, emit: Callable[[Event], None]) -> Report | None:
-        """Show the planned instance migrations and ask for confirmation."""
+        """Show the planned instance migrations and ask for confirmation, unless another run holds the lock."""
+        await require_unlocked(cluster.hosts)
         self.moves = await self.foresee(cluster)
         await self.announce(self.moves)
         return await self.operation.look(cluster, emit)

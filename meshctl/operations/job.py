@@ -116,6 +116,7 @@ class Run:
         self._attempts = Attempts(cluster.reconnection)
         self._approved = False
         self._lost_lock: locked | None = None
+        self._lock_holder: Holder | None = None
 
     async def until_finished(self) -> Report:
         """Return the report of all attempts. Raises MeshctlError if the operation could not start."""
@@ -201,7 +202,8 @@ class Run:
 
     @asynccontextmanager
     async def _lock(self) -> AsyncIterator[locked]:
-        job, holder = self._job, self._holder
+        self._lock_holder = self._lock_holder or self._holder.from_now()  # The run may have waited at its question.
+        job, holder = self._job, self._lock_holder
         lease = self._new_lock(self._hosts, holder, say=job.options.say, after=self._lost_lock)
         try:
             async with lease:

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from functools import partial
 
 import asyncssh
@@ -14,6 +15,7 @@ from meshctl.engine.events import StepState
 from meshctl.engine.steps import host_step, in_turn
 from meshctl.errors import HostError, OvertakenError, RolledBackError, WaitError
 from meshctl.host.clusterlock import break_lock, look
+from meshctl.host.holder import TIME
 from meshctl.host.reconnection import REPEATS, Reconnection
 from meshctl.host.reservations import Reservations
 from meshctl.host.wait import until
@@ -322,3 +324,15 @@ async def test_an_overtaken_run_asks_again_only_if_it_has_asked_before(rig):
     with pytest.raises(OvertakenError):
         await rig.run(operation=OvertakenOnce(steps, recorded=False, is_interactive=False))
     await rig.all_free()
+
+
+async def test_the_lock_is_dated_from_when_it_was_taken_and_not_from_the_start_of_the_run(rig):
+    seen = []
+
+    async def read_lock(host):
+        seen.append((await look(host, of_host(rig.limits, host.name))).holder)
+
+    began = datetime.now(UTC).strftime(TIME)
+    await rig.run(rig.step("read", read_lock))
+    assert seen[0].since >= began > ANNA.since
+    assert replace(seen[0], since=ANNA.since) == ANNA
