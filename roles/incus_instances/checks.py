@@ -8,7 +8,7 @@ from meshctl.agent.instances import keys, marks
 from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem
-from meshctl.services.incus import ports, unanswered
+from meshctl.services.incus import ports, unanswered, virtualization
 from meshctl.topology.instances import Entry, entries
 
 from .differences import Difference, describe, differences
@@ -75,9 +75,17 @@ async def _problem(cluster: Cluster, entry: Entry, survey: Survey) -> Problem | 
             "has not finished growing its disks", "no unfinished growth", disks, bootstrap_first("Run bootstrap.")
         )
     if section.port and section.running and (why := await ports.why_closed(cluster, entry)):
-        advice = "Check the service in the instance, and `cloud-init status --long` if it uses cloud-init."
-        return problem(f"does not answer on port {section.port}", _PORT_OPEN, why, advice)
+        return problem(f"does not answer on port {section.port}", _PORT_OPEN, why, closed_port_advice(instance))
     return None
+
+
+def closed_port_advice(instance: Json) -> str:
+    """Return the advice for an instance that runs, but does not answer. A virtual machine may not have booted."""
+    advice = "Check the service in the instance, and `cloud-init status --long` if it uses cloud-init."
+    has_secure_boot = instance["expanded_config"].get("security.secureboot", "true").lower() in _TRUE
+    if instance["type"] == "virtual-machine" and has_secure_boot:
+        return f"{advice} {virtualization.SECURE_BOOT_ADVICE}"
+    return advice
 
 
 def _wrong_status(entry: Entry, instance: Json) -> tuple[str, str]:

@@ -96,6 +96,7 @@ def lines(
 
     headline = style(found.headline, COLOURS[found.state])
     yield from hanging(f"{headline}: " if found.effect else headline, found.effect, columns)
+    yield from _election_lines(found, columns)
     for name in found.down:
         yield from _unreachable_lines(found, name, (power or {}).get(name), columns)
     for finding in found.findings:
@@ -105,6 +106,14 @@ def lines(
     yield from _margin_lines(found, expected, style, columns)
     for note in merge_advisories(found.advisories):
         yield from _finding_lines(note, style(f"note: {note.issue}", "yellow"), columns)
+
+
+def _election_lines(found: "Examination", columns: int | None) -> Iterator[str]:
+    from meshctl.contract.condition import ELECTION
+    from meshctl.contract.layers import title_of
+
+    for title in dict.fromkeys(title_of(role) for role, one in found.conditions.items() if one.detail == ELECTION):
+        yield from hanging(f"  {title}: ", f"{ELECTION}, which usually takes seconds. Run this command again.", columns)
 
 
 def _finding_lines(finding: "Finding", title: str, columns: int | None) -> Iterator[str]:

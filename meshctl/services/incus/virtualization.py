@@ -19,6 +19,11 @@ OLD_CERTIFICATES = (
     "so set security.secureboot=false"
 )
 
+SECURE_BOOT_ADVICE = (
+    "If its console shows no system, set security.secureboot=false. Debian 13's firmware refuses a boot loader that is "
+    "unsigned, or signed only with Microsoft's certificates of 2023."
+)
+
 _FEATURES = ("sse4_2", "aes", "avx", "avx2")
 """The CPU features that guests commonly require or use for speed."""
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from meshctl.agent.instances import marks
+from meshctl.roles.incus_instances.checks import closed_port_advice
 from meshctl.roles.incus_instances.role import IncusInstancesRole
 from tests.roles.incus_instances.instance_server import Incus, instance
 
@@ -42,3 +43,16 @@ async def test_the_gate_still_waits_for_the_other_instances():
 async def test_a_guest_may_reboot_itself_after_the_run_has_started_it():
     cluster = replace(Incus(stopped()).cluster("web: {}"), changed=lambda: frozenset({"incus_instances@node1"}))
     assert await finals(cluster) == [False]
+
+
+@pytest.mark.parametrize(
+    ("kind", "config", "is_named"),
+    [
+        ("virtual-machine", {}, True),
+        ("virtual-machine", {"security.secureboot": "false"}, False),
+        ("container", {}, False),
+    ],
+)
+def test_secure_boot_is_named_if_it_can_be_why_a_port_is_closed(kind, config, is_named):
+    advice = closed_port_advice({"type": kind, "expanded_config": config})
+    assert ("security.secureboot=false" in advice) == is_named

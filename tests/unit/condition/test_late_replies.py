@@ -6,9 +6,11 @@ from dataclasses import replace
 
 import pytest
 
+from meshctl.cli.commands import doctor
 from meshctl.condition.gather import Examination
 from meshctl.condition.hosts import AbsentHost
-from meshctl.contract.condition import TOO_SLOW, UNREACHABLE, Condition, Part, State, why
+from meshctl.condition.prognosis import prognosis
+from meshctl.contract.condition import ELECTION, TOO_SLOW, UNREACHABLE, Condition, Part, State, why
 from meshctl.errors import CommandError, CommandTimeout, ConnectError
 from meshctl.host.fake import FakeHost
 from meshctl.roles.ceph_health import status as ceph_health
@@ -59,6 +61,14 @@ async def test_an_election_of_the_monitors_is_no_outage(layer, state, expected):
     answer = json.dumps([{"status": 0, "output": seen, "error": ""}])
     hosts = [FakeHost(node.name).on("*", status=1).on("*mon_status*", answer) for node in MESH.nodes]
     assert verdict(await layer.condition(cluster_of(MESH, hosts))) == expected
+
+
+def test_doctor_names_an_election_once_as_the_reason_for_an_unknown_state():
+    electing = Condition(State.UNKNOWN, ELECTION, unknown=ELECTION)
+    found = Examination(MESH, {"ceph_mon": electing, "ceph_health": electing})
+    lines = list(doctor.lines(found, prognosis(found), style=lambda text, _: text, columns=None))
+    assert lines[0] == "the state of triangle is unknown"
+    assert [line.partition(",")[0] for line in lines if "election" in line] == [f"  Ceph: {ELECTION}"]
 
 
 def test_a_timeout_that_ceph_reports_is_a_late_reply():
