@@ -83,7 +83,7 @@ def check_late_answers(lab, examples):
     with asyncio.Runner() as runner:
         connected, errors = runner.run(connecting.__aenter__())
         try:
-            assert errors == ()
+            assert errors == (), errors
             hosts = {name: ForgetfulHost(host) for name, host in connected.items()}
             _check_subsets(runner, Cluster(topology, hosts, state), examples)
         finally:
@@ -105,8 +105,10 @@ def _check_subsets(runner, cluster, examples):
     @given(st.sets(st.sampled_from(questions)), st.booleans(), st.sets(st.sampled_from(list(cluster.hosts))))
     def check(some, is_inverted, logins):
         found = examine_without(set(questions) - some if is_inverted else some, logins)
-        assert list(false_statements(found, truth)) == []
+        lines = list(false_statements(found, truth))
+        assert lines == [], lines
 
     alone = {str(one)[:200]: list(false_statements(examine_without([one]), truth)) for one in questions}
-    assert {question: lines for question, lines in alone.items() if lines} == {}
+    wrong = {question: lines for question, lines in alone.items() if lines}
+    assert wrong == {}, wrong
     check()
