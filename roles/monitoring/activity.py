@@ -15,6 +15,7 @@ from meshctl.topology.duties import watchers
 from meshctl.topology.monitoring import PROMETHEUS
 
 from .api import query_service, request
+from .files import VOLUME_TYPES
 
 _TREND_STEP, _SHORTEST_TREND = 600, 3600
 """The seconds between the samples of Ceph's usage, and the period that a trend needs."""
@@ -26,7 +27,7 @@ _CEPH_USED = (
 _ROOT_DISK = 'max by (project, name) (incus_filesystem_%s_bytes{mountpoint="/"})'
 _VOLUME = (
     'max by (project, name, mountpoint) (incus_filesystem_%s_bytes{mountpoint!~"/|/boot.*|/dev.*|/run.*",'
-    ' fstype=~"ext[234]|xfs|btrfs|zfs"})'
+    f' fstype=~"{VOLUME_TYPES}"}})'
 )
 
 FIGURES = {

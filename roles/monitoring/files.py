@@ -41,8 +41,13 @@ _COLLECTORS = (
     "hwmon",
     "mdadm",
 )
-_INCUS_METRICS = "incus_(cpu|memory_Mem|disk|network_.*_bytes).*|incus_filesystem_(size|avail)_bytes;/"
-"""The pattern for the name and the mount point of the instances' series that Prometheus keeps."""
+VOLUME_TYPES = "ext[234]|xfs|btrfs|zfs"
+"""The pattern for the file systems that hold a guest's data. A virtual machine also reports many virtual ones."""
+_INCUS_METRICS = (
+    f"incus_(cpu|memory_Mem|disk|network_.*_bytes).*|incus_filesystem_(size|avail)_bytes;(/;.*|.*;({VOLUME_TYPES}))"
+)
+"""The pattern for the `_KEPT_BY` labels of the instances' series that Prometheus keeps."""
+_KEPT_BY = ("__name__", "mountpoint", "fstype")
 _PRIVATE = {"secret", "url", "url_file"}
 """The channel settings that are stored in the secrets file. A URL may contain a secret topic or token."""
 _ROUTERS = {"ospf": {4: "ospfd", 6: "ospf6d"}, "openfabric": {4: "fabricd", 6: "fabricd"}, "static": {}}
@@ -203,7 +208,7 @@ def _zabbix(topology: Topology, section: Zabbix, node: Node) -> Files:
 def _jobs(topology: Topology) -> list[dict[str, object]]:
     def job(name: str, nodes: Sequence[Node], port: int, keep: str = "", **more: object) -> dict[str, object]:
         targets = [{"targets": [endpoint(one.loopback, port)], "labels": {"host": one.name}} for one in nodes]
-        kept = [{"source_labels": ["__name__", "mountpoint"], "action": "keep", "regex": keep}] if keep else []
+        kept = [{"source_labels": list(_KEPT_BY), "action": "keep", "regex": keep}] if keep else []
         return {"job_name": name, **more, "metric_relabel_configs": kept, "static_configs": targets}
 
     return [

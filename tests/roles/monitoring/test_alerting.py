@@ -212,3 +212,13 @@ def test_a_message_about_many_disks_fits_ntfy():
     text = truncate_text("\n\n".join(f"osd.{number} is down{'.' * 250}" for number in range(24)))
     assert (len(text.encode()) < 4096, text.count("is down"), text[-13:]) == (True, 14, "… and 10 more")
     assert truncate_text(TEXT) == TEXT
+
+
+@pytest.mark.parametrize(
+    ("mountpoint", "fstype", "is_kept"), [("/", "0x5346", True), ("/mnt/data", "ext4", True), ("/run", "tmpfs", False)]
+)
+def test_prometheus_keeps_the_file_systems_that_the_page_shows(mountpoint, fstype, is_kept):
+    (job,) = [one for one in files._jobs(monitored("triangle")) if one["job_name"] == "incus"]
+    (rule,) = job["metric_relabel_configs"]
+    labels = {"__name__": "incus_filesystem_size_bytes", "mountpoint": mountpoint, "fstype": fstype}
+    assert bool(re.fullmatch(rule["regex"], ";".join(labels[name] for name in rule["source_labels"]))) == is_kept
