@@ -1,6 +1,7 @@
 """What the alerts and the pages say while the cores are saturated, and while a host is lost and returns."""
 
 import os
+import re
 import time
 from collections import Counter
 from contextlib import ExitStack
@@ -116,16 +117,21 @@ def test_open_pages_follow_the_loss_and_the_return_of_the_examining_host(cluster
 
     cluster.hardware("power-off", lost)
     lost_at = time.time()
-    for host in (lost, *cluster.others(lost)):
+    for host in (*cluster.others(lost), lost):
         wait_for(f"the page of {host}", lambda host=host: headlines(pages)[host] != HEALTHY, 180)
         cluster.say(f"  the page of {host} says {headlines(pages)[host]!r} after {time.time() - lost_at:.0f} s")
+        assert examination_time(pages[host]) < lost_at, "the page must not wait for the next examination"
+    assert f"Since then, {lost} stopped answering." in pages[survivor].text("#stale")
+    photograph(pages[survivor], DIRECTORY, "before-the-examination")
     while time.time() < lost_at + 180:
         assert HEALTHY not in headlines(pages).values()
         note_usage()
         time.sleep(1)
     assert f"{lost} is down" in pages[survivor].text()
     photograph(pages[lost], DIRECTORY, "page-of-lost-host")
+    assert not re.search("healthy|survives", pages[lost].text(), re.IGNORECASE)
     photograph(pages[survivor], DIRECTORY, "volumes", "instances")
+    assert "/mnt/data" in pages[survivor].text("[data-name=web]")
     photograph(pages[survivor], DIRECTORY, "page-of-survivor")
 
     def check_no_old_verdict():

@@ -61,6 +61,7 @@ lab/upgrades/takeover: 163
 lab/upgrades/upgrade: 2729
 life/agent_migration: 763
 life/first_week: 951
+life/verdicts: 2660
 life/takeover_with_bypass: 492
 
 # These are model-labelled estimates, from the times of the files whose tests they contain and from their number of labs.

@@ -2,6 +2,7 @@
 const REFRESH_SECONDS = 15;
 const FILE_REFRESH_SECONDS = 30;
 const OLD_SECONDS = 300;
+const HOST_CHECK_SECONDS = 5;
 
 const isServed = "served" in document.body.dataset;
 const all = (selector, parent = document) => [...parent.querySelectorAll(selector)];
@@ -18,6 +19,7 @@ function choose(changes) {
 // Ages follow the hosts' clock once one has answered, because the browser's clock may be wrong.
 let clockOffset = 0;
 let failure = "";
+let silentHosts = [];
 const now = () => Date.now() / 1000 + clockOffset;
 
 function duration(seconds) {
@@ -48,8 +50,10 @@ function showAges() {
 function showWarning() {
   const verdict = document.getElementById("verdict");
   const age = now() - verdict.dataset.time;
-  const reason = isServed ? "Examinations pause during a run of meshctl. If none is active, run meshctl doctor." : "";
-  const isStale = Boolean(failure) || age >= OLD_SECONDS;
+  const isOutdated = silentHosts.length > 0 && verdict.dataset.state === "healthy";
+  const pause = isServed ? "Examinations pause during a run of meshctl. If none is active, run meshctl doctor." : "";
+  const reason = isOutdated ? `Since then, ${silentHosts.join(" and ")} stopped answering.` : pause;
+  const isStale = Boolean(failure) || isOutdated || age >= OLD_SECONDS;
   const alarm = document.getElementById("stale");
   const warning = isStale ? `This page is ${duration(age)} old. ${failure || reason}` : "";
   const text = alarm.firstElementChild;
@@ -116,6 +120,24 @@ async function refresh() {
   showAges();
 }
 
+// Prometheus notices a lost host within seconds. The next examination can take a minute longer.
+async function fetchSilentHosts() {
+  const time = Math.ceil(now());
+  const parameters = new URLSearchParams({ query: 'up{job="meshctl"} == 0', start: time, end: time, step: 1 });
+  const response = await fetch(`${location.origin}/api/v1/query_range?${parameters}`, {
+    signal: AbortSignal.timeout(HOST_CHECK_SECONDS * 1000),
+  });
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  return (await response.json()).data.result.map(({ metric }) => metric.host).sort();
+}
+
+// Without an answer from Prometheus, the last one still holds. `refresh` reports a host that does not answer at all.
+async function checkHosts() {
+  if (document.hidden) return;
+  silentHosts = await fetchSilentHosts().catch(() => silentHosts);
+  showWarning();
+}
+
 function reloadFile() {
   if (document.activeElement.id !== "filter") location.reload();
 }
@@ -132,6 +154,8 @@ if (isServed) {
   addEventListener("load", refresh);
   document.addEventListener("visibilitychange", refresh);
   setInterval(refresh, REFRESH_SECONDS * 1000);
+  addEventListener("load", checkHosts);
+  setInterval(checkHosts, HOST_CHECK_SECONDS * 1000);
 } else {
   setInterval(reloadFile, FILE_REFRESH_SECONDS * 1000);
 }
