@@ -1,11 +1,13 @@
 """The main loop of the gateway watch."""
 
 import logging
+import threading
 from collections.abc import Callable, Collection
 
 from meshctl.agent.system import System
 
 from . import neighbours, witnesses
+from .arrivals import Arrivals
 from .backends import Backends
 from .databases import NBCTL
 from .priorities import RECHECK, Priorities
@@ -65,6 +67,7 @@ class GatewayWatch:
 
 def main(system: System, name: str, nic: str, *witness_names: str) -> None:
     """Run the gateway watch until the service is stopped."""
+    threading.Thread(target=Arrivals(system, name).watch, daemon=True).start()
     watch = GatewayWatch(system, name, nic, witness_names)
     while True:
         watch.check()
