@@ -20,7 +20,9 @@ class Host(System):
             return "".join(f"{json.dumps({'data': rows})}\n" for rows in tables)
         if argv[0] == "ovs-ofctl":
             self.frames.append(argv[2:])
-        return "incusovn1\n"
+            return ""
+        assert argv[2] == "patch-incus-net3-ls-ext-lsp-provider-to-br-int"
+        return "incusovn1\n7\n"
 
 
 def frames_after(*gateways, port="cr-incus-net3-lr-lrp-ext"):
@@ -33,7 +35,7 @@ def frames_after(*gateways, port="cr-incus-net3-lr-lrp-ext"):
 
 
 def test_an_arriving_gateway_is_announced_once_on_its_uplink():
-    frame = f"in_port=patch-incus-net3-ls-ext-lsp-provider-to-br-int packet={announcement(MAC)} actions=normal"
+    frame = f"in_port=7 packet={announcement(MAC)} actions=normal"
     assert frames_after(OTHER, NOWHERE, OWN, OWN) == [("incusovn1", frame)]
 
 

@@ -69,10 +69,15 @@ class Arrivals:
         if before is None:
             return
         for network in routers.keys() - before:
-            port = f"patch-{network}-ls-ext-lsp-provider-to-br-int"
-            bridge = self._system.run("ovs-vsctl", "port-to-br", port, seconds=ANSWER).strip()
-            frame = f"in_port={port} packet={announcement(routers[network])} actions=normal"
-            self._system.run("ovs-ofctl", "packet-out", bridge, frame, seconds=ANSWER)
+            self._announce(network, routers[network])
+
+    def _announce(self, network: str, mac: str) -> None:
+        """Send the frame as if it came from the router. The port's name is too long for OpenFlow."""
+        port = f"patch-{network}-ls-ext-lsp-provider-to-br-int"
+        query = ("port-to-br", port, "--", "get", "Interface", port, "ofport")
+        bridge, number = self._system.run("ovs-vsctl", *query, seconds=ANSWER).split()
+        frame = f"in_port={number} packet={announcement(mac)} actions=normal"
+        self._system.run("ovs-ofctl", "packet-out", bridge, frame, seconds=ANSWER)
 
     def _own_routers(self) -> dict[str, str]:
         """Return the router's outside MAC address for each of Incus' networks whose gateway is this host."""
