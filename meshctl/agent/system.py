@@ -107,6 +107,10 @@ class System:
                     raise
             self.sleep(0.2)
 
+    def variable(self, name: str) -> str:
+        """Return a variable of the service's environment, or "" if it is not set."""
+        return os.environ.get(name, "")
+
     def path(self, name: str) -> Path:
         """Return the file with an absolute name. All access to files begins here."""
         return self._root / name.lstrip("/")

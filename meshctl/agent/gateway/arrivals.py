@@ -5,7 +5,6 @@ packets to the previous gateway. A client repeats a lost SYN after one second, s
 """
 
 import logging
-import os
 import re
 from collections.abc import Sequence
 
@@ -50,7 +49,7 @@ class Arrivals:
 
     def watch(self) -> None:
         """Announce each gateway that arrives, until the service is stopped."""
-        command = monitor_command(os.environ.get("OVN_SBCTL_OPTIONS", "").split())
+        command = monitor_command(self._system.variable("OVN_SBCTL_OPTIONS").split())
         while True:
             for _ in self._system.follow(*command):
                 try:
