@@ -17,6 +17,7 @@ from meshctl.topology.cephpools import pools
 
 from .state import CephState, read_state
 from .status import has_quorum
+from .stored import allocated_by_pools, complete_allocation, one_replica, replicas_of_groups, shares_of_up_osds
 
 _SPACE: Command = {"prefix": "df", "detail": "detail"}
 _OSD_SPACE: Command = {"prefix": "osd df"}
@@ -31,14 +32,21 @@ async def read_storage(cluster: Cluster) -> list[Usage | LastBackup]:
     (space, osd_map, backups), state = await asyncio.gather(
         ask(host, _SPACE, OSD_DUMP, backup_state.DUMP), read_state(host, topology.nodes)
     )
-    pool = topology.ceph.pool
-    replicas = osd_map.read(pool_sizes).get(pool)
-    stored = space.read(pool_space)
-    if state.osds.hosts.keys() - state.osds.up:
+    pool, sizes, scale = topology.ceph.pool, osd_map.read(pool_sizes), 1.0
+    if _lacks_replicas(state) and (counted := space.read(allocated_by_pools)):
         (osd_df,) = await ask(host, _OSD_SPACE)
-        stored = without_down_osds(stored, space.read(allocated_by_pools), osd_df.read(allocated_on_up_osds))
-    usable = usable_space(stored, pool, replicas, _pools_on_other_disks(topology))
+        complete = complete_allocation(
+            osd_df.read(shares_of_up_osds), state.osds.hosts, osd_map.read(replicas_of_groups)
+        )
+        scale = complete / counted if complete else 1
+    stored = one_replica(space.read(pool_space), sizes, scale)
+    usable = usable_space(stored, pool, sizes.get(pool), _pools_on_other_disks(topology))
     return [*usable, *_space_of_hosts(state), *backups.read(last_backups)]
+
+
+def _lacks_replicas(state: CephState) -> bool:
+    is_down = state.osds.hosts.keys() - state.osds.up
+    return bool(is_down) or any("degraded" in group.state for group in state.groups or ())
 
 
 async def _host_in_quorum(node: Node, host: Host) -> Host | None:
@@ -64,32 +72,11 @@ def usable_space(
     return [Usage("cluster", "", "storage", stored, size)] if size else []
 
 
-def without_down_osds(space: Mapping[str, tuple[int, int]], counted: int, up: int) -> dict[str, tuple[int, int]]:
-    """Correct the stored bytes, given the bytes that Ceph has `counted` and those on the OSDs that are `up`.
-
-    Ceph divides by the number of copies that are up, but keeps counting the last report of an OSD that is down.
-    """
-    share = min(1, up / counted) if counted and up else 1
-    return {name: (round(stored * share), free) for name, (stored, free) in space.items()}
-
-
-@parser
-def allocated_by_pools(df_detail: str) -> int:
-    """Return the bytes that all copies of all pools have allocated."""
-    return sum(int(pool["stats"]["data_bytes_used"]) for pool in json.loads(df_detail)["pools"])
-
-
-@parser
-def allocated_on_up_osds(osd_df: str) -> int:
-    """Return the bytes of data on the OSDs that are up."""
-    return sum(1024 * int(osd["kb_used_data"]) for osd in json.loads(osd_df)["nodes"] if osd["status"] == "up")
-
-
 @parser
 def pool_space(df_detail: str) -> dict[str, tuple[int, int]]:
-    """Return the bytes that each pool stores in one replica, and the bytes that are free for all its replicas."""
+    """Return the bytes that each pool stores and the bytes that are free for it. Both count all replicas."""
     return {
-        str(pool["name"]): (int(pool["stats"]["stored"]), int(pool["stats"]["avail_raw"]))
+        str(pool["name"]): (int(pool["stats"]["stored_raw"]), int(pool["stats"]["avail_raw"]))
         for pool in json.loads(df_detail)["pools"]
     }
 

@@ -16,7 +16,8 @@ from meshctl.contract.condition import Condition, State
 from meshctl.contract.trust import Entrance
 from meshctl.errors import HostError
 from meshctl.host.fake import FakeHost
-from meshctl.roles.ceph_health.activity import last_backups, pool_space, usable_space, without_down_osds
+from meshctl.roles.ceph_health.activity import last_backups, pool_space, usable_space
+from meshctl.roles.ceph_health.stored import Share, complete_allocation, one_replica
 from meshctl.roles.incus.activity import parse_instances
 from meshctl.roles.instances.status import ENOUGH_MEMORY, SHORT
 from meshctl.roles.monitoring.activity import read_usage
@@ -75,16 +76,35 @@ def test_a_failed_attempt_and_the_backup_of_a_namesake_are_no_backup():
     assert [overview(backup).last_backup(one) for one in (WEB, replace(WEB, created=NOW))] == [backup.at, None]
 
 
-@pytest.mark.parametrize(("stored", "counted"), [(150, 300), (100, 200)])
-def test_the_stored_data_does_not_grow_while_one_of_three_osds_is_down(stored, counted):
-    """A manager that has started after the loss has no report of that OSD."""
-    assert without_down_osds({"incus": (stored, 900)}, counted, up=200) == {"incus": (100, 900)}
+@pytest.mark.parametrize("hosts", [["a", "b", "c"], ["a", "a", "a"]], ids=["three hosts", "one host"])
+@pytest.mark.parametrize(
+    ("third", "counted"),
+    [
+        pytest.param([], 300, id="down"),
+        pytest.param([], 200, id="down before the manager started"),
+        pytest.param([Share(2, 32, 100)], 300, id="returned with old data"),
+        pytest.param([Share(2, 8, 100)], 300, id="loading its groups"),
+        pytest.param([Share(2, 0, 0)], 200, id="replaced"),
+        pytest.param([Share(2, 32, 40)], 240, id="being filled"),
+    ],
+)
+def test_the_stored_data_stays_while_one_of_three_replicas_is_incomplete(hosts, third, counted):
+    shares = [Share(0, 32, 100), Share(1, 32, 100), *third]
+    scale = complete_allocation(shares, dict(enumerate(hosts)), 96) / counted
+    assert one_replica({"incus": (counted, 900)}, {"incus": 3}, scale) == {"incus": (100, 900)}
+
+
+def test_disks_of_different_classes_count_as_their_host():
+    shares = [Share(0, 32, 10), Share(1, 32, 90), Share(2, 32, 10), Share(3, 32, 90)]
+    assert complete_allocation(shares, dict(enumerate("aabbcc")), 192) == 300
 
 
 def test_usable_space_counts_one_replica_of_the_pools_on_the_same_disks():
     sizes = {"incus": (10, 210), "files": (20, 210), "slow": (500, 900)}
-    pools = [{"name": name, "stats": {"stored": used, "avail_raw": free}} for name, (used, free) in sizes.items()]
-    space = pool_space(json.dumps({"pools": pools}))
+    pools = [
+        {"name": name, "stats": {"stored_raw": 3 * used, "avail_raw": free}} for name, (used, free) in sizes.items()
+    ]
+    space = one_replica(pool_space(json.dumps({"pools": pools})), dict.fromkeys(sizes, 3))
     assert usable_space(space, "incus", 3, {"slow"}) == [Usage("cluster", "", "storage", 30, 100)]
 
 
