@@ -74,7 +74,13 @@ def rows(browser):
 
 
 def used_mebibytes(browser):
-    amount, unit = re.search(r"([\d.]+) ([MG])iB of", browser.text(".total:last-child")).groups()
+    """Return the used storage, or None if the page says that it has no figures."""
+    card = browser.text(".total:last-child")
+    if "no figures" in card:
+        return None
+    found = re.search(r"([\d.]+) ([MG])iB of", card)
+    assert found, card
+    amount, unit = found.groups()
     return float(amount) * (1024 if unit == "G" else 1)
 
 
