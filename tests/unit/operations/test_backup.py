@@ -92,7 +92,8 @@ async def test_damage_is_noticed(tmp_path: Path, envelope: Envelope) -> None:
     path = tmp_path / "b"
     await written(path, envelope, piece("a", os.urandom(300_000)))
     whole = path.read_bytes()
-    for damaged in (whole[:-100_000], whole[:150_000] + b"X" + whole[150_001:], whole[:-1]):
+    flipped = whole[:150_000] + bytes([whole[150_000] ^ 1]) + whole[150_001:]
+    for damaged in (whole[:-100_000], flipped, whole[:-1]):
         path.write_bytes(damaged)
         with pytest.raises(DamagedError, match="damaged or truncated"):
             inspect(path, envelope)
