@@ -112,6 +112,9 @@ def test_open_pages_follow_the_loss_and_the_return_of_the_examining_host(cluster
     used, seen_usage = used_mebibytes(pages[survivor]), set()
     cluster.may_restart = cluster.guests_on(lost)
 
+    def note_usage():
+        seen_usage.update(used_mebibytes(browser) for browser in pages.values())
+
     cluster.hardware("power-off", lost)
     lost_at = time.time()
     for host in (*cluster.others(lost), lost):
@@ -122,9 +125,8 @@ def test_open_pages_follow_the_loss_and_the_return_of_the_examining_host(cluster
     photograph(pages[survivor], DIRECTORY, "before-the-examination")
     while time.time() < lost_at + 180:
         assert HEALTHY not in headlines(pages).values()
-        seen_usage.update(used_mebibytes(browser) for browser in pages.values())
+        note_usage()
         time.sleep(1)
-    assert None not in seen_usage
     assert f"{lost} is down" in pages[survivor].text()
     photograph(pages[lost], DIRECTORY, "page-of-lost-host")
     assert not re.search("healthy|survives", pages[lost].text(), re.IGNORECASE)
@@ -133,13 +135,10 @@ def test_open_pages_follow_the_loss_and_the_return_of_the_examining_host(cluster
     photograph(pages[survivor], DIRECTORY, "page-of-survivor")
 
     def check_no_old_verdict():
+        note_usage()
         for host, headline in headlines(pages).items():
             assert headline != HEALTHY or examination_time(pages[host]) > switched_on, host
             seen_headlines.add(headline)
-            if (amount := used_mebibytes(pages[host])) is not None:
-                seen_usage.add(amount)
-            else:  # Ceph does not answer while the returning monitor causes an election.
-                (DIRECTORY / "page-without-storage.txt").write_text(pages[host].text())
 
     switched_on, seen_headlines = time.time(), set()
     cluster.hardware("power-on", lost)
@@ -147,6 +146,5 @@ def test_open_pages_follow_the_loss_and_the_return_of_the_examining_host(cluster
     cluster.say(f"  healthy after {time.time() - switched_on:.0f} s, and before that {sorted(seen_headlines)}")
     cluster.say(f"  used storage: {used} MiB before, then {min(seen_usage)} to {max(seen_usage)} MiB")
     assert "life is broken" not in seen_headlines
-    seen_usage.update(used_mebibytes(browser) for browser in pages.values())
     assert all(amount == pytest.approx(used, rel=0.05) for amount in seen_usage)
     cluster.check()

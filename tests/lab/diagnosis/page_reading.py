@@ -74,12 +74,8 @@ def rows(browser):
 
 
 def used_mebibytes(browser):
-    """Return the used storage, or None if the page says that it has no figures."""
-    card = browser.text(".total:last-child")
-    if "no figures" in card:
-        return None
-    found = re.search(r"([\d.]+) ([MG])iB of", card)
-    assert found, card
+    found = re.search(r"([\d.]+) ([MG])iB of", browser.text(".total:last-child"))
+    assert found, browser.text()
     amount, unit = found.groups()
     return float(amount) * (1024 if unit == "G" else 1)
 
