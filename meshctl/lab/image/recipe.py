@@ -47,6 +47,9 @@ STACK = (
 # The packages of `monitoring`, `ups`, `floating` and `incus.domain`.
 _OF_SECTIONS = (*MONITORING, *ZABBIX, NGINX, CHARTS, NUT_CLIENT, NUT_SERVER, KEEPALIVED, NSD)
 
+# The benchmarks of the guests' disks run this program.
+_FIO = "fio"
+
 # Alternative tools for network configuration. ifupdown and ifupdown2 conflict with each other.
 NETWORKS = ("netplan.io", "ifupdown", "ifupdown2")
 
@@ -117,7 +120,7 @@ _VM_FILES = {
 KERNEL = "kernel"
 """The name of the image for hosts that boot their own kernel in QEMU."""
 
-_KERNEL_PACKAGES = ("apparmor", "e2fsprogs", "initramfs-tools", "linux-image-amd64", "zstd")
+_KERNEL_PACKAGES = ("apparmor", "e2fsprogs", "initramfs-tools", "linux-image-amd64", "zstd", _FIO)
 
 _NAME_NICS = """[Unit]
 Description=Name the NICs as the topology does
@@ -218,9 +221,9 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     """Return the recipe of the image `full`, `bare`, `monitored`, `kernel` or `pc`.
 
     `full` has all cluster packages installed. `bare` has only sshd, and offers the cluster packages in a local
-    repository. `monitored` is `full` plus a local repository for `monitoring`, `ups` and `floating`. `kernel` has
-    the packages of `full`, Debian's kernel and AppArmor, and replaces no program. `pc` is like `bare`, but has
-    ifupdown instead of systemd-networkd, a German locale and Debian's timers, and offers the packages of `monitored`
+    repository. `monitored` is `full` plus a local repository for `monitoring`, `ups`, `floating` and fio. `kernel` has
+    the packages of `full`, Debian's kernel, AppArmor and fio, and replaces no program. `pc` is like `bare`, but has
+    ifupdown instead of systemd-networkd, a German locale and Debian's timers, and offers the packages of those sections
     too. On Debian 13, `bare` and `pc` offer both series of Incus.
     """
     stack = tuple(package for package in STACK if package not in RELEASES[release].lacks)
@@ -231,7 +234,7 @@ def recipe(name: str, release: str = RELEASE) -> Recipe:
     if may_run_incus_7 and RUNS_VMS:  # With the baseline `host`, Incus expects a wide address bus.
         files[_QEMU] = files[_QEMU].replace("+popcnt", "+popcnt,+pdpe1gb,phys-bits=46")
     if name in {"full", "monitored"}:
-        offered = _OF_SECTIONS if name == "monitored" else ()
+        offered = (*_OF_SECTIONS, _FIO) if name == "monitored" else ()
         return Recipe(name, tuple(sorted({*_HOST, *stack})), offered, files=files, release=release)
     if name == KERNEL:
         packages = tuple(sorted({*_HOST, *stack, *_KERNEL_PACKAGES}))
