@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from typing import TypeVar
 
@@ -42,6 +43,9 @@ class Cluster:
 
     When later steps call `changed()`, the result then does not list this step.
     """
+
+    harmless_part: Callable[[], AbstractContextManager[None]] = nullcontext
+    """Return a context manager that declares the same for the changes inside its block alone."""
 
     pending: Callable[[], None] = _nothing
     """Declare that this step must run although it reports no change, for example to store a copy of the topology."""

@@ -213,7 +213,7 @@ class Noted:
 
 @dataclass(frozen=True, slots=True)
 class NotSettled:
-    """The fast check of a bootstrap has ended at this step, so all steps will run. Only the log shows the reason."""
+    """The fast check of a bootstrap has found work or a problem in this step. Only the log shows the reason."""
 
     step: Step
     reason: str

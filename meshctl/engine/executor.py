@@ -9,12 +9,13 @@ import re
 import resource
 import time
 import traceback
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, problem_of
+from meshctl.engine.effects import Effects
 from meshctl.engine.events import (
     Change,
     Changed,
@@ -55,7 +56,8 @@ class Executor:
     """A single-use runner for one plan.
 
     `patience` is a timeout in seconds that overrides the timeout of every health check. If this run is part of a larger
-    operation, `began` is the start time of that operation on the monotonic clock.
+    operation, `began` is the start time of that operation on the monotonic clock. `settled` has the notes of the
+    steps that are known to have nothing to do, keyed by step ID. These steps succeed without being run.
     """
 
     def __init__(
@@ -66,6 +68,7 @@ class Executor:
         *,
         patience: float | None = None,
         began: float | None = None,
+        settled: Mapping[str, Sequence[str]] | None = None,
     ) -> None:
         self._plan = plan
         self._patience = patience
@@ -73,7 +76,8 @@ class Executor:
         self._began = time.monotonic() if began is None else began
         self._results: dict[str, StepResult] = {}
         self._changes: dict[str, list[Change]] = {step_id: [] for step_id in plan.steps}
-        self._harmless: set[str] = set()
+        self._settled = settled or {}
+        self._effects = Effects()
         self._notes: list[str] = []
         self._interrupted = False
         self._withheld: list[StepFinished] = []
@@ -127,11 +131,18 @@ class Executor:
     async def _when_ready(self, step: Step) -> None:
         for need in step.needs:
             await self._ended[need].wait()
-        if all(self._results[need].state.good for need in step.needs):
-            await self._run_step(step)
-        else:
+        if not all(self._results[need].state.good for need in step.needs):
             self._finish(step, StepState.BLOCKED, self._now())
+        elif step.id in self._settled:
+            self._pass_settled(step)
+        else:
+            await self._run_step(step)
         self._ended[step.id].set()
+
+    def _pass_settled(self, step: Step) -> None:
+        for text in self._settled[step.id]:
+            self._note(step, text)
+        self._finish(step, StepState.OK, self._now())
 
     async def _run_step(self, step: Step) -> None:
         started = self._now()
@@ -227,8 +238,9 @@ class Executor:
         return replace(
             self._cluster,
             hosts=hosts,
-            changed=partial(self._changed_before, step),
-            harmless=partial(self._harmless.add, step.id),
+            changed=lambda: self._effects.among(self._plan.ancestors(step.id)),
+            harmless=partial(self._effects.declare_harmless, step.id),
+            harmless_part=partial(self._effects.harmless_part, step.id),
             note=lambda text: self._note(step, text),
             progress=lambda text: self._emit(Progressed(step, text, self._now())),
         )
@@ -237,6 +249,7 @@ class Executor:
         def record(seen: HostChange) -> None:
             change = Change(step.id, seen.host, seen.kind, seen.target, seen.reason)
             self._changes[step.id].append(change)
+            self._effects.record_change(step.id)
             self._emit(Changed(change, self._now()))
 
         return record
@@ -245,10 +258,6 @@ class Executor:
         if text not in self._notes:
             self._notes.append(text)
             self._emit(Noted(step, text, self._now()))
-
-    def _changed_before(self, step: Step) -> frozenset[str]:
-        before = self._plan.ancestors(step.id) - self._harmless
-        return frozenset(one for one in before if self._changes[one])
 
     def _now(self) -> float:
         return time.monotonic() - self._began

@@ -42,6 +42,12 @@ class Plan:
             self._ancestors[step_id] = frozenset(nx.ancestors(self.graph, step_id))
         return self._ancestors[step_id]
 
+    def with_dependants(self, role: str) -> frozenset[str]:
+        """Return the name of a role, and the names of all roles that depend on it directly or indirectly."""
+        own = (step.id for step in self.steps.values() if step.role == role)
+        later = (one for step_id in own for one in nx.descendants(self.graph, step_id))
+        return frozenset({role, *(self.steps[one].role for one in later)})
+
     def without(self, roles: Collection[str]) -> "Plan":
         """Return the plan without the steps of these roles. The remaining steps keep their order."""
         needs: dict[str, tuple[str, ...]] = {}

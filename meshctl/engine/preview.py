@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, problem_of
+from meshctl.engine.effects import Effects
 from meshctl.engine.events import Change, Kind, Step
 from meshctl.engine.plan import Plan
 from meshctl.errors import MeshctlError, RefusedError, single
@@ -90,7 +91,7 @@ class Previewer:
     """The problems of each failing health check, keyed by step ID."""
     _notes: dict[str, dict[str, None]] = field(default_factory=dict)
     """The informational messages of each step, keyed by step ID."""
-    _harmless: set[str] = field(default_factory=set)
+    _effects: Effects = field(default_factory=Effects)
     _to_recheck: set[str] = field(default_factory=set)
     """The steps that called `cluster.changed()`. These steps run again once all planned changes are known."""
     _silent: set[str] = field(default_factory=set)
@@ -167,6 +168,7 @@ class Previewer:
             return
         for step in steps:
             self._changes.pop(step.id, None)
+            self._effects.forget(step.id)
             self._errors.pop(step.id, None)
         await self._ask_all([[step] for step in steps])
 
@@ -202,7 +204,8 @@ class Previewer:
             state=self._state,
             note=lambda text: self._notes.setdefault(step.id, {}).update({text: None}),
             changed=lambda: self._changed(step),
-            harmless=lambda: self._harmless.add(step.id),
+            harmless=lambda: self._effects.declare_harmless(step.id),
+            harmless_part=lambda: self._effects.harmless_part(step.id),
         )
 
     def _notes_of(self, step: Step) -> Iterable[str]:
@@ -216,12 +219,13 @@ class Previewer:
         def record(seen: HostChange) -> None:
             change = Change(step.id, seen.host, seen.kind, seen.target, seen.reason, seen.diff)
             self._changes.setdefault(step.id, []).append(change)
+            self._effects.record_change(step.id)
 
         return record
 
     def _changed(self, step: Step) -> frozenset[str]:
         self._to_recheck.add(step.id)
-        return frozenset(self._changes) & self.plan.ancestors(step.id) - self._harmless
+        return self._effects.among(self.plan.ancestors(step.id))
 
     def _before(self, step: Step) -> tuple[str, ...]:
         """Return the steps whose planned changes can affect the given step.

@@ -187,11 +187,16 @@ async def look(host: Host, limits: Limits = LIMITS) -> Shown | None:
     return Shown(lines[0], Holder.decode("".join(lines[1:]))) if lines else None
 
 
+async def current_holder(hosts: Mapping[str, Host]) -> Holder | None:
+    """Return the run that holds the lock of the host that is locked first, or None."""
+    shown = await look(hosts[min(hosts)])
+    return shown.holder if shown else None
+
+
 async def require_unlocked(hosts: Mapping[str, Host]) -> None:
     """Raise LockedError if another run holds the lock of the host that is locked first."""
-    first = hosts[min(hosts)]
-    if shown := await look(first):
-        raise locked_by(first.name, shown.holder)
+    if holder := await current_holder(hosts):
+        raise locked_by(min(hosts), holder)
 
 
 async def break_lock(host: Host, shown: Shown, limits: Limits = LIMITS) -> bool:

@@ -1,11 +1,13 @@
 """The `bootstrap` command, which builds the cluster, and the `verify` command, which only checks its health."""
 
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from meshctl.condition.safeguards import safeguard_notes
 from meshctl.contract.cluster import Cluster
+from meshctl.contract.condition import answer_or_error
 from meshctl.contract.role import Problem, Role
 from meshctl.contract.trust import Entrance
 from meshctl.engine.discovery import roles_of
@@ -15,7 +17,8 @@ from meshctl.engine.foresight import foresee, list_creations, refusal_report
 from meshctl.engine.limits import EVERYTHING, Limits
 from meshctl.engine.plan import Plan, bootstrap_plan, verify_plan, workload_plan
 from meshctl.engine.preview import Preview, Previewer
-from meshctl.engine.settled import settled
+from meshctl.engine.settled import Settled, find_settled
+from meshctl.host.clusterlock import current_holder
 from meshctl.host.views import remembering
 from meshctl.operations import own_topologies
 from meshctl.operations.clients import trust_ability
@@ -24,6 +27,9 @@ from meshctl.operations.fixed_values import refuse_changes
 from meshctl.operations.operation import Operation, Session
 from meshctl.services.apt.distributions import RECOMMENDATION
 from meshctl.topology.standalone import standalone
+
+INSPECTION_LIFETIME = 60.0
+"""The seconds for which a run relies on its inspection of the hosts. After a longer wait, it repeats all steps."""
 
 
 @dataclass
@@ -43,13 +49,15 @@ class Bootstrap(Operation):
     """The endpoints for Incus clients, set after a complete and successful run."""
     _edits: EditHistory = field(default_factory=EditHistory, init=False)
     _unused: frozenset[str] = field(default=frozenset(), init=False)
+    _settled: Settled = field(default_factory=Settled, init=False)
+    _inspected_at: float = field(default=0.0, init=False)
 
     async def look(self, cluster: Cluster, emit: Callable[[Event], None]) -> Report | None:
         """Preview the run, and return a final report if there is nothing to do or the run is refused.
 
         A run is refused if it would destroy something that meshctl did not create. Each role then raises the errors
         that it can foresee. Only after that is the operator asked to confirm, unless `--yes` was given. The preview
-        needs no lock and sends each query to a host only once.
+        needs no lock, sends each query to a host only once, and omits the roles that are settled.
         """
         if cluster.lacks_hosts:
             self._edits = await EditHistory.read(cluster)
@@ -63,13 +71,15 @@ class Bootstrap(Operation):
         cluster = self._with_choices(cluster)
         async with remembering(cluster.hosts) as hosts:
             seen = replace(cluster, hosts=hosts)
-            if not self._edits.others and (report := await settled(self._plan(cluster), seen, emit)):
+            found = await self._inspect(seen, emit)
+            if found.is_whole_plan and not self._edits.others:
+                report = found.report(cluster.topology.cluster, emit)
                 await self._find_entrance(seen, report)
                 return report
             await refuse_changes(seen)
             plan, preview = await self._preview(seen)
-            if report := refusal_report(plan, preview, cluster.topology.cluster, emit):
-                return report
+            if refusal := refusal_report(self._plan(cluster), preview, cluster.topology.cluster, emit):
+                return refusal
         await foresee(plan, cluster)
         if self.agree:
             creations = await list_creations(plan, cluster)
@@ -85,7 +95,8 @@ class Bootstrap(Operation):
         if not session.cluster.lacks_hosts:  # The other roles have neither checked nor applied their edits.
             await self._edits.refuse_if_overtaken(session.cluster)
             await self._edits.begin(session.cluster.leader)
-        report = await Executor(plan, self._with_choices(session.cluster), session.emit).run()
+        settled = self._settled.notes if self._is_inspection_current(session) else None
+        report = await Executor(plan, self._with_choices(session.cluster), session.emit, settled=settled).run()
         if self._is_whole(report):
             await self._edits.complete(session.cluster.leader)
             own_topologies.record_applied(
@@ -105,16 +116,31 @@ class Bootstrap(Operation):
     def _with_choices(self, cluster: Cluster) -> Cluster:
         return replace(self._edits.given_to(cluster), adopt_incus=self.adopt_incus)
 
+    async def _inspect(self, cluster: Cluster, emit: Callable[[Event], None]) -> Settled:
+        """Find the settled roles. They are not skipped if another run may be changing the hosts meanwhile."""
+        self._inspected_at = time.monotonic()
+        is_unlocked = await answer_or_error(current_holder(cluster.hosts)) is None
+        found = await find_settled(self._plan(cluster), cluster, emit)
+        self._settled = found if is_unlocked else Settled()
+        return found
+
+    def _is_inspection_current(self, session: Session) -> bool:
+        """Return whether the run may skip the settled roles. A lost connection may mean that a host has rebooted."""
+        return not session.resumed and time.monotonic() - self._inspected_at < INSPECTION_LIFETIME
+
     async def _preview(self, cluster: Cluster) -> tuple[Plan, Preview]:
-        """Preview the run. If the only refusal is a standalone Incus, offer to adopt it and preview the run again."""
-        plan = self._plan(cluster)
+        """Return the plan of the unsettled roles and its preview.
+
+        If the only refusal is a standalone Incus, offer to adopt it and preview the run again.
+        """
+        plan = self._plan(cluster).without(self._settled.roles)
         preview = await Previewer(plan, cluster).run()
         refusals = [problem for _, problem in preview.problems if problem.refused]
         adoptable = refusals and all(problem.adoptable for problem in refusals)
         if adoptable and self.agree and self.ask_to_adopt and await self.ask_to_adopt(refusals[0]):
             self.adopt_incus = True
             return await self._preview(replace(cluster, adopt_incus=True))
-        return plan, preview
+        return plan, replace(preview, notes=tuple(dict.fromkeys((*self._settled.all_notes, *preview.notes))))
 
     def _is_whole(self, report: Report) -> bool:
         return report.ok and not report.interrupted and not self.limits.narrow

@@ -24,6 +24,7 @@ class HandoverRole(Role):
     summary: ClassVar[str] = "stores the topology and the SSH host keys in the cluster for another operator"
     needs: ClassVar[frozenset[str]] = frozenset({"ceph_mon", "pki"})
     scope: ClassVar[Scope] = Scope.CLUSTER
+    disturbs_host: ClassVar[bool] = False
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Update the cluster's copy of the topology, SSH host keys and CA if it differs from the operator's files.

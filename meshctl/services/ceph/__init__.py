@@ -10,7 +10,7 @@ function `shown` converts them to a command line.
 
 import errno
 import json
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
@@ -208,6 +208,15 @@ async def keep_copy(host: Host, key: str, value: bytes) -> None:
     """
     argv = [ASK, host.patience(SECONDS), json.dumps(_store_command(key))]
     _check_stored(host, key, await host.safeguard(argv, stdin=value, timeout=SECONDS + _OVERHEAD))
+
+
+async def delete_copies(host: Host, keys: Iterable[str]) -> None:
+    """Delete the copies that `keep_copy` has stored under these config-keys. This is not reported as a change."""
+    commands = [{"prefix": "config-key rm", "key": key} for key in keys]
+    argv = [ASK, host.patience(SECONDS), json.dumps(commands)]
+    result = await host.safeguard(argv, timeout=SECONDS + _OVERHEAD)
+    if result and result.stdout:  # a dry run has no output
+        _check(host, commands, parse(host.name, argv, result.stdout), (0,))
 
 
 def _store_command(key: str) -> Command:

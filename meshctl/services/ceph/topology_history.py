@@ -37,5 +37,4 @@ async def remember(host: Host, text: str) -> None:
 
 async def forget(host: Host, texts: Iterable[str]) -> None:
     """Delete stored topologies."""
-    for text in texts:
-        await host.safeguard(["ceph", "--connect-timeout", host.patience(ceph.SECONDS), "config-key", "rm", key(text)])
+    await ceph.delete_copies(host, map(key, texts))

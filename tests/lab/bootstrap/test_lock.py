@@ -22,10 +22,11 @@ from tests.lab.failing import inside
 pytestmark = pytest.mark.lab
 
 DRIFT = "service password-encryption"
-BOOTSTRAP = ("--yes", "--only", "frr")
+BOOTSTRAP = ("--yes", "--only", "system", "frr")
 """Of what was changed here; all else, and the smoke test after any change, has nothing to do with locks."""
 
 CONF = "/etc/frr/frr.conf"
+SYSCTLS = "/etc/sysctl.d/90-meshctl.conf"
 
 
 class Run:
@@ -117,7 +118,7 @@ def test_a_run_with_nothing_to_do_needs_no_lock(cluster: Lab) -> None:
 
     def run_twice():
         assert cluster.call("bootstrap", cluster.topology, *BOOTSTRAP).returncode == 5
-        cluster.ssh("node1", "sed", "-i", f"'/{DRIFT}/d'", CONF)
+        cluster.ssh("node1", f"sed -i '/{DRIFT}/d' {CONF} && sed -i '$d' {SYSCTLS}")
         assert cluster.report("bootstrap", cluster.topology, *BOOTSTRAP)["changed"] == 0
 
     async def hold_lock(connected):
@@ -185,8 +186,11 @@ HOSTS = ("node1", "node2", "node3")
 
 
 def drift(lab: Lab) -> None:
-    """Give the next run something to change: a run that finds nothing to do takes no lock."""
-    lab.ssh("node1", "sh", "-c", f"'echo \"{DRIFT}\" >>{CONF}'")
+    """Give the next run something to change, because a run that finds nothing to do takes no lock.
+
+    The change in `system` comes first, which leaves time to stop the run before it changes FRR.
+    """
+    lab.ssh("node1", f"echo >>{SYSCTLS} && echo '{DRIFT}' >>{CONF}")
 
 
 def drifted(lab: Lab) -> bool:

@@ -1,16 +1,32 @@
 """Networks, ACLs and DNS zones that the topology declares."""
 
+from contextlib import contextmanager
 from dataclasses import replace
 
 import pytest
 
 from meshctl.roles.incus_network import definitions
+from meshctl.roles.incus_network.role import IncusNetworkRole
 from meshctl.topology import loads
 from tests.fakes import incus as incusworld
 from tests.roles import golden
 from tests.roles.incus_network.declared import answer, apply, hosts, incus, topology, verify
 
 __all__ = ["hosts", "incus", "topology"]  # the fixtures
+
+
+async def test_only_the_entries_within_networks_and_zones_are_harmless_for_the_smoke_test(topology, hosts):
+    commands, harmless = hosts["node1"].ran, []
+
+    @contextmanager
+    def harmless_part():
+        start = len(commands)
+        yield
+        harmless.extend(commands[start:])
+
+    cluster = replace(incusworld.cluster(topology, hosts, []), harmless_part=harmless_part)
+    await IncusNetworkRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
+    assert {line.rpartition("/")[2] for line in harmless} == {"records", "forwards", "load-balancers", "peers"}
 
 
 async def test_all_is_made_once_in_the_order_in_which_one_names_the_other(topology, hosts, incus):

@@ -326,6 +326,25 @@ async def test_what_nothing_uses_yet_is_no_change_for_others(cluster: Cluster, m
     assert report.notes == ("a@node2",)
 
 
+async def test_only_changes_outside_a_harmless_part_count_for_others(cluster: Cluster, make_role: MakeRole) -> None:
+    class Partly(make_role("a")):  # type: ignore[misc]  # a class made by a fixture
+        async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+            if node.name == "node1":
+                await host.run(["touch", "before"], reason="it is missing")
+            with cluster.harmless_part():
+                await super().apply(node, host, cluster)
+            if node.name == "node3":
+                await host.run(["touch", "after"], reason="it is missing")
+
+    class Last(make_role("last", "a")):  # type: ignore[misc]  # a class made by a fixture
+        async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+            cluster.note(" ".join(sorted(cluster.changed())))
+
+    report = await execute(cluster, Partly, Last)
+    assert states(report)["a@node2"] is StepState.CHANGED
+    assert report.notes == ("a@node1 a@node3",)
+
+
 async def test_critical_path_is_the_chain_that_ended_last(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
     diary.hold = {"slow@node2": asyncio.Event()}
     run = asyncio.create_task(execute(cluster, make_role("fast"), make_role("slow"), make_role("end", "fast", "slow")))

@@ -424,7 +424,13 @@ async def test_who_asks_for_changes_hears_of_all_before_it(cluster: Cluster, dia
             await super().apply(node, host, cluster)
             cluster.harmless()
 
-    assert {c.step for c in (await preview(cluster, Last, Adding)).changes} == {"a@node1", "a@node2", "a@node3"}
+    class AddingInside(make_role("a")):
+        async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+            with cluster.harmless_part():
+                await super().apply(node, host, cluster)
+
+    for adding in (Adding, AddingInside):
+        assert {c.step for c in (await preview(cluster, Last, adding)).changes} == {"a@node1", "a@node2", "a@node3"}
     diary.quiet = {f"a@node{n}" for n in (1, 2, 3)}
     assert (await preview(cluster, Last, make_role("a"))).empty
     beside = await preview(cluster, Last, make_role("a"), make_role("b"))

@@ -40,7 +40,7 @@ def cluster_that_stores(state, text, *unfinished):
 async def run_after_preview(cluster):
     operation = EmptyBootstrap()
     assert await operation.look(cluster_that_stores(cluster.state.path.parent, BEFORE), lambda _event: None) is None
-    return await operation.run(SimpleNamespace(cluster=cluster, roles=(), emit=lambda _event: None))
+    return await operation.run(SimpleNamespace(cluster=cluster, roles=(), emit=lambda _event: None, resumed=False))
 
 
 @pytest.mark.parametrize("stored", [(OTHERS,), (BEFORE, OTHERS)], ids=["complete", "interrupted"])
