@@ -16,7 +16,7 @@ from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.secret_keys import private
 from meshctl.topology.instances import Entry
 
-from . import growth, iso, shared_volumes
+from . import growth, iso, shared_volumes, small_disks
 from .definition import PROFILES, WINDOWS_SIZES, Settings, iso_volume, volumes, wanted_settings
 from .differences import Difference, describe, differences
 from .generated_disks import MAY_SEED, missing_disks
@@ -37,6 +37,9 @@ async def create(host: Host, cluster: Cluster, entry: Entry, survey: Survey) -> 
     records |= {MAY_SEED: "true"} if section.is_vm and section.image else {}
     wanted = (WINDOWS_SIZES if section.windows else {}) | wanted
     body = edited({"config": {}, "devices": {}, "profiles": ["default"]}, wanted | records, entry, survey)
+    devices = survey.inherited_devices(entry, body["profiles"]) | body["devices"]
+    if not section.is_vm and (shrinking := await small_disks.describe_shrinking(host, devices)):
+        cluster.progress(f"{entry}: {shrinking}")
     options = [f"--profile={name}" for name in body.pop("profiles")] or ["--no-profiles"]
     target = await shared_volumes.required_host(host, cluster.topology, entry) or section.host
     options += [*(["--vm"] if section.is_vm else []), *([f"--target={target}"] if target else [])]

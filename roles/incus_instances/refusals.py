@@ -18,12 +18,11 @@ from .changes import edited
 from .definition import iso_volume
 from .differences import Difference, differences
 from .renaming import former_entry, rename_advice
+from .small_disks import DEFAULT_SIZE
 from .survey import Survey, current_settings
 
 Json = Any
 Reasons = Iterator[tuple[str, str]]
-_DEFAULT_SIZE = "10GiB"
-"""The size that Incus gives a volume on Ceph by default."""
 
 
 def refuse(cluster: Cluster, configured: list[Entry], survey: Survey) -> None:
@@ -116,6 +115,6 @@ def _disk_change(cluster: Cluster, entry: Entry, instance: Json, change: Differe
         yield f"the device {disk} of {entry} is already {change.current}", "Give the disk a different name."
     elif option == "size":
         is_local = disk == ROOT and is_local_pool(cluster.topology, current_settings(instance).get("root:pool", ""))
-        size = change.current or ("" if is_local else _DEFAULT_SIZE)
+        size = change.current or ("" if is_local else DEFAULT_SIZE)
         if change.wanted and limit_in_bytes(change.wanted, 0) < limit_in_bytes(size, 0):
             yield f"the disk {disk} of {entry} would shrink to {change.wanted}", f"Set its size to at least {size}."

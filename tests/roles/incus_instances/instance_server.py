@@ -50,6 +50,7 @@ class Incus(FakeHost):
         self.on("incus *").on("*/internal/sql", json.dumps({"Results": [{"rows": []}] * len(INVENTORY)}))
         self.on("* /1.0/profiles?*", json.dumps([{"project": "default", "name": "default", "devices": PROFILE}]))
         self.on("* /1.0/instances?recursion*", json.dumps(instances))
+        self.on("* /1.0/storage-pools/remote", json.dumps({"driver": "ceph", "config": {}}))
         for one in instances:
             self.on(f"* /1.0/instances/{one['name']}?project*", json.dumps(one))
 
