@@ -10,7 +10,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.contract.existing import NO_KEY, SECRET, Existing, Inventory, Omission, Path, together
 from meshctl.services.incus import BOOT_PRIORITY, importable
 from meshctl.services.incus.resources import Declared
-from meshctl.services.incus.virtualization import STATEFUL
+from meshctl.services.incus.virtualization import START_COMMANDS, STATEFUL, is_own_command
 from meshctl.topology import Topology
 from meshctl.topology.projects import CertificateSection, ProjectSection
 
@@ -101,9 +101,18 @@ def _own_profiles(topology: Topology, there: Tenants) -> Iterator[Inventory]:
     defaults = {"config": {STATEFUL: "true", BOOT_PRIORITY: "0"}, "devices": {wanted.ROOT: root, wanted.NIC: nic}}
     for (project, name), one in there.profiles.items():
         if project == wanted.DEFAULT and name not in incus.profiles:
-            found = _profile(("incus", "profiles", name), one, defaults if name == wanted.DEFAULT else _EMPTY)
+            found = _profile(
+                ("incus", "profiles", name), _without_own_command(one), defaults if name == wanted.DEFAULT else _EMPTY
+            )
             usual = name == wanted.DEFAULT and not any(found.keys.values())
             yield Inventory(omitted=found.omitted) if usual else found
+
+
+def _without_own_command(profile: Json) -> Json:
+    """Return a profile without the limit for live migrations, which meshctl derives from the cables."""
+    config = profile["config"].items()
+    kept = {key: value for key, value in config if not (key == START_COMMANDS and is_own_command(value))}
+    return {**profile, "config": kept}
 
 
 def _profile(path: Path, there: Json, usual: Json) -> Inventory:

@@ -25,7 +25,7 @@ from meshctl.services.systemd.units import Unit, units
 from meshctl.services.together import together
 from meshctl.topology import Node, Topology
 
-from . import cpu_model, default_profile, live_default, membership, presence, service
+from . import cpu_model, default_profile, live_default, membership, migration_limit, presence, service
 from .host_needs import unmet_needs
 
 SCRIPTLET = "instances.placement.scriptlet"
@@ -60,6 +60,7 @@ class InstancesRole(Role):
     poll: ClassVar[float] = 0.5
 
     _cpu_changes: Mapping[str, str]
+    _new_limit: str | None
 
     def render(self, node: Node) -> Files:
         """Return the systemd units of the migration monitor and the shutdown service."""
@@ -71,7 +72,7 @@ class InstancesRole(Role):
         await together(
             member_duties.configure_scheduling(node, host),
             service.install(self.topology, node, host),
-            self._read_cpu_changes(node, host, cluster),
+            self._read_migration_changes(node, host, cluster),
         )
         if not node.runs_instances:
             await membership.purge_name(node, cluster)
@@ -82,10 +83,12 @@ class InstancesRole(Role):
     def _migrates(self) -> bool:
         return self.topology.incus.virtual_machines and not self.topology.is_single_host
 
-    async def _read_cpu_changes(self, node: Node, host: Host, cluster: Cluster) -> None:
-        """Read what `_configure` needs for the CPU's baseline, in the same round trips as the services' state."""
+    async def _read_migration_changes(self, node: Node, host: Host, cluster: Cluster) -> None:
+        """Read what `_configure` needs for live migrations, in the same round trips as the services' state."""
         if node == self.topology.nodes[0] and self._migrates:
-            self._cpu_changes = await cpu_model.read_changes(host, cluster)
+            self._cpu_changes, self._new_limit = await asyncio.gather(
+                cpu_model.read_changes(host, cluster), migration_limit.read_change(host, cluster)
+            )
 
     async def _configure(self, host: Host, cluster: Cluster) -> None:
         config = await incusapi.read(host, "/1.0", incusapi.config)
@@ -104,6 +107,7 @@ class InstancesRole(Role):
             await live_default.enable_live_migration(host, cluster)
         if self._migrates:
             await cpu_model.apply_changes(host, self._cpu_changes)
+            await migration_limit.apply_change(host, cluster, self._new_limit)
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that every host has published its memory and can start instances, including VMs if it has KVM."""

@@ -1,10 +1,10 @@
 """Estimate how much data Ceph copies after a change of placement, and how long the copying takes."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 
 from meshctl.agent.sizes import format_size
 from meshctl.host.base import Host
+from meshctl.services.network.speeds import nic_rates
 from meshctl.topology import Node
 
 _MB = 10**6
@@ -47,11 +47,4 @@ def describe_estimate(size: int, to: Receivers) -> str:
 
 async def link_rate(node: Node, host: Host) -> float:
     """Return the speed of a host's slowest cable in bytes per second, or 0 if no NIC reports a speed."""
-    paths = [f"/sys/class/net/{nic}/speed" for nic in dict.fromkeys(port.nic for port in node.ports)]
-    result = await host.query(["cat", "--", *paths], ok=None) if paths else None
-    return _slowest(result.stdout.split() if result else ()) * _MB / 8
-
-
-def _slowest(speeds: Iterable[str]) -> int:
-    """Return the lowest speed in Mbit/s, ignoring NICs without a link, which report -1."""
-    return min((int(speed) for speed in speeds if speed.isdigit() and int(speed)), default=0)
+    return min(await nic_rates(host, [port.nic for port in node.ports]), default=0)

@@ -1,5 +1,7 @@
 """Check whether a host can run virtual machines, and between which hosts they can migrate live."""
 
+import json
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -10,6 +12,10 @@ from meshctl.services.parsing import parse_output, parser
 
 STATEFUL = "migration.stateful"
 """The setting without which a virtual machine cannot migrate live."""
+
+START_COMMANDS = "raw.qemu.qmp.pre-start"
+"""The setting with the commands that Incus sends to each new QEMU, also on the target of a migration."""
+_OWN_COMMAND = re.compile(r'\[\{"id": "meshctl", [^{}]*\{"max-bandwidth": \d+\}\}\]')
 
 FIRMWARE = ("/usr/share/OVMF", "/usr/share/AAVMF", "/opt/incus/share/qemu")
 """The directories in which the distributions and Zabbly install UEFI firmware."""
@@ -120,3 +126,13 @@ def _unequal_hosts(values: Mapping[str, str]) -> str:
     for name, value in values.items():
         hosts.setdefault(value, []).append(name)
     return " and ".join(f"{value} ({', '.join(names)})" for value, names in hosts.items()) if len(hosts) > 1 else ""
+
+
+def migration_command(rate: int) -> str:
+    """Return the value of `START_COMMANDS` that limits a live migration to `rate` bytes per second."""
+    return json.dumps([{"id": "meshctl", "execute": "migrate-set-parameters", "arguments": {"max-bandwidth": rate}}])
+
+
+def is_own_command(value: str) -> bool:
+    """Return whether `migration_command` has written a value, and nobody has added a command."""
+    return _OWN_COMMAND.fullmatch(value) is not None
