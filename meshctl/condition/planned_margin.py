@@ -13,14 +13,11 @@ from meshctl.agent.sizes import format_size
 from meshctl.condition.margin import Facts, cable_may_fail, may_fail, survival
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import Quorum
-from meshctl.host.base import Host
 from meshctl.services import ceph
 from meshctl.services.incus.database import read_inventory
 from meshctl.services.incus.reservation import reservation
-from meshctl.services.parsing import parse_output
-from meshctl.topology import Node, Topology, cephpools, loads
-
-_MEMORY = ("grep", "MemTotal:", "/proc/meminfo")
+from meshctl.services.memory import total_memory
+from meshctl.topology import Topology, cephpools, loads
 
 
 async def margin_change(cluster: Cluster) -> tuple[str, str] | None:
@@ -32,17 +29,13 @@ async def margin_change(cluster: Cluster) -> tuple[str, str] | None:
     if kept.status:
         return None
     old = loads(kept.read(lambda output: str(json.loads(output)["topology"])), cluster.topology.source)
-    found, totals = await asyncio.gather(read_inventory(cluster.leader), cluster.each(_memory))
+    found, totals = await asyncio.gather(
+        read_inventory(cluster.leader), cluster.each(lambda _node, host: total_memory(host))
+    )
     for removed in (node.name for node in old.nodes if node.name not in found.members):
         old = old.without(removed)
     before, after = (margin(one, _healthy_inventory(one, found, totals, old)) for one in (old, cluster.topology))
     return None if before == after else (before, after)
-
-
-async def _memory(_node: Node, host: Host) -> int:
-    return parse_output(
-        host.name, _MEMORY, lambda text: int(text.split()[1]) * 1024, (await host.query(_MEMORY)).stdout
-    )
 
 
 def _healthy_inventory(topology: Topology, found: Inventory, totals: dict[str, int], old: Topology) -> Inventory:

@@ -58,15 +58,6 @@ def memory_targets(config_dump: str) -> dict[str, str]:
 
 
 @parser
-def memory(meminfo: str) -> int:
-    """Return MemTotal from /proc/meminfo in bytes. Raise ValueError if it is missing."""
-    for line in meminfo.splitlines():
-        if line.startswith("MemTotal:"):
-            return int(line.split()[1]) * 1024
-    raise ValueError("no MemTotal")
-
-
-@parser
 def weights(osd_tree: str) -> dict[int, float]:
     """Return the CRUSH weight of each OSD from `ceph osd tree`. By default, the weight is the size in TiB."""
     return {node["id"]: node["crush_weight"] for node in json.loads(osd_tree)["nodes"] if node["id"] >= 0}

@@ -25,7 +25,7 @@ from meshctl.services.ceph import (
 from meshctl.services.ceph.osdmap import addresses, buckets, destroyed, homes, osds_by_uuid, strays
 from meshctl.services.disks import DiskFacts, Verdict, empty, judge_disk, read_disks, uuid_mark
 from meshctl.services.disks.overwriting import ceph_purposes, overwritten_disks
-from meshctl.services.parsing import parse_output
+from meshctl.services.memory import total_memory
 from meshctl.services.systemd.units import units
 from meshctl.services.templates import environment
 from meshctl.services.together import together
@@ -309,7 +309,7 @@ def _unit() -> File:
 
 
 async def _memory(_node: Node, host: Host) -> int:
-    return parse_output(host.name, ("cat", "/proc/meminfo"), parse.memory, await host.read("/proc/meminfo") or "")
+    return await total_memory(host)
 
 
 def _volume() -> File:

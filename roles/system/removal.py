@@ -8,7 +8,7 @@ from meshctl.services.apt.software import AHEAD
 from meshctl.services.systemd.removal import copy_of, erase, fates, give_back, present, stop, withdraw
 from meshctl.topology import Node
 
-from . import auto_reboot, cloud_init, hosts, journal, unit_locale
+from . import auto_reboot, cloud_init, hosts, journal, priorities, unit_locale
 from .clock import CHRONY, ORPHAN, TIMER, UNIT
 from .role import SYSCTL_ROUTER
 
@@ -40,7 +40,8 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         original = await host.read(copy_of(hosts.PATH)) or ""
         nodes = {one.name for one in cluster.topology.nodes}
         await host.put({hosts.PATH: text(hosts.restore_entries(names, original, nodes))})
-    await erase(host, copy_of(hosts.PATH), *cloud_init.FILES, SYSCTL_ROUTER, AHEAD, ORPHAN, reason=reason)
+    unrendered = (*cloud_init.FILES, SYSCTL_ROUTER, priorities.MEMORY, AHEAD, ORPHAN)
+    await erase(host, copy_of(hosts.PATH), *unrendered, reason=reason)
     await mirrors.restore(host)
     await ceph_source.remove(host, reason=reason)
     await journal.remove_directory(host, reason=reason)

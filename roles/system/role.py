@@ -11,6 +11,7 @@ from meshctl.contract.role import Problem, Role
 from meshctl.host.base import File, Files, Host, text
 from meshctl.services.apt import PIN, ceph_source, mirrors, software
 from meshctl.services.apt.distributions import Distribution, Repository
+from meshctl.services.memory import total_memory
 from meshctl.services.systemd.units import start_units
 from meshctl.services.templates import environment
 from meshctl.services.together import together
@@ -26,6 +27,7 @@ from . import (
     journal,
     offline_sources,
     packages,
+    priorities,
     reboot_due,
     sysctls,
     unit_locale,
@@ -82,6 +84,7 @@ class SystemState:
     """The packages that any role needs and that are not installed yet."""
     sysctls: dict[str, int]
     writable: frozenset[str]
+    memory: int
     from_backports: bool = False
     """Whether the host has no Incus yet, and must take it from backports."""
 
@@ -109,6 +112,7 @@ class System(Role):
             **mirrors.proxy_files(self.topology.packages),
             **clock.files(self.topology, node),
             **unit_locale.FILES,
+            **priorities.files(),
         }
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
@@ -129,6 +133,7 @@ class System(Role):
         written = await host.put(self._files(node, seen))
         if not has_locale:
             await unit_locale.load_drop_in(host)
+        await priorities.load(host)
         if volatile:
             await journal.create_directory(host)
         await auto_reboot.configure(host, reboots)
@@ -144,7 +149,7 @@ class System(Role):
 
     async def _read_state(self, node: Node, host: Host) -> SystemState:
         paths = [setting.path for setting in self._settings(node)]
-        release, names, hostname, full, cloud, installed, kernel, writable = await asyncio.gather(
+        queries = asyncio.gather(
             host.query(software.OS_RELEASE),
             host.query(["cat", "--", hosts.PATH], ok=(0, 1)),
             host.query(HOSTNAME),
@@ -154,6 +159,8 @@ class System(Role):
             host.query(sysctls.read_command(self._settings(node)), ok=(0, 2)),
             host.query(["find", *paths, "-maxdepth", "0", "-writable"], ok=(0, 1)),
         )
+        answers, memory = await asyncio.gather(queries, total_memory(host))
+        release, names, hostname, full, cloud, installed, kernel, writable = answers
         found = software.distribution(host, release.stdout)
         return SystemState(
             release=found,
@@ -165,6 +172,7 @@ class System(Role):
             missing=software.missing(software.wanted(self.topology, found), installed.stdout),
             sysctls=sysctls.parse(kernel.stdout),
             writable=frozenset(writable.stdout.split()),
+            memory=memory,
         )
 
     async def _select_incus_source(self, host: Host, cluster: Cluster, seen: SystemState) -> SystemState:
@@ -180,6 +188,7 @@ class System(Role):
         names = {other.name: other.loopback for other in self.topology.nodes}
         full = f"{node.name}.{seen.domain}" if seen.domain else ""
         files = {**self.render(node), hosts.PATH: text(hosts.merge(seen.hosts, names, full))}
+        files |= priorities.memory_files(self.topology, node, seen.memory)
         advertised = sysctls.accept_ra_setting(node)
         if seen.sysctls.get(advertised.path) in {advertised.only_from, advertised.value}:
             files[SYSCTL_ROUTER] = _render("sysctl.conf.j2", settings=[advertised])

@@ -64,8 +64,9 @@ def test_a_hard_disk_is_not_compared_with_ssds(cluster):
     assert cluster.held == [0]
 
 
-def test_an_osd_that_waits_for_the_cpu_says_nothing_about_its_disk(cluster):
-    pressure = r"/sys/fs/cgroup/system.slice/system-ceph\x2dosd.slice/ceph-osd@0.service/cpu.pressure"
+@pytest.mark.parametrize("parent", ["meshctl.slice", r"system.slice/system-ceph\x2dosd.slice"])
+def test_an_osd_that_waits_for_the_cpu_says_nothing_about_its_disk(cluster, parent):
+    pressure = f"/sys/fs/cgroup/{parent}/ceph-osd@0.service/cpu.pressure"
     cluster.hosts[0].write(pressure, "some avg10=93.00 avg60=90.00")
     cluster.hosts[0].commit = 9
     assert cluster.run(130) == []

@@ -64,7 +64,7 @@ class Bench:
         return self.nas.run("backup", f"--out={self.nas.url(name)}", *options)
 
     def observer(self):
-        usage = host_cgroup(self.nas.lab.name, "node1") / "payload/system.slice/meshctl-observer.service/cpu.stat"
+        usage = host_cgroup(self.nas.lab.name, "node1") / "payload/meshctl.slice/meshctl-observer.service/cpu.stat"
         before = int(usage.read_text().split()[1])
         time.sleep(130)  # The probe of writes restarts after this time.
         print(f"observer with twenty guests: {(int(usage.read_text().split()[1]) - before) / 130e6:.2%} of a core")

@@ -17,8 +17,14 @@ from tests.lab.guests import wait_for
 from tests.life import failures, maintenance
 
 
+def _processes_of(cluster, host, units):
+    """Return the processes of the units in meshctl's slice whose names match a pattern."""
+    groups = (host_cgroup(cluster.lab.name, host) / "payload/meshctl.slice").glob(units)
+    return [pid for group in groups for pid in processes(group)]
+
+
 def _sync_threads(cluster, host):
-    for pid in processes(host_cgroup(cluster.lab.name, host) / r"payload/system.slice/system-ceph\x2dosd.slice"):
+    for pid in _processes_of(cluster, host, "ceph-osd@*"):
         for task in Path(f"/proc/{pid}/task").iterdir():
             with suppress(FileNotFoundError):  # The thread has ended.
                 if (task / "comm").read_text() == "bstore_kv_sync\n":
@@ -249,10 +255,7 @@ def read_only_system_disk(cluster, host):
 
 def hung_system_disk(cluster, host):
     """Hold up the syncs of the observer and of the monitor. The advice is that for a read-only disk."""
-    units = ("meshctl-observer.service", r"system-ceph\x2dmon.slice")
-    pids = [
-        pid for one in units for pid in processes(host_cgroup(cluster.lab.name, host) / "payload/system.slice" / one)
-    ]
+    pids = [pid for units in ("meshctl-observer.service", "ceph-mon@*") for pid in _processes_of(cluster, host, units)]
     with _delayed(["-f", *(f"-p{pid}" for pid in pids)], steps.LONGEST):
         steps.wait_until_observed(cluster, host, "system-disk-failed")
         steps.wait_for_writes(cluster)

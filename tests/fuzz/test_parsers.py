@@ -29,6 +29,7 @@ ELSEWHERE = (
     "meshctl.services.ceph",
     "meshctl.services.apt.distributions",
     "meshctl.services.ceph.fsid",
+    "meshctl.services.memory",
     "meshctl.services.systemd.units",
     "meshctl.services.network.vtysh",
     "meshctl.services.disks.facts",

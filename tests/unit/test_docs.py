@@ -191,6 +191,7 @@ def named(path, page):
     """In full, or with `NIC` for what changes from host to host; of a program its folder."""
     path = re.sub(r"/meshctl/(roles|services)/.*\.py$", "", path)
     path = re.sub(r"[^/]+(?=\.network\.d/50-meshctl-links)", "FILE", path)
+    path = re.sub(r"[^/]+(?=\.d/meshctl-priority)", "UNIT", path)
     path = re.sub(r"(?<=mnt-meshctl-\.)\w+", "NAME", path)
     return path in page or re.sub(r"(?<=05-meshctl-)[\w.-]+(?=\.\w+$)", "NIC", path) in page
 

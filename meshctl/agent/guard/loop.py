@@ -7,7 +7,7 @@ from functools import partial
 from meshctl.agent.instances.capacity import Reservation
 from meshctl.agent.system import OPERATION, System
 
-from . import publishing, restarts, stale_ports, volumes
+from . import memory, publishing, restarts, stale_ports, volumes
 from .events import Events
 from .migrations import Migrations
 from .qemu_check import QemuCheck
@@ -45,6 +45,7 @@ def main(system: System, name: str, fixed: str, osds: str, crashed: str = "resta
             alerted = False
             if system.monotonic() >= due:
                 due = system.monotonic() + RETRY
+                memory.protect_machines(system)
                 published = publishing.publish(system, name, Reservation(int(fixed), int(osds)), ready=needs.met)
                 qemu.repeat_if_failed(runs_vms=published.runs_vms)
                 due, last = system.monotonic() + PUBLISH, ""

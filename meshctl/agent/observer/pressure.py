@@ -10,13 +10,21 @@ _STARVED = 50
 
 def is_starved(system: System, unit: str, *resources: str) -> bool:
     """Return whether a unit has mostly waited for "cpu", "memory" or "io". A kernel may lack these figures."""
-    template, at, _ = unit.partition("@")
-    parent = "system-" + template.replace("-", r"\x2d") + ".slice/" if at else ""
     try:
-        texts = [system.read(f"/sys/fs/cgroup/system.slice/{parent}{unit}/{one}.pressure") for one in resources]
+        texts = [system.read(f"{_cgroup(system, unit)}/{one}.pressure") for one in resources]
     except OSError:
         return False
     return any(float(share) > _STARVED for share in re.findall(r"some avg10=(\S+)", "".join(texts)))
+
+
+def _cgroup(system: System, unit: str) -> str:
+    """Return the directory of a unit's cgroup. A daemon enters meshctl's slice only when it starts."""
+    preferred = f"/sys/fs/cgroup/meshctl.slice/{unit}"
+    if system.path(preferred).is_dir():
+        return preferred
+    template, at, _ = unit.partition("@")
+    parent = "system-" + template.replace("-", r"\x2d") + ".slice/" if at else ""
+    return f"/sys/fs/cgroup/system.slice/{parent}{unit}"
 
 
 def waits_in_kernel(system: System, pid: int) -> bool:

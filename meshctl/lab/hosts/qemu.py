@@ -39,10 +39,9 @@ _COMMAND_LINE += " modules_load=kvm_amd"  # Incus looks for KVM only when it sta
 # Two threads of QEMU do the work of a whole host, and compete with every daemon of the containers. If the kernel
 # schedules each session as a group (sched(7), "The autogroup feature"), only the group's priority counts.
 _PREFERRED = '[ ! -e /proc/self/autogroup ] || echo -10 >/proc/self/autogroup; exec nice --adjustment=-10 "$@"'
-# Incus kills its own `rbd info` after 10 s, which is too short for an emulated CPU that has other work. The healing
-# agent must keep up with Incus, or the other hosts take a busy host for a lost one. The CPU controller is enabled,
-# so a nice value counts only within a unit. The default weight is 100, also for the slice of SSH sessions.
-_CPU_WEIGHTS = {"incus.service": 2000, "meshctl-healing.service": 800, "frr.service": 800, "system.slice": 300}
+# Incus kills its own `rbd info` after 10 s, which is too short for an emulated CPU that has other work. The default
+# weight is 100, also for the slice of SSH sessions.
+_CPU_WEIGHTS = {"incus.service": 2000, "system.slice": 300}
 
 _INSTALL = 'mount -t overlay mesh -o "$1" "$2" && mkfs.ext4 -q -F -d "$2" "$3" "$4"'
 _ENTER = 'echo $$ >"$1/cgroup.procs" && shift && exec "$@"'

@@ -7,6 +7,7 @@ import pytest
 from meshctl.agent.instances.capacity import osd_memory_target
 from meshctl.errors import HostError, RefusedError
 from meshctl.roles.ceph_osd import disks, parse
+from meshctl.services import memory
 from meshctl.services.ceph.osdmap import Osd, osds_by_uuid
 from meshctl.services.disks import DiskFacts
 from meshctl.services.disks.facts import disks as disks_of
@@ -53,9 +54,9 @@ def test_memory_target_is_a_fifth_in_steps_and_what_ceph_advises_where_there_is_
 
 
 def test_memory_of_a_host() -> None:
-    assert parse.memory(read("meminfo")) > 2**30
+    assert memory.total(read("meminfo")) > 2**30
     with pytest.raises(ValueError, match="MemTotal"):
-        parse.memory("")
+        memory.total("")
 
 
 KNOWN = parse.ClusterOsds(FSID, {UUID.format(3): Osd(3, up=True, in_=True, new=False)})

@@ -13,7 +13,7 @@ from meshctl.host.fake import FakeHost
 from meshctl.host.views import ReadOnlyHost
 from meshctl.roles.ceph_packages.role import CephPackages
 from meshctl.roles.incus_packages.role import IncusPackages
-from meshctl.roles.system import sysctls
+from meshctl.roles.system import priorities, sysctls
 from meshctl.roles.system.clock import CHRONY, TIMER
 from meshctl.roles.system.role import System
 from meshctl.services.apt import distributions, software
@@ -27,7 +27,8 @@ from tests.roles import golden
 DEBIAN = 'PRETTY_NAME="Debian GNU/Linux 13 (trixie)"\nID=debian\nVERSION_ID="13"\n'
 STOCK_HOSTS = "127.0.0.1\tlocalhost\n127.0.1.1\tnode1\n"
 RESOLVED = "10.50.1.1 STREAM node1\n10.50.1.1 DGRAM\n10.50.1.2 STREAM node2\n10.50.1.3 STREAM node3\n"
-UNIT_STATES = "systemctl show * chrony.service *"
+UNIT_STATES = "systemctl show * -- chrony.service *"
+PRIORITIES = "systemctl show * -- meshctl.slice *"
 ENVIRONMENT = "systemctl show -P Environment meshctl-chrony.service"
 ALL = sorted({package for d in distributions.SUPPORTED for package in (*d.packages, *d.machines, *distributions.TOOLS)})
 
@@ -51,15 +52,20 @@ def clocks(*, chrony: str = "active", timer: str = "inactive", stale: str = "no"
     )
 
 
+def slice_state(*, stale):
+    return f"Id=meshctl.slice\nActiveState=active\nUnitFileState=static\nNeedDaemonReload={stale}\n"
+
+
 def stock() -> FakeHost:
     """All packages, nothing configured; remembers what it is told."""
     host = FakeHost("node1", files={"/etc/os-release": text(DEBIAN), "/etc/hosts": text(STOCK_HOSTS)})
     host.on("cat /proc/sys/kernel/hostname", "debian\n").on("timeout * hostname -f", "debian.example.org\n")
+    host.files["/proc/meminfo"] = text(f"MemTotal: {16 << 20} kB\n")
     host.on("test -d *", status=1)
     host.on("dpkg-query *", listing()).on("apt-get -s *", status=100)
     host.on("grep -sH *", kernel(net_ipv4_ip_forward=0))
     host.on("find /proc/sys/*", "\n".join(s.path for s in sysctls.SETTINGS))
-    host.on(UNIT_STATES, clocks()).on(ENVIRONMENT, "LC_ALL=C\n")
+    host.on(UNIT_STATES, clocks()).on(ENVIRONMENT, "LC_ALL=C\n").on(PRIORITIES, slice_state(stale="no"))
     host.on(f"systemctl enable --now {TIMER}", then=_then(host, UNIT_STATES, clocks(timer="active")))
     host.on(f"sh -c * chrony.service {CHRONY} *").on("chronyd -p *", status=1)
     host.on("getent *", RESOLVED)
@@ -133,6 +139,22 @@ async def test_systemd_loads_the_locale_when_a_killed_run_only_wrote_the_drop_in
     for _ in range(2):
         await apply(mesh, host)
         assert host.ran == ["systemctl daemon-reload"]
+
+
+async def test_systemd_loads_the_priorities_when_a_killed_run_only_wrote_them(mesh):
+    host = stock()
+    await apply(mesh, host)
+    host.ran.clear()
+    host.on(PRIORITIES, slice_state(stale="yes")).on("systemctl daemon-reload")
+    await apply(mesh, host)
+    assert host.ran == ["systemctl daemon-reload"]
+
+
+async def test_the_daemons_keep_the_memory_that_placement_reserves_for_them(mesh):
+    host = stock()
+    await apply(mesh, host)
+    system, osd = 1536 << 20, 3200 << 20
+    assert f"MemoryMin={system + osd}\n" in host.files[priorities.MEMORY].content.decode()
 
 
 async def test_chrony_is_enabled_and_started(mesh: Topology) -> None:

@@ -1,0 +1,39 @@
+"""The guard protects virtual machines from the kernel's choice of the largest process."""
+
+import pytest
+
+from meshctl.agent.guard.memory import protect_machines
+from tests.fakes.system import SimulatedSystem
+
+QEMU = "/usr/bin/qemu-system-x86_64\0-S"
+
+
+def write(root, path, content):
+    (root / path).parent.mkdir(parents=True, exist_ok=True)
+    (root / path).write_text(content)
+
+
+@pytest.mark.parametrize(
+    ("command", "before", "after"),
+    [
+        pytest.param(QEMU, "0", "-500", id="reset by Incus 7"),
+        pytest.param(QEMU, "300", "300", id="raised by the owner"),
+        pytest.param(QEMU, "-1000", "-1000", id="lowered by the owner"),
+        pytest.param("postgres", "0", "0", id="the ID belongs to another process"),
+    ],
+)
+def test_only_a_machine_without_a_priority_is_changed(tmp_path, command, before, after):
+    write(tmp_path, "run/incus/db/qemu.pid", "42\n")
+    write(tmp_path, "proc/42/cmdline", command)
+    write(tmp_path, "proc/42/oom_score_adj", before)
+    protect_machines(SimulatedSystem(tmp_path))
+    assert (tmp_path / "proc/42/oom_score_adj").read_text() == after
+
+
+def test_machines_that_start_or_have_stopped_do_not_hide_another(tmp_path):
+    for name, pid in (("a-stopped", "41"), ("b-starting", ""), ("running", "42"), ("z-stopped", "43")):
+        write(tmp_path, f"run/incus/{name}/qemu.pid", pid)
+    write(tmp_path, "proc/42/cmdline", QEMU)
+    write(tmp_path, "proc/42/oom_score_adj", "0")
+    protect_machines(SimulatedSystem(tmp_path))
+    assert (tmp_path / "proc/42/oom_score_adj").read_text() == "-500"
