@@ -133,6 +133,9 @@ POOLS = {"btrfs": ("btrfs-progs",), "lvm": ("lvm2", "thin-provisioning-tools")}
 The operator must install OpenZFS, because not every distribution includes it.
 """
 
+_IN_INITRAMFS = ("btrfs-progs", "busybox-static", "thin-provisioning-tools")
+"""The packages that are installed together with lvm2, so that dpkg rebuilds the initramfs only once."""
+
 FIRST = "system"
 """The name of the role that installs the base packages. All other roles depend on these packages."""
 
@@ -192,7 +195,7 @@ def installing_role(package: str) -> str:
     """
     if package in {*_HOST, *_ROUTING, *_NETWORK}:
         return FIRST
-    return "ceph_packages" if package in {*_STORAGE, *GATEWAY} else "incus_packages"
+    return "ceph_packages" if package in {*_STORAGE, *GATEWAY, *_IN_INITRAMFS} else "incus_packages"
 
 
 def find(os_id: str, version: str) -> Distribution | None:

@@ -136,3 +136,8 @@ def test_hosts_forward_ipv6_only_where_the_mesh_has_it() -> None:
     assert forwarding in {one.key for one in others}
     assert first.path == "/proc/sys/net/ipv6/conf/eth0/accept_ra"
     assert [first.satisfied(value) for value in (0, 1, 2, None)] == [True, False, True, True]
+
+
+def test_one_run_of_apt_installs_all_packages_that_rebuild_the_initramfs():
+    triggers = ("lvm2", "udev", "busybox-static", "btrfs-progs", "thin-provisioning-tools")
+    assert {distributions.installing_role(package) for package in triggers} == {"ceph_packages"}
