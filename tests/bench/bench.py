@@ -1,12 +1,11 @@
 """Measure bootstrap in alternating runs, and print the ratios: `make bench`, as root.
 
-A comparison with the last release reveals a regression, and is not kept. The other tables go into the benchmarks page.
+Each part compares the present source with the last release.
 """
 
 import contextlib
 import json
 import os
-import re
 import statistics
 import subprocess
 import sys
@@ -17,10 +16,8 @@ from tempfile import TemporaryDirectory
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.released.source import source_of
 
-LAST_RELEASE, LAST_RELEASE_COMMIT = "0.4.0", "c299f91c"
+LAST_RELEASE, LAST_RELEASE_COMMIT = "0.5.0", "7e5f186d"
 RUNS = int(os.environ.get("BENCH_RUNS", "5"))
-PACKAGES_ALONE = ("--only", "nics", "wiring", "system", "ceph_packages", "incus_packages")
-PAGE = ROOT / "docs/development/benchmarks.md"
 
 fresh_lab = contextlib.contextmanager(running_lab)
 
@@ -51,9 +48,11 @@ def alternating(measure, *variants):
     return results.values()
 
 
-def with_packages(source, topology):
-    with fresh_lab("bench"):
+def first_bootstrap(source, topology, *lab_options):
+    with fresh_lab("bench", *lab_options):
         first = timed(source, "bootstrap", topology, "--yes")
+    slowest = sorted(first["steps"], key=lambda step: -step["seconds"])[:12]
+    print(*(f"{step['id']} {step['seconds']:.0f} s" for step in slowest), sep=", ", file=sys.stderr)
     return first["wall"], first["cpu"]
 
 
@@ -62,12 +61,6 @@ def without_changes(source, lab, topology):
     if again["changed"]:
         sys.exit(f"a repeated bootstrap by {source} changed something")
     return again["wall"], status["wall"]
-
-
-def on_bare_hosts(*runs):
-    """Run these bootstraps one after another on the same hosts, and return the seconds of each."""
-    with fresh_lab("bench", "--image", "bare"):
-        return [timed(ROOT, "bootstrap", "--yes", *arguments)["wall"] for arguments in runs]
 
 
 def last_release(beside):
@@ -89,7 +82,7 @@ def compared(now, then, figures):
 
 
 def installed(containers):
-    now, then = alternating(with_packages, (ROOT, containers), (last_release(containers), containers))
+    now, then = alternating(first_bootstrap, (ROOT, containers), (last_release(containers), containers))
     return compared(now, then, ["first bootstrap", "first bootstrap, CPU of all hosts"])
 
 
@@ -104,16 +97,12 @@ def idle(containers):
 
 def bare(containers):
     text = containers.read_text() + "packages: {extra: [qemu-utils, qemu-block-extra]}\n"  # for the lab's `rbd map`
-    containers = containers.with_name("bare.yaml")
-    containers.write_text(text)
-    in_two_steps = (containers, *PACKAGES_ALONE), (TRIANGLE, *PACKAGES_ALONE)
-    complete, stepwise = alternating(on_bare_hosts, ((containers,),), in_two_steps)
-    whole, packages = ([run[0] for run in runs] for runs in (complete, stepwise))
-    with_machines = [sum(run) for run in stepwise]
-    return [
-        row("first bootstrap / its packages alone", whole, packages),
-        row("packages with / without those for virtual machines", with_machines, packages),
-    ]
+    topology = containers.with_name("bare.yaml")
+    topology.write_text(text)
+    now, then = alternating(
+        first_bootstrap, *((one, topology, "--image=bare") for one in (ROOT, last_release(topology)))
+    )
+    return compared(now, then, ["first bootstrap of bare hosts", "first bootstrap of bare hosts, CPU of all hosts"])
 
 
 def row(name, measured, reference):
@@ -130,11 +119,6 @@ def table(rows):
     return "\n".join([head, "", "| ratio | median | range | median seconds |", "|---|---|---|---|", *rows])
 
 
-def rewritten(page, part, text):
-    """Return the page with a new table for one part of the benchmark, or unchanged if it has no such table."""
-    return re.sub(rf"(?s)(?<=<!-- make bench {part} -->).*?(?=<!-- end -->)", lambda _: f"\n{text}\n\n", page)
-
-
 PARTS = {"idle": idle, "installed": installed, "bare": bare}
 
 
@@ -143,11 +127,9 @@ def main(parts):
         sys.exit(f"BENCH must be one of: {', '.join(PARTS)}")
     with TemporaryDirectory() as directory:
         containers = Path(directory, "containers.yaml")
-        containers.write_text((ROOT / TRIANGLE).read_text() + "\nincus: {virtual_machines: false}\n")
+        containers.write_text((ROOT / TRIANGLE).read_text() + "\nincus_series: 7.0\nincus: {virtual_machines: false}\n")
         for part in parts:
-            text = table(PARTS[part](containers))
-            print(text)
-            PAGE.write_text(rewritten(PAGE.read_text(), part, text))
+            print(table(PARTS[part](containers)))
 
 
 if __name__ == "__main__":

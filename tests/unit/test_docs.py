@@ -24,7 +24,7 @@ from meshctl.topology.monitoring import Page
 from meshctl.topology.ports import DIRECTIONS
 from meshctl.topology.storage import GatewaySection
 from meshctl.topology.ups import NUT
-from tests.bench.bench import PAGE, rewritten, row
+from tests.bench.bench import row
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -131,14 +131,8 @@ def test_every_port_is_documented():
     assert "{}, TCP port {}".format(*routers.INCUS.split(":")) in page
 
 
-def test_the_bench_writes_ratios_into_its_own_table():
-    page = PAGE.read_text()
-    text = row("a / b", [1, 9, 30], [2, 10, 20])
-    assert text == "| a / b | **0.90** | 0.50 to 1.50 | 9.0 / 10.0 |"
-    written = rewritten(page, "bare", text)
-    assert written.count(text) == 1
-    assert rewritten(written, "bare", "") == rewritten(page, "bare", "")
-    assert rewritten(page, "idle", text) == page
+def test_the_bench_takes_its_ratios_within_each_round():
+    assert row("a / b", [1, 9, 30], [2, 10, 20]) == "| a / b | **0.90** | 0.50 to 1.50 | 9.0 / 10.0 |"
 
 
 @pytest.mark.parametrize(
