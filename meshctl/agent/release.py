@@ -138,7 +138,7 @@ def unplug(system: System) -> None:
 
 
 def try_each(action: Callable[[T], None], items: Iterable[T]) -> None:
-    """Run an action on all items at once, and only log failures. `list_open_disks` judges the result."""
+    """Run an action on all items at once, and only log failures."""
 
     def attempt(item: T) -> None:
         try:

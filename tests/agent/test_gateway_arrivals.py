@@ -13,6 +13,7 @@ class Host(System):
     def __init__(self):
         super().__init__()
         self.gateway, self.port, self.frames = OTHER, "cr-incus-net3-lr-lrp-ext", []
+        self.has_patch_port = True
 
     def run(self, *argv, **_options):
         if argv[0] == "ovn-sbctl":
@@ -21,12 +22,15 @@ class Host(System):
         if argv[0] == "ovs-ofctl":
             self.frames.append(argv[2:])
             return ""
-        assert argv[2] == "patch-incus-net3-ls-ext-lsp-provider-to-br-int"
-        return "incusovn1\n7\n"
+        port = "patch-incus-net3-ls-ext-lsp-provider-to-br-int"
+        assert f"get Interface {port} ofport" in " ".join(argv)
+        has_waited = f"wait-until Interface {port} ofport>0" in " ".join(argv)
+        return "incusovn1\n7\n" if has_waited or self.has_patch_port else "incusovn1\n[]\n"
 
 
-def frames_after(*gateways, port="cr-incus-net3-lr-lrp-ext"):
+def frames_after(*gateways, port="cr-incus-net3-lr-lrp-ext", has_patch_port=True):
     host = Host()
+    host.has_patch_port = has_patch_port
     host.port, arrivals = port, Arrivals(host, "node1")
     for gateway in gateways:
         host.gateway = gateway
@@ -37,6 +41,10 @@ def frames_after(*gateways, port="cr-incus-net3-lr-lrp-ext"):
 def test_an_arriving_gateway_is_announced_once_on_its_uplink():
     frame = f"in_port=7 packet={announcement(MAC)} actions=normal"
     assert frames_after(OTHER, NOWHERE, OWN, OWN) == [("incusovn1", frame)]
+
+
+def test_a_restored_host_waits_for_the_patch_port_that_follows_the_gateway():
+    assert frames_after(OTHER, OWN, has_patch_port=False) == frames_after(OTHER, OWN)
 
 
 def test_a_gateway_that_returns_is_announced_again():

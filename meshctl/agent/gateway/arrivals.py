@@ -9,6 +9,7 @@ import re
 from collections.abc import Sequence
 
 from meshctl.agent.observer.networks import tables
+from meshctl.agent.release import try_each
 from meshctl.agent.system import ANSWER, System
 
 from .databases import SBCTL
@@ -67,14 +68,17 @@ class Arrivals:
         before, self._own_networks = self._own_networks, set(routers)
         if before is None:
             return
-        for network in routers.keys() - before:
-            self._announce(network, routers[network])
+        try_each(lambda network: self._announce(network, routers[network]), routers.keys() - before)
 
     def _announce(self, network: str, mac: str) -> None:
-        """Send the frame as if it came from the router. The port's name is too long for OpenFlow."""
+        """Send the frame as if it came from the router. The port's name is too long for OpenFlow.
+
+        On a host that has just been restored, ovn-controller creates the port only after it has claimed the gateway.
+        """
         port = f"patch-{network}-ls-ext-lsp-provider-to-br-int"
-        query = ("port-to-br", port, "--", "get", "Interface", port, "ofport")
-        bridge, number = self._system.run("ovs-vsctl", *query, seconds=ANSWER).split()
+        wait = ("wait-until", "Interface", port, "ofport>0")
+        query = ("--", "port-to-br", port, "--", "get", "Interface", port, "ofport")
+        bridge, number = self._system.run("ovs-vsctl", *wait, *query, seconds=ANSWER).split()
         frame = f"in_port={number} packet={announcement(mac)} actions=normal"
         self._system.run("ovs-ofctl", "packet-out", bridge, frame, seconds=ANSWER)
 
