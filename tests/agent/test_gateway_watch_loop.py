@@ -136,6 +136,16 @@ def test_a_guest_is_withdrawn_before_it_is_stopped_and_returns_if_it_does_not_st
     assert network.backends() == BOTH
 
 
+def test_a_guest_is_withdrawn_although_the_other_backend_has_only_just_returned(network):
+    del network.running["web1"]
+    network.run_for(backends.EVERY + backends.ALERT)
+    network.running["web1"] = "node3"
+    network.run_for(1)
+    assert network.backends() == BOTH
+    with leaving.withdrawn(network.hosts["node2"], uuid_of("web2")):
+        assert network.backends() == ["web1"]
+
+
 def test_the_request_of_a_killed_mover_expires(network):
     block = leaving.withdrawn(network.hosts["node2"], uuid_of("web2"))
     block.__enter__()
@@ -143,7 +153,7 @@ def test_the_request_of_a_killed_mover_expires(network):
     assert network.backends() == BOTH
 
 
-@pytest.mark.parametrize(("other_runs", "seconds"), [(False, 0), (True, leaving.WAIT + 1)])
+@pytest.mark.parametrize(("other_runs", "seconds"), [(False, 1 + leaving.PROPAGATION), (True, leaving.WAIT + 1)])
 def test_the_last_backend_waits_only_for_a_guest_that_is_starting(network, other_runs, seconds):
     del network.running["web1"]
     network.run_for(1)

@@ -56,13 +56,22 @@ class Backends:
         self._guests &= {(service.row, backend) for service in services for backend in service.backends}
         closed_before, self._closed_since = self._closed_since, {}
         self._probe_until = self._system.monotonic() + self._system.stretched(PROBING)
-        replaceable: set[str] = set()
+        waiting: set[str] = set()
         for service in services:
             running = self._running(service, ports, lost)
             active = self._update(service, running, closed_before)
-            if len(running) > 1:
-                replaceable |= {running[backend].guest for backend in active if backend in running}
-        leaving.publish_backends(self._system, replaceable)
+            waiting |= self._guests_that_must_wait(running, active)
+        leaving.publish_backends(self._system, waiting)
+
+    def _guests_that_must_wait(self, running: Mapping[str, Port], active: Collection[str]) -> set[str]:
+        """Return the guests of a service that may not be stopped yet.
+
+        A guest is released only after its request has been seen. An earlier check may be `EVERY` seconds old, and
+        another backend may have started since.
+        """
+        guests = {port.guest for port in running.values()}
+        replaceable = {running[backend].guest for backend in active if backend in running and len(running) > 1}
+        return (guests - self._leaving) | replaceable
 
     def _running(
         self, service: Service, ports: Mapping[tuple[str, str], Port], lost: Collection[str]

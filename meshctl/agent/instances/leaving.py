@@ -21,7 +21,7 @@ _REQUEST = "leaving-"
 
 
 def publish_backends(system: System, names: Collection[str]) -> None:
-    """Record the guests that get new connections from a load balancer which has another running backend."""
+    """Record the backends that must wait before they are stopped, because they may still have to be withdrawn."""
     system.path(f"{_BACKENDS}.new").write_text("".join(f"{name}\n" for name in sorted(names)))
     system.path(f"{_BACKENDS}.new").replace(system.path(_BACKENDS))
 
