@@ -8,7 +8,7 @@ from meshctl.state import StateFolder
 from meshctl.topology.undone import undone_edits
 
 APPLIED = "applied-topology"
-"""The file in the state directory with the topology of the last bootstrap."""
+"""The file in the state directory with the topology of the last bootstrap, or of `state fetch` before the first."""
 _CHECKSUMS = "own-topologies"
 """The file with the checksum of each topology that a run from this state directory may have stored in the cluster."""
 
@@ -28,6 +28,12 @@ def record_applied(state: StateFolder, text: str) -> None:
     """Record the topology from which the operator's next edits start."""
     if state.read_secret(APPLIED) != text.encode():
         state.write_secret(APPLIED, text.encode())
+
+
+def record_fetched(state: StateFolder, text: str) -> None:
+    """Record the topology from which a new operator starts. An earlier record stays, because its file may be in use."""
+    if not state.read_secret(APPLIED):
+        record_applied(state, text)
 
 
 def describe_undone_edits(cluster: Cluster, stored: str, text: str) -> str:

@@ -141,6 +141,7 @@ def store(kept: "Bundle", state: "StateFolder", seen: str) -> list[str]:
     the directory contains a different CA.
     """
     from meshctl.errors import SecretsError
+    from meshctl.operations import own_topologies
     from meshctl.pki.certs import bundle, same
 
     for name, text in kept.authorities.items():
@@ -156,6 +157,7 @@ def store(kept: "Bundle", state: "StateFolder", seen: str) -> list[str]:
     changed = [name for name, text in wanted.items() if text and state.read_secret(name) != text.encode()]
     for name in changed:
         state.write_secret(name, wanted[name].encode())
+    own_topologies.record_fetched(state, kept.topology)
     return [str(state.path / name) for name in changed]
 
 

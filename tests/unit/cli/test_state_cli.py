@@ -9,7 +9,7 @@ import pytest
 from meshctl.cli.commands.state import StoredState, as_json, lines, store
 from meshctl.errors import SecretsError
 from meshctl.host.holder import Holder
-from meshctl.operations import history
+from meshctl.operations import history, own_topologies
 from meshctl.pki.ca import CA_FILE, Authority
 from meshctl.roles.handover import history as kept_history
 from meshctl.roles.handover.bundle import Bundle
@@ -66,6 +66,13 @@ def test_a_fetched_ca_is_the_one_that_was_kept(tmp_path: Path) -> None:
         store(kept, other, "a k1\n")
     assert other.read_secret(CA_FILE) == before
     assert other.read_secret("known_hosts") is None
+
+
+def test_the_first_fetched_topology_is_the_one_from_which_the_edits_start(tmp_path):
+    state = StateFolder(tmp_path / "state")
+    for text in ("cluster: first\n", "cluster: later\n"):
+        store(Bundle(text, "", {}), state, "")
+        assert state.read_secret(own_topologies.APPLIED) == b"cluster: first\n"
 
 
 def test_only_the_last_runs_are_kept_and_never_more_than_fit() -> None:
