@@ -21,6 +21,8 @@ _PERMANENT = (
     # A client that breaks an unresponsive host's lock on an image blocklists that host, for an hour by default. A host
     # that was cut off for longer could then write to images that other hosts use.
     Setting("mon", "mon_osd_blocklist_default_expire", str(FENCED_FOR)),
+    # After a long outage of the network, the daemons would otherwise try to reach each other only every 15 s.
+    Setting("global", "ms_max_backoff", "1.000000"),
 )
 
 FOUNDING = (

@@ -23,6 +23,7 @@ FAILOVER = {("mon", "mon_lease"), ("mon", "mon_osd_adjust_heartbeat_grace")}
 FAILOVER |= {("mon", f"mon_{name}_factor") for name in ("accept_timeout", "lease_ack_timeout", "lease_renew_interval")}
 FAILOVER |= {("client", "objecter_timeout")}
 LASTING = {("mgr", "mgr_disabled_modules"), ("mon", "mon_osd_blocklist_default_expire"), *FAILOVER}
+LASTING |= {("global", "ms_max_backoff")}
 
 
 def test_status_of_a_leader() -> None:
