@@ -146,6 +146,19 @@ def test_a_guest_is_withdrawn_although_the_other_backend_has_only_just_returned(
         assert network.backends() == ["web1"]
 
 
+def test_a_withdrawn_guest_stays_listed_so_that_ovn_translates_its_replies(network):
+    declared = dict(network.balancer["vips"])
+    with leaving.withdrawn(network.hosts["node2"], uuid_of("web2")):
+        assert network.balancer["vips"] == {LISTEN: f"{GUESTS['web1']}:80", "192.0.0.8:80": f"{GUESTS['web2']}:80"}
+    network.run_for(1)
+    assert network.balancer["vips"] == declared
+
+
+def test_the_list_of_several_withdrawn_guests_is_no_service_of_its_own(network):
+    network.balancer["vips"]["192.0.0.8:80"] = network.balancer["vips"][LISTEN]
+    assert [service.listen for service in balancers.read_services(network.hosts["node1"])] == [LISTEN]
+
+
 def test_the_request_of_a_killed_mover_expires(network):
     block = leaving.withdrawn(network.hosts["node2"], uuid_of("web2"))
     block.__enter__()

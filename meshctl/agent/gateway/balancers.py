@@ -2,6 +2,9 @@
 
 While a backend is withdrawn, the complete list stands in the load balancer's external IDs. Incus replaces the whole row
 when the owner edits a load balancer, so that list is never out of date.
+
+A router translates the replies only of those backends that its load balancers list. The withdrawn backends are
+therefore listed under an address that no client uses, so that their open connections continue.
 """
 
 import json
@@ -19,6 +22,8 @@ MOST_PORTS = 32
 """The number of ports above which a load balancer is left alone. Each port of a range needs its own edit and probe."""
 
 _ALL_BACKENDS = "meshctl-backends-"
+_UNUSED_IPV4, _UNUSED_IPV6 = "192.0.0.8", "[100::1]"
+"""The dummy address of RFC 7600, and an address from the discard prefix of RFC 6666."""
 _BALANCER = re.compile(r"(incus-net\d+)-lb-.*-(tcp|udp)")
 _GUEST_PORT = re.compile(r"(incus-net\d+)-instance-([0-9a-f-]{36})-.*")
 _BALANCERS = ("--format=json", "--columns=_uuid,name,vips,external_ids", "list", "Load_Balancer")
@@ -58,6 +63,12 @@ def split_endpoint(endpoint: str) -> tuple[str, str]:
     return address.strip("[]"), port
 
 
+def _unused_endpoint(listen: str) -> str:
+    """Return the endpoint under which the withdrawn backends of a listening port are listed."""
+    address, port = split_endpoint(listen)
+    return f"{_UNUSED_IPV6 if ':' in address else _UNUSED_IPV4}:{port}"
+
+
 def read_services(system: System) -> list[Service]:
     """Return the services that have several backends. Raises OSError if ovn-nbctl fails."""
     (rows,) = tables(system.run(*NBCTL, *_BALANCERS, seconds=ANSWER))
@@ -65,7 +76,8 @@ def read_services(system: System) -> list[Service]:
 
 
 def _services(row: Sequence[Any]) -> Iterator[Service]:
-    (_, uuid), name, (_, vips), (_, ids) = row
+    (_, uuid), name, (_, entries), (_, ids) = row
+    vips = [(listen, active) for listen, active in entries if listen != _unused_endpoint(listen)]
     if len(vips) <= MOST_PORTS and (match := _BALANCER.fullmatch(name)):
         for listen, active in vips:
             backends = dict(ids).get(_ALL_BACKENDS + listen, active)
@@ -89,8 +101,11 @@ def set_active(system: System, service: Service, active: Sequence[str]) -> None:
     """Send new connections only to these backends. Raises OSError if ovn-nbctl fails."""
     row, key = ("Load_Balancer", service.row), json.dumps(_ALL_BACKENDS + service.listen)
     words = ["--", "--if-exists", "set", *row, f"vips:{json.dumps(service.listen)}={json.dumps(','.join(active))}"]
-    if tuple(active) == service.backends:
-        words += ["--", "--if-exists", "remove", *row, "external_ids", key]
-    else:
+    unused = json.dumps(_unused_endpoint(service.listen))
+    if withdrawn := [backend for backend in service.backends if backend not in active]:
+        words.append(f"vips:{unused}={json.dumps(','.join(withdrawn))}")
         words.append(f"external_ids:{key}={json.dumps(','.join(service.backends))}")
+    else:
+        words += ["--", "--if-exists", "remove", *row, "vips", unused]
+        words += ["--", "--if-exists", "remove", *row, "external_ids", key]
     system.run(*NBCTL, *words, seconds=ANSWER)

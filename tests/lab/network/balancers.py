@@ -11,7 +11,7 @@ def _balancer(lab, node, listen):
     """Return the name of the network in OVN, and the backends of the first port."""
     rows = _northbound(lab, node, "--columns=name,vips list Load_Balancer")
     ((name, (_, vips)),) = (row for row in rows if f"-lb-{listen}-" in row[0])
-    return name.partition("-lb-")[0], vips[0][1]
+    return name.partition("-lb-")[0], next(backends for vip, backends in vips if vip.startswith(f"{listen}:"))
 
 
 def priorities(lab, node, listen):
