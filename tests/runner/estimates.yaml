@@ -64,6 +64,9 @@ life/first_week: 951
 life/verdicts: 2660
 life/takeover_with_bypass: 492
 
+# This was measured with Incus 7.0 and a second lab on two cores.
+lab/maintenance/ordinary_events: 814
+
 # These are model-labelled estimates, from the times of the files whose tests they contain and from their number of labs.
 lab/backup/archives: 1080
 lab/backup/old_release: 840
