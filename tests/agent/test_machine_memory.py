@@ -13,6 +13,11 @@ def write(root, path, content):
     (root / path).write_text(content)
 
 
+@pytest.fixture(autouse=True)
+def own_score(tmp_path):
+    write(tmp_path, "proc/self/oom_score_adj", "-900")
+
+
 @pytest.mark.parametrize(
     ("command", "before", "after"),
     [
@@ -37,3 +42,12 @@ def test_machines_that_start_or_have_stopped_do_not_hide_another(tmp_path):
     write(tmp_path, "proc/42/oom_score_adj", "0")
     protect_machines(SimulatedSystem(tmp_path))
     assert (tmp_path / "proc/42/oom_score_adj").read_text() == "-500"
+
+
+def test_a_host_that_may_not_lower_a_score_does_not_try(tmp_path):
+    write(tmp_path, "proc/self/oom_score_adj", "0")
+    write(tmp_path, "run/incus/db/qemu.pid", "42")
+    write(tmp_path, "proc/42/cmdline", QEMU)
+    write(tmp_path, "proc/42/oom_score_adj", "0")
+    protect_machines(SimulatedSystem(tmp_path))
+    assert (tmp_path / "proc/42/oom_score_adj").read_text() == "0"

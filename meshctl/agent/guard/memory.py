@@ -13,7 +13,12 @@ PROTECTED = -500
 
 
 def protect_machines(system: System) -> None:
-    """Lower the OOM score of each running virtual machine, unless `limits.memory.oom_priority` has changed it."""
+    """Lower the OOM score of each running virtual machine, unless `limits.memory.oom_priority` has changed it.
+
+    A host that is itself a container may lack the right to lower a score. systemd has then not lowered the guard's own.
+    """
+    if int(system.read("/proc/self/oom_score_adj")) >= 0:
+        return
     for pid_file in system.path("/run/incus").glob("*/qemu.pid"):
         with suppress(FileNotFoundError, ProcessLookupError):  # The machine has just stopped.
             _protect(system, pid_file.read_text().strip())
