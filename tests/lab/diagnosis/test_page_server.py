@@ -33,7 +33,7 @@ from tests.lab.diagnosis.watchers import unpack
 from tests.lab.guests import wait_for
 from tests.unit.cli.conditions import AWAY, HEALTHY, TRIANGLE
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, needs_chromium]
+pytestmark = [pytest.mark.lab, needs_chromium]
 
 NAMESPACE = f"pageserver{os.getpid()}"
 PAGE = Page.model_validate({"secret": "page-password"})
