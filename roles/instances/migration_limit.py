@@ -6,7 +6,6 @@ arrives on a host. Incus forbids such a command in a restricted project.
 
 import asyncio
 from itertools import permutations
-from typing import Any
 
 from meshctl.agent.instances.inventory import TRUE
 from meshctl.contract.cluster import Cluster
@@ -14,7 +13,6 @@ from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services.incus.virtualization import START_COMMANDS, is_own_command, migration_command
 from meshctl.services.network.speeds import nic_rates
-from meshctl.services.parsing import parser
 from meshctl.topology import Node
 
 from . import default_profile
@@ -22,16 +20,17 @@ from . import default_profile
 CABLE_SHARE = 0.7
 """The fraction of a cable that a migration may use. The rest is for Ceph."""
 
-_PROJECTS = "/1.0/projects?recursion=1"
+_PROJECT = "/1.0/projects/default"
 
 
 async def read_change(host: Host, cluster: Cluster) -> str | None:
     """Return the new value of the default profile's key, or None if the key stays. An empty value deletes it."""
-    config, forbidden, rate = await asyncio.gather(
+    config, project, rate = await asyncio.gather(
         incusapi.read(host, incusapi.DEFAULT_PROFILE, incusapi.config),
-        incusapi.read(host, _PROJECTS, has_restricted_user),
+        incusapi.read(host, _PROJECT, incusapi.config),
         _slowest_connection(cluster),
     )
+    forbidden = project.get("restricted", "").lower() in TRUE
     return new_value(config.get(START_COMMANDS, ""), rate, forbidden=forbidden)
 
 
@@ -48,22 +47,8 @@ def new_value(present: str, rate: float, *, forbidden: bool) -> str | None:
 async def apply_change(host: Host, cluster: Cluster, value: str | None) -> None:
     """Set or delete the key as `read_change` has decided."""
     if value is not None:
-        reason = "live migrations follow the cables' speed" if value else "a restricted project uses the profile"
+        reason = "live migrations follow the cables' speed" if value else "the project default is restricted"
         await default_profile.set_key(host, cluster, f"{START_COMMANDS}={value}", reason=reason)
-
-
-@parser
-def has_restricted_user(projects: Any) -> bool:
-    """Return whether a restricted project uses the profiles of the project `default`."""
-    return any(_is_enabled(one, "restricted") and _uses_default_profiles(one) for one in projects)
-
-
-def _uses_default_profiles(project: Any) -> bool:
-    return project["name"] == "default" or not _is_enabled(project, "features.profiles")
-
-
-def _is_enabled(project: Any, key: str) -> bool:
-    return (project["config"] or {}).get(key, "").lower() in TRUE
 
 
 async def _slowest_connection(cluster: Cluster) -> float:

@@ -10,16 +10,15 @@ from tests.clusters import cluster_of
 from tests.roles import golden
 
 FOR_10_GBIT, FOR_1_GBIT = migration_command(875_000_000), migration_command(87_500_000)
-DEFAULT = {"name": "default", "config": {"features.profiles": "true"}}
 
 
-async def new_value(present="", *, speeds=("10000",) * 3, projects=(), topology="triangle"):
+async def new_value(present="", *, speeds=("10000",) * 3, project=None, topology="triangle"):
     cluster = cluster_of(golden.topology(topology))
     for host, answer in zip(cluster.hosts.values(), speeds, strict=True):
         host.on("cat -- /sys/class/net/*", answer)
     config = {START_COMMANDS: present} if present else {}
     cluster.leader.on("incus query */1.0/profiles/default", json.dumps({"config": config}))
-    cluster.leader.on("incus query */1.0/projects*", json.dumps([DEFAULT, *projects]))
+    cluster.leader.on("incus query */1.0/projects/default", json.dumps({"config": project}))
     return await migration_limit.read_change(cluster.leader, cluster)
 
 
@@ -52,16 +51,6 @@ async def test_the_owners_commands_are_kept(present):
     assert await new_value(present) is None
 
 
-@pytest.mark.parametrize(
-    ("config", "forbidden"),
-    [
-        ({"restricted": "true"}, True),
-        ({"restricted": "true", "features.profiles": "true"}, False),
-        ({"features.profiles": "false"}, False),
-        (None, False),
-    ],
-)
-async def test_a_restricted_project_that_uses_the_profile_must_not_get_the_key(config, forbidden):
-    projects = [{"name": "shop", "config": config}]
-    assert await new_value(projects=projects) == (None if forbidden else FOR_10_GBIT)
-    assert await new_value(FOR_10_GBIT, projects=projects) == ("" if forbidden else None)
+async def test_a_restricted_project_must_not_have_the_key():
+    assert await new_value(project={"restricted": "true"}) is None
+    assert await new_value(FOR_10_GBIT, project={"restricted": "true"}) == ""
