@@ -1,0 +1,139 @@
+"""Guests use up the CPU and the memory of a host whose own kernel enforces the daemons' priorities.
+
+Every write waits for the OSD of that host. The tests assert what does not depend on speed, and print their ratios.
+"""
+
+import os
+import time
+from contextlib import contextmanager
+from functools import partial
+
+import pytest
+import yaml
+
+from meshctl.roles.system.priorities import SLICE
+from tests.bench import fio
+from tests.bench.bench import alternating, row, table
+from tests.bench.ceph_settings import ceph_settings
+from tests.kernel.cluster import KERNEL, LONG, PATIENCE, TOPOLOGY
+from tests.lab.conftest import running_lab
+from tests.lab.guests import instances, launch_containers, process_id
+from tests.life.checker import wait_until_none
+from tests.life.daemons import Daemons
+from tests.qemu import MARKS
+
+pytestmark = [*MARKS, pytest.mark.stages]
+
+GUESTS = [f"busy{number}" for number in range(20)]
+SYNCED = "single synced writes"
+SECONDS = 15
+DAEMONS = (
+    "pgrep -x 'ceph-osd|ovs-vswitchd|ovsdb-server|ovn-controller|zebra|ospfd|bfdd|chronyd'; systemctl show -P MainPID"
+)
+DAEMONS += " incus meshctl-healing meshctl-observer meshctl-instances"
+OSD_STATES = "ceph osd dump | grep '^osd'"
+"""The command whose output changes when an OSD is marked down or out, also for a moment."""
+
+# The loops end by their own timer. They join the containers' cgroups directly, because `incus exec` takes seconds here.
+SPIN = """for guest in /sys/fs/cgroup/lxc.payload.busy*; do
+    (echo 0 >$guest/cgroup.procs; exec timeout {seconds} sh -c 'while :; do :; done') >/dev/null 2>&1 &
+    echo $!
+done"""
+GROW = "busybox dd if=/dev/zero of=/dev/null bs=200M"
+"""A process that is smaller than the OSD and than Incus, which the kernel would therefore end first."""
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    topology, file = yaml.safe_load(TOPOLOGY.read_text()), tmp_path_factory.mktemp("busy") / "topology.yaml"
+    topology["nodes"][KERNEL]["disks"] = topology["nodes"]["node3"].pop("disks")
+    del topology["ceph"]
+    file.write_text(yaml.safe_dump(topology, sort_keys=False))
+    for lab in running_lab(f"busy{os.getpid()}", "--kernel", KERNEL, topology=str(file)):
+        lab.ok("bootstrap", lab.topology, "--yes", timeout=LONG)
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def guests(lab):
+    """Start the containers, and leave their host one CPU, so that the other hosts keep a core of this machine."""
+    launch_containers(lab, **dict.fromkeys(GUESTS, f"--storage local --no-profiles --target {KERNEL}"))
+    lab.ssh(KERNEL, "chcpu --disable 1")
+    wait_until_none(Daemons(lab).faults, PATIENCE, pause=5)
+
+
+@contextmanager
+def mapped_image(lab, features):
+    """Yield fio's target for a new image that the kernel's client has mapped."""
+    lab.ssh("node1", f"rbd create --size {fio.SIZE} --image-feature {features} incus/bench")
+    device = lab.ssh(KERNEL, "rbd map incus/bench").strip()
+    yield fio.on_path(device)
+    lab.ssh(KERNEL, f"udevadm settle; rbd unmap {device}")
+    lab.ssh("node1", "rbd rm --no-progress incus/bench")
+
+
+@contextmanager
+def busy_guests(lab, seconds):
+    loops = lab.ssh(KERNEL, SPIN.format(seconds=seconds)).split()
+    assert len(loops) == len(GUESTS)
+    yield
+    lab.ssh(KERNEL, f"kill {' '.join(loops)}")
+
+
+@contextmanager
+def undisturbed(lab):
+    """Check that no daemon of the host has restarted, no OSD was marked down or out, and no guest has moved."""
+    before = lab.ssh(KERNEL, DAEMONS), lab.ssh("node1", OSD_STATES), instances(lab)
+    yield
+    assert (lab.ssh(KERNEL, DAEMONS), lab.ssh("node1", OSD_STATES), instances(lab)) == before
+    assert not Daemons(lab).is_fenced(KERNEL, "node1")
+
+
+def figures_of_all_jobs(lab, settings):
+    with ceph_settings(lab, "node1", stock=settings == "stock") as features, mapped_image(lab, features) as target:
+        return {job: fio.run(lab, KERNEL, job, target).iops for job in fio.JOBS}
+
+
+def slow_writes(lab, target, weight):
+    """Return the 99th percentile of the synced writes, in milliseconds, while the daemons have a CPU weight."""
+    lab.ssh(KERNEL, f"systemctl set-property --runtime {SLICE} CPUWeight={weight}")
+    with busy_guests(lab, 20 * SECONDS):
+        result = fio.run(lab, KERNEL, SYNCED, target, SECONDS)
+    assert result.iops > 0
+    return result.p99 * 1000
+
+
+def test_the_kernels_client_works_with_meshctls_settings_and_with_the_stock_ones(lab):
+    ours, stock = alternating(partial(figures_of_all_jobs, lab), ("meshctl",), ("stock",))
+    assert all(iops > 0 for run in (*ours, *stock) for iops in run.values())
+    print(table([row(f"{job} / stock", [run[job] for run in ours], [run[job] for run in stock]) for job in fio.JOBS]))
+
+
+def test_the_daemons_have_low_oom_scores_and_a_container_does_not_inherit_one(lab, guests):
+    init = process_id(lab, KERNEL, GUESTS[0])
+    processes = {"$(pgrep -x ceph-osd)": -900, "$(systemctl show -P MainPID incus)": -500, f"$(pgrep -P {init})": 0}
+    assert {pid: int(lab.ssh(KERNEL, f"cat /proc/{pid}/oom_score_adj")) for pid in processes} == processes
+    assert int(lab.ssh(KERNEL, f"incus exec {GUESTS[0]} -- busybox cat /proc/self/oom_score_adj")) == 0
+    assert int(lab.ssh(KERNEL, f"cat /sys/fs/cgroup/{SLICE}/memory.min")) > 1 << 30
+
+
+def test_nothing_is_fenced_or_bypassed_while_guests_use_all_cpu(lab, guests):
+    with undisturbed(lab), busy_guests(lab, 600):
+        time.sleep(120)  # This is longer than any timer of healing.
+        assert int(lab.ssh(KERNEL, "cut -d. -f1 /proc/loadavg")) >= len(GUESTS) / 2
+
+
+def test_the_kernel_ends_only_the_guest_that_uses_up_the_memory(lab, guests):
+    hungry = f"for n in $(busybox seq 24); do busybox timeout 90 {GROW} & done; wait"
+    with undisturbed(lab):
+        lab.ssh(KERNEL, f"incus exec {GUESTS[0]} -- sh -s", given=hungry)
+    victims = lab.ssh(KERNEL, "dmesg | sed -n 's/.*global_oom,task_memcg=\\([^,]*\\),.*/\\1/p'").split()
+    assert set(victims) == {f"/lxc.payload.{GUESTS[0]}"}
+
+
+def test_synced_writes_continue_beside_busy_guests(lab, guests):
+    """The default weight of 100 is kinder than a stock host, where these daemons share it with all other services."""
+    weight = lab.ssh(KERNEL, f"cat /sys/fs/cgroup/{SLICE}/cpu.weight").strip()
+    with mapped_image(lab, "layering") as target:
+        ours, stock = alternating(partial(slow_writes, lab, target), (weight,), ("100",))
+    print(table([row("99th percentile of synced writes, in ms / with the default weight", ours, stock)]))
