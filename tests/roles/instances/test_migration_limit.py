@@ -12,13 +12,13 @@ from tests.roles import golden
 FOR_10_GBIT, FOR_1_GBIT = migration_command(875_000_000), migration_command(87_500_000)
 
 
-async def new_value(present="", *, speeds=("10000",) * 3, project=None, topology="triangle"):
+async def new_value(present="", *, speeds=("10000",) * 3, project=(), topology="triangle"):
     cluster = cluster_of(golden.topology(topology))
     for host, answer in zip(cluster.hosts.values(), speeds, strict=True):
         host.on("cat -- /sys/class/net/*", answer)
     config = {START_COMMANDS: present} if present else {}
     cluster.leader.on("incus query */1.0/profiles/default", json.dumps({"config": config}))
-    cluster.leader.on("incus query */1.0/projects/default", json.dumps({"config": project}))
+    cluster.leader.on("incus query */1.0/projects/default", json.dumps({"config": dict(project)}))
     return await migration_limit.read_change(cluster.leader, cluster)
 
 
