@@ -9,6 +9,7 @@ config-key store, so the backup saves these three. The maps are saved as a recor
 https://docs.ceph.com/en/reef/rados/troubleshooting/troubleshooting-mon/#recovery-using-osds
 """
 
+import asyncio
 from collections.abc import AsyncIterator
 
 from meshctl.contract.backup import Backup, Piece, files, large, output
@@ -44,8 +45,9 @@ async def cluster_data(host: Host, cluster: Cluster) -> AsyncIterator[Piece]:
     The monitors must have a quorum.
     """
     del cluster
-    for name, words in _SHARED.items():
-        yield await output(host, name, ["ceph", "--connect-timeout", host.patience(10), *words])
+    ceph = "ceph", "--connect-timeout", host.patience(10)
+    for piece in await asyncio.gather(*(output(host, name, [*ceph, *words]) for name, words in _SHARED.items())):
+        yield piece
 
 
 async def host_files(node: Node, host: Host, cluster: Cluster) -> AsyncIterator[Piece]:

@@ -5,6 +5,7 @@ with age, in each of two tiny repositories with a public password, which restic 
 The password is the first line of a copy. `spare.py` adds more lines to the copy in the second store.
 """
 
+import asyncio
 import errno
 import json
 import re
@@ -103,15 +104,18 @@ async def sealed_copies(worker: Worker, directory: str) -> AsyncIterator[bytes]:
     One damaged index file hides all copies, and `repository repair` needs one, so the index is repaired here.
     """
     store = _key_store(worker.access, directory)
-    if not await store_opens(worker, directory):
+    opens, latest = await asyncio.gather(store_opens(worker, directory), read_copy(worker, directory, "latest"))
+    if not opens:
         return
+    if latest:  # This copy usually suffices, and each run of restic spends half a second on its key.
+        yield latest
     listed = json.loads(await worker.restic("snapshots", "--no-lock", "--json", access=store)) or []
     unreadable = []
     for snapshot in reversed(listed):
-        if sealed := await read_copy(worker, directory, snapshot["id"]):
-            yield sealed
-        else:
+        if not (sealed := await read_copy(worker, directory, snapshot["id"])):
             unreadable.append(snapshot)
+        elif sealed != latest:
+            yield sealed
     if unreadable:
         with suppress(TaskError):  # An append-only server takes the new index, but refuses to delete the old one.
             await repair_index(worker, store)

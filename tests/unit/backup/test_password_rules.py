@@ -31,6 +31,7 @@ def seal(tmp_path):
 def worker():
     """Return a worker whose repository opens with the password RIGHT, and has no key stores."""
     worker = FakeWorker().on(f"meshctl-* {PROBE}", ABSENT).on("meshctl-* init").on("meshctl-* store_file")
+    worker.on("meshctl-* dump *", ABSENT)
     return worker.on(PROBE, lambda access: b"" if access.password == RIGHT else WRONG)
 
 
@@ -39,7 +40,8 @@ def fill_store(worker, store, recipients, *contents):
     worker.on(f"{store} {PROBE}")
     worker.on(f"{store} snapshots *", json.dumps([{"id": str(number)} for number in range(len(contents))]))
     for number, content in enumerate(contents):
-        worker.on(f"{store} dump * {number} password.age", encrypt_secret(content, recipients))
+        sealed = encrypt_secret(content, recipients)
+        worker.on(f"{store} dump * {number} password.age", sealed).on(f"{store} dump * latest password.age", sealed)
 
 
 @pytest.mark.parametrize(
@@ -68,6 +70,12 @@ async def test_the_copy_whose_password_opens_the_repository_is_used(worker, seal
     fill_store(worker, store, seal.recipients, f"{RIGHT}\nmore lines".encode(), b"of an interrupted change")
     await keys.unlock(worker, seal)
     assert worker.access.password == RIGHT
+
+
+async def test_the_copies_are_not_listed_if_the_latest_one_opens_the_repository(worker, seal):
+    fill_store(worker, KEY_STORE, seal.recipients, b"an earlier password", RIGHT.encode())
+    await keys.unlock(worker, seal)
+    assert (worker.access.password, [one for one in worker.requests if "snapshots" in one]) == (RIGHT, [])
 
 
 async def test_the_error_says_why_no_password_was_found(worker, seal, tmp_path):
