@@ -18,7 +18,8 @@ _BLOCK_DRIVERS = frozenset({"ceph", "lvm"})
 
 async def describe_shrinking(host: Host, devices: Mapping[str, Any]) -> str:
     """Describe the shrinking that a new container with these devices waits for, or return "" if there is none."""
-    root = next((one for one in devices.values() if one.get("type") == "disk" and one.get("path") == "/"), {})
+    roots = (one for one in devices.values() if one.get("type") == "disk" and one.get("path") == "/")
+    root: Mapping[str, str] = next(roots, {})
     if not (root.get("size") and root.get("pool")):
         return ""
     pool = await deleted_settings.find(host, f"/1.0/storage-pools/{root['pool']}")
