@@ -8,6 +8,7 @@ from meshctl.topology import Node
 
 from .facts import MeasuredDisk
 from .measure import Say
+from .write_cache import measure_without_cache
 
 
 async def measure_disks(cluster: Cluster, say: Say) -> tuple[MeasuredDisk, ...]:
@@ -30,6 +31,10 @@ async def _measure(host: Host, disk: DiskFacts, say: Say) -> MeasuredDisk:
         return MeasuredDisk(host.name, disk, contents=contents)
     say(f"{host.name}: measuring {disk.title}, which is empty")
     try:
-        return MeasuredDisk(host.name, disk, await measure(host, disk))
+        speed = await measure(host, disk)
+        without_cache = await measure_without_cache(host, disk)
+        if without_cache.speed:  # A disk that merely became faster meanwhile must not seem faster without its cache.
+            speed = max(speed, await measure(host, disk), key=lambda one: one.writes)
     except (CommandError, CommandTimeout) as error:
         return MeasuredDisk(host.name, disk, failed=error.message)
+    return MeasuredDisk(host.name, disk, speed, without_cache=without_cache)

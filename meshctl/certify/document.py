@@ -6,7 +6,20 @@ from typing import Any
 
 from meshctl.services.disks import figures
 
-from .facts import Cut, HostLoss, LinkFacts, Measured, MeasuredDisk, MeasuredPool, MeasuredPools, Plugged, Way
+from .facts import (
+    Cut,
+    Governor,
+    HostLoss,
+    LinkFacts,
+    Measured,
+    MeasuredDisk,
+    MeasuredPool,
+    MeasuredPools,
+    OverlayWay,
+    Plugged,
+    Way,
+    WithoutCache,
+)
 from .failover import Pair
 from .probes import Loss, percentile
 from .verdicts import Check, Verdict, cable_checks, worst
@@ -27,6 +40,8 @@ def as_json(measured: Measured, checks: Sequence[Check]) -> dict[str, Any]:
         "disks": None if measured.disks is None else [_disk(disk) for disk in measured.disks],
         "pools": None if measured.pools is None else [_pool(measured.pools, pool) for pool in measured.pools.pools],
         "host_losses": None if measured.host_losses is None else [_host_loss(one) for one in measured.host_losses],
+        "governor": _governor(measured.pools.governor) if measured.pools and measured.pools.governor else None,
+        "overlay": None if measured.overlay is None else [_overlay(way) for way in measured.overlay],
         "checks": [_check(measured, check) for check in checks],
     }
 
@@ -95,6 +110,34 @@ def _disk(found: MeasuredDisk) -> dict[str, Any]:
         "rotational": disk.rotational,
         **figures(found.speed, disk),
         "not_measured": found.failed or found.contents,
+        "without_cache": _without_cache(found.without_cache) if found.without_cache else None,
+    }
+
+
+def _without_cache(found: WithoutCache) -> dict[str, Any]:
+    return {
+        "writes": round(found.speed.writes, 1) if found.speed else None,
+        "sequential": round(found.speed.sequential) if found.speed else None,
+        "not_measured": found.missing,
+    }
+
+
+def _governor(found: Governor) -> dict[str, Any]:
+    return {
+        "names": list(found.names),
+        "writes": found.writes and round(found.writes, 1),
+        "with_performance": found.with_performance and round(found.with_performance, 1),
+        "not_measured": found.missing,
+    }
+
+
+def _overlay(way: OverlayWay) -> dict[str, Any]:
+    return {
+        "from": way.source,
+        "to": way.target,
+        "mbit": way.throughput.mbit and round(way.throughput.mbit, 1),
+        "bytes_per_cpu_second": way.per_cpu_second and round(way.per_cpu_second),
+        "not_measured": way.throughput.missing,
     }
 
 
@@ -119,8 +162,14 @@ def _pool(found: MeasuredPools, pool: MeasuredPool) -> dict[str, Any]:
         "cable_allows": round(found.link) or None,
         "slowest": pool.slowest.id if pool.slowest else None,
         "osds": osds,
-        "reads": dict(zip(("primary", "nearest"), map(round, pool.reads), strict=True)) if pool.reads else None,
+        "reads": _rates(("primary", "nearest"), pool.reads),
+        "parallel": _rates(("reads", "writes"), pool.parallel),
+        "encryption": _rates(("without", "with"), pool.encryption),
     }
+
+
+def _rates(names: Sequence[str], rates: Sequence[float] | None) -> dict[str, int] | None:
+    return dict(zip(names, map(round, rates), strict=True)) if rates else None
 
 
 def _host_loss(loss: HostLoss) -> dict[str, Any]:

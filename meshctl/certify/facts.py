@@ -119,6 +119,46 @@ class Cut:
 
 
 @dataclass(frozen=True, slots=True)
+class OverlayWay:
+    """The throughput between test containers on two hosts. `cores` is the number of busy CPUs on both together."""
+
+    source: str
+    target: str
+    throughput: Throughput
+    cores: float
+
+    @property
+    def per_cpu_second(self) -> float | None:
+        """The bytes that were transferred for each second of CPU time, or None if that is unknown."""
+        return self.throughput.mbit * 1e6 / 8 / self.cores if self.throughput.mbit and self.cores else None
+
+    def __str__(self) -> str:
+        return f"{self.source} → {self.target}"
+
+
+@dataclass(frozen=True, slots=True)
+class WithoutCache:
+    """The speed of a disk with its write cache disabled through the file `path`, or the reason why there is none."""
+
+    speed: Speed | None = None
+    path: str = ""
+    missing: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Governor:
+    """A pool's synchronous writes per second with the hosts' CPU governors, and with the governor `performance`.
+
+    `names` are the hosts' other governors. If they were not compared, `missing` gives the reason.
+    """
+
+    names: tuple[str, ...] = ()
+    writes: float | None = None
+    with_performance: float | None = None
+    missing: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class MeasuredDisk:
     """The measured speed of a disk.
 
@@ -130,6 +170,7 @@ class MeasuredDisk:
     speed: Speed | None = None
     contents: str = ""
     failed: str = ""
+    without_cache: WithoutCache | None = None
 
     def __str__(self) -> str:
         return f"{self.node}:{self.disk.path}"
@@ -168,6 +209,10 @@ class MeasuredPool:
     osds: tuple[MeasuredOsd, ...]
     reads: tuple[float, float] | None = None
     """The rates of large reads from the primary OSDs and from the nearest copies, in bytes per second."""
+    parallel: tuple[float, float] | None = None
+    """The numbers of 4 KiB reads and of 4 KiB writes per second, with 16 requests at a time."""
+    encryption: tuple[float, float] | None = None
+    """The rates of large reads without and with encryption, in bytes per second. It is None if Ceph encrypts."""
 
     @property
     def slowest(self) -> MeasuredOsd | None:
@@ -190,6 +235,7 @@ class MeasuredPools:
     pools: tuple[MeasuredPool, ...] = ()
     link: float = 0
     missing: str = ""
+    governor: Governor | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,3 +265,4 @@ class Measured:
     pools: MeasuredPools | None = None
     """The pool measurements, if disk tests were requested and Ceph is set up."""
     host_losses: tuple[HostLoss, ...] | None = None
+    overlay: tuple[OverlayWay, ...] | None = None

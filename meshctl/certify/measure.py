@@ -6,6 +6,7 @@ Throughput is measured last, on one cable and in one direction at a time.
 import asyncio
 import time
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandTimeout, WaitError
@@ -37,6 +38,16 @@ _NIC = (
 _LISTENS = 'ss -Hltn "sport = :$1" | grep -q .'
 
 Say = Callable[[str], None]
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """One end of a throughput test. `prefix` is the command that enters its network namespace, if it has one."""
+
+    host: Host
+    address: str
+    nic: str
+    prefix: tuple[str, ...] = ()
 
 
 class Links:
@@ -122,30 +133,36 @@ async def iperf(
     """Measure the TCP throughput of one cable, from the sender's NIC to the receiver's NIC.
 
     If the cable has no IP addresses, the test uses the two addresses in `loopbacks`, of which the first is the
-    sender's. If the iperf3 server does not start or the test times out, the result contains the reason instead of a
-    rate.
+    sender's.
     """
-    here, there = port.ip or loopbacks[0], port.peer_ip or loopbacks[1]
-    missing = await _without_iperf(sender, receiver)
+    here = Endpoint(sender, str(port.ip or loopbacks[0]), port.nic)
+    there = Endpoint(receiver, str(port.peer_ip or loopbacks[1]), port.peer_nic)
+    return await measure_tcp(here, there, rate=rate, seconds=seconds)
+
+
+async def measure_tcp(sender: Endpoint, receiver: Endpoint, *, rate: int, seconds: int) -> Throughput:
+    """Run iperf3. If its server does not start or the test times out, the result has the reason instead of a rate."""
+    missing = await _without_iperf(sender.host, receiver.host)
     if missing:
         return Throughput(None, missing=f"iperf3 is not installed on {' and '.join(missing)}")
     number, limit = str(IPERF_PORT), seconds + CONNECT + 15
     served = LISTEN + limit
-    listen = ["iperf3", "-s", "-1", "-B", f"{there}%{port.peer_nic}", "-p", number]
-    send = ["iperf3", "-c", there, "-B", f"{here}%{port.nic}", "-p", number]
+    listen = ["iperf3", "-s", "-1", "-B", f"{receiver.address}%{receiver.nic}", "-p", number]
+    serve = [*receiver.prefix, "timeout", str(served), *listen]
+    send = [*sender.prefix, "iperf3", "-c", receiver.address, "-B", f"{sender.address}%{sender.nic}", "-p", number]
     send += ["-t", str(seconds), "-b", f"{rate}M", "-J", "--connect-timeout", f"{1000 * CONNECT}"]
     send += ["-l", f"{min(rate, 128)}K"]  # the receiver counts whole blocks: of its 128 KiB a slow link may bring none
-    server = asyncio.create_task(receiver.query(["timeout", str(served), *listen], timeout=served + 5, ok=None))
+    server = asyncio.create_task(receiver.host.query(serve, timeout=served + 5, ok=None))
     found = Throughput(None)
     try:
-        await until(f"iperf3 on {receiver.name}", lambda: _listening(receiver, server), timeout=LISTEN, every=0.1)
-        result = await sender.query(send, timeout=limit, ok=None)
-        found = parse_output(sender.name, result.argv, parse.throughput, result.stdout)
+        await until(f"iperf3 on {receiver.host.name}", lambda: _listening(receiver, server), timeout=LISTEN, every=0.1)
+        result = await sender.host.query(send, timeout=limit, ok=None)
+        found = parse_output(sender.host.name, result.argv, parse.throughput, result.stdout)
     except (CommandTimeout, WaitError) as error:
         found = Throughput(None, missing=error.message)
     finally:
         if found.mbit is None and not server.done():  # without a client, the server would run until its timeout
-            await receiver.query(["pkill", "-x", "-f", " ".join(listen)], ok=None)
+            await receiver.host.query(["pkill", "-x", "-f", " ".join(listen)], ok=None)
         await server
     return found
 
@@ -155,15 +172,15 @@ async def _without_iperf(*hosts: Host) -> list[str]:
     return [host.name for host, result in zip(hosts, found, strict=True) if not result.ok]
 
 
-async def _listening(host: Host, server: "asyncio.Task[Result]") -> str:
+async def _listening(receiver: Endpoint, server: "asyncio.Task[Result]") -> str:
     if server.done():
         ended = server.result()
         raise WaitError(
-            f"iperf3 on {host.name}",
+            f"iperf3 on {receiver.host.name}",
             0,
             f"iperf3 exited with status {ended.status}: {ended.stderr or ended.stdout}".strip(),
         )
-    listens = await host.query(["sh", "-c", _LISTENS, "sh", str(IPERF_PORT)], ok=None)
+    listens = await receiver.host.query([*receiver.prefix, "sh", "-c", _LISTENS, "sh", str(IPERF_PORT)], ok=None)
     return "" if listens.ok else "iperf3 is not listening yet"
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from meshctl.services.pages import Picture, environment, picture
 
 from .facts import LinkFacts, Measured
-from .text import disk_lines, figures, loss_lines, nics, outcome, pool_lines, title
+from .text import disk_lines, figures, governor_line, loss_lines, nics, outcome, overlay_line, pool_lines, title
 from .verdicts import Check, Verdict, cable_checks, worst
 
 
@@ -27,6 +27,8 @@ def page(measured: Measured, checks: Sequence[Check], when: datetime) -> str:
         "disk_lines": disk_lines,
         "pools": [(pool.name, pool_lines(pool, measured.pools.link)) for pool in measured.pools.pools]
                  if measured.pools else [],
+        "governor": measured.pools and measured.pools.governor and governor_line(measured.pools.governor),
+        "overlay": [(str(way), overlay_line(way)) for way in measured.overlay or ()],
         "losses": [(loss.node, loss_lines(loss)) for loss in measured.host_losses or ()],
         "wrong": [check for check in checks if check.verdict is not Verdict.PASS],
         "checks": checks,

@@ -1,6 +1,7 @@
-"""Parse the output of `ip` and `iperf3`. The parsers raise ValueError for unexpected output."""
+"""Parse the output of `ip`, `iperf3` and other programs. The parsers raise ValueError for unexpected output."""
 
 import json
+import re
 
 from meshctl.services.parsing import parser
 
@@ -54,6 +55,30 @@ def throughput(text: str) -> Throughput:
         return Throughput(None, missing=str(error))
     end = report["end"]
     return Throughput(float(end["sum_received"]["bits_per_second"]) / _MEGA, int(end["sum_sent"].get("retransmits", 0)))
+
+
+@parser
+def rbd_bench_rates(text: str) -> dict[str, float]:
+    """Return the requests per second of each job of `rbd_bench.sh`."""
+    rates = {name: float(rate) for name, rate in re.findall(r"^(\w+) .* ops/sec: +([\d.]+)", text, re.MULTILINE)}
+    if not rates.keys() >= {"default", "localize", "read", "write"}:
+        raise ValueError("the result of a job is missing")
+    return rates
+
+
+@parser
+def cpu_seconds(text: str) -> float:
+    """Return the busy time of all CPUs from the first line of /proc/stat, which the ticks per second follow."""
+    times, ticks = text.splitlines()
+    user, nice, system, _idle, _iowait, irq, softirq = map(int, times.split()[1:8])
+    return (user + nice + system + irq + softirq) / int(ticks)
+
+
+@parser
+def process_and_address(text: str) -> tuple[int, str]:
+    """Return the process ID of an instance with its state, and the first address that OVN has given to its eth0."""
+    instance = json.loads(text)
+    return int(instance["state"]["pid"]), instance["config"]["volatile.eth0.last_state.ip_addresses"].split(",")[0]
 
 
 @parser

@@ -1,9 +1,9 @@
 """Measure the performance of Ceph pools, and the limits that disks and cables impose on it."""
 
 import json
-import re
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -18,13 +18,19 @@ from meshctl.services.ceph.rebalance import link_rate
 from meshctl.services.disks import Speed
 from meshctl.services.parsing import parse_output, parser
 from meshctl.topology.cephpools import Pool, rbd_pools, replicas
+from meshctl.topology.shared_network import encrypts_ceph
 
 from .facts import MeasuredOsd, MeasuredPool, MeasuredPools
+from .governor import compare_governor
 from .measure import Say
+from .parse import rbd_bench_rates
 from .probes import percentile
 
 _PROGRAM = Path(__file__).with_name("poolwrites.py").read_bytes()
-_READS, _READ_DEADLINE = Path(__file__).with_name("reads.sh").read_bytes(), 300
+_WRITES_OBJECTS = "certify writes test objects to the pools and then removes the objects"
+_RBD_BENCH, _RBD_BENCH_DEADLINE = Path(__file__).with_name("rbd_bench.sh").read_bytes(), 300
+_LARGE = 4 << 20
+"""The bytes in a large request of `rbd_bench.sh`."""
 _SECONDS = 3
 _DEADLINE = 60.0
 """The seconds allowed for reading counters and removing test objects, in addition to the measurement time."""
@@ -52,31 +58,34 @@ async def _measure(cluster: Cluster, host: Host, say: Say) -> MeasuredPools:
     say(f"writing to {', '.join(pool.name for pool in pools)} for a few seconds")
     argv = ["python3", "-", str(_SECONDS), ",".join(map(str, up)), *(pool.name for pool in pools)]
     deadline = _DEADLINE + len(pools) * 4 * _SECONDS + len(up) * 2
-    result = await host.run(
-        argv,
-        stdin=_PROGRAM,
-        reason="certify writes test objects to the pools and then removes the objects",
-        timeout=deadline,
-    )
+    result = await host.run(argv, stdin=_PROGRAM, reason=_WRITES_OBJECTS, timeout=deadline)
     found = parse_output(host.name, argv, json.loads, result.stdout)
     where = homes(cluster.topology.nodes, dump.read(addresses), tree.read(buckets))
     classes = tree.read(places).classes
     written = [_pool(cluster, pool, found, where, classes) for pool in pools]
-    measured = [replace(one, reads=await _reads(host, one.name)) if one.copies > 1 else one for one in written]
-    return MeasuredPools(tuple(measured), link=await link_rate(cluster.topology.nodes[0], host))
+    measured = tuple([await _with_rbd_bench(cluster, one) for one in written])
+    governor = await compare_governor(cluster, partial(_small_writes, host, pools[0].name))
+    return MeasuredPools(measured, link=await link_rate(cluster.topology.nodes[0], host), governor=governor)
 
 
-async def _reads(host: Host, pool: str) -> tuple[float, float]:
-    argv = ["sh", "-s", pool, host.name]
-    result = await host.run(argv, stdin=_READS, reason="certify reads a test image", timeout=_READ_DEADLINE)
-    return parse_output(host.name, argv, read_rates, result.stdout)
+async def _small_writes(host: Host, pool: str) -> float:
+    argv = ["python3", "-", str(_SECONDS), "small", pool]
+    result = await host.run(argv, stdin=_PROGRAM, reason=_WRITES_OBJECTS, timeout=_DEADLINE + _SECONDS)
+    return parse_output(host.name, argv, float, result.stdout)
 
 
-@parser
-def read_rates(output: str) -> tuple[float, float]:
-    """Return the two rates that `reads.sh` has measured with requests of 4 MiB, in bytes per second."""
-    primary, nearest = (float(rate) * (4 << 20) for rate in re.findall(r"ops/sec: +([\d.]+)", output))
-    return primary, nearest
+async def _with_rbd_bench(cluster: Cluster, pool: MeasuredPool) -> MeasuredPool:
+    """Return the pool's measurements with those that need an RBD image."""
+    host = cluster.leader
+    argv = ["sh", "-s", pool.name, host.name, "encrypted" if encrypts_ceph(cluster.topology) else "unencrypted"]
+    result = await host.run(argv, stdin=_RBD_BENCH, reason="certify uses a test image", timeout=_RBD_BENCH_DEADLINE)
+    rates = parse_output(host.name, argv, rbd_bench_rates, result.stdout)
+    return replace(
+        pool,
+        reads=(_LARGE * rates["default"], _LARGE * rates["localize"]) if pool.copies > 1 else None,
+        parallel=(rates["read"], rates["write"]),
+        encryption=(_LARGE * rates["crc"], _LARGE * rates["secure"]) if rates.keys() >= {"crc", "secure"} else None,
+    )
 
 
 def _pool(

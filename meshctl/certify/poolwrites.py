@@ -4,6 +4,8 @@ The program is started as `python3 - SECONDS OSD,OSD… POOL…` and prints a JS
 duration of each small write, the rate of large writes, and the commit latency of each OSD. The key "osds" contains the
 write rate of each OSD alone. Times are in seconds, and rates are in bytes per second.
 
+With `small` instead of the OSDs, the program prints only the number of small writes per second in the first pool.
+
 The test objects are in a separate RADOS namespace and are removed afterwards. Each run also removes any test objects
 that an interrupted run left behind.
 """
@@ -14,7 +16,8 @@ import signal
 import sys
 import time
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 NAMESPACE = "meshctl-certify"
@@ -90,19 +93,33 @@ def commits(cluster: Any, osds: Iterable[int]) -> dict[int, tuple[int, float]]:
     return found
 
 
-def measure(cluster: Any, name: str, osds: Iterable[int], seconds: float) -> dict[str, Any]:
-    """Benchmark one pool, and remove the test objects afterwards."""
+@contextmanager
+def opened(cluster: Any, name: str) -> Iterator[Any]:
+    """Open the benchmark's namespace in a pool, and remove the test objects afterwards."""
     pool = cluster.open_ioctx(name)
     pool.set_namespace(NAMESPACE)
     clean(pool)
     try:
+        yield pool
+    finally:
+        clean(pool)
+        pool.close()
+
+
+def small_rate(cluster: Any, name: str, seconds: float) -> float:
+    """Return the number of small synchronous writes per second in one pool."""
+    with opened(cluster, name) as pool:
+        took = small(pool, seconds)
+    return len(took) / sum(took)
+
+
+def measure(cluster: Any, name: str, osds: Iterable[int], seconds: float) -> dict[str, Any]:
+    """Benchmark one pool."""
+    with opened(cluster, name) as pool:
         before = commits(cluster, osds)
         took = small(pool, seconds)
         after = commits(cluster, osds)
         rate = large(pool, seconds)
-    finally:
-        clean(pool)
-        pool.close()
     spent = {osd: (count - before[osd][0], total - before[osd][1]) for osd, (count, total) in after.items()}
     return {"took": took, "large": rate, "commits": {osd: total / n for osd, (n, total) in spent.items() if n}}
 
@@ -126,7 +143,10 @@ def main(seconds: str, osds: str, *pools: str) -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("stopped"))
     settings = {"client_mount_timeout": "10", "rados_osd_op_timeout": str(OSD_SECONDS)}
     with rados.Rados(conffile="/etc/ceph/ceph.conf", name="client.admin", conf=settings) as cluster:
-        json.dump(report(cluster, float(seconds), [int(osd) for osd in osds.split(",")], pools), sys.stdout)
+        if osds == "small":
+            json.dump(small_rate(cluster, pools[0], float(seconds)), sys.stdout)
+        else:
+            json.dump(report(cluster, float(seconds), [int(osd) for osd in osds.split(",")], pools), sys.stdout)
 
 
 if __name__ == "__main__":

@@ -4,9 +4,20 @@ from collections.abc import Callable, Iterator, Sequence
 
 from meshctl.services.disks import meaning
 
-from .facts import Cut, HostLoss, LinkFacts, Measured, MeasuredDisk, MeasuredPool, MeasuredPools, Way
+from .facts import (
+    Cut,
+    Governor,
+    HostLoss,
+    LinkFacts,
+    Measured,
+    MeasuredDisk,
+    MeasuredPool,
+    MeasuredPools,
+    OverlayWay,
+    Way,
+)
 from .probes import percentile
-from .verdicts import LOST_WRITES, Check, Verdict, cable_checks, worst
+from .verdicts import LOST_WRITES, OVERLAY, Check, Verdict, cable_checks, worst
 
 Style = Callable[[str, str], str]
 
@@ -32,6 +43,12 @@ def lines(measured: Measured, checks: Sequence[Check], style: Style) -> Iterator
         yield from _pools(measured.pools)
     for loss in measured.host_losses or ():
         yield from ("", f"without {loss.node}", *(f"  {line}" for line in loss_lines(loss)))
+    if measured.overlay:
+        yield from ("", "between instances", *(f"  {way}  {overlay_line(way)}" for way in measured.overlay))
+    yield from _faults(checks, style)
+
+
+def _faults(checks: Sequence[Check], style: Style) -> Iterator[str]:
     wrong = [check for check in checks if check.verdict is not Verdict.PASS]
     if wrong:
         yield ""
@@ -51,7 +68,8 @@ def title(checks: Sequence[Check]) -> str:
     if worst(checks) is Verdict.FAIL:
         return f"not certified: {bad} of {links} links failed" if bad else "not certified"
     rest = {Verdict.UNMEASURED: ", except for what was not measured", Verdict.WARN: ", with warnings"}
-    subject = "host losses" if any(check.what == LOST_WRITES for check in checks) else "disks"
+    subjects = {LOST_WRITES: "host losses", OVERLAY: "overlay"}
+    subject = next((subjects[check.what] for check in checks if check.what in subjects), "disks")
     return f"{f'{links} links' if links else subject} certified{rest.get(worst(checks), '')}"
 
 
@@ -79,6 +97,24 @@ def _pools(found: MeasuredPools) -> Iterator[str]:
         yield from ("", f"Ceph's pools: not measured: {found.missing}")
     for pool in found.pools:
         yield from ("", f"pool {pool.name}", *(f"  {line}" for line in pool_lines(pool, found.link)))
+    if found.governor:
+        yield from ("", "CPU governor", f"  {governor_line(found.governor)}")
+
+
+def governor_line(found: Governor) -> str:
+    """Return the report line that compares the hosts' CPU governors with the governor `performance`."""
+    if found.writes is None or found.with_performance is None:
+        return f"not compared: {found.missing}"
+    own = " and ".join(found.names)
+    return f"{found.writes:.0f} synchronous writes/s with {own}, {found.with_performance:.0f} with performance"
+
+
+def overlay_line(way: OverlayWay) -> str:
+    """Return the report line for the traffic between two test containers."""
+    if way.throughput.mbit is None:
+        return f"not measured: {way.throughput.missing}"
+    cost = f", {way.per_cpu_second / 1e6:.0f} MB per CPU second" if way.per_cpu_second else ""
+    return f"{way.throughput.mbit:.0f} Mbit/s{cost}"
 
 
 def pool_lines(pool: MeasuredPool, link: float) -> Iterator[str]:
@@ -91,6 +127,12 @@ def pool_lines(pool: MeasuredPool, link: float) -> Iterator[str]:
     if pool.reads:
         primary, nearest = (rate / 1e6 for rate in pool.reads)
         yield f"large reads: {primary:.0f} MB/s from the primary, {nearest:.0f} MB/s with ceph.local_reads"
+    if pool.encryption:
+        plain, encrypted = (rate / 1e6 for rate in pool.encryption)
+        yield f"repeated large reads: {plain:.0f} MB/s, {encrypted:.0f} MB/s with ceph.encryption"
+    if pool.parallel:
+        reads, writes = pool.parallel
+        yield f"4 KiB, 16 at a time: {reads:.0f} reads/s, {writes:.0f} writes/s"
 
 
 def loss_lines(loss: HostLoss) -> Iterator[str]:
@@ -101,11 +143,15 @@ def loss_lines(loss: HostLoss) -> Iterator[str]:
     yield f"{loss.lost} of {loss.acknowledged} acknowledged writes were lost"
 
 
-def disk_lines(disk: MeasuredDisk) -> tuple[str, ...]:
-    """Return the report lines for a disk: its speed and an assessment, or the reason why it was not measured."""
-    if disk.speed:
-        return str(disk.speed), meaning(disk.speed, disk.disk)
-    return (f"not measured: {disk.failed or disk.contents}",)
+def disk_lines(disk: MeasuredDisk) -> Iterator[str]:
+    """Yield the report lines for a disk: its speed and an assessment, or the reason why it was not measured."""
+    if not disk.speed:
+        yield f"not measured: {disk.failed or disk.contents}"
+        return
+    yield str(disk.speed)
+    yield meaning(disk.speed, disk.disk)
+    if other := disk.without_cache:
+        yield f"without the write cache: {other.speed or f'not measured: {other.missing}'}"
 
 
 def _cuts(measured: Measured, cuts: Sequence[Cut]) -> Iterator[str]:

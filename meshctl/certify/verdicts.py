@@ -10,6 +10,7 @@ from meshctl.topology import Cable, Topology
 from .facts import (
     Clock,
     Cut,
+    Governor,
     HostLoss,
     LinkFacts,
     Measured,
@@ -17,10 +18,13 @@ from .facts import (
     MeasuredPool,
     MeasuredPools,
     Nic,
+    OverlayWay,
     Plugged,
     Way,
 )
+from .governor import CPUFREQ, PERFORMANCE
 from .probes import Loss, percentile
+from .write_cache import DISABLED
 
 CARRIED = 0.7
 """The default fraction of a NIC's speed that TCP must reach, allowing for headers and a busy host."""
@@ -31,11 +35,15 @@ NOTICED = 100.0
 LAGS = 3.0
 """A disk is reported if it is this many times slower than the other disks of its device class."""
 
+WORTHWHILE = 1.25
+"""Another governor or a disabled write cache is advised if synchronous writes are this many times as fast with it."""
+
 STALL, STOCK_STALL = 10, 60
 """The seconds of a stall above which the drill warns, with and without `ceph.fast_failover`."""
 
 UNPLANNED, PLANNED = "cut", "planned cut"
 LOST_WRITES = "lost writes"
+OVERLAY = "throughput between instances"
 
 
 class Verdict(StrEnum):
@@ -86,6 +94,7 @@ def evaluate_measurements(measured: Measured) -> tuple[Check, ...]:
         *(check for disk in measured.disks or () for check in _disk(topology, disk)),
         *(_pools(topology, measured.pools) if measured.pools else ()),
         *(check for loss in measured.host_losses or () for check in _host_loss(topology, loss)),
+        *(_overlay(topology, way) for way in measured.overlay or ()),
     )
 
 
@@ -246,6 +255,36 @@ def _disk(topology: Topology, found: MeasuredDisk) -> Iterator[Check]:
         verdict = (Verdict.FAIL if configured else Verdict.WARN) if bad else Verdict.PASS
         yield Check(None, str(found), what, f"at least {least} a second", f"{found.speed.writes:.0f} a second",
                     verdict, f"{found.disk.title} is {disks.meaning(found.speed, found.disk)}.")  # fmt: skip
+        yield from _write_cache(found)
+
+
+def _write_cache(found: MeasuredDisk) -> Iterator[Check]:
+    if found.speed and (other := found.without_cache) and other.speed:
+        advice = f"To disable the cache until the next boot, run `echo {DISABLED} | tee {other.path}` on {found.node}."
+        yield _gain(str(found), "without the write cache", other.speed.writes / found.speed.writes, advice)
+
+
+def _governor(found: Governor) -> Iterator[Check]:
+    if found.writes and found.with_performance:
+        advice = (
+            f"To use that governor until the next boot, run `echo {PERFORMANCE} | tee "
+            f"{CPUFREQ}/policy*/scaling_governor` on each host. The hosts may then use more power."
+        )
+        yield _gain("Ceph's pools", f"with the governor {PERFORMANCE}", found.with_performance / found.writes, advice)
+
+
+def _gain(where: str, setting: str, ratio: float, advice: str) -> Check:
+    """Warn if synchronous writes were much faster with another setting."""
+    verdict = Verdict.WARN if ratio >= WORTHWHILE else Verdict.PASS
+    expected, seen = f"less than {WORTHWHILE:g} times as fast", f"{ratio:.2f} times"
+    return Check(None, where, f"synchronous writes {setting}", expected, seen, verdict, advice)
+
+
+def _overlay(topology: Topology, way: OverlayWay) -> Check:
+    found = way.throughput
+    seen = f"not measured: {found.missing}" if found.mbit is None else f"{found.mbit:.0f} Mbit/s"
+    advice = f"Run `meshctl doctor {topology.source}` to find the cause."
+    return Check(None, str(way), OVERLAY, "data arrives", seen, _verdict(bool(found.mbit)), advice)
 
 
 def _pools(topology: Topology, found: MeasuredPools) -> Iterator[Check]:
@@ -256,6 +295,8 @@ def _pools(topology: Topology, found: MeasuredPools) -> Iterator[Check]:
     for pool in found.pools:
         yield _slow_ssds(topology, pool)
         yield _laggard(pool)
+    if found.governor:
+        yield from _governor(found.governor)
 
 
 def _slow_ssds(topology: Topology, pool: MeasuredPool) -> Check:

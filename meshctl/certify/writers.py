@@ -1,4 +1,4 @@
-"""The test containers of the drill, which run `workload.sh`, and the evaluation of their reports."""
+"""The test containers of certify, which run `workload.sh`, and the evaluation of their reports."""
 
 import re
 from collections.abc import AsyncIterator, Iterable, Sequence
@@ -49,10 +49,17 @@ async def running_writers(cluster: Cluster) -> AsyncIterator[None]:
         await host.run(delete, reason="the test instances are no longer needed", timeout=_SECONDS)
 
 
+def container_name(node: str) -> str:
+    """Return the name of the test container that is started on a host."""
+    return f"on-{node}"
+
+
 async def _launch(cluster: Cluster, host: Host) -> None:
     incus = cluster.topology.incus
     place = ["--project", PROJECT, "--target", host.name, "-s", incus.remote_pool, "-n", incus.network]
-    await host.run(["incus", "launch", "-q", "workload", f"on-{host.name}", *place], reason=_REASON, timeout=_SECONDS)
+    await host.run(
+        ["incus", "launch", "-q", "workload", container_name(host.name), *place], reason=_REASON, timeout=_SECONDS
+    )
 
     async def silent() -> str:
         return "" if await reports(host, last=True) else "it has written nothing"
@@ -80,6 +87,6 @@ async def count_lost(cluster: Cluster, host: Host, acknowledged: Sequence[Report
     stored: set[str] = set()
     for node in cluster.topology.instance_hosts:
         read = ["dd", "if=/mnt/root/records", "iflag=direct", "bs=1M", "status=none"]
-        argv = ["incus", "exec", "-n", "--project", PROJECT, f"on-{node.name}", "--", *read]
+        argv = ["incus", "exec", "-n", "--project", PROJECT, container_name(node.name), "--", *read]
         stored |= set((await host.query(argv, timeout=_SECONDS)).stdout.splitlines())
     return sum(f"{one.number} {one.boot}" not in stored for one in acknowledged)

@@ -44,6 +44,7 @@ Measure = Callable[["Cluster", Lock], Awaitable["Measured"]]
     is_flag=True,
     help="Measure disks instead of links. Writes test data to empty disks and then erases that data.",
 )
+@click.option("--overlay", is_flag=True, help="Measure the OVN network between test containers instead of links.")
 @click.option("--host-loss", is_flag=True, help="Cut each host off in turn, and measure what instances feel.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation before taking cables or hosts down.")
 @click.option(
@@ -58,7 +59,10 @@ def certify(options: Options, /, topology: Path, *, yes: bool, html: Path | None
     the run is interrupted, the hosts bring their links back up automatically.
 
     With --disks, the command instead reports whether the topology's disks are suitable for Ceph, before or after
-    bootstrap. Only empty disks are written to. On a running cluster, the Ceph pools are measured as well.
+    bootstrap. Only empty disks are written to. On a running cluster, the Ceph pools are measured as well. For a
+    comparison, the write cache of an empty disk is disabled and the CPU governor is changed, each for some seconds.
+
+    With --overlay, the command instead measures the throughput between test containers, and its cost in CPU time.
 
     With --host-loss, each host of a healthy cluster is cut off in turn, after its instances have moved away. Test
     instances show how long writes stall, how soon a lost instance runs again, and whether a write was lost.
@@ -69,7 +73,7 @@ def certify(options: Options, /, topology: Path, *, yes: bool, html: Path | None
     from meshctl.errors import UsageError
     from meshctl.topology import load
 
-    chosen = [f"--{name.replace('_', '-')}" for name in ("failover", "disks", "host_loss") if tests[name]]
+    chosen = [f"--{name.replace('_', '-')}" for name in ("failover", "disks", "overlay", "host_loss") if tests[name]]
     if len(chosen) > 1:
         raise UsageError(f"{' and '.join(chosen)} cannot be used together", advice="Run one after the other.")
 
@@ -79,7 +83,7 @@ def certify(options: Options, /, topology: Path, *, yes: bool, html: Path | None
     if tests["host_loss"]:
         measure = _drill(loaded, options, yes=yes)
     else:
-        measure = partial(_measure, failover=tests["failover"], disks=tests["disks"])
+        measure = partial(_measure, failover=tests["failover"], disks=tests["disks"], overlay=tests["overlay"])
     measured, checks = _measure_and_log(loaded, options, measure)
     if html:
         _write(html, measured, checks)
@@ -115,10 +119,11 @@ def _measure_and_log(topology: "Topology", options: Options, measure: Measure) -
     return measured, checks
 
 
-async def _measure(cluster: "Cluster", lock: Lock, *, failover: bool, disks: bool) -> "Measured":
+async def _measure(cluster: "Cluster", lock: Lock, *, failover: bool, disks: bool, overlay: bool) -> "Measured":
     from meshctl.certify.disks import measure_disks
     from meshctl.certify.facts import Measured
     from meshctl.certify.measure import Links, clocks
+    from meshctl.certify.overlay import measure_overlay
     from meshctl.certify.pools import measure_pools
     from meshctl.certify.rehearse import rehearse
 
@@ -126,6 +131,9 @@ async def _measure(cluster: "Cluster", lock: Lock, *, failover: bool, disks: boo
     if disks:
         async with lock():
             return Measured(topology, disks=await measure_disks(cluster, say), pools=await measure_pools(cluster, say))
+    if overlay:
+        async with lock():
+            return Measured(topology, overlay=await measure_overlay(cluster, say))
     links, offsets = await Links(cluster, say).measure(), await clocks(cluster)
     if not failover:
         return Measured(topology, links, offsets)

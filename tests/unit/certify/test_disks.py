@@ -8,7 +8,7 @@ import pytest
 
 from meshctl.certify.disks import measure_disks
 from meshctl.certify.document import as_json
-from meshctl.certify.facts import Measured, MeasuredDisk
+from meshctl.certify.facts import Measured, MeasuredDisk, WithoutCache
 from meshctl.certify.page import page
 from meshctl.certify.text import lines
 from meshctl.certify.verdicts import Verdict, evaluate_measurements, worst
@@ -32,13 +32,25 @@ async def test_empty_disks_alone_are_written_to() -> None:
     answers = {"node1": told("/dev/sdb"), "node2": told("/dev/sdb", signatures=["ext4"]), "node3": told("/dev/sdb")}
     hosts = {name: FakeHost(name).on("sh -s -- /dev/sdb", said) for name, said in answers.items()}
     hosts["node1"].on("sh -c * measure *", "writes 310\nmedian 3.1\np99 5.25\nsequential 412000000\n")
+    hosts["node1"].on("sh -c * read-sysfs *")
     hosts["node3"].on("sh -c * measure *", status=5, stderr="/dev/sdb: Input/output error")
     said: list[str] = []
     one, two, three = await measure_disks(cluster_of(TRIANGLE, hosts), said.append)
     assert (str(one), one.speed) == ("node1:/dev/sdb", SLOW)
+    assert one.without_cache == WithoutCache(missing="Linux cannot switch the write cache of this device")
     assert (two.speed, two.contents, hosts["node2"].ran) == (None, "signatures: ext4", [])
     assert "Input/output error" in three.failed
     assert len(said) == 2
+
+
+async def test_a_disk_that_becomes_faster_by_itself_gets_no_advice_about_its_cache() -> None:
+    host = FakeHost("node1").on("sh -s -- /dev/sdb", told("/dev/sdb")).on("sh -c * write-sysfs *")
+    host.on("sh -c * read-sysfs *", "/sys/cache_type write back\n")
+    output = "writes {}\nmedian 0.3\np99 0.6\nsequential 412000000\n"
+    host.on("sh -c * measure *", output.format(2000), then=lambda: host.on("sh -c * measure *", output.format(3000)))
+    (disk,) = await measure_disks(cluster_of(replace(TRIANGLE, nodes=TRIANGLE.nodes[:1]), {"node1": host}), print)
+    seen = {one.what: one.seen for one in evaluate_measurements(measured(disk))}
+    assert seen["synchronous writes without the write cache"] == "1.00 times"
 
 
 async def test_a_disk_that_is_not_there_fails() -> None:

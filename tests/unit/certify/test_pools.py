@@ -93,6 +93,12 @@ def test_nothing_that_was_written_stays() -> None:
     assert found["commits"] == {0: pytest.approx(0.002)}
 
 
+def test_nothing_stays_of_the_small_writes_alone() -> None:
+    pool = Pool({})
+    assert poolwrites.small_rate(Rados(pool), "incus", 0.05) > 0
+    assert pool.objects == {poolwrites.NAMESPACE: set()}
+
+
 def test_nothing_stays_of_a_write_that_fails() -> None:
     pool = Pool({poolwrites.NAMESPACE: {"small-0"}}, broken=True)
     with pytest.raises(OSError, match="full"):
@@ -129,13 +135,24 @@ async def test_pools_are_measured_through_the_first_host(hosts: list[CephHost]) 
     pool = {"took": [0.003] * 99 + [0.1], "large": 2e8, "commits": {"0": 0.001, "1": 0.001, "2": 0.0025}}
     answer = {"pools": {"incus": pool}, "osds": {"0": 1.5e8, "1": 1.5e8, "2": None}}
     hosts[0].on("python3 - 3 0,1,2 incus", json.dumps(answer))
-    hosts[0].on("sh -s incus node1", "elapsed: 4   ops: 256   ops/sec: 64   bytes/sec: 256 MiB/s\n" * 2)
+    rates = {"default": 64, "localize": 128, "crc": 100, "secure": 75, "read": 9000, "write": 900}
+    jobs = (f"{job} elapsed: 4   ops: 256   ops/sec: {rate}   bytes/sec: 256 MiB/s\n" for job, rate in rates.items())
+    hosts[0].on("sh -s incus node1 unencrypted", "".join(jobs))
+    for host in hosts:
+        host.on("sh -c * read-sysfs *")
     found = await measure_pools(cluster_of(TRIANGLE, hosts), lambda _text: None)
     assert found
     (measured,) = found.pools
     assert (found.link, measured.copies, measured.disks_allow) == (1.25e8, 3, 1e8)
     assert measured.speed.median == pytest.approx(3)
     assert str(measured.slowest) == "osd.2 on node3"
+    assert (measured.reads, measured.encryption) == ((256 << 20, 512 << 20), (400 << 20, 300 << 20))
+    report = Measured(TRIANGLE, disks=(), pools=found)
+    text = "\n".join(lines(report, (), lambda text, _colour: text))
+    assert "419 MB/s, 315 MB/s with ceph.encryption\n  4 KiB, 16 at a time: 9000 reads/s, 900 writes/s\n" in text
+    assert text.endswith("CPU governor\n  not compared: no host has a CPU governor that can be changed")
+    document = check(json.dumps({"schema": "meshctl/certify/1", **as_json(report, ())}), "meshctl/certify/1")
+    assert document["pools"][0]["parallel"] == {"reads": 9000, "writes": 900}
 
 
 async def test_a_cluster_that_copies_or_does_not_answer_is_left_alone(hosts: list[CephHost]) -> None:

@@ -1,0 +1,56 @@
+"""The report on the network between test containers."""
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from meshctl.certify.document import as_json
+from meshctl.certify.facts import Measured, OverlayWay, Throughput
+from meshctl.certify.overlay import measure_overlay
+from meshctl.certify.page import page
+from meshctl.certify.parse import cpu_seconds
+from meshctl.certify.text import lines
+from meshctl.certify.verdicts import evaluate_measurements
+from meshctl.errors import RefusedError
+from meshctl.host.fake import FakeHost
+from tests.clusters import cluster_of
+from tests.unit.certify.measurements import TRIANGLE
+from tests.unit.cli.schemas import check
+
+WORKING = OverlayWay("node1", "node2", Throughput(1000), 0.5)
+DEAD = OverlayWay("node2", "node3", Throughput(None, missing="unable to connect to server"), 0.1)
+
+
+def reports(*ways):
+    found = Measured(TRIANGLE, overlay=ways)
+    checks = evaluate_measurements(found)
+    document = check(json.dumps({"schema": "meshctl/certify/1", **as_json(found, checks)}), "meshctl/certify/1")
+    text = "\n".join(lines(found, checks, lambda text, _colour: text))
+    return text, document, page(found, checks, datetime(2026, 11, 20, tzinfo=UTC))
+
+
+def test_the_throughput_and_its_cost_are_reported():
+    text, document, html = reports(WORKING)
+    assert text.startswith("triangle: overlay certified\n")
+    assert text.endswith("node1 → node2  1000 Mbit/s, 250 MB per CPU second")
+    assert document["overlay"][0]["bytes_per_cpu_second"] == 250_000_000
+    assert "<td>1000 Mbit/s, 250 MB per CPU second</td>" in html
+
+
+def test_containers_that_cannot_reach_each_other_fail():
+    text, document, _ = reports(WORKING, DEAD)
+    assert "node2 → node3  not measured: unable to connect to server" in text
+    assert not document["ok"]
+
+
+def test_idle_and_waiting_cpus_are_not_busy():
+    assert cpu_seconds("cpu  100 20 30 9000 700 4 46 5 0 0\n100\n") == 2
+
+
+async def test_a_single_host_is_refused_before_anything_starts():
+    host = FakeHost("node1")
+    with pytest.raises(RefusedError, match="only one host runs instances"):
+        await measure_overlay(cluster_of(replace(TRIANGLE, nodes=TRIANGLE.nodes[:1]), {"node1": host}), print)
+    assert host.ran == []
