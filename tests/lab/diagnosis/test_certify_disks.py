@@ -8,7 +8,10 @@ from typing import Any
 
 import pytest
 
+from meshctl.certify.governor import CPUFREQ
 from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
+from tests.lab.guests import until
+from tests.lab.steps import process
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -84,9 +87,34 @@ def test_disks_in_use_are_left_alone_and_pools_measured(lab: Lab, smaller: str) 
     assert (pool["name"], pool["copies"], len(pool["osds"])) == ("incus", 3, 3)
     assert pool["writes"] > 0
     assert min(pool["sequential"], pool["disks_allow"]) > 0
+    assert min(*pool["parallel"].values(), *pool["encryption"].values()) > 0
+    assert report["governor"]["not_measured"] == "no host has a CPU governor that can be changed"
     assert {osd["node"] for osd in pool["osds"]} == {"node1", "node2", "node3"}
     assert lab.ssh("node1", "rados --pool incus --all ls | grep -c meshctl-certify || :").strip() == "0"
     assert lab.report("bootstrap", smaller, "--yes")["changed"] == 0
+
+
+def test_the_host_restores_its_governor_after_certify_is_killed(lab: Lab) -> None:
+    """A file stands in for the governor, which the lab's hosts cannot change."""
+    governor = f"{CPUFREQ}/policy0/scaling_governor"
+    lab.ssh("node2", f"mount -t tmpfs cpufreq {CPUFREQ} && mkdir {CPUFREQ}/policy0 && echo powersave >{governor}")
+    try:
+        with process(lab, "certify", lab.topology, "--disks"):
+            until(lab, "node2", f"grep -qx performance {governor}", 300)
+        until(lab, "node2", f"grep -qx powersave {governor}", 60)
+    finally:
+        lab.ssh("node2", f"umount {CPUFREQ}")
+
+
+def test_the_overlay_is_measured_between_containers_that_are_deleted_again(lab: Lab) -> None:
+    report = check(lab.ok("--output", "json", "certify", lab.topology, "--overlay"), "meshctl/certify/1")
+    assert [(way["from"], way["to"]) for way in report["overlay"]] == [
+        ("node1", "node2"),
+        ("node2", "node3"),
+        ("node3", "node1"),
+    ]
+    assert all(way["mbit"] > 0 and way["bytes_per_cpu_second"] > 0 for way in report["overlay"])
+    assert "meshctl-drill" not in lab.ssh("node1", "incus project list")
 
 
 def test_plan_says_what_an_added_disk_moves(lab: Lab, larger: str) -> None:
