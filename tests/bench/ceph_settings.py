@@ -9,7 +9,7 @@ import json
 import shlex
 
 from meshctl.agent.failover.lease_fallback import NEW_MAP
-from meshctl.roles.ceph_mon.settings import MANAGED
+from meshctl.roles.ceph_mon.settings import MANAGED, MODES
 from meshctl.services.incus.storagepools import locks
 
 STOCK_FEATURES = "layering"
@@ -46,9 +46,12 @@ def ceph_settings(lab, client, *, stock):
 
 
 def _in_database(config_dump):
-    """Yield the commands that remove and restore each of meshctl's options for OSDs and clients."""
+    """Yield the commands that remove and restore each of meshctl's options for OSDs and clients.
+
+    Encryption is the owner's choice and needs a restart, so it stays.
+    """
     for entry in json.loads(config_dump):
-        if entry["name"] in MANAGED and entry["section"] in {"osd", "client"}:
+        if entry["name"] in MANAGED - set(MODES) and entry["section"] in {"global", "osd", "client"}:
             who = f"{entry['section']}/{entry['mask']}" if entry["mask"] else entry["section"]
             option = shlex.join([who, entry["name"]])
             yield f"ceph config rm {option}", f"ceph config set {option} {shlex.quote(entry['value'])}"

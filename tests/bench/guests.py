@@ -11,6 +11,7 @@ import json
 import re
 import subprocess
 import sys
+import time
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -30,6 +31,8 @@ from tests.lab.guests import IMAGE, process_id, until, wait_for
 from tests.lab.steps import NODES
 
 SECONDS = 2
+SETTLE = 2
+"""The seconds that the OSDs get to finish deleting the previous image."""
 ETHERNET, JUMBO = 1500, 9000
 SENDER, RECEIVER = "node1", "node2"
 TOPOLOGY = load(ROOT / TRIANGLE)
@@ -108,6 +111,7 @@ def new_image(lab, features):
     """Yield fio's target for a new RBD image, and delete the image afterwards."""
     lab.ssh(SENDER, f"rbd create --size {fio.SIZE} --image-feature {features} incus/bench")
     try:
+        time.sleep(SETTLE)
         yield fio.through_librbd("bench")
     finally:
         lab.ssh(SENDER, "rbd rm --no-progress incus/bench")
@@ -149,9 +153,10 @@ def server_on_uplink(lab):
     """Run a host's iperf3 in the lab's own namespace, which has the address of the uplink's router."""
     enter = ["ip", "netns", "exec", lab_namespace(lab.name), "chroot", f"/proc/{leader(lab.name, RECEIVER)}/root"]
     listen = ["iperf3", "--server", "--forceflush", "--bind", UPLINK_ROUTER, "--port", str(IPERF_PORT)]
-    with subprocess.Popen([*enter, *listen], stdout=subprocess.PIPE) as server:
+    with subprocess.Popen([*enter, *listen], stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as server:
         try:
-            assert server.stdout.readline(), "iperf3 did not start on the uplink"
+            greeting = server.stdout.readline()
+            assert greeting.startswith(b"---"), f"iperf3 did not start on the uplink: {greeting}"
             yield
         finally:
             server.terminate()
