@@ -22,7 +22,7 @@ PACKAGES := python3-venv ca-certificates mmdebstrap systemd-container iproute2 n
 TEST_PACKAGES := shellcheck graphviz groff-base pipx qemu-utils zstd lzop busybox-static cpio mtools xorriso e2fsprogs \
 	git rclone restic fuse3 python3-pyfuse3 chromium libnss3-tools
 
-.PHONY: help setup packages images demo test test-all test-results test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak bench-status lock clean \
+.PHONY: help setup packages images demo test test-all test-results test-long test-life test-faults fuzz test-unit test-lab test-matrix lint typecheck format docs bench bench-backup bench-host-loss bench-drain bench-failover bench-soak lock clean \
 	site long-packages mutation-packages emulation-packages lab-packages test-packages test-vagrantfile vagrant-packages vagrant-box test-vagrant test-ordinary test-installer test-bmc test-kernel test-stock test-mutation
 
 help: ## Show this list
@@ -225,14 +225,16 @@ BENCH_failover := failover
 BENCH_host-loss := twenty_guests host_loss local_reads
 BENCH_drain := drain
 BENCH_outages := outages
-BENCH_status := status
+BENCH_daily := daily
+BENCH_guests := guests
+BENCH_migration := migration
 BENCH_page := page
 BENCH_backup := fifty_guests
 BENCH_soak := soak
-bench: setup test-packages ## Run a benchmark; BENCH=idle, installed, bare, failover, host-loss, outages, drain, status, page, backup or soak (root)
+bench: setup test-packages ## Run a benchmark; BENCH=idle, installed, bare, failover, host-loss, outages, drain, daily, guests, migration, page, backup or soak (root)
 	for module in $(or $(BENCH_$(BENCH)),"bench $(BENCH)"); do $(BIN)/python -m tests.bench.$$module; done
 
-bench-failover bench-host-loss bench-drain bench-status bench-backup bench-soak:
+bench-failover bench-host-loss bench-drain bench-backup bench-soak:
 	@$(MAKE) bench BENCH=$(@:bench-%=%)
 
 # The lock file has the newest version of each library for every Python from 3.11 on. It keeps no index's address.
