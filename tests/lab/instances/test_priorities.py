@@ -57,7 +57,7 @@ def test_a_running_daemon_enters_the_slice_at_its_next_start(lab):
     pid = lab.ssh("node1", "pgrep -x ceph-osd")
     lab.bootstrap()
     assert lab.ssh("node1", "pgrep -x ceph-osd") == pid
-    assert slice_of(lab, "ceph-osd") == "system.slice"
+    assert slice_of(lab, "ceph-osd") == r"system-ceph\x2dosd.slice"
     lab.ok("reboot", lab.topology, "node1", "--yes")
     for program in ("ceph-osd", "ceph-mon", "ovn-controller", "ovn-northd", "ovs-vswitchd", "ospfd"):
         assert slice_of(lab, program) == priorities.SLICE, program
