@@ -22,7 +22,7 @@ from tests.life.checker import wait_until_none
 from tests.life.daemons import Daemons
 from tests.qemu import MARKS
 
-pytestmark = [*MARKS, pytest.mark.stages]
+pytestmark = MARKS
 
 GUESTS = [f"busy{number}" for number in range(20)]
 SYNCED = "single synced writes"
@@ -56,7 +56,11 @@ def lab(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def guests(lab):
-    """Start the containers, and leave their host one CPU, so that the other hosts keep a core of this machine."""
+    """Start the containers, and leave their host one CPU, so that the other hosts keep a core of this machine.
+
+    The lab's image has the packages, so these daemons were running before the bootstrap gave them their priority.
+    """
+    lab.ssh(KERNEL, "systemctl restart incus ovn-controller")
     launch_containers(lab, **dict.fromkeys(GUESTS, f"--storage local --no-profiles --target {KERNEL}"))
     lab.ssh(KERNEL, "chcpu --disable 1")
     wait_until_none(Daemons(lab).faults, PATIENCE, pause=5)
