@@ -32,6 +32,7 @@ lab/instances/owners_devices: 149
 lab/instances/slow_qemu: 914
 lab/instances/usual_guests: 3382
 lab/itself/parallel: 184
+lab/maintenance/ordinary_events: 814
 lab/maintenance/unattended: 43
 lab/network/anycast: 217
 lab/network/deadman: 111
