@@ -44,9 +44,6 @@ class Cluster:
     When later steps call `changed()`, the result then does not list this step.
     """
 
-    harmless_part: Callable[[], AbstractContextManager[None]] = nullcontext
-    """Return a context manager that declares the same for the changes inside its block alone."""
-
     pending: Callable[[], None] = _nothing
     """Declare that this step must run although it reports no change, for example to store a copy of the topology."""
 
@@ -76,6 +73,9 @@ class Cluster:
 
     reconnection: Reconnection = field(default_factory=Reconnection, compare=False, repr=False)
     """The means by which the executor connects again. A role only needs to let ConnectionLost propagate."""
+
+    harmless_part: Callable[[], AbstractContextManager[None]] = nullcontext
+    """Return a context manager that does what `harmless` does, but only for the changes inside its block."""
 
     @property
     def lacks_hosts(self) -> bool:
