@@ -11,7 +11,7 @@ from meshctl.host.base import File, Files, Host, text
 from meshctl.host.managed import HEADER
 from meshctl.services.incus.reservation import reservation
 from meshctl.services.systemd.resident import unit_file
-from meshctl.services.systemd.units import reload_if_stale
+from meshctl.services.systemd.units import reload_if_stale, units
 from meshctl.topology import Node, Topology
 
 SLICE = "meshctl.slice"
@@ -51,6 +51,7 @@ _SETTINGS = {
     # By default, systemd would stop Incus when the kernel has ended one of its virtual machines.
     "incus.service": _PROTECTED + "OOMPolicy=continue\n",
 }
+_LOADED = (SLICE, *(unit.replace("@.service", "@*") for unit in _SETTINGS))
 
 
 def files() -> Files:
@@ -67,10 +68,14 @@ def memory_files(topology: Topology, node: Node, total: int) -> Files:
     return {MEMORY: _file(f"[Slice]\nMemoryMin={reservation(topology, node).of(total)}\n")}
 
 
+async def is_stale(host: Host) -> bool:
+    """Return whether systemd has loaded one of the units before its files were changed."""
+    return any(unit.stale for unit in (await units(host, *_LOADED)).values())
+
+
 async def load(host: Host) -> None:
-    """Make systemd read the files, if a unit that it has loaded is older than they are."""
-    units = (unit.replace("@.service", "@*") for unit in _SETTINGS)
-    await reload_if_stale(host, SLICE, *units, reason="the daemons would start without their priority over guests")
+    """Make systemd read the files, if a unit that it has loaded is still older than they are."""
+    await reload_if_stale(host, *_LOADED, reason="the daemons would start without their priority over guests")
 
 
 def _file(content: str) -> File:

@@ -117,12 +117,13 @@ class System(Role):
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Write the files, then set the hostname, apply sysctls and install packages in parallel. Start chrony last."""
-        (seen, time, has_locale), redirected, volatile, reboots, ceph = await asyncio.gather(
+        (seen, time, has_locale), redirected, volatile, reboots, ceph, is_stale = await asyncio.gather(
             asyncio.gather(self._read_state(node, host), clock.read_clock(host), unit_locale.is_loaded(host)),
             mirrors.is_configured(host),
             journal.needs_directory(host),
             auto_reboot.read_settings(host),
             host.read(ceph_source.SOURCE),
+            priorities.is_stale(host),
         )
         if seen.missing and self.topology.packages.install:
             await conflicts.refuse_removals(host, seen.missing)
@@ -133,7 +134,8 @@ class System(Role):
         written = await host.put(self._files(node, seen))
         if not has_locale:
             await unit_locale.load_drop_in(host)
-        await priorities.load(host)
+        if written or is_stale:
+            await priorities.load(host)
         if volatile:
             await journal.create_directory(host)
         await auto_reboot.configure(host, reboots)
