@@ -17,7 +17,7 @@ from tests.bench.bench import alternating, row, table
 from tests.bench.ceph_settings import ceph_settings
 from tests.kernel.cluster import KERNEL, LONG, PATIENCE, TOPOLOGY
 from tests.lab.conftest import running_lab
-from tests.lab.guests import instances, launch_containers, process_id
+from tests.lab.guests import instances, launch_containers, process_id, until
 from tests.life.checker import wait_until_none
 from tests.life.daemons import Daemons
 from tests.qemu import MARKS
@@ -61,7 +61,9 @@ def guests(lab):
     The lab's image has the packages, so these daemons were running before the bootstrap gave them their priority.
     """
     lab.ssh(KERNEL, "systemctl restart incus ovn-controller")
-    launch_containers(lab, **dict.fromkeys(GUESTS, f"--storage local --no-profiles --target {KERNEL}"))
+    options = f"--storage local --no-profiles --target {KERNEL}"
+    until(lab, "node1", f"incus create -q --empty probe {options} </dev/null && incus delete probe", PATIENCE)
+    launch_containers(lab, **dict.fromkeys(GUESTS, options))
     lab.ssh(KERNEL, "chcpu --disable 1")
     wait_until_none(Daemons(lab).faults, PATIENCE, pause=5)
 
