@@ -4,6 +4,8 @@ Each container is a cgroup at the top of the tree, and has the same CPU weight a
 which every guest's disk and network depend therefore get a slice of their own. A higher weight for `system.slice` would
 also let backups and virtual machines, which run in the cgroup of Incus, starve the containers.
 
+The slice keeps the default weight, because a much higher one lets its daemons starve Incus and sshd on a slow host.
+
 A running daemon gets these settings at its next start.
 """
 
@@ -25,9 +27,6 @@ _SLICE = """[Unit]
 Description=The daemons that serve the guests' disks and networks (meshctl)
 DefaultDependencies=no
 Before=slices.target
-
-[Slice]
-CPUWeight=10000
 """
 
 # With -900, the kernel ends such a daemon only if it uses nine tenths of the memory, or if no other process is left.

@@ -138,8 +138,7 @@ def test_the_kernel_ends_only_the_guest_that_uses_up_the_memory(lab, guests):
 
 
 def test_synced_writes_continue_beside_busy_guests(lab, guests):
-    """The default weight of 100 is kinder than a stock host, where these daemons share it with all other services."""
-    weight = lab.ssh(KERNEL, f"cat /sys/fs/cgroup/{SLICE}/cpu.weight").strip()
+    """Compare a higher weight for the slice with the default one, which it has."""
     with mapped_image(lab, "layering") as target:
-        ours, stock = alternating(partial(slow_writes, lab, target), (weight,), ("100",))
+        ours, stock = alternating(partial(slow_writes, lab, target), ("1000",), ("100",))
     print(table([row("99th percentile of synced writes, in ms / with the default weight", ours, stock)]))
