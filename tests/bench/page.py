@@ -8,7 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.bench.drain import compare
-from tests.bench.status import seconds as status_seconds
+from tests.bench.fifty_guests import seconds
 from tests.lab.conftest import running_lab
 from tests.lab.diagnosis.examinations import cpu_shares
 from tests.lab.diagnosis.page_reading import browser_in, launch_guests, write_topology
@@ -33,7 +33,7 @@ def measure(lab):
     listed = "grep -q 'Running instances: 50 of' /run/meshctl-page/public/index.html"
     wait_for("a page with all guests", lambda: lab.there("node2", listed).returncode == 0, 300)
     print(f"% of a core for examining, by host: {cpu_shares(lab, examinations=3)}")
-    runs = [(page_seconds(lab), status_seconds(lab)) for _ in range(RUNS)]
+    runs = [(page_seconds(lab), seconds(lab.ok, "status", lab.topology, "--timeout=60")) for _ in range(RUNS)]
     compare("the first screen, status", *zip(*runs, strict=True))
 
 
