@@ -29,7 +29,7 @@ class RemoveDisk(Operation):
         source = session.cluster.topology.source
         then = f"delete {self.disk.path} from the disks of {self.node.name} in {source}, and run `meshctl bootstrap "
         then += f"{source}`. The disk was not erased"
-        return replace(report, notes=(*report.notes, then)) if report.ok and not report.interrupted else report
+        return replace(report, notes=(*report.notes, then)) if report.ok else report
 
     async def _remove(self, node: Node, host: Host, cluster: Cluster) -> None:
         if (await removal_state(node, self.disk, cluster)).daemons != self.place.daemons:

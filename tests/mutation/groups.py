@@ -15,6 +15,11 @@ class Group:
     tests: list[str]
     modules: dict[str, list[str]]
 
+    def has(self, mutant):
+        """Return whether the group mutates the function of a mutant. Two groups may share a module."""
+        functions = self.modules.get(mutant.module)
+        return functions == [] or mutant.function.rpartition(".")[2] in (functions or ())
+
 
 @dataclass(frozen=True, order=True)
 class Mutant:

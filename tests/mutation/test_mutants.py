@@ -22,6 +22,6 @@ def test_group(name, tmp_path):
     survivors = sum(not outcome.is_noticed for outcome in outcomes)
     print(f"{name}: mutants {len(outcomes)}, timeouts {timeouts}, survivors {survivors}")
     assert outcomes, "the group has no mutants"
-    harmless = [mutant for mutant in read_harmless_mutants() if mutant.module in group.modules]
+    harmless = [mutant for mutant in read_harmless_mutants() if group.has(mutant)]
     if problems := find_problems(outcomes, harmless):
         pytest.fail("\n".join([*problems, ADVICE]), pytrace=False)

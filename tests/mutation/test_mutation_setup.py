@@ -35,10 +35,9 @@ def test_the_files_and_functions_of_a_group_exist(name):
         assert set(functions) <= function_names(module), module
 
 
-def test_each_harmless_mutant_is_in_a_mutated_module_and_has_a_reason():
-    modules = {module for group in GROUPS.values() for module in group.modules}
+def test_each_harmless_mutant_is_in_a_mutated_function_and_has_a_reason():
     for mutant, reason in read_harmless_mutants().items():
-        assert mutant.module in modules
+        assert any(group.has(mutant) for group in GROUPS.values()), mutant
         assert reason.partition(": ")[0] in {"equivalent", "boundary", "timing", "cost"}, mutant
 
 

@@ -18,7 +18,8 @@ from meshctl.roles.pki.reading import certificates
 from meshctl.roles.pki.renewal import Clear, Cross, Renewal, Trust
 from meshctl.roles.pki.role import Pki
 from meshctl.secrets import Seal
-from meshctl.services import tls
+from meshctl.services import page_server, tls
+from meshctl.services.ceph.gateway_hosts import gateway_unit
 from meshctl.services.ovn_tls.switch import switching_ca
 from meshctl.state import StateFolder
 from tests.roles.pki.hosts import (
@@ -250,13 +251,19 @@ async def test_a_bootstrap_renews_from_the_owners_ca_in_the_last_sixty_days(tmp_
     assert not set(before) & set(leaves(cluster))
 
 
-async def test_the_owners_encrypted_key_is_needed_only_to_issue(tmp_path):
-    identity, file = pyrage.x25519.Identity.generate(), tmp_path / "identity"
+def with_and_without_identity(cluster, file):
+    """Return the cluster for an owner who can decrypt the state directory, and for one who cannot."""
+    identity = pyrage.x25519.Identity.generate()
     file.touch(0o600)
     file.write_text(str(identity))
-    cluster, recipients = new_cluster(tmp_path, PAGE), (str(identity.to_public()),)
-    seeing = replace(cluster, state=StateFolder(cluster.state.path, Seal(recipients, file)))
-    blind = replace(cluster, state=StateFolder(cluster.state.path, Seal(recipients)))
+    recipients = (str(identity.to_public()),)
+    seals = Seal(recipients, file), Seal(recipients)
+    return [replace(cluster, state=StateFolder(cluster.state.path, seal)) for seal in seals]
+
+
+async def test_the_owners_encrypted_key_is_needed_only_to_issue(tmp_path):
+    cluster = new_cluster(tmp_path, PAGE)
+    seeing, blind = with_and_without_identity(cluster, tmp_path / "identity")
     owners(cluster.state)
     protect(seeing.state)
     with pytest.raises(SecretsError, match="no identity"):
@@ -289,3 +296,57 @@ async def test_plain_s3_is_a_finding_unless_the_topology_asks_for_it(tmp_path, t
     for host in cluster.hosts.values():
         host.on("systemctl show -P ExecStart *", f"argv[]=/usr/bin/radosgw --rgw-frontends=beast {option}=7480")
     assert len(await leftovers.plain_s3_findings(cluster)) == found
+
+
+@pytest.mark.parametrize(("role", "has_next"), [(Renewal, False), (Trust, False), (Trust, True)])
+async def test_a_renewal_does_not_begin_without_the_key_that_it_needs(tmp_path, role, has_next):
+    cluster = new_cluster(tmp_path, PAGE)
+    seeing, blind = with_and_without_identity(cluster, tmp_path / "identity")
+    if not has_next:
+        owners(cluster.state)
+    await bootstrap(cluster)
+    if has_next:
+        stored_ca(cluster.state, "Next Root", file=NEXT_FILE)
+    protect(seeing.state)
+    with pytest.raises(SecretsError, match="no identity"):
+        await role(cluster.topology).foresee(blind)
+
+
+async def test_an_interrupted_change_keeps_the_new_cas(tmp_path):
+    cluster = new_cluster(tmp_path, PAGE)
+    await bootstrap(cluster)
+    await run_role(Trust, cluster)
+    before = contents(cluster, tls.AUTHORITY)
+    await run_role(Trust, cluster)
+    assert contents(cluster, tls.AUTHORITY) == before
+
+
+@pytest.mark.parametrize(("lines", "is_own", "count"), [(PAGE, False, 1), (PAGE, True, 0), ("", False, 0)])
+async def test_clients_are_told_to_trust_a_new_ca_only_if_it_is_the_clusters(tmp_path, lines, is_own, count):
+    notes = []
+    cluster = new_cluster(tmp_path, lines, note=notes.append)
+    if is_own:
+        owners(cluster.state)
+    await bootstrap(cluster)
+    await replace_cas(cluster)
+    assert sum("browsers and S3 clients need the new CA" in note for note in notes) == count
+
+
+@pytest.mark.parametrize("has_tls", [True, False])
+async def test_only_the_servers_that_use_the_certificate_are_restarted(tmp_path, has_tls):
+    cluster = new_cluster(tmp_path, PAGE)
+    await bootstrap(cluster)
+    host, gateway = cluster.leader.on("systemctl restart *"), gateway_unit(cluster.first_node)
+    host.active |= {page_server.UNIT, gateway}
+    if has_tls:
+        host.files[tls.GATEWAY_COPY] = text("the gateway's copy")
+    await renew(cluster)
+    restarted = [page_server.UNIT, gateway] if has_tls else [page_server.UNIT]
+    assert f"systemctl restart {' '.join(restarted)}" in host.ran
+
+
+async def test_a_host_without_a_server_gets_no_certificate_from_a_renewal(tmp_path):
+    cluster = new_cluster(tmp_path, "ceph: {gateway: {tls: true, nodes: [node1, node2]}}\n")
+    await bootstrap(cluster)
+    await renew(cluster)
+    assert [bool(leaf) for leaf in leaves(cluster)] == [True, True, False]

@@ -1,13 +1,16 @@
 """Replacing a disk: what is done before there is a new one, and what with it."""
 
 from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from meshctl.contract.replacement import Place, Replacement
 from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import discover
-from meshctl.errors import RefusedError
+from meshctl.engine.steps import host_step
+from meshctl.errors import HostError, RefusedError
+from meshctl.operations import disk
 from meshctl.operations.disk import ReplaceDisk, retire_steps
 from tests.clusters import cluster_of
 from tests.fakes.ceph import World
@@ -56,3 +59,46 @@ async def test_what_has_changed_since_the_question_is_not_touched(hosts: list[Di
     with pytest.raises(RefusedError, match="has changed since the confirmation prompt"):
         await other.run(session(cluster_of(MESH, hosts), roles=ROLES))
     assert hosts[1].ran == []
+
+
+@pytest.fixture
+def steps(monkeypatch):
+    """Replace the steps that retire the old disk and set up the new one by mocks, and return these."""
+    actions = {"retire": AsyncMock(), "rebuild": AsyncMock()}
+    for name, action in actions.items():
+        monkeypatch.setattr(disk, f"{name}_steps", lambda *_, name=name, action=action: [host_step(NODE, name, action)])
+    monkeypatch.setattr(disk, "check_new_host", AsyncMock())
+    return actions
+
+
+async def replace_disk(monkeypatch, operation):
+    monkeypatch.setattr(disk, "disk_state", AsyncMock(return_value=operation.place))
+    report = await operation.run(session(cluster_of(MESH), roles=ROLES))
+    return [result.step.id.partition("@")[0] for result in report.results if result.state.good], report.notes
+
+
+@pytest.mark.parametrize(
+    ("works", "working", "ready", "done"),
+    [
+        (True, False, False, ["rebuild"]),
+        (False, False, False, ["retire"]),
+        (False, False, True, ["retire", "rebuild"]),
+        (True, True, True, ["retire", "rebuild"]),
+    ],
+)
+@pytest.mark.usefixtures("steps")
+async def test_a_disk_that_works_leaves_service_only_on_request(monkeypatch, works, working, ready, done):
+    operation = replace(agreed(ready=ready, works=works), working=working)
+    assert (await replace_disk(monkeypatch, operation))[0] == done
+
+
+@pytest.mark.usefixtures("steps")
+async def test_a_resumed_run_does_not_retire_the_new_disk(monkeypatch):
+    await replace_disk(monkeypatch, operation := agreed(ready=True))
+    assert (await replace_disk(monkeypatch, operation))[0] == ["rebuild"]
+
+
+@pytest.mark.parametrize("ready", [True, False])
+async def test_nothing_follows_if_the_old_disk_cannot_leave_service(monkeypatch, steps, ready):
+    steps["retire"].side_effect = HostError(NODE.name, "the data has no other copy")
+    assert await replace_disk(monkeypatch, agreed(ready=ready)) == ([], ())
