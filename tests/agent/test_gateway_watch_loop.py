@@ -67,6 +67,17 @@ def test_a_host_that_is_cut_off_judges_nobody_and_gets_everything_back(network, 
     assert (network.gateway(), network.backends()) == ("node2", BOTH)
 
 
+def test_a_host_without_its_switch_daemon_does_not_believe_its_own_tunnels(network):
+    network.dead_switches.add("node2")
+    network.run_for(3)
+    for _ in range(2 * priorities.EVERY):
+        assert (network.gateway(), network.backends()) == ("node3", ["web1"])
+        network.run_for(1)
+    network.dead_switches.clear()
+    network.run_for(priorities.EVERY)
+    assert (network.gateway(), network.backends()) == ("node2", BOTH)
+
+
 def test_a_tunnel_that_is_down_for_a_moment_changes_nothing(network):
     network.cut_off.add("node2")
     network.run_for(2)

@@ -56,7 +56,7 @@ def events(lab, client, host):
         ("reboot", run("reboot", *NODES), {"balancer": 0, "name": 0}),
         ("power loss", partial(hardware, lab, "power-off", host), {"balancer": 10, "forward": 10}),
         ("return", partial(power_on, lab, host), {"balancer": 1, "forward": 1, "name": 1}),
-        ("Open vSwitch", partial(break_switch_daemon, lab, client), {"forward": 180}),
+        ("Open vSwitch", partial(break_switch_daemon, lab, client), {"balancer": 10, "forward": 180}),
         ("LAN cable", partial(pull_lan_cable, lab), {"LAN guest": 180}),
     ]
 

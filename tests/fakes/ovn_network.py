@@ -30,6 +30,8 @@ class Network:
 
     def __init__(self, directory):
         self.now, self.down, self.cut_off = 1e6, set(), set()
+        self.dead_switches = set()
+        """The hosts without ovs-vswitchd, whose own databases still show working tunnels."""
         self.running, self.listening = {"web1": "node1", "web2": "node2"}, set(GUESTS)
         priorities = {"node1": 100, "node2": 300, "node3": 200}
         self.chassis = {name: {"priority": number, "external_ids": {}} for name, number in priorities.items()}
@@ -103,6 +105,11 @@ class Host(SimulatedSystem):
         assert (address, port) == (GUESTS[device], "80")
         return device in self.network.listening
 
+    def greet(self, path, _request):
+        assert "ovs-vswitchd" in path
+        if self.name in self.network.dead_switches:
+            raise ConnectionRefusedError
+
     def run(self, *argv, **_options):
         self.commands.append(argv[0])
         if argv[2] == "--":
@@ -137,7 +144,7 @@ class Host(SimulatedSystem):
         network, nothing = self.network, _map({})
         rows = [[name, nothing, nothing, nothing] for name in self.uplink_ports]
         for name in ADDRESSES.keys() - {self.name}:
-            works = (network.down | network.cut_off).isdisjoint({name, self.name})
+            works = (network.down | network.cut_off).isdisjoint({name, self.name}) and name not in network.dead_switches
             rows.append([name, _map({"remote_ip": ADDRESSES[name]}), _map({"forwarding": json.dumps(works)}), nothing])
         own = (guest for guest, host in network.running.items() if host == self.name)
         return rows + [[guest, nothing, nothing, _map({"iface-id": _port(guest)})] for guest in own]

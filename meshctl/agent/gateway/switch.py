@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
 from meshctl.agent.observer.networks import elements, tables
+from meshctl.agent.observer.questions import greet_ovs_daemon
 from meshctl.agent.observer.uplink import has_carrier
 from meshctl.agent.system import ANSWER, System
 
@@ -31,7 +32,7 @@ class View:
     disconnected: bool = False
     """Whether a bridge for an uplink leads nowhere. After a boot, its veth pair is missing until Incus creates it."""
     alone: bool = False
-    """Whether all tunnels are down. Such a host may still reach the databases, but must not undo the others' work."""
+    """Whether no tunnel works. Such a host may still reach the databases, but must not undo the others' work."""
 
 
 class Switch:
@@ -56,8 +57,16 @@ class Switch:
             for name, members in bridges
             if _UPLINK_BRIDGE.fullmatch(name)
         )
-        alone = bool(tunnels) and not any(tunnels.values())
+        alone = bool(tunnels) and not (any(tunnels.values()) and self._daemon_answers())
         return View(self._lost({} if alone else tunnels), devices, disconnected, alone)
+
+    def _daemon_answers(self) -> bool:
+        """Return whether ovs-vswitchd works. Without it, the database keeps the last state of the tunnels."""
+        try:
+            greet_ovs_daemon(self._system, "ovs-vswitchd")
+        except OSError:
+            return False
+        return True
 
     def _is_connected(self, bridge: str, ports: Collection[str]) -> bool:
         """Return whether an uplink's bridge has a way out. The end "a" of its veth pair belongs in a Linux bridge."""

@@ -65,14 +65,20 @@ def _question(system: System, name: str) -> Callable[[], object] | None:
         return partial(system.greet, "/var/lib/incus/unix.socket", b"GET / HTTP/1.0\r\n\r\n")
     if name == "chrony":
         return partial(system.run, "chronyc", "-n", "tracking", seconds=ANSWER)
-    if base := _OVS_SOCKETS.get(name):
-        pid = "" if base.endswith("_db") else f".{system.read(f'{base}.pid').strip()}"
-        return partial(system.greet, f"{base}{pid}.ctl", _OVS_VERSION)
+    if name in _OVS_SOCKETS:
+        return partial(greet_ovs_daemon, system, name)
     if re.match("ceph-(mon|mgr|osd|mds)@", name):
         return partial(system.greet, f"/run/ceph/{name.replace('@', '.')}.asok", _CEPH_VERSION)
     if name.startswith("ceph-radosgw@"):
         return partial(_greet_gateway, system, name.partition("@")[2])
     return None
+
+
+def greet_ovs_daemon(system: System, name: str) -> None:
+    """Ask a daemon of Open vSwitch or OVN for its version. Raises OSError if it hangs or does not run."""
+    base = _OVS_SOCKETS[name]
+    pid = "" if base.endswith("_db") else f".{system.read(f'{base}.pid').strip()}"
+    system.greet(f"{base}{pid}.ctl", _OVS_VERSION)
 
 
 def _greet_gateway(system: System, client: str) -> None:

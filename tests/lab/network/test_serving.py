@@ -137,9 +137,20 @@ def test_a_guest_leaves_a_host_whose_lan_cable_has_failed(lab, client):
 
 
 def test_guests_leave_a_host_whose_open_vswitch_cannot_start(lab, client):
-    host = instances(lab)["single"][0]
+    found = instances(lab)
+    host, asked = found["single"][0], others(found["single"][0])[0]
+    (backend,) = (name for name in BACKENDS if found[name][0] == host)
+    deadline = time.monotonic() + 500
     with faults.switch_daemon_broken(lab, host):
         wait_for("the outage", lambda: client.answers("forward") == {""}, 60)
+        wait_for("the withdrawal", lambda: BACKENDS[backend] not in active_backends(lab, asked, BALANCER), 60)
+        while True:
+            active = active_backends(lab, asked, BALANCER)
+            if instances(lab, asked)[backend] != found[backend]:
+                break
+            assert BACKENDS[backend] not in active
+            assert time.monotonic() < deadline
+            time.sleep(1)
         wait_for_service(client)
         assert instances(lab)["single"][0] != host
     wait_until_healthy(lab, 600)
