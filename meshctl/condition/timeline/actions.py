@@ -129,7 +129,7 @@ def _lifecycle_event(message: Message, fields: Mapping[str, str]) -> Event:
         if verb == "stopped":
             event.kind, event.text = "instance-exited", f"Instance {name} stopped on {host} without a request to Incus"
     elif user == "root" or fields["protocol"] == "cluster":  # meshctl and its services act as root.
-        event.depends = (f"instances:{host}", "instance-run")
+        event.depends = (f"instances:{host}", f"move:{name}", "instance-run")
     return event
 
 

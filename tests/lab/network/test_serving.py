@@ -5,6 +5,8 @@ The tests run in order on one cluster of hosts like PCs, and assert nothing that
 
 import os
 import time
+from contextlib import contextmanager
+from datetime import UTC, datetime
 
 import pytest
 
@@ -61,20 +63,34 @@ def client(lab, gateway, declared_priorities):
         yield found
 
 
+@pytest.fixture(scope="module")
+def periods():
+    """Return the start and the end of each outage, by the words that `why` must use for it."""
+    return {}
+
+
+@contextmanager
+def recorded(periods, *phrases):
+    began = datetime.now(UTC)
+    yield
+    periods |= dict.fromkeys(phrases, (began, datetime.now(UTC)))
+
+
 def test_a_health_check_is_bootstrapped_with_its_guests(lab):
     assert lab.ssh("node1", f"incus network load-balancer get shop {CHECKED_BALANCER} healthcheck") == "true\n"
     assert lab.bootstrap()["changed"] == 0
 
 
-def test_a_lost_host_has_no_backend_although_its_guest_is_not_restarted(lab, gateway, client):
+def test_a_lost_host_has_no_backend_although_its_guest_is_not_restarted(lab, gateway, client, periods):
     lab.ssh("node1", "sh -s", given=SHARING.format(host=gateway))
     for node in others(gateway):  # The healing agents stay stopped until the host has returned.
         lab.ssh(node, "systemctl stop meshctl-healing")
-    hardware(lab, "power-off", gateway)
     asked = others(gateway)[0]
-    wait_for("the withdrawal of web2", lambda: active_backends(lab, asked, BALANCER) == {BACKENDS["web1"]}, 120)
-    wait_for("only answers of web1", lambda: client.answers("balancer"), 120, accept={"web1"}.__eq__)
-    wait_for("the priority 0", lambda: priorities(lab, asked, BALANCER)[gateway] == 0, 120)
+    with recorded(periods, f"away from {gateway}", f"sent new connections to {BACKENDS['web1']}"):
+        hardware(lab, "power-off", gateway)
+        wait_for("the withdrawal of web2", lambda: active_backends(lab, asked, BALANCER) == {BACKENDS["web1"]}, 120)
+        wait_for("only answers of web1", lambda: client.answers("balancer"), 120, accept={"web1"}.__eq__)
+        wait_for("the priority 0", lambda: priorities(lab, asked, BALANCER)[gateway] == 0, 120)
 
 
 def test_the_backend_returns_when_healing_has_started_its_guest(lab, gateway, client):
@@ -126,22 +142,22 @@ def test_maintenance_withdraws_a_guest_and_leaves_nothing_behind(lab, client):
     assert "meshctl" not in lab.ssh(host, "ovn-nbctl --no-leader-only list Load_Balancer")
 
 
-def test_a_guest_leaves_a_host_whose_lan_cable_has_failed(lab, client):
+def test_a_guest_leaves_a_host_whose_lan_cable_has_failed(lab, client, periods):
     before = guest_processes(lab)
     host = before["intranet"][0]
-    with faults.lan_cable_pulled(lab, host):
+    with recorded(periods, "intranet was cut off on"), faults.lan_cable_pulled(lab, host):
         until(lab, others(host)[0], f"incus list -f csv -c Ls intranet | grep -v {host} | grep RUNNING", 300)
         wait_for("the LAN guest", lambda: client.answers("LAN guest") == {"intranet"}, 120)
     wait_for_service(client)
     assert {name for name, process in guest_processes(lab).items() if process != before[name]} == {"intranet"}
 
 
-def test_guests_leave_a_host_whose_open_vswitch_cannot_start(lab, client):
+def test_guests_leave_a_host_whose_open_vswitch_cannot_start(lab, client, periods):
     found = instances(lab)
     host, asked = found["single"][0], others(found["single"][0])[0]
     (backend,) = (name for name in BACKENDS if found[name][0] == host)
     deadline = time.monotonic() + 500
-    with faults.switch_daemon_broken(lab, host):
+    with recorded(periods, "ovs-vswitchd"), faults.switch_daemon_broken(lab, host):
         wait_for("the outage", lambda: client.answers("forward") == {""}, 60)
         wait_for("the withdrawal", lambda: BACKENDS[backend] not in active_backends(lab, asked, BALANCER), 60)
         while True:
@@ -156,9 +172,10 @@ def test_guests_leave_a_host_whose_open_vswitch_cannot_start(lab, client):
     wait_until_healthy(lab, 600)
 
 
-def test_a_switch_that_reboots_restarts_no_guest(lab, client):
+def test_a_switch_that_reboots_restarts_no_guest(lab, client, periods):
     before = guest_processes(lab)
-    faults.reboot_switch(lab, 100)
+    with recorded(periods, "off from the network"):
+        faults.reboot_switch(lab, 100)
     wait_for_service(client)
     wait_until_healthy(lab, 600)
     assert guest_processes(lab) == before
@@ -171,7 +188,10 @@ def test_no_acknowledged_commit_is_lost(lab, client):
     assert lost_commits(lab, client) == set()
 
 
-def test_why_names_the_outages(lab):
-    told = " ".join(lab.ok("why", lab.topology).split())
-    for words in ("away from", "sent new connections to", "intranet was cut off on", "off from the network"):
-        assert words in told
+def test_why_names_each_outage_at_its_time(lab, periods):
+    incidents = lab.report("why", lab.topology)["incidents"]
+    entries = [entry for incident in incidents for entry in (incident["cause"], *incident["consequences"])]
+    assert len(periods) == 5
+    for phrase, (began, ended) in periods.items():
+        times = [datetime.fromisoformat(entry["at"]) for entry in entries if phrase in entry["text"]]
+        assert any(began <= at <= ended for at in times), (phrase, began, ended, times)

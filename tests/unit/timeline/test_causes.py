@@ -337,3 +337,17 @@ def test_a_shutdown_has_one_line_for_its_host():
     off += [f"9030 {lifecycle('started')}"]
     assert printed(explain(logs_of("\n".join(lines)))) == ["Instance db was stopped on node1 by root."]
     assert printed(explain(logs_of("\n".join(lines + off)))) == ["node1 was shut down."]
+
+
+@pytest.mark.parametrize("outcome", ["has its network again on node2", "failed to move to node2: no memory"])
+def test_the_move_of_an_instance_that_is_cut_off_is_not_blamed_on_root(outcome):
+    lines = [
+        "1 node1 meshctl-healing instance db is cut off from its network, and moves to node2",
+        f"30 {lifecycle('stopped')}",
+        f"31 {lifecycle('migrated')}",
+        f"45 node1 meshctl-healing instance db {outcome}",
+        f"500 {lifecycle('restarted')}",
+    ]
+    move, *_, restart = sentences(explain(logs_of("\n".join(lines))))
+    assert move[1:3] == ["Instance db was stopped on node1 by root", "Instance db was moved by root"]
+    assert restart == ["Instance db was restarted on node1 by root"]
