@@ -1,6 +1,7 @@
 """`destroy` removes what a role has installed, and changes nothing on a host where that role has installed nothing."""
 
 import fnmatch
+import json
 import re
 from dataclasses import dataclass, field
 from importlib import import_module
@@ -13,6 +14,7 @@ from meshctl.host.fake import Answer
 from meshctl.host.managed import HEADER
 from meshctl.roles.frr import static
 from meshctl.roles.incus import ceph_wait
+from meshctl.roles.incus import removal as incus
 from meshctl.roles.monitoring import removal as monitoring
 from meshctl.roles.ovn import removal as ovn
 from meshctl.roles.shares import removal as shares
@@ -147,6 +149,18 @@ async def test_incus_is_stopped_unless_all_its_units_are_inactive(state):
     host = host_with("/var/lib/incus/cluster.crt").on("systemctl is-active *", "inactive\n" * 4 + state)
     await remove("incus", host)
     assert any(command.endswith(" incus.service") for command in host.ran) == (state == "active")
+
+
+async def test_an_instance_is_killed_only_after_its_shutdown_has_failed():
+    running = [{"project": "default", "name": name, "location": "node1", "status": "Running"} for name in ("db", "web")]
+    host = host_with("/var/lib/incus/cluster.crt").on("pgrep *", "71").on("*/1.0/instances*", json.dumps(running))
+    await incus.stop_instances(NODE, host.on("incus stop * web --timeout=*", status=1), cluster_of(TRIANGLE, [host]))
+    assert [command for command in host.ran if "--force" in command] == ["incus stop --project=default web --force"]
+
+
+async def test_an_interrupted_removal_of_incus_continues_without_its_database():
+    host = host_with("/var/lib/incus/cluster.crt").on("python3 *", status=1, stderr="unable to open database file")
+    assert (await remove("incus", host)).files == {}
 
 
 async def test_nothing_is_deleted_below_an_instance_that_keeps_running():

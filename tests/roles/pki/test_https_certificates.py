@@ -312,13 +312,15 @@ async def test_a_renewal_does_not_begin_without_the_key_that_it_needs(tmp_path, 
         await role(cluster.topology).foresee(blind)
 
 
-async def test_an_interrupted_change_keeps_the_new_cas(tmp_path):
+async def test_an_interrupted_change_keeps_the_new_cas_and_the_servers_certificates(tmp_path):
     cluster = new_cluster(tmp_path, PAGE)
     await bootstrap(cluster)
+    served = leaves(cluster)
     await run_role(Trust, cluster)
-    before = contents(cluster, tls.AUTHORITY)
+    before = contents(cluster, tls.AUTHORITY), contents(cluster, tls.HTTPS_AUTHORITY)
     await run_role(Trust, cluster)
-    assert contents(cluster, tls.AUTHORITY) == before
+    assert (contents(cluster, tls.AUTHORITY), contents(cluster, tls.HTTPS_AUTHORITY)) == before
+    assert leaves(cluster) == served
 
 
 @pytest.mark.parametrize(("lines", "is_own", "count"), [(PAGE, False, 1), (PAGE, True, 0), ("", False, 0)])
@@ -345,8 +347,11 @@ async def test_only_the_servers_that_use_the_certificate_are_restarted(tmp_path,
     assert f"systemctl restart {' '.join(restarted)}" in host.ran
 
 
-async def test_a_host_without_a_server_gets_no_certificate_from_a_renewal(tmp_path):
+async def test_a_host_without_a_server_gets_no_certificate_and_no_restart_from_a_renewal(tmp_path):
     cluster = new_cluster(tmp_path, "ceph: {gateway: {tls: true, nodes: [node1, node2]}}\n")
     await bootstrap(cluster)
+    other = cluster.hosts["node3"]
+    other.active.add(page_server.UNIT)
     await renew(cluster)
+    assert not any(page_server.UNIT in command for command in other.ran)
     assert [bool(leaf) for leaf in leaves(cluster)] == [True, True, False]
