@@ -4,8 +4,6 @@ Each container is a cgroup at the top of the tree, and has the same CPU weight a
 which every guest's disk and network depend therefore get a slice of their own. A higher weight for `system.slice` would
 also let backups and virtual machines, which run in the cgroup of Incus, starve the containers.
 
-The slice keeps the default weight, because a much higher one lets its daemons starve Incus and sshd on a slow host.
-
 A running daemon gets these settings at its next start.
 """
 
@@ -17,16 +15,21 @@ from meshctl.services.systemd.units import reload_if_stale, units
 from meshctl.topology import Node, Topology
 
 SLICE = "meshctl.slice"
+CPU_WEIGHT = 2000
+"""The weight of twenty containers. With the highest weight, Ceph's recovery could starve Incus and the guests."""
 MEMORY = f"{unit_file(SLICE)}.d/memory.conf"
 """The drop-in that depends on the size of the host's memory."""
 CONTAINERS = "/usr/share/lxc/config/common.conf.d/50-meshctl.conf"
 """A file that Incus includes in the configuration of every container."""
 
 # Without default dependencies, the slice outlives the network at a shutdown, as Open vSwitch must.
-_SLICE = """[Unit]
+_SLICE = f"""[Unit]
 Description=The daemons that serve the guests' disks and networks (meshctl)
 DefaultDependencies=no
 Before=slices.target
+
+[Slice]
+CPUWeight={CPU_WEIGHT}
 """
 
 # With -900, the kernel ends such a daemon only if it uses nine tenths of the memory, or if no other process is left.

@@ -4,14 +4,13 @@ Every write waits for the OSD of that host. The tests assert what does not depen
 """
 
 import os
-import time
 from contextlib import contextmanager
 from functools import partial
 
 import pytest
 import yaml
 
-from meshctl.roles.system.priorities import SLICE
+from meshctl.roles.system.priorities import CPU_WEIGHT, SLICE
 from tests.bench import fio
 from tests.bench.bench import alternating, row, table
 from tests.bench.ceph_settings import ceph_settings
@@ -26,7 +25,8 @@ pytestmark = MARKS
 
 GUESTS = [f"busy{number}" for number in range(20)]
 SYNCED = "single synced writes"
-SECONDS = 15
+SECONDS = 30
+STOCK_WEIGHT = 100
 DAEMONS = (
     "pgrep -x 'ceph-osd|ovs-vswitchd|ovsdb-server|ovn-controller|zebra|ospfd|bfdd|chronyd'; systemctl show -P MainPID"
 )
@@ -34,11 +34,17 @@ DAEMONS += " incus meshctl-healing meshctl-observer meshctl-instances"
 OSD_STATES = "ceph osd dump | grep '^osd'"
 """The command whose output changes when an OSD is marked down or out, also for a moment."""
 
-# The loops end by their own timer. They join the containers' cgroups directly, because `incus exec` takes seconds here.
-SPIN = """for guest in /sys/fs/cgroup/lxc.payload.busy*; do
-    (echo 0 >$guest/cgroup.procs; exec timeout {seconds} sh -c 'while :; do :; done') >/dev/null 2>&1 &
-    echo $!
-done"""
+# A login or `incus exec` takes minutes on the busy emulated CPU. One session therefore starts loops in the containers'
+# cgroups, which wait until fio has started and end by their own timer. The other hosts keep a core of this machine.
+BESIDE_BUSY_GUESTS = """set -e
+chcpu --disable 1 >/dev/null
+trap 'kill $(jobs -p); chcpu --enable 1 >/dev/null' EXIT
+for guest in /sys/fs/cgroup/lxc.payload.busy*; do
+    (echo 0 >$guest/cgroup.procs; exec timeout 400 sh -c 'sleep 10; while :; do :; done') >/dev/null &
+done
+{writes} --startdelay=12
+ps -o state= -C sh | grep -c R
+"""
 GROW = "busybox dd if=/dev/zero of=/dev/null bs=200M"
 """A process that is smaller than the OSD and than Incus, which the kernel would therefore end first."""
 
@@ -56,7 +62,7 @@ def lab(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def guests(lab):
-    """Start the containers, and leave their host one CPU, so that the other hosts keep a core of this machine.
+    """Start the containers.
 
     The lab's image has the packages, so these daemons were running before the bootstrap gave them their priority.
     """
@@ -64,7 +70,6 @@ def guests(lab):
     options = f"--storage local --no-profiles --target {KERNEL}"
     until(lab, "node1", f"incus create -q --empty probe {options} </dev/null && incus delete probe", PATIENCE)
     launch_containers(lab, **dict.fromkeys(GUESTS, options))
-    lab.ssh(KERNEL, "chcpu --disable 1")
     wait_until_none(Daemons(lab).faults, PATIENCE, pause=5)
 
 
@@ -78,12 +83,12 @@ def mapped_image(lab, features):
     lab.ssh("node1", "rbd rm --no-progress incus/bench")
 
 
-@contextmanager
-def busy_guests(lab, seconds):
-    loops = lab.ssh(KERNEL, SPIN.format(seconds=seconds)).split()
-    assert len(loops) == len(GUESTS)
-    yield
-    lab.ssh(KERNEL, f"kill {' '.join(loops)}")
+def write_beside_busy_guests(lab, target, seconds):
+    """Return fio's result for synced writes while every container runs a loop."""
+    script = BESIDE_BUSY_GUESTS.format(writes=fio.command(SYNCED, target, seconds))
+    report, loops = lab.ssh(KERNEL, "bash -s", given=script).rsplit(maxsplit=1)
+    assert int(loops) >= len(GUESTS)
+    return fio.parse(report)
 
 
 @contextmanager
@@ -91,6 +96,7 @@ def undisturbed(lab):
     """Check that no daemon of the host has restarted, no OSD was marked down or out, and no guest has moved."""
     before = lab.ssh(KERNEL, DAEMONS), lab.ssh("node1", OSD_STATES), instances(lab)
     yield
+    wait_until_none(Daemons(lab).faults, PATIENCE, pause=5)
     assert (lab.ssh(KERNEL, DAEMONS), lab.ssh("node1", OSD_STATES), instances(lab)) == before
     assert not Daemons(lab).is_fenced(KERNEL, "node1")
 
@@ -103,8 +109,8 @@ def figures_of_all_jobs(lab, settings):
 def slow_writes(lab, target, weight):
     """Return the 99th percentile of the synced writes, in milliseconds, while the daemons have a CPU weight."""
     lab.ssh(KERNEL, f"systemctl set-property --runtime {SLICE} CPUWeight={weight}")
-    with busy_guests(lab, 20 * SECONDS):
-        result = fio.run(lab, KERNEL, SYNCED, target, SECONDS)
+    result = write_beside_busy_guests(lab, target, SECONDS)
+    wait_until_none(Daemons(lab).faults, PATIENCE, pause=5)
     assert result.iops > 0
     return result.p99 * 1000
 
@@ -123,22 +129,22 @@ def test_the_daemons_have_low_oom_scores_and_a_container_does_not_inherit_one(la
     assert int(lab.ssh(KERNEL, f"cat /sys/fs/cgroup/{SLICE}/memory.min")) > 1 << 30
 
 
-def test_nothing_is_fenced_or_bypassed_while_guests_use_all_cpu(lab, guests):
-    with undisturbed(lab), busy_guests(lab, 600):
-        time.sleep(120)  # This is longer than any timer of healing.
-        assert int(lab.ssh(KERNEL, "cut -d. -f1 /proc/loadavg")) >= len(GUESTS) / 2
-
-
 def test_the_kernel_ends_only_the_guest_that_uses_up_the_memory(lab, guests):
     hungry = f"for n in $(busybox seq 24); do busybox timeout 90 {GROW} & done; wait"
     with undisturbed(lab):
         lab.ssh(KERNEL, f"incus exec {GUESTS[0]} -- sh -s", given=hungry)
-    victims = lab.ssh(KERNEL, "dmesg | sed -n 's/.*global_oom,task_memcg=\\([^,]*\\),.*/\\1/p'").split()
+    victims = lab.ssh(KERNEL, "dmesg | sed -n 's/.*global_oom,task_memcg=\\(.[^,\\/]*\\).*/\\1/p'").split()
     assert set(victims) == {f"/lxc.payload.{GUESTS[0]}"}
 
 
+def test_nothing_is_fenced_or_bypassed_while_guests_use_all_cpu(lab, guests):
+    assert int(lab.ssh(KERNEL, f"cat /sys/fs/cgroup/{SLICE}/cpu.weight")) == CPU_WEIGHT
+    with mapped_image(lab, "layering") as target, undisturbed(lab):
+        assert write_beside_busy_guests(lab, target, 120).iops > 0  # This is longer than any timer of healing.
+
+
 def test_synced_writes_continue_beside_busy_guests(lab, guests):
-    """Compare a higher weight for the slice with the default one, which it has."""
+    """The default weight is kinder than a stock host, where these daemons share it with all other services."""
     with mapped_image(lab, "layering") as target:
-        ours, stock = alternating(partial(slow_writes, lab, target), ("1000",), ("100",))
+        ours, stock = alternating(partial(slow_writes, lab, target), (CPU_WEIGHT,), (STOCK_WEIGHT,))
     print(table([row("99th percentile of synced writes, in ms / with the default weight", ours, stock)]))
