@@ -45,8 +45,9 @@ done
 {writes} --startdelay=12
 ps -o state= -C sh | grep -c R
 """
-GROW = "busybox dd if=/dev/zero of=/dev/null bs=200M"
-"""A process that is smaller than the OSD and than Incus, which the kernel would therefore end first."""
+GROW = "for n in 1 2; do busybox dd if=/dev/zero of=/dev/null bs=2000M count=3 & done; wait"
+"""Two processes that together want more memory than the host has."""
+VICTIMS = r"dmesg | sed -n 's/.*global_oom,task_memcg=\(.[^,\/]*\).*/\1/p'"
 
 
 @pytest.fixture(scope="module")
@@ -130,11 +131,11 @@ def test_the_daemons_have_low_oom_scores_and_a_container_does_not_inherit_one(la
 
 
 def test_the_kernel_ends_only_the_guest_that_uses_up_the_memory(lab, guests):
-    hungry = f"for n in $(busybox seq 24); do busybox timeout 90 {GROW} & done; wait"
     with undisturbed(lab):
-        lab.ssh(KERNEL, f"incus exec {GUESTS[0]} -- sh -s", given=hungry)
-    victims = lab.ssh(KERNEL, "dmesg | sed -n 's/.*global_oom,task_memcg=\\(.[^,\\/]*\\).*/\\1/p'").split()
-    assert set(victims) == {f"/lxc.payload.{GUESTS[0]}"}
+        # The client of Incus may give up while the kernel looks for memory. The processes then continue without it.
+        lab.there(KERNEL, f"incus exec {GUESTS[0]} -- sh -c '{GROW}' </dev/null")
+        until(lab, KERNEL, f"{VICTIMS} | grep -q .", PATIENCE)
+    assert set(lab.ssh(KERNEL, VICTIMS).split()) == {f"/lxc.payload.{GUESTS[0]}"}
 
 
 def test_nothing_is_fenced_or_bypassed_while_guests_use_all_cpu(lab, guests):
