@@ -32,7 +32,6 @@ lab/instances/owners_devices: 149
 lab/instances/slow_qemu: 914
 lab/instances/usual_guests: 3382
 lab/itself/parallel: 184
-lab/maintenance/ordinary_events: 814
 lab/maintenance/unattended: 43
 lab/network/anycast: 217
 lab/network/deadman: 111
@@ -65,7 +64,9 @@ life/first_week: 951
 life/verdicts: 2660
 life/takeover_with_bypass: 492
 
-# This was measured with Incus 7.0 and a second lab on two cores.
+# These were measured with Incus 7.0 on two cores. The first is the sum of its tests, which ran one by one.
+kernel/busy_host: 1740
+lab/instances/priorities: 222
 lab/maintenance/ordinary_events: 814
 
 # These are model-labelled estimates, from the times of the files whose tests they contain and from their number of labs.
