@@ -30,7 +30,11 @@ class DaemonState:
 
 
 def ovn_problems(
-    topology: Topology, looks: Mapping[str, DaemonState], chassis: tuple[Chassis, ...] | None
+    topology: Topology,
+    looks: Mapping[str, DaemonState],
+    chassis: tuple[Chassis, ...] | None,
+    *,
+    has_late_voter: bool = False,
 ) -> Iterator[Problem]:
     """Yield the problems with the database clusters, northd, the controllers and the chassis.
 
@@ -38,9 +42,10 @@ def ovn_problems(
 
     A database cluster that has too few hosts for quorum is reported as a single problem. The resulting failures of
     northd and ovn-controller are omitted. If a missing host is reachable but its database server does not answer, that
-    server is reported instead.
+    server is reported instead. A voter that did not answer in time may be the leader, or have the active northd.
     """
     waits = False
+    counts = {0, 1} if has_late_voter else {1}
     voters = {node.name: looks[node.name] for node in topology.voters if node.name in looks}
     for database in databases(topology):
         servers = {name: look.servers[database.letter] for name, look in voters.items()}
@@ -50,9 +55,9 @@ def ovn_problems(
             waits = True
             continue
         yield from _servers(topology, database, servers)
-        yield from _leaders(topology, database, servers)
+        yield from _leaders(topology, database, servers, counts)
     if not waits:
-        yield from _northd(topology, voters)
+        yield from _northd(topology, voters, counts)
         yield from _controllers(looks)
         yield from tunnel_problems(topology, _tunnels_of_working_hosts(looks))
     if chassis is not None:
@@ -145,11 +150,13 @@ def _doubled(host: str, database: Database, addresses: frozenset[str]) -> Proble
     ).with_alert("stale-raft-member", part=database.letter)
 
 
-def _leaders(topology: Topology, database: Database, servers: Mapping[str, ClusterStatus | None]) -> Iterator[Problem]:
+def _leaders(
+    topology: Topology, database: Database, servers: Mapping[str, ClusterStatus | None], counts: set[int]
+) -> Iterator[Problem]:
     statuses = {name: server for name, server in servers.items() if server}
     leaders = [name for name, status in statuses.items() if status.role == "leader"]
     clusters = {status.cluster for status in statuses.values()}
-    if statuses and (len(leaders) != 1 or len(clusters) != 1):
+    if statuses and (len(leaders) not in counts or len(clusters) != 1):
         yield Problem(
             topology.voters[0].name,
             f"{database.schema} cluster",
@@ -162,12 +169,12 @@ def _leaders(topology: Topology, database: Database, servers: Mapping[str, Clust
         )
 
 
-def _northd(topology: Topology, looks: Mapping[str, DaemonState]) -> Iterator[Problem]:
+def _northd(topology: Topology, looks: Mapping[str, DaemonState], counts: set[int]) -> Iterator[Problem]:
     active = [name for name, look in looks.items() if look.northd == "active"]
     for name, look in looks.items():
         if look.northd not in {"active", "standby", "masked"}:
             yield _daemon_problem(name, "ovn-northd", "active or standby", look.northd, "status")
-    if len(active) != 1:
+    if len(active) not in counts:
         yield _daemon_problem(
             topology.voters[0].name, "ovn-northd", "active on exactly one host", _list(active), "status"
         )

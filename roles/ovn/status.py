@@ -140,7 +140,9 @@ def derive_condition(topology: Topology, looks: Mapping[str, HostStatus], silent
         ends = ((row.name, frozenset((encapsulation, end) for end in row.ends)) for row in rows)
         registered = tuple(parse.Chassis(name, encapsulations) for name, encapsulations in ends)
     silent = {**silent, **{name: LATE for name, look in looks.items() if look.late}}
-    problems = [one for one in ovn_problems(topology, daemons, registered) if one.host not in late_hosts(silent)]
+    has_late_voter = any(node.name in late_hosts(silent) for node in topology.voters)
+    found = ovn_problems(topology, daemons, registered, has_late_voter=has_late_voter)
+    problems = [one for one in found if one.host not in late_hosts(silent)]
     roles = {name: _roles(name, look, rows) for name, look in looks.items()}
     has_quorum = all(quorum.alive for quorum in quorums)  # A member that knows its leader proves a majority.
     state = State.DEGRADED if problems or silent else State.HEALTHY

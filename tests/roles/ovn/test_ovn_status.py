@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from meshctl.contract.condition import State
+from meshctl.contract.condition import LATE, State
 from meshctl.roles.ovn.status import Chassis, chassis, derive_condition, diagnose
 from tests.roles.ovn.healthy_databases import MESH
 from tests.roles.ovn.healthy_hosts import NAMES, ROWS, healthy
@@ -67,3 +67,12 @@ def test_rows_of_the_database() -> None:
         {"rows": [{"type": "geneve", "ip": "10.50.1.1", "chassis_name": "node1"}]},
         {"rows": [{"chassis": ["uuid", "a"]}, {"chassis": ["set", []]}]}]"""
     assert chassis(text) == (Chassis("node1", "node1", frozenset({"10.50.1.1"}), gateway=True),)
+
+
+def test_the_leader_and_the_active_northd_may_be_on_a_late_host():
+    looks = healthy()
+    followers = {"node1": looks["node2"], "node2": looks["node2"]}
+    late, down = (derive_condition(MESH, followers, silent).problems for silent in ({"node3": LATE}, {}))
+    duties = {"ovn-northd", "OVN_Northbound cluster", "OVN_Southbound cluster"}
+    assert duties <= {problem.what for problem in down}
+    assert duties.isdisjoint(problem.what for problem in late)
