@@ -2,6 +2,8 @@
 
 import asyncio
 import re
+from dataclasses import replace
+from functools import partial
 
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
@@ -19,6 +21,7 @@ from meshctl.operations.operator import Operator
 from meshctl.topology import load
 from tests.lab.accepting import accepting
 from tests.lab.conftest import ROOT
+from tests.lab.guests import wait_for
 
 PATIENCE = 120
 _COUNT = re.compile(r"\b(\d+) of (\d+)\b")
@@ -84,10 +87,16 @@ def check_late_answers(lab, examples):
         connected, errors = runner.run(connecting.__aenter__())
         try:
             assert errors == (), errors
-            hosts = {name: ForgetfulHost(host) for name, host in connected.items()}
-            _check_subsets(runner, Cluster(topology, hosts, state), examples)
+            record = partial(_with_all_answers, runner, Cluster(topology, connected, state))
+            _check_subsets(runner, wait_for("an examination without a late answer", record, 300), examples)
         finally:
             runner.run(connecting.__aexit__(None, None, None))
+
+
+def _with_all_answers(runner, cluster):
+    """Return a cluster whose hosts repeat their answers, or None if one of those was really late on a busy machine."""
+    recorded = replace(cluster, hosts={name: ForgetfulHost(host) for name, host in cluster.hosts.items()})
+    return None if runner.run(examine(recorded, {}, patience=PATIENCE)).state == "unknown" else recorded
 
 
 def _check_subsets(runner, cluster, examples):
