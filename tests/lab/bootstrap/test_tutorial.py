@@ -99,7 +99,8 @@ class Reader:
 
     def type(self, commands, *, fails=False):
         done = self._call(commands)
-        if commands == "meshctl status\n" and WAIT_LONGER in " ".join(done.stdout.split()):
+        is_late = "late-host:" in done.stdout or WAIT_LONGER in " ".join(done.stdout.split())
+        if commands == "meshctl status\n" and is_late:
             done = self._call("meshctl status --timeout 30")
         assert bool(done.returncode) == fails, done.stdout
 
