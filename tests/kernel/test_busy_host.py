@@ -149,3 +149,13 @@ def test_synced_writes_continue_beside_busy_guests(lab, guests):
     with mapped_image(lab, "layering") as target:
         ours, stock = alternating(partial(slow_writes, lab, target), (CPU_WEIGHT,), (STOCK_WEIGHT,))
     print(table([row("99th percentile of synced writes, in ms / with the default weight", ours, stock)]))
+
+
+def test_the_host_keeps_answering_while_many_small_processes_use_up_the_memory(lab, guests):
+    """Each process is smaller than the OSD and than Incus. This test is the last, because it can stall the host."""
+    grow = "busybox timeout 90 busybox dd if=/dev/zero of=/dev/null bs=200M"
+    hungry = f"for n in $(busybox seq 24); do {grow} & done; wait"
+    lab.ssh(KERNEL, "dmesg --clear")
+    with undisturbed(lab):
+        lab.ssh(KERNEL, f"incus exec {GUESTS[0]} -- sh -s", given=hungry)
+    assert set(lab.ssh(KERNEL, VICTIMS).split()) == {f"/lxc.payload.{GUESTS[0]}"}
