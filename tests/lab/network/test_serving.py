@@ -160,6 +160,7 @@ def test_guests_leave_a_host_whose_open_vswitch_cannot_start(lab, client, period
     with recorded(periods, "ovs-vswitchd"), faults.switch_daemon_broken(lab, host):
         wait_for("the outage", lambda: client.answers("forward") == {""}, 60)
         wait_for("the withdrawal", lambda: BACKENDS[backend] not in active_backends(lab, asked, BALANCER), 60)
+        # The broken host must never add its backend again, so sample the load balancer until the guest leaves.
         while True:
             active = active_backends(lab, asked, BALANCER)
             if instances(lab, asked)[backend] != found[backend]:
