@@ -4,12 +4,15 @@ Every write waits for the OSD of that host. The tests assert what does not depen
 """
 
 import os
+import re
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
 
 import pytest
 import yaml
 
+from meshctl.agent.guard.memory_limits import LIFT_AFTER
 from meshctl.roles.system.priorities import CPU_WEIGHT, SLICE
 from tests.bench import fio
 from tests.bench.bench import alternating, row, table
@@ -45,9 +48,25 @@ done
 {writes} --startdelay=12
 ps -o state= -C sh | grep -c R
 """
-GROW = "for n in 1 2; do busybox dd if=/dev/zero of=/dev/null bs=2000M count=3 & done; wait"
-"""Two processes that together want more memory than the host has."""
-VICTIMS = r"dmesg | sed -n 's/.*global_oom,task_memcg=\(.[^,\/]*\).*/\1/p'"
+GROWTH = {
+    "two large processes": "for n in 1 2; do busybox dd if=/dev/zero of=/dev/null bs=2000M count=3 & done; wait",
+    "many small processes": (
+        "for n in $(busybox seq 24); do busybox timeout 90 busybox dd if=/dev/zero of=/dev/null bs=200M & done; wait"
+    ),
+}
+"""Processes that together want more memory than the host has. The small ones are smaller than the OSD and Incus."""
+BYSTANDER = "busybox setsid sh -c 'busybox dd if=/dev/zero bs=250M | busybox sleep 3600' >/dev/null 2>&1 &"
+"""A process that is larger than the small ones, and does not grow."""
+# A PC fills its memory between two checks of the guard. An emulated CPU is too slow for that, unless the guard pauses.
+PAUSE_GUARD = """guard=$(systemctl show -P MainPID meshctl-instances)
+kill -STOP $guard
+while [ $SECONDS -lt 80 ] && { read; read; read _ available _; } </proc/meminfo && [ $available -gt 100000 ]; do
+    read -t 0.1 <> <(:)
+done
+kill -CONT $guard
+echo $available >/run/available
+"""
+VICTIMS = r"dmesg | sed -n 's/.*oom-kill:.*,task_memcg=\(.[^,\/]*\).*/\1/p'"
 
 
 @pytest.fixture(scope="module")
@@ -130,12 +149,37 @@ def test_the_daemons_have_low_oom_scores_and_a_container_does_not_inherit_one(la
     assert int(lab.ssh(KERNEL, f"cat /sys/fs/cgroup/{SLICE}/memory.min")) > 1 << 30
 
 
-def test_the_kernel_ends_only_the_guest_that_uses_up_the_memory(lab, guests):
-    with undisturbed(lab):
-        # The client of Incus may give up while the kernel looks for memory. The processes then continue without it.
-        lab.there(KERNEL, f"incus exec {GUESTS[0]} -- sh -c '{GROW}' </dev/null")
-        until(lab, KERNEL, f"{VICTIMS} | grep -q .", PATIENCE)
+@pytest.fixture(scope="module")
+def bystander(lab, guests):
+    lab.ssh(KERNEL, f"incus exec {GUESTS[1]} -- sh -s", given=BYSTANDER)
+    until(lab, KERNEL, "test $(ps -o rss= -C busybox --sort=-rss | head -1) -gt 250000", PATIENCE)
+
+
+def use_up_memory(lab, processes):
+    """Run processes in the first container, check that the kernel ends no others, and print Ceph's slowest write."""
+    lab.ssh(KERNEL, "dmesg --clear")
+    with undisturbed(lab), ThreadPoolExecutor() as pool:
+        writes = pool.submit(lab.ssh, "node1", "rados -p incus bench 90 write -b 4096 -t 1 --format json")
+        lab.ssh(KERNEL, f"incus exec {GUESTS[0]} -- sh -s", given=GROWTH[processes])
+    print(f"{processes}: the slowest write took", *re.findall(r'"max_latency": *"?([\d.]+)', writes.result()), "s")
     assert set(lab.ssh(KERNEL, VICTIMS).split()) == {f"/lxc.payload.{GUESTS[0]}"}
+
+
+def test_a_container_that_has_filled_the_memory_between_two_checks_gives_it_back(lab, bystander):
+    lab.ssh(KERNEL, "cat >/run/pause-guard", given=PAUSE_GUARD)
+    lab.ssh(KERNEL, f"systemd-run -q --slice {SLICE} -p OOMScoreAdjust=-900 bash /run/pause-guard")
+    use_up_memory(lab, "many small processes")
+    assert int(lab.ssh(KERNEL, "cat /run/available")) <= 100_000
+
+
+@pytest.mark.parametrize("processes", GROWTH)
+def test_the_kernel_ends_only_the_guest_that_uses_up_the_memory(lab, bystander, processes):
+    use_up_memory(lab, processes)
+
+
+def test_why_names_the_container_that_was_limited(lab):
+    causes = [incident["cause"]["text"] for incident in lab.report("why", lab.topology, "--timeout=120")["incidents"]]
+    assert any(f"meshctl limited the container {GUESTS[0]} to" in cause for cause in causes), causes
 
 
 def test_nothing_is_fenced_or_bypassed_while_guests_use_all_cpu(lab, guests):
@@ -151,11 +195,6 @@ def test_synced_writes_continue_beside_busy_guests(lab, guests):
     print(table([row("99th percentile of synced writes, in ms / with the default weight", ours, stock)]))
 
 
-def test_the_host_keeps_answering_while_many_small_processes_use_up_the_memory(lab, guests):
-    """Each process is smaller than the OSD and than Incus. This test is the last, because it can stall the host."""
-    grow = "busybox timeout 90 busybox dd if=/dev/zero of=/dev/null bs=200M"
-    hungry = f"for n in $(busybox seq 24); do {grow} & done; wait"
-    lab.ssh(KERNEL, "dmesg --clear")
-    with undisturbed(lab):
-        lab.ssh(KERNEL, f"incus exec {GUESTS[0]} -- sh -s", given=hungry)
-    assert set(lab.ssh(KERNEL, VICTIMS).split()) == {f"/lxc.payload.{GUESTS[0]}"}
+def test_the_limit_on_the_memory_ends_by_itself(lab, guests):
+    until(lab, KERNEL, "! grep -v max /sys/fs/cgroup/lxc.payload.*/memory.max", LIFT_AFTER + PATIENCE)
+    assert f"container {GUESTS[0]} has ended" in lab.ssh(KERNEL, "journalctl -u meshctl-instances -g 'limit on'")

@@ -7,7 +7,7 @@ from functools import partial
 from meshctl.agent.instances.capacity import Reservation
 from meshctl.agent.system import OPERATION, System
 
-from . import memory, publishing, restarts, stale_ports, volumes
+from . import memory, memory_limits, publishing, restarts, stale_ports, volumes
 from .events import Events
 from .migrations import Migrations
 from .qemu_check import QemuCheck
@@ -37,6 +37,7 @@ def main(system: System, name: str, fixed: str, osds: str, crashed: str = "resta
     threading.Thread(target=needs.watch, daemon=True).start()
     threading.Thread(target=events.listen, daemon=True).start()
     threading.Thread(target=stale_ports.watch, args=(system,), daemon=True).start()
+    threading.Thread(target=memory_limits.watch, args=(system,), daemon=True).start()
     watch_crashes = partial(restarts.watch, system, name, events.stops, enabled=crashed == "restart")
     threading.Thread(target=watch_crashes, daemon=True).start()
     while True:

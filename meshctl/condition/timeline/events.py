@@ -26,6 +26,7 @@ KINDS = {
     "power-event": Kind("fault", lag=300),
     "host-shutdown": Kind("action", lag=180, doubt="No run of meshctl is recorded for this shutdown."),
     "host-crash": Kind("fault", lag=180, doubt="A power loss, a reset and a kernel crash look the same in the logs."),
+    "memory-short": Kind("fault", lag=10),
     "out-of-memory": Kind("fault", lag=10),
     "disk-error": Kind("fault", lag=60),
     "part-failed": Kind("fault", lead=40, lag=60),

@@ -94,10 +94,18 @@ def test_single_messages(line, kind):
 
 
 OOM = "kernel Out of memory: Killed process 7 (ceph-osd) total-vm:1kB"
+AT_LIMIT = "kernel Memory cgroup out of memory: Killed process 7 (java) total-vm:1kB"
+LIMITED = "meshctl-instances container web is using up the memory, and is limited to 3 GiB"
+LIFTED = "meshctl-instances the guard's limit on the memory of container web has ended"
 DOWN, UP = "kernel {}: Link is Down".format, "kernel {}: Link is Up".format
 ENDED, BOOTED = "journal last entry of a boot", "journal first entry of a boot"
 STORIES = {
     "the kernel kills an OSD": ([f"1 node1 {OOM}", f"2 node1 {KILLED}", f"9 {DEGRADED}"], "out-of-memory"),
+    "a limit of the guard explains a kill": ([f"1 node1 {LIMITED}", f"200 node1 {AT_LIMIT}"], "memory-short"),
+    "a limit that has ended explains no kill": (
+        [f"1 node1 {LIMITED}", f"400 node1 {LIFTED}", f"500 node1 {AT_LIMIT}"],
+        "memory-short out-of-memory",
+    ),
     "memory runs out elsewhere": ([f"1 node2 {OOM}", f"2 node1 {KILLED}"], "out-of-memory daemon-killed"),
     "one cable does not degrade Ceph": ([f"1 node1 {DOWN('eth1')}", f"9 {DEGRADED}"], "cable-cut ceph-warning"),
     "an old fault explains no new one": ([f"1 node1 {KILLED}", f"9000 {DEGRADED}"], "daemon-killed ceph-warning"),
