@@ -1,8 +1,9 @@
 """Take a web service through faults and maintenance, and report what a client in the LAN sees.
 
-python -m tests.bench.outages [ROUNDS [LAYOUT]]
+python -m tests.bench.outages [ROUNDS [LAYOUT [EVENT...]]]
 """
 
+import json
 import sys
 import time
 from functools import partial
@@ -24,6 +25,7 @@ from tests.lab.network.web_service import (
 from tests.lab.steps import NODES, hardware
 
 SWITCH_REBOOT, WRITES_RESUME = 600, 10
+STAYS_EVACUATED = 120
 
 
 def power_on(lab, host):
@@ -31,6 +33,26 @@ def power_on(lab, host):
     until(lab, host, "grep -q watching /run/meshctl-healing/state", 600)
     wait_until_healthy(lab, 600)
     lab.ssh(host, f"ceph config-key rm meshctl/healing/{host}")  # The third loss would count as flapping.
+
+
+def lose_for_the_third_time(lab, host):
+    record = json.dumps({"losses": [time.time() - 7200, time.time() - 3600]})
+    lab.ssh(host, f"ceph config-key set meshctl/healing/{host} -i -", given=record)
+    hardware(lab, "power-off", host)
+
+
+def return_evacuated(lab, host):
+    """Power on a host that then waits for a day, and let the client use the services meanwhile."""
+    hardware(lab, "power-on", host)
+    until(lab, host, "grep -q flapping /run/meshctl-healing/state", 600)
+    time.sleep(STAYS_EVACUATED)
+    lab.ssh(host, "grep -q flapping /run/meshctl-healing/state")
+
+
+def end_evacuation(lab, host):
+    lab.ok("restore", lab.topology, host, "--yes", timeout=1800)
+    wait_until_healthy(lab, 600)
+    lab.ssh(host, f"ceph config-key rm meshctl/healing/{host}")
 
 
 def pull_lan_cable(lab):
@@ -56,6 +78,9 @@ def events(lab, client, host):
         ("reboot", run("reboot", *NODES), {"balancer": 0, "name": 0}),
         ("power loss", partial(hardware, lab, "power-off", host), {"balancer": 10, "forward": 10}),
         ("return", partial(power_on, lab, host), {"balancer": 1, "forward": 1, "name": 1}),
+        ("third loss", partial(lose_for_the_third_time, lab, host), {"balancer": 10, "forward": 10}),
+        ("third return", partial(return_evacuated, lab, host), {"balancer": 1, "forward": 1, "name": 1}),
+        ("third restore", partial(end_evacuation, lab, host), {"balancer": 0, "name": 0}),
         ("Open vSwitch", partial(break_switch_daemon, lab, client), {"balancer": 10, "forward": 180}),
         ("LAN cable", partial(pull_lan_cable, lab), {"LAN guest": 180}),
     ]
@@ -85,19 +110,22 @@ def measure_switch(lab, client, seconds=SWITCH_REBOOT):
     print(f"switch: {len(restarted)} guests restarted; {'met' if is_met else 'MISSED'}", flush=True)
 
 
-def measure(lab):
+def measure(lab, wanted):
+    """Measure the events whose names begin with one of the `wanted` words."""
     host = arrange_around_gateway(lab)
     with client_of(lab) as client:
         for event in events(lab, client, host):
-            measure_event(client, *event)
-        measure_switch(lab, client)
+            if event[0].startswith(wanted):
+                measure_event(client, *event)
+        if "switch".startswith(wanted):
+            measure_switch(lab, client)
         print(f"{len(lost_commits(lab, client))} acknowledged commits were lost", flush=True)
 
 
 if __name__ == "__main__":
-    for layout in sys.argv[2:] or LAYOUTS:
+    for layout in sys.argv[2:3] or LAYOUTS:
         print(layout, flush=True)
         with TemporaryDirectory() as directory:
             for made in running_service("outages", Path(directory), layout):
                 for _ in range(int(sys.argv[1]) if sys.argv[1:] else 3):
-                    measure(made)
+                    measure(made, tuple(sys.argv[3:]) or ("",))

@@ -38,6 +38,7 @@ lab/network/deadman: 111
 lab/network/ipv6_only: 245
 lab/network/ipv6_uplink: 507
 lab/network/lan: 984
+lab/network/leases: 60
 lab/network/links: 363
 lab/network/names: 106
 lab/network/one_port: 356
