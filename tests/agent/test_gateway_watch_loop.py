@@ -67,13 +67,16 @@ def test_a_host_that_is_cut_off_judges_nobody_and_gets_everything_back(network, 
     assert (network.gateway(), network.backends()) == ("node2", BOTH)
 
 
-def test_a_host_without_its_switch_daemon_does_not_believe_its_own_tunnels(network):
+@pytest.mark.parametrize("dead_databases", [set(), {"node2"}], ids=["its database runs", "its database is down"])
+def test_a_host_without_its_switch_daemon_does_not_believe_its_own_tunnels(network, dead_databases):
     network.dead_switches.add("node2")
+    network.dead_databases.update(dead_databases)
     network.run_for(3)
     for _ in range(2 * priorities.EVERY):
         assert (network.gateway(), network.backends()) == ("node3", ["web1"])
         network.run_for(1)
     network.dead_switches.clear()
+    network.dead_databases.clear()
     network.run_for(priorities.EVERY)
     assert (network.gateway(), network.backends()) == ("node2", BOTH)
 

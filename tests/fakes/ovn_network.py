@@ -32,6 +32,8 @@ class Network:
         self.now, self.down, self.cut_off = 1e6, set(), set()
         self.dead_switches = set()
         """The hosts without ovs-vswitchd, whose own databases still show working tunnels."""
+        self.dead_databases = set()
+        """The hosts without the ovsdb-server of Open vSwitch, which systemd stops and starts with ovs-vswitchd."""
         self.running, self.listening = {"web1": "node1", "web2": "node2"}, set(GUESTS)
         priorities = {"node1": 100, "node2": 300, "node3": 200}
         self.chassis = {name: {"priority": number, "external_ids": {}} for name, number in priorities.items()}
@@ -112,6 +114,8 @@ class Host(SimulatedSystem):
 
     def run(self, *argv, **_options):
         self.commands.append(argv[0])
+        if argv[0] == "ovs-vsctl" and self.name in self.network.dead_databases:
+            raise OSError("database connection failed")
         if argv[2] == "--":
             self.network.write(argv[2:])
             return ""

@@ -3,6 +3,7 @@
 import logging
 import threading
 from collections.abc import Callable, Collection
+from dataclasses import replace
 
 from meshctl.agent.system import System
 
@@ -56,6 +57,8 @@ class GatewayWatch:
             self._errors.pop(subject, None)
 
     def _read_switch(self) -> None:
+        """Read the switch. If it does not answer, the last state of its tunnels no longer counts."""
+        self._view = replace(self._view, lost=frozenset(), alone=True)
         self._view = self._switch.read()
 
     def _keep_up_routers(self) -> None:
