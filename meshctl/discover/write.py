@@ -1,7 +1,7 @@
 """Generate a commented topology file from the hardware and cabling that were discovered on the hosts."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -42,6 +42,8 @@ class Frame:
     """The text of the sections that are copied from an existing topology, such as `mesh` and `uplink`."""
     nodes: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The node settings that are copied from an existing topology."""
+    pool_disks: Mapping[str, Collection[str]] = field(default_factory=dict)
+    """The disks of each host that an existing topology gives to storage pools of Incus."""
 
 
 DISCOVERED = frozenset({"address", "management_nic", "macs"})
@@ -125,15 +127,22 @@ def _node(survey: Survey, host: Found, frame: Frame) -> Entry:
     settings |= {key: scalar(value) for key, value in kept.items() if key != "disks"}
     if macs := _pins(survey, host, frame):
         settings["macs"] = f"{{{', '.join(f'{word(nic)}: {scalar(mac)}' for nic, mac in macs.items())}}}"
-    return Entry(host.name, settings, list(_disks(host, kept.get("disks") or ())))
+    disks = _disks(host, kept.get("disks") or (), frame.pool_disks.get(host.name, ()))
+    return Entry(host.name, settings, list(disks))
 
 
-def _disks(host: Found, configured: Sequence[Any]) -> Iterator[tuple[Any, str]]:
-    """Yield the configured disks as they are, and then the other empty ones, each with a comment."""
+def _disks(host: Found, configured: Sequence[Any], pool_disks: Collection[str]) -> Iterator[tuple[Any, str]]:
+    """Yield the configured disks as they are, and then the empty ones that have no use yet, each with a comment."""
     comments = {path: _disk_comment(disk) for disk in host.usable for path in (disk.stable, disk.facts.path)}
-    entries = [one if isinstance(one, dict) else {"path": one} for one in configured]
-    yield from ((one, comments.get(entry["path"], "")) for one, entry in zip(configured, entries, strict=True))
-    used = {entry.get(key) for entry in entries for key in ("path", "db")}
+    speeds = {path: _speed(disk) for disk in host.facts.disks for path in (disk.stable, disk.facts.path)}
+    used = set(pool_disks)
+    for one in configured:
+        entry = one if isinstance(one, dict) else {"path": one}
+        used |= {entry[key] for key in ("path", "db") if key in entry}
+        remarks = [comments.get(entry["path"], "")]
+        if speed := speeds.get(entry.get("db", "")):
+            remarks.append(f"db: {speed}")
+        yield one, "; ".join(filter(None, remarks))
     yield from ((one.stable, comments[one.stable]) for one in host.usable if not used & {one.stable, one.facts.path})
 
 
@@ -203,8 +212,12 @@ def _disk_comment(disk: FoundDisk) -> str:
     if disk.facts.size < SMALL:
         remarks.append("very small for Ceph")
     if disk.speed:
-        remarks.append(f"{disk.speed.writes:.0f} synchronous writes/s: {fitness(disk.speed, disk.facts)}")
+        remarks.append(_speed(disk))
     return "; ".join(remarks)
+
+
+def _speed(disk: FoundDisk) -> str:
+    return f"{disk.speed.writes:.0f} synchronous writes/s: {fitness(disk.speed, disk.facts)}" if disk.speed else ""
 
 
 def _size(number: int) -> str:

@@ -119,7 +119,8 @@ def _from_topology(path: Path, given: Mapping[str, Any], accept_new: bool) -> Su
         node.get("macs") for node in configured.values()
     )  # Keep pinning NICs if the topology already pins some.
     pins = (pinned or None) if given["pin_macs"] is None else given["pin_macs"]
-    frame = Frame(loaded.cluster, loaded.ssh, pins, _today(), preserved_sections(text), nodes)
+    pool_disks = {node.name: loaded.pool_disks(node.name) for node in loaded.nodes}
+    frame = Frame(loaded.cluster, loaded.ssh, pins, _today(), preserved_sections(text), nodes, pool_disks)
     return SurveyRequest(loaded, frame, {node.name: node.name for node in loaded.nodes}, accept_new, given["disks"])
 
 

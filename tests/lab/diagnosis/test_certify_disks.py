@@ -73,7 +73,9 @@ def test_empty_disks_are_measured_and_empty_again(lab: Lab) -> None:
 
 def test_discover_notes_it_beside_each_disk(lab: Lab) -> None:
     report = json.loads(lab.call("--output", "json", "discover", lab.topology, "--disks").stdout)
-    assert report["topology"].count("synchronous writes/s") == 8, report["topology"]
+    # Each host's /dev/sdd belongs to the pool scratch, and is not proposed for Ceph.
+    assert report["topology"].count("synchronous writes/s") == 5, report["topology"]
+    assert "- /dev/sdd" not in report["topology"]
 
 
 def test_disks_in_use_are_left_alone_and_pools_measured(lab: Lab, smaller: str) -> None:

@@ -19,6 +19,7 @@ from meshctl.discover.write import Frame, preserved_sections, topology_text
 from meshctl.errors import ConnectionLost
 from meshctl.host.fake import FakeHost
 from meshctl.services.disks import DiskFacts
+from meshctl.services.disks.measuring import Speed
 from meshctl.services.network.probing import LinkProbe, end
 from meshctl.services.network.segments import segments
 from meshctl.topology import End, Topology, load, loads
@@ -347,6 +348,20 @@ def test_the_settings_of_a_disk_are_kept_and_it_is_listed_once(found):
     disk = {"path": found.hosts[0].usable[0].stable, "class": "hdd"}
     text = topology_text(found, Frame("triangle", Ssh(), nodes={"node1": {"disks": [disk]}}))
     assert yaml.safe_load(text)["nodes"]["node1"]["disks"] == [disk]
+
+
+def test_the_disk_of_a_storage_pool_is_not_proposed_for_ceph(found, tmp_path):
+    file = tmp_path / "t.yaml"
+    file.write_text(TRIANGLE.read_text() + "incus: {storage: {scratch: {driver: btrfs, source: /dev/sda}}}\n")
+    wanted = command._from_topology(file, {"pin_macs": None, "disks": False}, accept_new=False)
+    made = loads(topology_text(_with_disks(found, SSD), wanted.frame), file)
+    assert [[disk.path for disk in node.disks] for node in made.nodes] == [["/dev/sdb"]] * 3
+
+
+def test_the_speed_of_a_database_device_is_noted(found):
+    measured = replace(OPTANE, speed=Speed(9000, 0.1, 0.2, 1e9))
+    frame = Frame("c", Ssh(), nodes={"node1": {"disks": [{"path": SSD.stable, "db": OPTANE.stable}]}})
+    assert "# 500.0 GB; db: 9000 synchronous writes/s" in topology_text(_with_disks(found, SSD, measured), frame)
 
 
 def test_no_bridge_and_no_mesh_is_proposed_on_wifi(found: Survey) -> None:
