@@ -120,12 +120,14 @@ class Cut:
 
 @dataclass(frozen=True, slots=True)
 class OverlayWay:
-    """The throughput between test containers on two hosts. `cores` is the number of busy CPUs on both together."""
+    """The throughput from a test container. `cores` is the number of busy CPUs on the hosts that carry it."""
 
     source: str
     target: str
     throughput: Throughput
     cores: float
+    to_peer: bool = False
+    """Whether the target is the owner's iperf3 server, and not the host of another test container."""
 
     @property
     def per_cpu_second(self) -> float | None:

@@ -24,9 +24,12 @@ PINGS = 300
 
 IPERF_PORT = 5209
 """The port for throughput tests. It avoids iperf3's default of 5201, which the operator may be using."""
+_DEFAULT_PORT = 5201
 
 LISTEN, CONNECT = 15, 10
 """The timeouts in seconds for iperf3 to listen and to connect. They are long enough for heavily loaded hosts."""
+_SPARE = CONNECT + 15
+"""The seconds by which iperf3's client may outlast its test."""
 
 CLOCK_SAMPLES = 12
 NO_SUCH_COMMAND = 127
@@ -145,19 +148,14 @@ async def measure_tcp(sender: Endpoint, receiver: Endpoint, *, rate: int, second
     missing = await _without_iperf(sender.host, receiver.host)
     if missing:
         return Throughput(None, missing=f"iperf3 is not installed on {' and '.join(missing)}")
-    number, limit = str(IPERF_PORT), seconds + CONNECT + 15
-    served = LISTEN + limit
-    listen = ["iperf3", "-s", "-1", "-B", f"{receiver.address}%{receiver.nic}", "-p", number]
+    served = LISTEN + seconds + _SPARE
+    listen = ["iperf3", "-s", "-1", "-B", f"{receiver.address}%{receiver.nic}", "-p", str(IPERF_PORT)]
     serve = [*receiver.prefix, "timeout", str(served), *listen]
-    send = [*sender.prefix, "iperf3", "-c", receiver.address, "-B", f"{sender.address}%{sender.nic}", "-p", number]
-    send += ["-t", str(seconds), "-b", f"{rate}M", "-J", "--connect-timeout", f"{1000 * CONNECT}"]
-    send += ["-l", f"{min(rate, 128)}K"]  # the receiver counts whole blocks: of its 128 KiB a slow link may bring none
     server = asyncio.create_task(receiver.host.query(serve, timeout=served + 5, ok=None))
     found = Throughput(None)
     try:
         await until(f"iperf3 on {receiver.host.name}", lambda: _listening(receiver, server), timeout=LISTEN, every=0.1)
-        result = await sender.host.query(send, timeout=limit, ok=None)
-        found = parse_output(sender.host.name, result.argv, parse.throughput, result.stdout)
+        found = await _send(sender, receiver.address, IPERF_PORT, rate=rate, seconds=seconds)
     except (CommandTimeout, WaitError) as error:
         found = Throughput(None, missing=error.message)
     finally:
@@ -165,6 +163,24 @@ async def measure_tcp(sender: Endpoint, receiver: Endpoint, *, rate: int, second
             await receiver.host.query(["pkill", "-x", "-f", " ".join(listen)], ok=None)
         await server
     return found
+
+
+async def measure_tcp_to_peer(sender: Endpoint, address: str, *, rate: int, seconds: int) -> Throughput:
+    """Send to a server that the owner has started with `iperf3 --server`."""
+    if await _without_iperf(sender.host):
+        return Throughput(None, missing=f"iperf3 is not installed on {sender.host.name}")
+    try:
+        return await _send(sender, address, _DEFAULT_PORT, rate=rate, seconds=seconds)
+    except CommandTimeout as error:
+        return Throughput(None, missing=error.message)
+
+
+async def _send(sender: Endpoint, address: str, port: int, *, rate: int, seconds: int) -> Throughput:
+    send = [*sender.prefix, "iperf3", "-c", address, "-B", f"{sender.address}%{sender.nic}", "-p", str(port)]
+    send += ["-t", str(seconds), "-b", f"{rate}M", "-J", "--connect-timeout", f"{1000 * CONNECT}"]
+    send += ["-l", f"{min(rate, 128)}K"]  # the receiver counts whole blocks: of its 128 KiB a slow link may bring none
+    result = await sender.host.query(send, timeout=seconds + _SPARE, ok=None)
+    return parse_output(sender.host.name, result.argv, parse.throughput, result.stdout)
 
 
 async def _without_iperf(*hosts: Host) -> list[str]:

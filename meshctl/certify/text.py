@@ -44,7 +44,7 @@ def lines(measured: Measured, checks: Sequence[Check], style: Style) -> Iterator
     for loss in measured.host_losses or ():
         yield from ("", f"without {loss.node}", *(f"  {line}" for line in loss_lines(loss)))
     if measured.overlay:
-        yield from ("", "between instances", *(f"  {way}  {overlay_line(way)}" for way in measured.overlay))
+        yield from ("", "from instances", *(f"  {way}  {overlay_line(way)}" for way in measured.overlay))
     yield from _faults(checks, style)
 
 
@@ -110,7 +110,7 @@ def governor_line(found: Governor) -> str:
 
 
 def overlay_line(way: OverlayWay) -> str:
-    """Return the report line for the traffic between two test containers."""
+    """Return the report line for the traffic from a test container."""
     if way.throughput.mbit is None:
         return f"not measured: {way.throughput.missing}"
     cost = f", {way.per_cpu_second / 1e6:.0f} MB per CPU second" if way.per_cpu_second else ""

@@ -43,7 +43,7 @@ STALL, STOCK_STALL = 10, 60
 
 UNPLANNED, PLANNED = "cut", "planned cut"
 LOST_WRITES = "lost writes"
-OVERLAY = "throughput between instances"
+OVERLAY = "throughput of instances"
 
 
 class Verdict(StrEnum):
@@ -284,6 +284,8 @@ def _overlay(topology: Topology, way: OverlayWay) -> Check:
     found = way.throughput
     seen = f"not measured: {found.missing}" if found.mbit is None else f"{found.mbit:.0f} Mbit/s"
     advice = f"Run `meshctl doctor {topology.source}` to find the cause."
+    if way.to_peer:
+        advice = f"Run `iperf3 --server` on {way.target}, which must be a machine outside the cluster."
     return Check(None, str(way), OVERLAY, "data arrives", seen, _verdict(bool(found.mbit)), advice)
 
 

@@ -9,7 +9,6 @@ therefore show what a setting costs in CPU time. They do not show the speed of a
 import contextlib
 import json
 import re
-import subprocess
 import sys
 import time
 from functools import partial
@@ -17,8 +16,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from meshctl.certify.measure import IPERF_PORT
-from meshctl.lab.hosts.machines import leader
-from meshctl.lab.names import lab_namespace
 from meshctl.roles.ceph_mon.settings import MODES
 from meshctl.services.incus.storagepools import locks
 from meshctl.topology import load
@@ -29,6 +26,7 @@ from tests.bench.ceph_settings import ceph_settings
 from tests.lab.conftest import ROOT, TRIANGLE
 from tests.lab.guests import IMAGE, process_id, until, wait_for
 from tests.lab.steps import NODES
+from tests.lab.uplink_server import UPLINK_ROUTER, server_on_uplink
 
 SECONDS = 2
 SETTLE = 2
@@ -36,7 +34,6 @@ SETTLE = 2
 ETHERNET, JUMBO = 1500, 9000
 SENDER, RECEIVER = "node1", "node2"
 TOPOLOGY = load(ROOT / TRIANGLE)
-UPLINK_ROUTER = "203.0.113.1"
 SERVER = f"iperf3 --server --daemon --port {IPERF_PORT}"
 
 
@@ -149,20 +146,6 @@ def between_hosts(lab):
 
 
 @contextlib.contextmanager
-def server_on_uplink(lab):
-    """Run a host's iperf3 in the lab's own namespace, which has the address of the uplink's router."""
-    enter = ["ip", "netns", "exec", lab_namespace(lab.name), "chroot", f"/proc/{leader(lab.name, RECEIVER)}/root"]
-    listen = ["iperf3", "--server", "--forceflush", "--bind", UPLINK_ROUTER, "--port", str(IPERF_PORT)]
-    with subprocess.Popen([*enter, *listen], stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as server:
-        try:
-            greeting = server.stdout.readline()
-            assert greeting.startswith(b"---"), f"iperf3 did not start on the uplink: {greeting}"
-            yield
-        finally:
-            server.terminate()
-
-
-@contextlib.contextmanager
 def without_firewall(lab):
     """Suspend meshctl's nftables rules. Its stateless ACLs in OVN stay, because the observer would restore them."""
     try:
@@ -205,7 +188,10 @@ def encryption(lab):
 
 def network(lab):
     def measure(settings):
-        with without_firewall(lab) if settings == "stock" else contextlib.nullcontext(), server_on_uplink(lab):
+        with (
+            without_firewall(lab) if settings == "stock" else contextlib.nullcontext(),
+            server_on_uplink(lab, IPERF_PORT),
+        ):
             return {
                 "guest to guest, MB per CPU second": between_guests(lab),
                 "guest to uplink, MB per CPU second": per_cpu_second(lab, UPLINK_ROUTER, in_guest(lab, SENDER)),

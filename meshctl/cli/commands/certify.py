@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from datetime import UTC, datetime
 from functools import partial
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from meshctl.operations.run_log import RunLog
     from meshctl.topology import Topology
 
+Peer = IPv4Address | IPv6Address | None
 Lock = Callable[[], AbstractAsyncContextManager[None]]
 Measure = Callable[["Cluster", Lock], Awaitable["Measured"]]
 
@@ -45,13 +47,19 @@ Measure = Callable[["Cluster", Lock], Awaitable["Measured"]]
     help="Measure disks instead of links. Writes test data to empty disks and then erases that data.",
 )
 @click.option("--overlay", is_flag=True, help="Measure the OVN network between test containers instead of links.")
+@click.option(
+    "--peer",
+    type=ip_address,
+    metavar="ADDRESS",
+    help="With --overlay: also send to `iperf3 --server` on this machine in the LAN.",
+)
 @click.option("--host-loss", is_flag=True, help="Cut each host off in turn, and measure what instances feel.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation before taking cables or hosts down.")
 @click.option(
     "--html", type=click.Path(path_type=Path, dir_okay=False), help="Also write the report to this HTML file."
 )
 @click.pass_obj
-def certify(options: Options, /, topology: Path, *, yes: bool, html: Path | None, **tests: bool) -> int:
+def certify(options: Options, /, topology: Path, *, yes: bool, html: Path | None, peer: Peer, **tests: bool) -> int:
     """Measure the MTU, errors, throughput and latency of every link in both directions, and compare the clocks.
 
     With --failover, each cable is taken down in turn, once as a sudden failure and once as planned maintenance. Packets
@@ -76,14 +84,18 @@ def certify(options: Options, /, topology: Path, *, yes: bool, html: Path | None
     chosen = [f"--{name.replace('_', '-')}" for name in ("failover", "disks", "overlay", "host_loss") if tests[name]]
     if len(chosen) > 1:
         raise UsageError(f"{' and '.join(chosen)} cannot be used together", advice="Run one after the other.")
+    if peer and not tests["overlay"]:
+        raise UsageError("--peer applies only to the test of the instances' network", advice="Add --overlay.")
 
     loaded = load(topology)
     if tests["failover"] and not yes:
         ask(options, loaded, "Test failover by briefly disabling one link at a time in")
     if tests["host_loss"]:
         measure = _drill(loaded, options, yes=yes)
+    elif tests["overlay"]:
+        measure = partial(_measure_overlay, peer=peer)
     else:
-        measure = partial(_measure, failover=tests["failover"], disks=tests["disks"], overlay=tests["overlay"])
+        measure = partial(_measure, failover=tests["failover"], disks=tests["disks"])
     measured, checks = _measure_and_log(loaded, options, measure)
     if html:
         _write(html, measured, checks)
@@ -119,11 +131,18 @@ def _measure_and_log(topology: "Topology", options: Options, measure: Measure) -
     return measured, checks
 
 
-async def _measure(cluster: "Cluster", lock: Lock, *, failover: bool, disks: bool, overlay: bool) -> "Measured":
+async def _measure_overlay(cluster: "Cluster", lock: Lock, *, peer: Peer) -> "Measured":
+    from meshctl.certify.facts import Measured
+    from meshctl.certify.overlay import measure_overlay
+
+    async with lock():
+        return Measured(cluster.topology, overlay=await measure_overlay(cluster, cluster.note, peer))
+
+
+async def _measure(cluster: "Cluster", lock: Lock, *, failover: bool, disks: bool) -> "Measured":
     from meshctl.certify.disks import measure_disks
     from meshctl.certify.facts import Measured
     from meshctl.certify.measure import Links, clocks
-    from meshctl.certify.overlay import measure_overlay
     from meshctl.certify.pools import measure_pools
     from meshctl.certify.rehearse import rehearse
 
@@ -131,9 +150,6 @@ async def _measure(cluster: "Cluster", lock: Lock, *, failover: bool, disks: boo
     if disks:
         async with lock():
             return Measured(topology, disks=await measure_disks(cluster, say), pools=await measure_pools(cluster, say))
-    if overlay:
-        async with lock():
-            return Measured(topology, overlay=await measure_overlay(cluster, say))
     links, offsets = await Links(cluster, say).measure(), await clocks(cluster)
     if not failover:
         return Measured(topology, links, offsets)

@@ -12,6 +12,7 @@ from meshctl.certify.governor import CPUFREQ
 from tests.lab.conftest import ROOT, TRIANGLE, Lab, running_lab
 from tests.lab.guests import until
 from tests.lab.steps import process
+from tests.lab.uplink_server import UPLINK_ROUTER, server_on_uplink
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -109,11 +110,16 @@ def test_the_host_restores_its_governor_after_certify_is_killed(lab: Lab) -> Non
 
 
 def test_the_overlay_is_measured_between_containers_that_are_deleted_again(lab: Lab) -> None:
-    report = check(lab.ok("--output", "json", "certify", lab.topology, "--overlay"), "meshctl/certify/1")
+    with server_on_uplink(lab, 5201):
+        output = lab.ok("--output", "json", "certify", lab.topology, "--overlay", "--peer", UPLINK_ROUTER)
+    report = check(output, "meshctl/certify/1")
     assert [(way["from"], way["to"]) for way in report["overlay"]] == [
         ("node1", "node2"),
         ("node2", "node3"),
         ("node3", "node1"),
+        ("node1", UPLINK_ROUTER),
+        ("node2", UPLINK_ROUTER),
+        ("node3", UPLINK_ROUTER),
     ]
     assert all(way["mbit"] > 0 and way["bytes_per_cpu_second"] > 0 for way in report["overlay"])
     assert "meshctl-drill" not in lab.ssh("node1", "incus project list")

@@ -3,6 +3,7 @@
 import json
 from dataclasses import replace
 from datetime import UTC, datetime
+from ipaddress import ip_address
 
 import pytest
 
@@ -43,6 +44,20 @@ def test_containers_that_cannot_reach_each_other_fail():
     text, document, _ = reports(WORKING, DEAD)
     assert "node2 → node3  not measured: unable to connect to server" in text
     assert not document["ok"]
+
+
+def test_a_peer_that_does_not_answer_is_not_blamed_on_the_cluster():
+    text, document, _ = reports(replace(DEAD, target="192.0.2.7", to_peer=True))
+    assert "Run `iperf3 --server` on 192.0.2.7" in text
+    assert not document["ok"]
+
+
+async def test_a_peer_of_another_address_family_is_refused_before_anything_starts():
+    hosts = {node.name: FakeHost(node.name) for node in TRIANGLE.nodes}
+    hosts["node1"].on("incus query *", stdout=json.dumps({"config": {"ipv4.address": "10.20.0.1/24"}}))
+    with pytest.raises(RefusedError, match="use IPv4, and cannot reach 2001:db8::7"):
+        await measure_overlay(cluster_of(TRIANGLE, hosts), print, ip_address("2001:db8::7"))
+    assert hosts["node1"].ran == []
 
 
 def test_idle_and_waiting_cpus_are_not_busy():
