@@ -51,18 +51,24 @@ ps -o state= -C sh | grep -c R
 GROWTH = {
     "two large processes": "for n in 1 2; do busybox dd if=/dev/zero of=/dev/null bs=2000M count=3 & done; wait",
     "many small processes": (
-        "for n in $(busybox seq 24); do busybox timeout 90 busybox dd if=/dev/zero of=/dev/null bs=200M & done; wait"
+        "for n in $(busybox seq 24); do busybox timeout 150 busybox dd if=/dev/zero of=/dev/null bs=200M & done; wait"
     ),
 }
 """Processes that together want more memory than the host has. The small ones are smaller than the OSD and Incus."""
 BYSTANDER = "busybox setsid sh -c 'busybox dd if=/dev/zero bs=250M | busybox sleep 3600' >/dev/null 2>&1 &"
 """A process that is larger than the small ones, and does not grow."""
 # A PC fills its memory between two checks of the guard. An emulated CPU is too slow for that, unless the guard pauses.
-PAUSE_GUARD = """guard=$(systemctl show -P MainPID meshctl-instances)
+PAUSE_GUARD = """await() {  # KIBIBYTES SECONDS
+    SECONDS=0
+    while [ $SECONDS -lt $2 ] && { read; read; read _ available _; } </proc/meminfo && [ $available -gt $1 ]; do
+        read -t 0.1 -u 3
+    done
+}
+exec 3<> <(:)
+guard=$(systemctl show -P MainPID meshctl-instances)
+await 1000000 600
 kill -STOP $guard
-while [ $SECONDS -lt 80 ] && { read; read; read _ available _; } </proc/meminfo && [ $available -gt 100000 ]; do
-    read -t 0.1 <> <(:)
-done
+await 100000 60
 kill -CONT $guard
 echo $available >/run/available
 """
@@ -159,7 +165,7 @@ def use_up_memory(lab, processes):
     """Run processes in the first container, check that the kernel ends no others, and print Ceph's slowest write."""
     lab.ssh(KERNEL, "dmesg --clear")
     with undisturbed(lab), ThreadPoolExecutor() as pool:
-        writes = pool.submit(lab.ssh, "node1", "rados -p incus bench 90 write -b 4096 -t 1 --format json")
+        writes = pool.submit(lab.ssh, "node1", "rados -p incus bench 170 write -b 4096 -t 1 --format json")
         lab.ssh(KERNEL, f"incus exec {GUESTS[0]} -- sh -s", given=GROWTH[processes])
     print(f"{processes}: the slowest write took", *re.findall(r'"max_latency": *"?([\d.]+)', writes.result()), "s")
     assert set(lab.ssh(KERNEL, VICTIMS).split()) == {f"/lxc.payload.{GUESTS[0]}"}
