@@ -85,6 +85,10 @@ def test_the_cache_of_zfs_is_available_down_to_its_minimum(host, size, available
     assert available_memory(host) == available * MIB
 
 
+def test_without_zfs_the_kernels_figure_counts(host):
+    assert available_memory(host) == 3520 * MIB
+
+
 def test_nothing_is_limited_without_a_shortage(host):
     assert host.after(60, web=3072) == {}
 

@@ -38,7 +38,7 @@ lab/network/deadman: 111
 lab/network/ipv6_only: 245
 lab/network/ipv6_uplink: 507
 lab/network/lan: 984
-lab/network/leases: 60
+lab/network/leases: 40
 lab/network/links: 363
 lab/network/names: 106
 lab/network/one_port: 356
@@ -66,7 +66,7 @@ life/verdicts: 2660
 life/takeover_with_bypass: 492
 
 # These were measured with Incus 7.0 on two cores. The first is the sum of its tests, which ran one by one.
-kernel/busy_host: 1740
+kernel/busy_host: 2900
 lab/instances/priorities: 222
 lab/maintenance/ordinary_events: 814
 

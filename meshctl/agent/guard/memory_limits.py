@@ -62,7 +62,8 @@ def available_memory(system: System) -> int:
     """Return the memory that the kernel can free without swapping. MemAvailable leaves out the cache of ZFS."""
     (kibibytes,) = re.findall(r"MemAvailable: *(\d+)", system.read("/proc/meminfo"))
     cache = dict(re.findall(r"(?m)^(size|c_min) +\d+ +(\d+)$", system.read("/proc/spl/kstat/zfs/arcstats")))
-    return int(kibibytes) * 1024 + max(int(cache.get("size", 0)) - int(cache.get("c_min", 0)), 0)
+    spare = int(cache["size"]) - int(cache["c_min"]) if cache else 0
+    return int(kibibytes) * 1024 + max(spare, 0)
 
 
 class MemoryLimits:
