@@ -25,6 +25,7 @@ PINGS = 300
 IPERF_PORT = 5209
 """The port for throughput tests. It avoids iperf3's default of 5201, which the operator may be using."""
 _DEFAULT_PORT = 5201
+"""The port of a server that the owner has started with `iperf3 --server`."""
 
 LISTEN, CONNECT = 15, 10
 """The timeouts in seconds for iperf3 to listen and to connect. They are long enough for heavily loaded hosts."""

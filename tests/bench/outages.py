@@ -26,6 +26,7 @@ from tests.lab.steps import NODES, hardware
 
 SWITCH_REBOOT, WRITES_RESUME = 600, 10
 STAYS_EVACUATED = 120
+"""The seconds for which the client samples beside an evacuated host. They cover two checks of its gateway priority."""
 
 
 def power_on(lab, host):

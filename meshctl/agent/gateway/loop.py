@@ -57,7 +57,7 @@ class GatewayWatch:
             self._errors.pop(subject, None)
 
     def _read_switch(self) -> None:
-        """Read the switch. If it does not answer, the last state of its tunnels no longer counts."""
+        """Read the switch. A host whose switch does not answer counts as alone."""
         self._view = replace(self._view, lost=frozenset(), alone=True)
         self._view = self._switch.read()
 
