@@ -11,6 +11,7 @@ pytestmark = [*MARKS, pytest.mark.stages, pytest.mark.time_limit(hours=3.5)]
 
 OTHER_PROJECT = HOME / "other"
 # A machine without a box gets the default network like any other, but boots nothing and so takes no CPU time.
+# vagrant-libvirt creates no storage pool for it. It gets its own, so that meshctl's machines must create theirs.
 OTHER_VAGRANTFILE = """Vagrant.configure("2") do |config|
   config.vm.synced_folder ".", "/vagrant", disabled: true
   config.vm.provider :libvirt do |libvirt|
@@ -19,6 +20,7 @@ OTHER_VAGRANTFILE = """Vagrant.configure("2") do |config|
     libvirt.cpu_mode = "custom"
     libvirt.cpu_model = "qemu64"
     libvirt.memory = 64
+    libvirt.storage_pool_name = "other"
     libvirt.graphics_type = "none"
   end
 end
@@ -30,11 +32,13 @@ def machines():
     with defined_machines() as machines:
         machines.user.output("mkdir", str(OTHER_PROJECT))
         machines.user.write(OTHER_PROJECT / "Vagrantfile", OTHER_VAGRANTFILE)
+        machines.virsh("pool-create-as", "other", "dir", f"--target={OTHER_PROJECT}")
         try:
             machines.user.shell("vagrant up", OTHER_PROJECT)
             yield machines
         finally:
             machines.user.shell("vagrant destroy --force", OTHER_PROJECT)
+            machines.virsh("pool-destroy", "other")
 
 
 @pytest.fixture(autouse=True)
