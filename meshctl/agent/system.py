@@ -41,6 +41,7 @@ ANSWER = 5
 """The timeout for a query, in seconds."""
 OPERATION = 1800
 """The timeout for moving or starting instances, in seconds."""
+_SLOW_AT_USUAL_INTERVALS = 6
 _MOST_DATAGRAMS = 1000
 _GUEST_REPLY = 0.1
 _ETH_P_ALL, _SO_ATTACH_FILTER = 3, 26
@@ -66,6 +67,10 @@ class System:
     def stretched(self, seconds: float) -> float:
         """Return a timeout multiplied by the factor for slow hosts."""
         return seconds * self._slow
+
+    def polling_interval(self, seconds: float) -> float:
+        """Return the interval of a frequent check. On very slow hosts, the usual one would take Incus' CPU time."""
+        return seconds * max(1, self._slow / _SLOW_AT_USUAL_INTERVALS)
 
     def monotonic(self) -> float:
         return time.monotonic()

@@ -80,4 +80,4 @@ def main(system: System, settings_file: str) -> None:
         except OSError as error:
             if str(error) != last:
                 _log.warning("%s", last := str(error))
-        system.sleep(EVERY)
+        system.sleep(system.polling_interval(EVERY))

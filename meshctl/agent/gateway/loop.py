@@ -74,4 +74,4 @@ def main(system: System, name: str, nic: str, *witness_names: str) -> None:
     watch = GatewayWatch(system, name, nic, witness_names)
     while True:
         watch.check()
-        system.sleep(1)
+        system.sleep(system.polling_interval(1))

@@ -95,7 +95,7 @@ class Observer:
             pause = probe.run(self._system)
             if was_unknown or probe.reading.faults != before:
                 self.publish()
-            self._system.sleep(pause)
+            self._system.sleep(self._system.polling_interval(pause))
 
 
 def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Probe]:
