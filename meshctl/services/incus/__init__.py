@@ -49,7 +49,9 @@ CREATED = "Created"
 RBD_TIMED_OUT = re.compile(r"signal: killed|Failed to run: rbd .*: context deadline exceeded")
 """Matches the two errors that Incus reports when `rbd info` exceeds its 10 s limit (`hasVolume`) on a busy host."""
 
-NO_LEADER = re.compile("no available cowsql leader server found|RAFT cluster is unavailable")
+NO_LEADER = re.compile(
+    "no available cowsql leader server found|RAFT cluster is unavailable|begin transaction: context deadline exceeded"
+)
 """Matches the errors of a member that has not found the database leader in time. That time cannot be configured."""
 
 MARK = marks.MANAGED

@@ -128,6 +128,12 @@ async def test_a_pool_is_finished_where_incus_lost_patience_with_ceph(
     assert await verify(triangle, hosts) == []
 
 
+async def test_a_pool_is_finished_after_an_election_in_incus(triangle, hosts, incus):
+    incus.failing["remote"] = "Failed to begin transaction: no available cowsql leader server found"
+    await apply(triangle, hosts)
+    assert await verify(triangle, hosts) == []
+
+
 async def test_other_failures_are_not_repeated(triangle: Topology, hosts: dict[str, IncusHost], incus: World) -> None:
     incus.failing["remote"] = "Placeholder volume does not exist"
     with pytest.raises(CommandError, match="Placeholder"):

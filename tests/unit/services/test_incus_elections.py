@@ -9,6 +9,7 @@ from meshctl.services import incus as incusapi
 ELECTING = (
     "Error: Failed to begin transaction: failed to create cowsql connection: no available cowsql leader server found"
 )
+LATE = 'Error: Failed to load project "default": Failed to begin transaction: context deadline exceeded'
 
 
 def host_that_says(error, slow):
@@ -19,7 +20,13 @@ def host_that_says(error, slow):
 
 @pytest.mark.parametrize(
     ("error", "slow", "attempts"),
-    [(ELECTING, 1, 1), (ELECTING, 5, 5), ("Error: RAFT cluster is unavailable", 3, 3), ("Error: Not found", 5, 1)],
+    [
+        (ELECTING, 1, 1),
+        (ELECTING, 5, 5),
+        ("Error: RAFT cluster is unavailable", 3, 3),
+        (LATE, 4, 4),
+        ("Error: Not found", 5, 1),
+    ],
 )
 async def test_only_slow_hosts_are_asked_again_and_only_during_an_election(error, slow, attempts):
     host = host_that_says(error, slow)

@@ -35,7 +35,7 @@ async def converge(host: Host, cluster: Cluster, pool: Wanted, seen: Resource | 
 
 
 async def _create_pool(host: Host, cluster: Cluster, pool: Wanted, seen: Resource | None) -> None:
-    """Create the storage pool, and try again if Incus times out waiting for Ceph."""
+    """Create the storage pool, and try again if Incus times out waiting for Ceph or for its database."""
     retrying = AsyncRetrying(stop=stop_after_attempt(ATTEMPTS), retry=retry_if_exception(_timed_out), reraise=True)
     async for attempt in retrying:
         if attempt.retry_state.attempt_number > 1:
@@ -45,7 +45,8 @@ async def _create_pool(host: Host, cluster: Cluster, pool: Wanted, seen: Resourc
 
 
 def _timed_out(error: BaseException) -> bool:
-    return isinstance(error, CommandError) and bool(incusapi.RBD_TIMED_OUT.search(error.stderr))
+    timeouts = (incusapi.RBD_TIMED_OUT, incusapi.NO_LEADER)
+    return isinstance(error, CommandError) and any(pattern.search(error.stderr) for pattern in timeouts)
 
 
 async def _attempt(host: Host, cluster: Cluster, pool: Wanted, seen: Resource | None) -> None:
