@@ -24,6 +24,7 @@ from meshctl.lab.image.recipe import recipe
 from meshctl.lab.image.rootfiles import RootFiles
 from meshctl.lab.proc import run
 from meshctl.lab.releases import BACKPORTS, RELEASES
+from meshctl.roles.system.priorities import CPU_WEIGHT
 from meshctl.services.apt.distributions import POOLS
 
 BOXES = Path("/var/lib/libvirt/boot/meshctl")
@@ -113,8 +114,10 @@ FILES = {
     # delete an image of 10 GiB, `rbd` asks for each of its objects, which took two minutes with the usual 4 MiB.
     # After a boot Incus may need longer than the ten minutes of its unit for the way to its database.
     "etc/systemd/system/incus.service.d/box.conf": (
-        "[Service]\nNice=-15\nTimeoutStartSec=30min\nEnvironment=CEPH_ARGS=--rbd-default-order=25\n"
+        "[Service]\nNice=-15\nCPUWeight=1000\nTimeoutStartSec=30min\nEnvironment=CEPH_ARGS=--rbd-default-order=25\n"
     ),
+    # One emulated CPU is always busy. Beside meshctl.slice, Incus would get too little of it for its database.
+    "etc/systemd/system/system.slice.d/box.conf": f"[Slice]\nCPUWeight={2 * CPU_WEIGHT}\n",
     # Incus kills a `rbd` of its own that has no answer after 10 s, while a manager's reports take all of the CPU.
     "etc/systemd/system/ceph-mon@.service.d/box.conf": "[Service]\nNice=-12\n",
     "etc/systemd/system/ceph-osd@.service.d/box.conf": "[Service]\nNice=-12\n",
