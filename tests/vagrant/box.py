@@ -24,7 +24,6 @@ from meshctl.lab.image.recipe import recipe
 from meshctl.lab.image.rootfiles import RootFiles
 from meshctl.lab.proc import run
 from meshctl.lab.releases import BACKPORTS, RELEASES
-from meshctl.roles.system.priorities import CPU_WEIGHT
 from meshctl.services.apt.distributions import POOLS
 
 BOXES = Path("/var/lib/libvirt/boot/meshctl")
@@ -116,8 +115,8 @@ FILES = {
     "etc/systemd/system/incus.service.d/box.conf": (
         "[Service]\nNice=-15\nCPUWeight=1000\nTimeoutStartSec=30min\nEnvironment=CEPH_ARGS=--rbd-default-order=25\n"
     ),
-    # One emulated CPU is always busy. Beside meshctl.slice, Incus would get too little of it for its database.
-    "etc/systemd/system/system.slice.d/box.conf": f"[Slice]\nCPUWeight={2 * CPU_WEIGHT}\n",
+    # One emulated CPU is always busy. With its usual weight, meshctl.slice would starve Incus and systemd.
+    "etc/systemd/system/meshctl.slice.d/box.conf": "[Slice]\nCPUWeight=100\n",
     # Incus kills a `rbd` of its own that has no answer after 10 s, while a manager's reports take all of the CPU.
     "etc/systemd/system/ceph-mon@.service.d/box.conf": "[Service]\nNice=-12\n",
     "etc/systemd/system/ceph-osd@.service.d/box.conf": "[Service]\nNice=-12\n",
