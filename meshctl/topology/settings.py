@@ -230,7 +230,7 @@ class Timeouts(Section):
         description="A factor for slow or busy hosts. It multiplies `packages` and all built-in timeouts, including "
         "the defaults of `command`, `gate`, `ssh.connect_timeout` and the option `--timeout`. It "
         "also multiplies the leader election timeouts of OVN and Ceph, by at most 10. For OVN, this applies only "
-        "when the databases are created.",
+        "when the databases are created. Above 6, the agents also check less often.",
     )
 
     def unless_set(self, section: Section, key: str, seconds: float | None = None) -> float:
