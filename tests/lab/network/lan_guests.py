@@ -14,7 +14,6 @@ from tests.lab.fetched import fetch
 from tests.lab.guests import wait_for
 from tests.lab.in_lan import example, write
 from tests.lab.instances.debian_image import debian_image_with_resolver
-from tests.lab.steps import NODES
 from tests.life.images import BUSYBOX
 
 DOMAIN, FLOATING, NAME_SERVER, FIXED = "guests.example.net", "172.31.14.10", "172.31.14.5", "172.31.14.245"
@@ -35,14 +34,6 @@ _LEASE = """#!/bin/sh
 [ "$1" != bound ] || { ip -4 address flush dev eth0; ip address add "$ip/$mask" dev eth0; }
 """
 _DEFAULT_ROUTE = '[ "$1" != bound ] || ip route add default via "$router"\n'
-# The same machine is the router, whose name server listens on all addresses and knows no name.
-_CONFINE_ROUTER = f"""set -e
-unit=/etc/systemd/system/lab-name-server.service
-systemctl start lab-name-server.service
-sed -i '/^ExecStart=/s/$/ --bind-interfaces --listen-address={ROUTER}/' $unit
-systemctl daemon-reload
-systemctl restart lab-name-server.service
-"""
 _OWNERS_PC = f"""set -e
 command -v dnsmasq || {{ apt-get -q update && apt-get -qy install dnsmasq-base; }}
 ip address replace {NAME_SERVER}/24 dev eth0
@@ -134,10 +125,7 @@ def offer_packages(lab, nodes, directory, *names):
         lab.ssh(node, _ADD_REPOSITORY)
 
 
-def prepare_site(lab, directory):
-    """Offer nsd and keepalived to the hosts' apt, and start the owner's name server."""
-    offer_packages(lab, NODES, directory / "apt", "nsd", "keepalived")
-    lab.ssh(PC, _CONFINE_ROUTER)
+def start_name_server(lab):
     lab.ssh(PC, _OWNERS_PC)
     wait_for("the owner's name server", lambda: resolve(lab, f"nas.{SEARCH_DOMAIN}") == NAS_ADDRESS, 30)
 

@@ -36,6 +36,8 @@ rm /etc/systemd/network/10-management.network
 [ $1 = netplan.io ] || systemctl disable systemd-networkd.service systemd-networkd.socket
 """
 ADDRESSES = "ip -4 -o addr show | awk '{ print $2, $4 }' | sort"
+LINKS_AND_ROUTES = """ip -o link show | awk '{ sub(/@.*/, "", $2); print $2, $3, $5 }' | sort
+ip -4 -o addr | awk '{ print $2, $4 }' | sort; ip -4 route"""
 
 
 def reboot(lab: Lab, *nodes: str) -> None:

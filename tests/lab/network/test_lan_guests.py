@@ -1,6 +1,6 @@
 """Guests have a firewall and a name wherever they run, and two of them share a gateway address.
 
-The tests run in order on one cluster of hosts like PCs.
+The tests run in order on one cluster, whose hosts share their only NIC in the LAN with the guests.
 """
 
 import json
@@ -10,7 +10,7 @@ from contextlib import contextmanager
 import pytest
 
 from meshctl.lab.dhcp import NAME as PC
-from tests.lab.conftest import running_pcs
+from tests.lab.conftest import running_lab
 from tests.lab.guests import instances, process_id, until, wait_for
 from tests.lab.network import ansible_page, bridge_filter
 from tests.lab.network.lan_guests import (
@@ -23,15 +23,17 @@ from tests.lab.network.lan_guests import (
     SHARED_GATEWAY,
     build_image,
     page,
-    prepare_site,
     resolve,
     resolve_in_guest,
+    start_name_server,
     write_topology,
 )
+from tests.lab.network.own_networks import LINKS_AND_ROUTES
 from tests.lab.steps import NODES, without_power
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+MANAGEMENT_NICS = {"node1": "eno1", "node2": "enp3s0", "node3": "enp0s31f6"}
 VRRP = f"""global_defs {{
     vrrp_version 3
 }}
@@ -48,14 +50,25 @@ vrrp_instance gateway {{
 
 
 @pytest.fixture(scope="module")
-def lab(tmp_path_factory):
+def empty_hosts(tmp_path_factory):
     directory = tmp_path_factory.mktemp("lan")
     build_image(directory)
-    for lab in running_pcs(f"lan{os.getpid()}", topology=write_topology(directory / "my.yaml")):
-        prepare_site(lab, directory)
-        bridge_filter.install_if_needed(lab, NODES, "home")
-        lab.ok("bootstrap", lab.topology, "--yes", timeout=1500)
-        yield lab
+    yield from running_lab(f"lan{os.getpid()}", topology=write_topology(directory / "my.yaml"))
+
+
+@pytest.fixture(scope="module")
+def installed_networks(empty_hosts):
+    """Return each host's network before the bootstrap."""
+    return {node: empty_hosts.ssh(node, LINKS_AND_ROUTES) for node in NODES}
+
+
+@pytest.fixture(scope="module")
+def lab(empty_hosts, installed_networks):
+    assert installed_networks
+    start_name_server(empty_hosts)
+    bridge_filter.install_if_needed(empty_hosts, NODES, "home")
+    empty_hosts.ok("bootstrap", empty_hosts.topology, "--yes", timeout=1500)
+    return empty_hosts
 
 
 def address_of(lab, name):
@@ -161,6 +174,15 @@ def test_the_name_of_a_deleted_guest_disappears(lab):
     wait_for("the name to disappear", lambda: not resolve(lab, f"brief.{DOMAIN}"), 90)
 
 
+def test_everything_survives_a_reboot_of_the_guests_host(lab):
+    before = instances(lab)
+    lab.ok("reboot", lab.topology, "--nodes", "node2", "--yes", timeout=900)
+    assert {status for _, status in instances(lab).values()} == {"RUNNING"}
+    assert instances(lab) == before
+    assert_names_and_filters_work(lab)
+    assert lab.bootstrap()["changed"] == 0
+
+
 def start_vrrp(lab, host, guest, priority):
     """Run the host's keepalived in a guest's network namespace."""
     lab.ssh(host, "cat >/run/vrrp.conf", given=VRRP % priority)
@@ -175,6 +197,7 @@ def test_everything_survives_the_loss_of_the_guests_host(lab):
     for node in ("node1", "node3"):
         lab.ssh(node, "systemctl stop meshctl-floating")
     until(lab, "node2", f"ip address | grep -F {FLOATING}/", 30)
+    address_of(lab, "web")  # The answer comes from node2, which has rebooted.
     for node in ("node1", "node3"):
         lab.ssh(node, "systemctl start meshctl-floating")
     with without_power(lab, "node2"):
@@ -188,12 +211,6 @@ def test_everything_survives_the_loss_of_the_guests_host(lab):
     wait_for("a healthy cluster", lambda: lab.call("doctor", lab.topology).returncode == 0, 400)
 
 
-def test_everything_survives_a_rolling_reboot(lab):
-    lab.ok("reboot", lab.topology, "--yes", timeout=1800)
-    assert {status for _, status in instances(lab).values()} == {"RUNNING"}
-    assert_names_and_filters_work(lab)
-
-
 def test_the_name_server_is_removed_with_its_key(lab):
     write_topology(lab.topology, domain=None)
     assert lab.bootstrap()["ok"]
@@ -201,3 +218,13 @@ def test_the_name_server_is_removed_with_its_key(lab):
         assert lab.ssh(node, "ss -Hlnup | grep -e nsd -e incusd; find /etc -name '*meshctl-n[as][md]*'") == ""
         assert lab.there(node, "systemctl is-enabled nsd.service").stdout.strip() == "disabled"
     assert resolve(lab, f"web.{DOMAIN}") == ""
+
+
+def test_destroy_takes_the_management_nics_out_of_the_bridge(lab, installed_networks):
+    for node, nic in MANAGEMENT_NICS.items():
+        assert "master lan" in lab.ssh(node, f"ip -o link show {nic}")
+    lab.ok("destroy", lab.topology, "--yes", "home")
+    for node, nic in MANAGEMENT_NICS.items():
+        after = lab.ssh(node, LINKS_AND_ROUTES)
+        assert "lan" not in after
+        assert {line for line in installed_networks[node].splitlines() if nic in line} <= set(after.splitlines())
