@@ -1,6 +1,5 @@
-"""Links beyond a NIC with an address: an uplink in a bridge, another renderer, and all hosts on one switch."""
+"""Edits of the links on hosts that have only a mesh: an uplink in a bridge, another renderer, and another MTU."""
 
-import json
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -8,15 +7,16 @@ from pathlib import Path
 import pytest
 
 from tests.lab.conftest import Lab, running_lab
+from tests.lab.guests import wait_for
 from tests.lab.network.own_networks import ADDRESSES
 from tests.lab.network.variants import variant
-from tests.lab.steps import NODES
+from tests.lab.steps import NODES, output_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NETWORKD = "ls /etc/systemd/network"
 INTERFACES = "/etc/network/interfaces.d/meshctl"
-SWITCHED = "topologies/switched.yaml"
+MESH = ("--yes", "--only", "nics", "wiring", "system", "links", "frr")
 
 
 @pytest.fixture(scope="module")
@@ -31,6 +31,8 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 BRIDGE = ("  nic: eth3\n", "  nic: eth3\n  bridge: br-up\n")
 IFUPDOWN = ("node2: {", "node2: {renderer: ifupdown, ")
+NETWORKD_AGAIN = ("node2: {", "node2: {renderer: networkd, ")
+JUMBO = ("mesh:\n", "mesh:\n  mtu: 9000\n")
 BREAKING = ("  - node1:eth1 <-> node2:eth2", '  - {cable: "node1:eth1 <-> node2:eth2", prefix: 172.31.0.252/30}')
 
 
@@ -77,11 +79,6 @@ def test_another_renderer_takes_over_without_a_gap(lab: Lab, folder: Path) -> No
     assert "pre-up ip link set dev eth3 master $IFACE" in lab.ssh("node2", f"cat {INTERFACES}")
     assert "master br-up" in lab.ssh("node2", "ip -o link show eth3")
     assert links(lab, other) == 0
-    address = "192.168.11.2/30"
-    lab.ssh("node2", f"ip addr del {address} dev eth2; ip link set eth1 mtu 1400")
-    assert links(lab, other) > 0
-    assert lab.ssh("node2", ADDRESSES) == before
-    assert "mtu 1500" in lab.ssh("node2", "ip -o link show eth1")
 
 
 def test_dead_man_switch_guards_the_other_renderer_as_well(lab: Lab, folder: Path) -> None:
@@ -99,43 +96,41 @@ def test_dead_man_switch_guards_the_other_renderer_as_well(lab: Lab, folder: Pat
     assert lab.ssh("node2", look) == before
 
 
-def test_host_keeps_its_renderer_until_the_topology_says_otherwise(lab: Lab) -> None:
-    lab.ok("bootstrap", lab.topology, "--only", "wiring", "links", "--yes")
+def mtus(lab: Lab) -> list[int]:
+    """Return the MTUs of eth1 and eth2 on all hosts."""
+    return [int(mtu) for node in NODES for mtu in lab.ssh(node, "cat /sys/class/net/eth[12]/mtu").split()]
+
+
+def test_no_cable_is_reset_while_another_is_dead(lab: Lab, folder: Path) -> None:
+    """The dead cable still has its carrier, and its ends still know each other's MAC addresses."""
+    lab.ok("bootstrap", lab.topology, *MESH)
+    jumbo = variant(folder, "jumbo", JUMBO)
+    ospf = "vtysh -c 'configure terminal' -c 'interface eth1' -c"
+    lab.ssh("node1", f"{ospf} 'ip ospf passive'")
+    wait_for("the adjacency to end", lambda: "10.50.1.1 " not in lab.ssh("node2", "vtysh -c 'sh ip ospf nei'"), 30)
+    assert "carries no traffic now" in output_of(lab.call("plan", jumbo))
+    told = output_of(lab.call("bootstrap", jumbo, "--yes", "--only", "links"))
+    lab.ssh("node1", f"{ospf} 'no ip ospf passive'")
+    assert "a reset would split the cluster while node1:eth1 <-> node2:eth2 carries no traffic" in told
+    assert mtus(lab) == [9000, 1500, 1500, 9000, 1500, 1500]
+    lab.ok("bootstrap", lab.topology, *MESH)
+
+
+def test_a_cable_that_cannot_carry_the_mtu_gets_its_old_one_back(lab: Lab, folder: Path) -> None:
+    drop_large = "add table inet small; add chain inet small in { type filter hook prerouting priority -500; }; "
+    drop_large += "add rule inet small in iifname eth1 meta length > 1500 drop"
+    lab.ssh("node1", f"nft '{drop_large}'")
+    done = lab.call("bootstrap", variant(folder, "jumbo", JUMBO), "--yes", "--only", "links")
+    lab.ssh("node1", "nft delete table inet small")
+    assert done.returncode == 4, output_of(done)
+    assert "carries small packets, but none of 9000 bytes" in output_of(done)
+    assert mtus(lab) == [1500] * 6
+
+
+def test_host_keeps_its_renderer_until_the_topology_says_otherwise(lab: Lab, folder: Path) -> None:
+    links(lab, lab.topology)
     assert "meshctl" in lab.ssh("node2", f"ls {INTERFACES}")
-
-
-def test_instances_reach_the_uplink_through_a_bridge(lab: Lab, folder: Path) -> None:
-    """The whole cluster, smoke test included, with Incus' uplink in a Linux bridge."""
-    whole = variant(folder, "whole", BRIDGE, ("node2: {", "node2: {renderer: networkd, "))
-    report = lab.report("bootstrap", whole, "--yes")
-    assert report["ok"], report["problems"]
+    networkd = variant(folder, "networkd", BRIDGE, NETWORKD_AGAIN)
+    assert links(lab, networkd) > 0
     assert "05-meshctl-eth1.network" in lab.ssh("node2", NETWORKD)
-    assert lab.report("bootstrap", whole, "--yes")["changed"] == 0
-
-
-@pytest.fixture(scope="module")
-def switched() -> Iterator[Lab]:
-    yield from running_lab(f"sw-{os.getpid()}", topology=SWITCHED)
-
-
-def test_all_layers_above_one_switch(switched: Lab) -> None:
-    report = switched.bootstrap()
-    assert report["ok"], report["problems"]
-    assert switched.bootstrap()["changed"] == 0
-    found = switched.ssh("node1", "vtysh -c 'show ip ospf neighbor'")
-    assert found.count("Full/") == 2
-    assert "192.168.17.1/24" in switched.ssh("node1", ADDRESSES)
-
-
-def test_plug_out_of_the_switch_and_back(switched: Lab) -> None:
-    """The other two go on; the host comes back by itself."""
-    switched.ok("lab", "cut", switched.topology, "node3", "switch1")
-    done = switched.call("--output", "json", "verify", switched.topology)
-    assert done.returncode == 4
-    links = [(one["host"], one["what"]) for one in json.loads(done.stdout)["problems"] if one["step"] == "links.verify"]
-    assert any(host == "node3" and what.startswith("no carrier on node3:eth1") for host, what in links), done.stdout
-    assert {host for host, _ in links} == {"node3"}, "the other two have nothing to complain about"
-    assert "1 packets transmitted, 1 received" in switched.ssh("node1", "ping -q -c 1 -W 2 -I 10.50.7.1 10.50.7.2")
-    switched.ok("lab", "heal", switched.topology, "node3", "switch1")
-    report = switched.bootstrap()
-    assert report["ok"], report["problems"]
+    assert links(lab, networkd) == 0

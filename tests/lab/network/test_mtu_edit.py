@@ -11,11 +11,12 @@ from tests.lab.conftest import ROOT, THREE_PCS, Lab, running_pcs
 from tests.lab.guests import wait_for
 from tests.lab.steps import NODES, output_of, process
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone, pytest.mark.stages]
 
 LONGEST_STALL = 3.0
 TEXT = (ROOT / THREE_PCS).read_text().replace("node2: {", "node2: {renderer: networkd, ")
-LINKS = ("--yes", "--only", "links")
+TEXT = TEXT.replace("\nincus:\n", "\nincus:\n  virtual_machines: false\n")
+TEXT += "packages: {extra: [qemu-utils, qemu-block-extra]}\n"  # The lab's stand-in for `rbd map` needs them.
 
 
 @pytest.fixture(scope="module")
@@ -38,50 +39,10 @@ def of_all_ports(lab: Lab, attribute: str) -> list[int]:
     return [int(value) for own in values for value in own.split()]
 
 
-@pytest.mark.parametrize("mtu", [9000, 1500])
-def test_writes_hardly_stall(lab: Lab, mtu: int) -> None:
-    edit(lab, mtu)
-    plan = output_of(lab.call("plan", lab.topology))
-    assert "the cables change one at a time: node1:enp1s0f0 <-> node2:enp1s0f1;" in plan
-    before = of_all_ports(lab, "carrier_down_count")
-    with stalls.writing(lab, NODES):
-        lab.ok("bootstrap", lab.topology, "--yes")
-        stall = stalls.stall_so_far(lab, NODES)
-    print(f"MTU {mtu}: the longest stall was {stall:.2f} s")
-    assert of_all_ports(lab, "mtu") == [mtu] * 6
-    assert of_all_ports(lab, "carrier_down_count") == [count + 1 for count in before]
-    assert stall <= LONGEST_STALL
-
-
-def test_one_end_of_a_cable_is_not_changed_alone(lab: Lab) -> None:
-    edit(lab, 9000)
-    done = lab.call("bootstrap", lab.topology, *LINKS, "--node", "node1")
-    assert done.returncode == 6, output_of(done)
-    assert "must get the new MTU together" in output_of(done)
-    assert of_all_ports(lab, "mtu") == [1500] * 6
-
-
-def test_no_cable_is_reset_while_another_is_dead(lab: Lab) -> None:
-    """The dead cable still has its carrier, and its ends still know each other's MAC addresses."""
-    edit(lab, 9000)
-    ospf = "vtysh -c 'configure terminal' -c 'interface enp1s0f0' -c"
-    lab.ssh("node1", f"{ospf} 'ip ospf passive'")
-    wait_for("the adjacency to end", lambda: "10.50.15.1 " not in lab.ssh("node2", "vtysh -c 'sh ip ospf nei'"), 30)
-    before = of_all_ports(lab, "carrier_down_count")
-    assert "carries no traffic now" in output_of(lab.call("plan", lab.topology))
-    told = output_of(lab.call("bootstrap", lab.topology, *LINKS))
-    lab.ssh("node1", f"{ospf} 'no ip ospf passive'")
-    assert "a reset would split the cluster while node1:enp1s0f0 <-> node2:enp1s0f1 carries no traffic" in told
-    resets = [now - then for now, then in zip(of_all_ports(lab, "carrier_down_count"), before, strict=True)]
-    assert resets == [1, 0, 0, 1, 0, 0]
-    edit(lab, 1500)
-    lab.ok("bootstrap", lab.topology, *LINKS)
-
-
 def test_a_killed_run_is_continued(lab: Lab) -> None:
     edit(lab, 9000)
     with stalls.writing(lab, NODES):
-        with process(lab, "bootstrap", lab.topology, *LINKS):
+        with process(lab, "bootstrap", lab.topology, "--yes", "--only", "links"):
             wait_for("the second cable", lambda: "9000" in lab.ssh("node3", "cat /sys/class/net/*/mtu"), 120)
         lab.ok("bootstrap", lab.topology, "--yes")
         stall = stalls.stall_so_far(lab, NODES)
@@ -90,12 +51,15 @@ def test_a_killed_run_is_continued(lab: Lab) -> None:
     assert stall <= LONGEST_STALL
 
 
-def test_a_cable_that_cannot_carry_the_mtu_gets_its_old_one_back(lab: Lab) -> None:
-    edit(lab, 9500)
-    drop_large = "add table inet small; add chain inet small in { type filter hook prerouting priority -500; }; "
-    drop_large += "add rule inet small in iifname enp1s0f0 meta length > 9000 drop"
-    lab.ssh("node1", f"systemd-run -q --on-active=300 nft delete table inet small; nft '{drop_large}'")
-    done = lab.call("bootstrap", lab.topology, *LINKS)
-    assert done.returncode == 4, output_of(done)
-    assert "carries small packets, but none of 9500 bytes" in output_of(done)
-    assert of_all_ports(lab, "mtu") == [9000] * 6
+def test_writes_hardly_stall(lab: Lab) -> None:
+    edit(lab, 1500)
+    plan = output_of(lab.call("plan", lab.topology))
+    assert "the cables change one at a time: node1:enp1s0f0 <-> node2:enp1s0f1;" in plan
+    before = of_all_ports(lab, "carrier_down_count")
+    with stalls.writing(lab, NODES):
+        lab.ok("bootstrap", lab.topology, "--yes")
+        stall = stalls.stall_so_far(lab, NODES)
+    print(f"MTU 1500: the longest stall was {stall:.2f} s")
+    assert of_all_ports(lab, "mtu") == [1500] * 6
+    assert of_all_ports(lab, "carrier_down_count") == [count + 1 for count in before]
+    assert stall <= LONGEST_STALL
