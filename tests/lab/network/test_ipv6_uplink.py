@@ -14,12 +14,13 @@ from tests.lab.conftest import Lab, running_lab
 from tests.lab.guests import IMAGE, wait_for
 from tests.lab.network.outside_network import outside
 from tests.lab.network.variants import variant
-from tests.lab.steps import NODES
+from tests.lab.steps import NODES, refused
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 GATEWAYS = ("203.0.113.1", "2001:db8:7::1")
 OWN = "2001:db8:8::1/64"
+STOP = "incus stop --project default web"
 SIX = ("nic: eth3", f"nic: eth3\n  gateway6: {GATEWAYS[1]}/64")
 WIDE = ("links: 192.168.11.0/24", "mtu: 65520\n  links: 192.168.11.0/24")
 
@@ -73,14 +74,6 @@ def test_networks_hear_of_another_gateway(lab: Lab, folder: Path) -> None:
     lab.ok("bootstrap", lab.topology, "--yes", "--only", "incus_network")
 
 
-def test_a_name_server_that_no_longer_answers_is_named(lab: Lab, names: subprocess.Popen[str]) -> None:
-    names.kill()
-    names.wait()
-    lab.ssh("node1", "incus config unset user.meshctl.smoke")
-    said = lab.ok("bootstrap", lab.topology, "--yes")
-    assert f"instances cannot resolve names, because the name server does not respond: {GATEWAYS[0]} (silence)" in said
-
-
 def test_instances_with_ipv6_addresses_of_their_own(lab: Lab, folder: Path) -> None:
     """The router sends the prefix to OVN's router, and reaches an instance by the address that it has."""
     routes = (SIX[0], f"{SIX[1]}\n  routes: [2001:db8:8::/56]")
@@ -96,18 +89,31 @@ def test_instances_with_ipv6_addresses_of_their_own(lab: Lab, folder: Path) -> N
     assert outside(lab, "ping", "-c", "5", address).returncode == 0
 
 
-def test_the_subnet_changes_back_only_after_its_instance_has_stopped(lab: Lab) -> None:
-    stop = "incus stop --project default web"
-    refused = lab.call("bootstrap", lab.topology, "--yes")
-    assert refused.returncode == 6
-    assert f"run `{stop}` on a host" in refused.stderr
-    lab.ssh("node1", f"{stop} --force")  # the init of this small image ignores a request to shut down
-    lab.ok("bootstrap", lab.topology, "--yes")
+def test_the_subnet_does_not_change_while_an_instance_uses_it(lab: Lab) -> None:
+    assert f"run `{STOP}` on a host" in refused(lab, "bootstrap", "--yes")
+
+
+@pytest.fixture(scope="module")
+def last_run(lab: Lab, folder: Path, names: subprocess.Popen[str]) -> str:
+    """Return the output of one bootstrap that returns to NAT, raises the MTU, and finds the name server dead."""
+    lab.ssh("node1", f"{STOP} --force")  # the init of this small image ignores a request to shut down
+    names.kill()
+    names.wait()
+    return lab.ok("bootstrap", variant(folder, "wide", SIX, WIDE), "--yes")
+
+
+@pytest.mark.usefixtures("last_run")
+def test_the_subnet_changes_back_after_its_instance_has_stopped(lab: Lab) -> None:
     assert lab.ssh("node1", "incus network get overlay ipv6.address").startswith("fd")
     assert lab.ssh("node1", "incus network get overlay ipv6.nat").strip() == "true"
 
 
-def test_instances_over_cables_like_thunderbolts(lab: Lab, folder: Path) -> None:
+def test_a_name_server_that_no_longer_answers_is_named(last_run: str) -> None:
+    note = f"instances cannot resolve names, because the name server does not respond: {GATEWAYS[0]} (silence)"
+    assert note in last_run
+
+
+@pytest.mark.usefixtures("last_run")
+def test_instances_over_cables_like_thunderbolts(lab: Lab) -> None:
     """As large packets as Incus allows; the smoke test fills them."""
-    lab.ok("bootstrap", variant(folder, "wide", SIX, WIDE), "--yes")
     assert 'bridge.mtu: "16384"' in lab.ssh("node1", "incus network show overlay")
