@@ -44,8 +44,9 @@ def test_a_second_run_changes_nothing(lab):
     assert lab.bootstrap()["changed"] == 0
 
 
-@pytest.mark.parametrize("last", GUESTS)
+@pytest.mark.parametrize("last", ["dns1", "dns2"])
 def test_each_guest_answers_alone(lab, last):
+    """The next test leaves only dns3."""
     wait_for_answers_of(lab, *GUESTS)
     stopped = " ".join(name for name in GUESTS if name != last)
     lab.ssh("node1", f"incus stop {stopped}")

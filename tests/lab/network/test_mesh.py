@@ -7,7 +7,6 @@ import json
 import re
 import subprocess
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -172,23 +171,6 @@ def test_a_deaf_end_is_named(lab: Lab) -> None:
         assert problem["what"].endswith("works in one direction only: node1:eth2 receives nothing")
     finally:
         lab.ssh("node1", "nft delete table netdev t")
-
-
-def test_a_nic_with_another_name_is_recognised_and_the_line_that_is_offered_is_right(lab: Lab, tmp_path: Path) -> None:
-    rename = "ip link set {0} down; ip link set {0} name {1}; ip link set {1} up"
-    lab.ssh("node3", rename.format("eth1", "enp1s0f1"))
-    topology = tmp_path / "renamed.yaml"
-    try:
-        [problem] = [one for one in found(lab, "links") if "has been renamed" in one["what"]]
-        assert problem["what"] == "the NIC eth1 has been renamed to enp1s0f1"
-        [line] = re.findall(r"`- ([^`]+)`", problem["advice"])
-        before = Path(lab.topology).read_text()
-        topology.write_text(before.replace("node3:eth1 <-> node1:eth2", line))
-        assert line in topology.read_text()
-        lab.ok("bootstrap", str(topology), *MESH)
-    finally:
-        lab.there("node3", rename.format("enp1s0f1", "eth1"))
-    lab.ok("bootstrap", lab.topology, *MESH)
 
 
 def move(lab: Lab, nic: str, source: str, target: str) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from meshctl.topology import load
+from tests.lab.advice import doctor
 from tests.lab.conftest import Lab, running_lab
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -77,6 +78,9 @@ def test_a_nic_with_another_name_is_found_again(lab: Lab, tmp_path: Path) -> Non
     refused = lab.call("--output", "json", "bootstrap", lab.topology, "--yes")
     [problem] = [one for one in json.loads(refused.stdout)["problems"] if "is now named" in one["what"]]
     [line] = re.findall(r"`- ([^`]+)`", problem["advice"])
+    [renamed] = [one for one in doctor(lab, 60)["problems"] if "has been renamed" in one["what"]]
+    assert (renamed["layer"], renamed["what"]) == ("links", "the NIC enp1s0f1 has been renamed to enp1s0f1np1")
+    assert f"`- {line}`" in renamed["advice"]
     corrected = tmp_path / "attic.yaml"
     corrected.write_text(TOPOLOGY.replace("PVE2:enp1s0f0 <-> nas:enp1s0f1", " <-> ".join(line.split(" <-> ")[::-1])))
     assert "enp1s0f1np1" in corrected.read_text()

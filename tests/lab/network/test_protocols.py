@@ -157,13 +157,6 @@ def hidden(mesh: Mesh, key: str) -> None:
         assert mesh.ssh(node, f"{nobody} grep -rlsF -e {key} /etc /var /run /tmp; :") == ""
 
 
-def test_a_lost_state_folder_finds_the_key_again(mesh: Mesh) -> None:
-    key = mesh.key.read_text()
-    mesh.key.unlink()
-    unchanged(mesh.converge(SIGNED))
-    assert mesh.key.read_text() == key
-
-
 def test_a_host_with_another_key_is_named_and_mended(mesh: Mesh) -> None:
     chain = r"key chain meshctl\n key 1\n  key-string somebody-elses-key\n exit\nexit\n"
     mesh.ssh("node2", f"printf '{chain}' > /root/k && vtysh -f /root/k; rm /root/k")

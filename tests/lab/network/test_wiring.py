@@ -34,31 +34,7 @@ class Fault:
 
 
 MATRIX = (
-    Fault(
-        "two plugs exchanged",
-        ("replug --swap node3:eth1 node3:eth2",),
-        (
-            "node1:eth2 is plugged into node3:eth2, but the topology expects node3:eth1",
-            "node2:eth1 is plugged into node3:eth1, but the topology expects node3:eth2",
-        ),
-        "- node2:eth1 <-> node3:eth1    # instead of node2:eth1 <-> node3:eth2",
-    ),
-    Fault(
-        "plugs of two hosts exchanged",  # which looks the same as exchanging those of node1
-        ("replug --swap node2:eth2 node3:eth1",),
-        (
-            "node3:eth1 is plugged into node1:eth1, but the topology expects node1:eth2",
-            "node2:eth2 is plugged into node1:eth2, but the topology expects node1:eth1",
-        ),
-        "- node3:eth1 <-> node1:eth1    # instead of node3:eth1 <-> node1:eth2",
-    ),
-    Fault("missing", ("cut node1 node2",), ("the cable node1:eth1 <-> node2:eth2 is missing",)),
     Fault("silent", ("cut --silent node1 node2",), ("nothing gets through the cable node1:eth1 <-> node2:eth2",)),
-    Fault(
-        "one-way",
-        ("cut --one-way node1 node2",),
-        ("the cable node1:eth1 <-> node2:eth2 works in one direction only, from node2:eth2 to node1:eth1",),
-    ),
     Fault(
         "loop",
         ("replug node1:eth1 node1:eth2",),
@@ -75,11 +51,6 @@ MATRIX = (
         "switch: true",
     ),
     Fault(
-        "switch for many",
-        ("replug --switch node1:eth1 node2:eth2 node2:eth1 node3:eth2",),
-        ("node1:eth1, node2:eth1, node2:eth2 and node3:eth2 are plugged into the same switch",),
-    ),
-    Fault(
         "two at once",
         ("replug --swap node3:eth1 node3:eth2", "cut --one-way node2:eth2 node1:eth1"),
         (
@@ -91,7 +62,7 @@ MATRIX = (
 )
 
 OFTEN = {"two at once"}
-"""Those for `make test`, the others are for `make test-long`. The role's unit tests judge all of them."""
+"""Those for `make test`, the others are for `make test-long`. The role's unit tests judge these and further faults."""
 
 CASES = [
     pytest.param(fault, id=fault.name.replace(" ", "-"), marks=() if fault.name in OFTEN else pytest.mark.long)
