@@ -20,14 +20,17 @@ from meshctl.operations.job import Job, run_job
 from meshctl.operations.operator import Operator
 from meshctl.topology import load
 from tests.lab import filled
+from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import IMAGE, until, wait_for
 from tests.lab.nas import Nas, write_key, write_topology
+from tests.lab.steps import without_power
 from tests.life.topologies import window
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+SECTIONS = "ceph: {filesystems: {shared: {}}, gateway: {tls: true, users: [app]}}\n"
 GUESTS = """set -e; exec </dev/null
 incus storage volume create remote data size=400MiB; incus storage volume create remote raw --type block size=64MiB
 for name in web idle; do incus create -q box $name -d root,size=256MiB --target node1; done
@@ -35,14 +38,43 @@ incus storage volume attach remote data web data /data; incus start web
 incus exec -T web -- sh -c 'head -c 200000000 /dev/urandom >/data/big; echo one >/data/a; sync -f /data/a'
 rbd bench --io-type write --io-pattern rand --io-total 20K incus/custom_default_raw.block >/dev/null
 """
+COLD = """set -e; exec </dev/null
+incus profile create small
+incus profile set small limits.memory=200MiB user.note=profile
+incus storage volume create remote attic size=64MiB
+incus create -q box cold -p default -p small -c user.note=own -d root,size=256MiB --target node3
+incus storage volume attach remote attic cold attic /attic
+incus start cold
+incus exec -T cold -- sh -c 'head -c 1000000 /dev/urandom >/root/a; head -c 1000000 /dev/urandom >/attic/a'
+incus exec -T cold -- sh -c 'sync -f /root/a; sync -f /attic/a; sha256sum /root/a /attic/a' >/var/tmp/cold.sums
+incus stop --force cold
+incus snapshot create cold first
+incus storage volume snapshot create remote attic first
+"""
+RELEASES = """mkdir site site.new
+echo 'version 1.0' >site/VERSION
+echo 'version 2.0' >site.new/VERSION
+touch -t 202001020304 site/VERSION site.new/VERSION
+head -c 9000000 /dev/urandom >big
+"""
+OBJECTS = """
+s3 = of("app")
+s3.create_bucket(Bucket="photos")
+s3.put_object(Bucket="photos", Key="raw", Body=os.urandom(1_000_000))
+"""
+FILE_SUMS = filled.MOUNTED + "find . -type f -exec sha256sum {} + | sort"
+OBJECT_SUM = 'print(hashlib.sha256(of("app").get_object(Bucket="photos", Key="raw")["Body"].read()).hexdigest())'
+OVERWRITE = """import rados, sys
+with rados.Rados(conffile="/etc/ceph/ceph.conf") as ceph, ceph.open_ioctx(sys.argv[1]) as pool:
+    (name,) = [one.key for one in pool.list_objects() if one.key.endswith(sys.argv[2])]
+    pool.write(name, b"changed behind the metadata", 1000)
+"""
 
 
 @pytest.fixture(scope="module")
 def nas(tmp_path_factory):
     """The hosts start from the bare image, so the first backup must install all that it needs."""
-    topology = write_topology(
-        directory := tmp_path_factory.mktemp("repository"), "ceph: {gateway: {tls: true, users: [app]}}\n"
-    )
+    topology = write_topology(directory := tmp_path_factory.mktemp("repository"), SECTIONS)
     for lab in running_lab(f"repo{os.getpid()}", "--image=bare", topology=topology):
         (nas := Nas(lab, directory)).run("bootstrap", "--yes")
         assert lab.there("node1", "command -v restic").returncode
@@ -77,7 +109,7 @@ def first(nas):
 def test_a_killed_backup_does_not_count_and_is_resumed(first):
     report, uploaded = first
     check(json.dumps(report), "meshctl/backup/1")
-    assert (report["complete"], report["guests"]) == (True, ["data", "idle", "raw", "web"])
+    assert (report["complete"], report["guests"]) == (True, ["cephfs:shared", "data", "idle", "raw", "web"])
     assert uploaded < 200e6 + 5 * 17e6  # restic has up to five packs under way.
 
 
@@ -164,27 +196,66 @@ def test_a_full_directory_on_one_host_keeps_its_earlier_backup(nas, tmp_path):
     nas.lab.ssh("node1", "umount /mnt")
 
 
+def operator_of(nas):
+    return Operator(nas.lab.name, age_identity=nas.directory / "key")
+
+
+def back_up_and_compare(nas, url, *names):
+    """Save these guests as a scheduled run with `check: 100` does, and return the operation and its problems."""
+    topology, operator = load(Path(nas.lab.topology)), operator_of(nas)
+    envelope = Envelope(operator.state(topology).seal)
+    backup = BackupToRepository(access_for(url, None), envelope, Selection(list(names)), check=100)
+    report = asyncio.run(run_job(Job("backup", topology, operator, backup)))[0]
+    problems = [problem.what for one in report.results for problem in one.problems]
+    assert sorted(backup.saved) == sorted(names), problems
+    return backup, problems
+
+
 def test_the_comparison_finds_a_change_that_was_skipped(nas):
     """The backup's base is swapped for a later snapshot, as if Ceph had not reported a write."""
     image, access = "incus/custom_default_raw.block", access_for(nas.url("skipped"), None)
     back_up(nas, "--only=raw", name="skipped")
     nas.lab.ssh("node1", f"rbd bench --io-type write --io-total 8K {image} && rbd snap create {image}@later")
     later = json.loads(nas.lab.ssh("node1", f"rbd snap ls --format=json {image}"))[-1]["id"]
-    topology, operator = load(Path(nas.lab.topology)), Operator(nas.lab.name, age_identity=nas.directory / "key")
 
-    async def back_up_wrongly():
-        async with open_repository(operator, topology, access) as (worker, inventory):
+    async def swap_base():
+        async with open_repository(operator_of(nas), load(Path(nas.lab.topology)), access) as (worker, inventory):
             source = (saved := inventory.tagged("source")[0]).value("source")
             await worker.restic(
                 "tag", f"--remove=source={source}", f"--add=source={source.rpartition('.')[0]}.{later}", saved.id
             )
-        backup = BackupToRepository(access, Envelope(operator.state(topology).seal), Selection(["raw"]), check=100)
-        return backup, (await run_job(Job("backup", topology, operator, backup)))[0]
 
-    backup, report = asyncio.run(back_up_wrongly())
-    assert ["lack changes" in problem.what for one in report.results for problem in one.problems] == [True]
-    assert (list(backup.saved), backup.upload.read > 0) == (["raw"], True)
+    asyncio.run(swap_base())
+    backup, (problem,) = back_up_and_compare(nas, nas.url("skipped"), "raw")
+    assert "lack changes" in problem
+    assert backup.upload.read > 0
     nas.lab.ssh("node1", f"rbd snap rm {image}@later")
+
+
+def shared_checksums(nas):
+    return nas.lab.ssh("node1", FILE_SUMS), nas.lab.ssh("node1", "python3 -", given=filled.S3 + OBJECT_SUM)
+
+
+def test_swapped_directories_and_changes_behind_the_metadata_are_saved(nas, tmp_path):
+    lab, url, names = nas.lab, nas.url("files"), ("cephfs:shared", "s3:photos")
+    filled.run(lab, "true", RELEASES, OBJECTS)
+    assert back_up_and_compare(nas, url, *names)[1] == []
+    lab.ssh("node1", filled.MOUNTED + "mv site spare; mv site.new site; mv spare site.new")
+    assert back_up_and_compare(nas, url, *names)[1] == []
+    nas.run("extract", f"restic:{nas.path('files')}", "cephfs:shared", "/site/VERSION", f"--out={tmp_path}/version")
+    assert (tmp_path / "version").read_text() == "version 2.0\n"
+
+    before = shared_checksums(nas)
+    lab.ssh("node1", "python3 - cephfs.shared.data .00000001", given=OVERWRITE)  # Only `big` has a second object.
+    lab.ssh("node1", "python3 - default.rgw.buckets.data _raw", given=OVERWRITE)
+    expected = shared_checksums(nas)
+    assert set(expected).isdisjoint(before)
+    _, (problem,) = back_up_and_compare(nas, url, *names)
+    assert re.search("earlier backups of .*shared.*photos.* lack changes", problem), problem
+
+    filled.run(lab, "true", "rm -r ./*", 'of("app").delete_object(Bucket="photos", Key="raw")')
+    nas.run("restore-backup", url, "--only=cephfs:shared", "--only=s3:photos")
+    assert shared_checksums(nas) == expected
 
 
 def test_a_repository_can_be_on_s3(nas, tmp_path, monkeypatch):
@@ -199,9 +270,39 @@ def test_a_repository_can_be_on_s3(nas, tmp_path, monkeypatch):
     assert (tmp_path / "a").stat().st_size == int(nas.lab.ssh("node1", "stat -Lc %s /bin/busybox"))
 
 
+def describe_cold(lab):
+    """Return the settings and the snapshots of the container and of its volume."""
+    instance = json.loads(lab.ssh("node1", "incus query /1.0/instances/cold"))
+    found = [instance[key] for key in ("architecture", "created_at", "profiles", "expanded_devices")]
+    found.append({key: value for key, value in instance["expanded_config"].items() if not key.startswith("volatile.")})
+    for path in ("instances/cold", "storage-pools/remote/volumes/custom/attic"):
+        (snapshot,) = json.loads(lab.ssh("node1", f"incus query '/1.0/{path}/snapshots?recursion=1'"))
+        found.append({key: snapshot.get(key) for key in ("name", "created_at", "config", "devices")})
+    return found
+
+
+def test_a_stopped_guest_of_a_lost_host_is_saved_with_its_snapshots(nas):
+    lab, url = nas.lab, nas.url("lost")
+    lab.ssh("node1", COLD)
+    expected = describe_cold(lab)
+    with without_power(lab, "node3"):
+        until(lab, "node1", "incus cluster list -f csv | grep -E '^node3,.*(OFFLINE|EVACUATED)'", 200)
+        done = lab.call("-ojson", *nas.words("backup", f"--out={url}", "--only=cold"))
+        assert json.loads(done.stdout)["guests"] == ["attic", "cold"], done
+        assert lab.ssh("node1", "incus list cold -f csv -c sL") == "ERROR,node3\n"
+    until(lab, "node1", "incus cluster list -f csv | grep '^node3,.*ONLINE'", 400)
+    lab.ssh("node1", "incus delete cold && incus storage volume delete remote attic")
+    nas.run("restore-backup", url, "--only=cold")
+    assert describe_cold(lab) == expected
+    lab.ssh("node1", "incus start cold && incus exec -T cold -- sh -c 'sha256sum -c' </var/tmp/cold.sums")
+    lab.ssh("node1", "incus delete --force cold && incus storage volume delete remote attic")
+    wait_until_healthy(lab, 300)
+
+
 def scheduled_destinations(nas):
     """Write the credentials, and return the topology's section."""
-    directory, common = nas.directory, f"window: {window(0)}, exclude: [web], without: [s3], check: 100, keep: 1"
+    directory = nas.directory
+    common = f"window: {window(0)}, exclude: [web], without: [cephfs, s3], check: 100, keep: 1"
     (directory / "known_hosts").write_bytes(subprocess.check_output(nas.inside("ssh-keyscan", nas.address)))
     (directory / "login").write_text("RESTIC_REST_USERNAME=me\nexport RESTIC_REST_PASSWORD='p@ss/word'\n")
     pem = (directory / "id").read_text().replace("\n", "\\n")
@@ -241,9 +342,8 @@ def test_the_hosts_write_to_several_destinations_and_the_owner_prunes_the_append
 
 def test_neither_a_lost_host_nor_a_deleted_guest_costs_the_others_their_backup(nas, tmp_path):
     lab, expected = nas.lab, in_web(nas, "sha256sum /data/big").split()[0]
-    with nas.started(
-        "backup", f"--out={nas.url('loss')}", "--limit=16Mbit", "--without=images", "--without=s3"
-    ) as backup:
+    without = ("--without=images", "--without=cephfs", "--without=s3")
+    with nas.started("backup", f"--out={nas.url('loss')}", "--limit=16Mbit", *without) as backup:
         until(lab, "node1", "pgrep -f '[d]isk=custom_default_data'", 200)
         lab.ssh("node1", "incus storage volume delete remote raw")
         lab.ssh("node1", "incus stop --force web && ! rbd showmapped | grep container_web")

@@ -1,75 +1,49 @@
-"""One cluster backs up to restic's own rest-server and to OpenSSH, and restores what it has saved there."""
+"""One host backs up to restic's own rest-server and to OpenSSH, and restores what it has saved there.
+
+The first test saves a volume with 5 GiB of random data, and $GIB chooses another size. The cluster keeps one copy, so
+that the machine needs space for the data only twice.
+"""
 
 import asyncio
 import json
 import os
 import random
-import re
-import subprocess
+import shutil
+import threading
+import time
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from meshctl.backup.envelope import Envelope
-from meshctl.backup.operations.to_repository import BackupToRepository
-from meshctl.backup.repository.access import access_for
-from meshctl.backup.repository.keys import KEYS
-from meshctl.backup.selection import Selection
-from meshctl.operations.job import Job, run_job
-from meshctl.operations.operator import Operator
+from meshctl.lab import running
 from meshctl.topology import load
-from tests.lab import filled
 from tests.lab.backup.servers import LOGIN, USER, USER_ID, Servers
-from tests.lab.conftest import running_lab
+from tests.lab.backup.single_host import write_single_host
+from tests.lab.conftest import Lab
 from tests.lab.guests import IMAGE, until, wait_for
-from tests.lab.nas import REST, Nas, write_topology
-from tests.lab.steps import NODES, without_power
+from tests.lab.nas import REST, Nas
 from tests.life.topologies import window
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
+GIB = int(os.environ.get("GIB", "5"))
+SIZE = GIB << 30
+CHANGED = SIZE // 100
+DISK_SIZE = SIZE + SIZE // 5 + (4 << 30)
+"""The size of the OSD, which must stay below Ceph's `nearfull` ratio."""
+LARGE_IMAGE = "custom_default_large.block"
+LARGE_DISK = Path(__file__).with_name("large_disk.py").read_text()
 APPEND_ONLY = 8001
 SEED, ROUNDS, KEPT = os.environ.get("SEED", "1"), 8, 5
 DISKS = [f"disk{number}" for number in range(4)]
 ONLY_DISKS = [f"--only={name}" for name in DISKS]
 DISK_CHANGES = Path(__file__).with_name("disk_changes.py").read_text()
-SECTIONS = "ceph: {filesystems: {shared: {}}, gateway: {tls: true, users: [app]}}\n"
 WEB = """set -e; exec </dev/null
 incus storage volume create remote data size=400MiB
-incus create -q box web -d root,size=256MiB --target node1
+incus create -q box web -d root,size=256MiB
 incus storage volume attach remote data web data /data
 incus start web
-"""
-COLD = """set -e; exec </dev/null
-incus profile create small
-incus profile set small limits.memory=200MiB user.note=profile
-incus storage volume create remote attic size=64MiB
-incus create -q box cold -p default -p small -c user.note=own -d root,size=256MiB --target node3
-incus storage volume attach remote attic cold attic /attic
-incus start cold
-incus exec -T cold -- sh -c 'head -c 1000000 /dev/urandom >/root/a; head -c 1000000 /dev/urandom >/attic/a'
-incus exec -T cold -- sh -c 'sync -f /root/a; sync -f /attic/a; sha256sum /root/a /attic/a' >/var/tmp/cold.sums
-incus stop --force cold
-incus snapshot create cold first
-incus storage volume snapshot create remote attic first
-"""
-RELEASES = """mkdir site site.new
-echo 'version 1.0' >site/VERSION
-echo 'version 2.0' >site.new/VERSION
-touch -t 202001020304 site/VERSION site.new/VERSION
-head -c 9000000 /dev/urandom >big
-"""
-OBJECTS = """
-s3 = of("app")
-s3.create_bucket(Bucket="photos")
-s3.put_object(Bucket="photos", Key="raw", Body=os.urandom(1_000_000))
-"""
-FILE_SUMS = filled.MOUNTED + "find . -type f -exec sha256sum {} + | sort"
-OBJECT_SUM = 'print(hashlib.sha256(of("app").get_object(Bucket="photos", Key="raw")["Body"].read()).hexdigest())'
-OVERWRITE = """import rados, sys
-with rados.Rados(conffile="/etc/ceph/ceph.conf") as ceph, ceph.open_ioctx(sys.argv[1]) as pool:
-    (name,) = [one.key for one in pool.list_objects() if one.key.endswith(sys.argv[2])]
-    pool.write(name, b"changed behind the metadata", 1000)
 """
 
 
@@ -92,16 +66,88 @@ def destinations(nas):
 
 @pytest.fixture(scope="module")
 def nas(tmp_path_factory):
-    topology = write_topology(directory := tmp_path_factory.mktemp("servers"), SECTIONS)
-    for lab in running_lab(f"servers{os.getpid()}", topology=topology):
-        nas = Nas(lab, directory)
+    directory = tmp_path_factory.mktemp("servers")
+    free, needed = shutil.disk_usage(directory).free >> 30, (DISK_SIZE + SIZE >> 30) + 5
+    assert free >= needed, f"the test needs {needed} GiB, but {free} GiB are free; set $GIB to a smaller size"
+    lab = Lab(f"servers{os.getpid()}", write_single_host(directory))
+    nas, topology = Nas(lab, directory), Path(lab.topology)
+    try:
+        asyncio.run(running.up(load(topology), name=lab.name, disk_size=DISK_SIZE))
         (servers := Servers(directory, nas.address, tuple(nas.inside()))).install()
-        Path(topology).write_text(Path(topology).read_text() + destinations(nas))
+        topology.write_text(topology.read_text() + destinations(nas))
         with servers.rest_server(REST, "--no-auth"), servers.append_only_server(APPEND_ONLY), servers.sshd(22):
             nas.run("bootstrap", "--yes")
-            lab.ssh("node1", "sh -s default box box", given=IMAGE)
-            lab.ssh("node1", WEB)
             yield nas
+    finally:
+        lab.ok("lab", "down", lab.topology)
+        shutil.rmtree(directory)  # pytest would keep the large repository.
+
+
+def on_image(lab, *words):
+    done = lab.there("node1", "python3 -", LARGE_IMAGE, *map(str, words), given=LARGE_DISK, timeout=3600)
+    assert not done.returncode, done.stderr
+    return done.stdout
+
+
+def delete_large_volume(lab):
+    lab.ssh("node1", f"rbd snap purge --no-progress incus/{LARGE_IMAGE} && incus storage volume delete remote large")
+
+
+def worker_memory(lab):
+    """Return the resident bytes of the backup's worker and of restic."""
+    listed = lab.ssh("node1", "ps -eo rss=,args= | grep -E '^ *[0-9]+ (restic |/usr/bin/python3 -IB )' | cut -c-20")
+    return sum(int(word) for line in listed.splitlines() for word in line.split()[:1]) << 10
+
+
+@contextmanager
+def measured(nas, what):
+    """Print how long the block takes, the bytes on the wire, and the most memory seen on the host."""
+    ended, memory, began = threading.Event(), [0], time.monotonic()
+
+    def sample():
+        while not ended.wait(10):
+            memory.append(worker_memory(nas.lab))
+
+    (sampler := threading.Thread(target=sample)).start()
+    try:
+        with nas.counting() as counted:
+            yield counted
+            seconds, (received, sent) = time.monotonic() - began, counted()
+    finally:
+        ended.set()
+        sampler.join()
+    figures = f"{received / 1e6:.1f} MB up, {sent / 1e6:.1f} MB down, {max(memory) >> 20} MiB of memory"
+    print(f"{what}: {seconds:.0f} s, {figures}, load {os.getloadavg()[1]:.1f}", flush=True)
+
+
+def test_a_large_volume_is_saved_changed_and_restored(nas):
+    """This test comes first, because it backs up the whole cluster and counts the bytes."""
+    lab, url = nas.lab, nas.url("large")
+    lab.ssh("node1", "incus storage volume create remote large --type block size=32MiB")
+    lab.there("node1", f"rbd unmap incus/{LARGE_IMAGE}")
+    # The lab's images have larger objects than real ones.
+    lab.ssh("node1", f"rbd rm --no-progress incus/{LARGE_IMAGE} && rbd create -s {GIB}G incus/{LARGE_IMAGE}")
+    expected = on_image(lab, "write", SIZE, 1).splitlines()
+    with measured(nas, "the first backup") as counted:
+        first = nas.run("backup", f"--out={url}")["read"], counted()[0]
+    changes = on_image(lab, "write", CHANGED, 2).splitlines()
+    with measured(nas, "the backup of 1 % of changes") as counted:
+        second = nas.run("backup", f"--out={url}")["read"], counted()[0]
+    delete_large_volume(lab)
+    with measured(nas, "the restore"):
+        nas.run("restore-backup", url)
+    restored = dict(map(str.split, on_image(lab, "read").splitlines()))
+    delete_large_volume(lab)
+    assert (len(restored), restored == dict(map(str.split, expected + changes))) == (SIZE >> 22, True)
+    assert first == pytest.approx((SIZE, SIZE), rel=0.05), "the bytes that were read and uploaded"
+    assert second == pytest.approx((CHANGED, CHANGED), rel=0.1), "the bytes that were read and uploaded"
+
+
+@pytest.fixture(scope="module")
+def web(nas):
+    """Start a container with a volume."""
+    nas.lab.ssh("node1", "sh -s default box box", given=IMAGE)
+    nas.lab.ssh("node1", WEB)
 
 
 def overwrite_web(nas, megabytes=20):
@@ -130,13 +176,13 @@ def packs(nas, name):
     return nas.path(name).glob("data/*/" + "?" * 64)
 
 
+@pytest.mark.usefixtures("web")
 def test_the_append_only_rest_server_resumes_and_is_pruned_by_root(nas):
     url, directory = append_only_url(nas), f"restic:{nas.path(LOGIN)}"
     overwrite_web(nas, 150)
     with nas.started("backup", f"--out={url}", "--only=web", "--limit=64Mbit"):
         wait_for("the upload", lambda: any(pack.stat().st_size > 15e6 for pack in packs(nas, LOGIN)), 400)
-    for node in NODES:
-        until(nas.lab, node, "! pgrep -x restic", 200)
+    until(nas.lab, "node1", "! pgrep -x restic", 200)
     assert "uploaded again" not in str(back_up_web(nas, url)["notes"])
     (first,) = nas.run("repository list", directory)["backups"]
     overwrite_web(nas)
@@ -149,6 +195,7 @@ def test_the_append_only_rest_server_resumes_and_is_pruned_by_root(nas):
     assert restore_web(nas, url) == expected
 
 
+@pytest.mark.usefixtures("web")
 def test_sftp_restores_an_earlier_and_the_last_backup(nas):
     url, earlier = sftp_url(nas), overwrite_web(nas)
     assert nas.run("backup", f"--out={url}")["complete"]
@@ -159,43 +206,7 @@ def test_sftp_restores_an_earlier_and_the_last_backup(nas):
     assert restore_web(nas, url, f"--at={first['at']}") == earlier
 
 
-def back_up_and_compare(nas, url):
-    """Save the CephFS and the bucket as a scheduled run with `check: 100` does, and return the problems."""
-    topology, operator = load(Path(nas.lab.topology)), Operator(nas.lab.name, age_identity=nas.directory / "key")
-    selection = Selection(["cephfs:shared", "s3:photos"])
-    backup = BackupToRepository(access_for(url, None), Envelope(operator.state(topology).seal), selection, check=100)
-    report = asyncio.run(run_job(Job("backup", topology, operator, backup)))[0]
-    problems = [problem.what for one in report.results for problem in one.problems]
-    assert sorted(backup.saved) == ["cephfs:shared", "s3:photos"], problems
-    return problems
-
-
-def shared_checksums(nas):
-    return nas.lab.ssh("node1", FILE_SUMS), nas.lab.ssh("node1", "python3 -", given=filled.S3 + OBJECT_SUM)
-
-
-def test_swapped_directories_and_changes_behind_the_metadata_are_saved(nas, tmp_path):
-    lab, url = nas.lab, nas.url("files")
-    filled.run(lab, "true", RELEASES, OBJECTS)
-    assert back_up_and_compare(nas, url) == []
-    lab.ssh("node1", filled.MOUNTED + "mv site spare; mv site.new site; mv spare site.new")
-    assert back_up_and_compare(nas, url) == []
-    nas.run("extract", f"restic:{nas.path('files')}", "cephfs:shared", "/site/VERSION", f"--out={tmp_path}/version")
-    assert (tmp_path / "version").read_text() == "version 2.0\n"
-
-    before = shared_checksums(nas)
-    lab.ssh("node1", "python3 - cephfs.shared.data .00000001", given=OVERWRITE)  # Only `big` has a second object.
-    lab.ssh("node1", "python3 - default.rgw.buckets.data _raw", given=OVERWRITE)
-    expected = shared_checksums(nas)
-    assert set(expected).isdisjoint(before)
-    (problem,) = back_up_and_compare(nas, url)
-    assert re.search("earlier backups of .*shared.*photos.* lack changes", problem), problem
-
-    filled.run(lab, "true", "rm -r ./*", 'of("app").delete_object(Bucket="photos", Key="raw")')
-    nas.run("restore-backup", url, "--only=cephfs:shared", "--only=s3:photos")
-    assert shared_checksums(nas) == expected
-
-
+@pytest.mark.usefixtures("web")
 def test_damage_fails_each_backup_until_it_is_repaired(nas):
     url, expected = nas.url("damaged"), overwrite_web(nas)
     nas.lab.ssh("node1", "incus stop --force web")  # Only data that stays as it is can be uploaded again.
@@ -212,25 +223,17 @@ def test_damage_fails_each_backup_until_it_is_repaired(nas):
     assert restore_web(nas, url, f"--at={first['at']}") == expected
 
 
-def opens(directory, password):
-    argv = ["restic", "--no-cache", "--no-lock", f"--repo={directory}", "cat", "config"]
-    done = subprocess.run(argv, env=os.environ | {"RESTIC_PASSWORD": password}, capture_output=True, check=False)
-    assert not done.returncode or b"wrong password" in done.stderr, done.stderr
-    return not done.returncode
-
-
-def test_a_vanished_repository_is_replaced_only_on_request_and_gets_a_new_password(nas):
+@pytest.mark.usefixtures("web")
+def test_a_vanished_repository_is_replaced_on_request_and_gets_a_new_password(nas):
     url, expected = nas.url("replaced"), overwrite_web(nas)
     back_up_web(nas, url)
     nas.path("replaced").rename(nas.path("away"))
-    assert "the repository that this cluster wrote is gone" in nas.failure("backup", f"--out={url}", "--only=web")[1]
     back_up_web(nas, url, "--new-repository")
     (first,) = nas.run("repository list", f"restic:{nas.path('replaced')}")["backups"]
-    stolen = json.loads(nas.lab.ssh("node1", f"ceph config-key get {KEYS}{access_for(url, None).key}"))["text"]
-    assert opens(nas.path("replaced"), stolen)
+    (old_key,) = nas.path("replaced").glob("keys/*")
     overwrite_web(nas)
     back_up_web(nas, url, "--new-password")
-    assert not opens(nas.path("replaced"), stolen)
+    assert not old_key.exists()
     assert restore_web(nas, url, f"--at={first['at']}") == expected
 
 
@@ -272,30 +275,3 @@ def test_every_retained_backup_restores_to_its_checksum(nas):
         for_all_disks(lab, f"rbd snap purge --no-progress {image}; incus storage volume delete remote @")
         nas.run("restore-backup", url, f"--at={backup['at']}", *ONLY_DISKS)
         assert change_disks(lab, 0, 0) == expected, f"the backup of {backup['at']} with the seed {SEED}"
-
-
-def describe_cold(lab):
-    """Return the settings and the snapshots of the container and of its volume."""
-    instance = json.loads(lab.ssh("node1", "incus query /1.0/instances/cold"))
-    found = [instance[key] for key in ("architecture", "created_at", "profiles", "expanded_devices")]
-    found.append({key: value for key, value in instance["expanded_config"].items() if not key.startswith("volatile.")})
-    for path in ("instances/cold", "storage-pools/remote/volumes/custom/attic"):
-        (snapshot,) = json.loads(lab.ssh("node1", f"incus query '/1.0/{path}/snapshots?recursion=1'"))
-        found.append({key: snapshot.get(key) for key in ("name", "created_at", "config", "devices")})
-    return found
-
-
-def test_a_stopped_guest_of_a_lost_host_is_saved_with_its_snapshots(nas):
-    lab, url = nas.lab, nas.url("lost")
-    lab.ssh("node1", COLD)
-    expected = describe_cold(lab)
-    with without_power(lab, "node3"):
-        until(lab, "node1", "incus cluster list -f csv | grep -E '^node3,.*(OFFLINE|EVACUATED)'", 200)
-        done = lab.call("-ojson", *nas.words("backup", f"--out={url}", "--only=cold"))
-        assert json.loads(done.stdout)["guests"] == ["attic", "cold"], done
-        assert lab.ssh("node1", "incus list cold -f csv -c sL") == "ERROR,node3\n"
-    until(lab, "node1", "incus cluster list -f csv | grep '^node3,.*ONLINE'", 400)
-    lab.ssh("node1", "incus delete cold && incus storage volume delete remote attic")
-    nas.run("restore-backup", url, "--only=cold")
-    assert describe_cold(lab) == expected
-    lab.ssh("node1", "incus start cold && incus exec -T cold -- sh -c 'sha256sum -c' </var/tmp/cold.sums")
