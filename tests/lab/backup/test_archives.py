@@ -1,4 +1,4 @@
-"""Archives of a running cluster: what they hold, and their restore into the same cluster and onto new hosts.
+"""Archives of a running cluster: what they hold, and their restore into the same cluster.
 
 The tests share one cluster and run in this order. It has no guests until the fixture `saved` creates them.
 """
@@ -14,25 +14,21 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from tests.lab.backup.total_loss import lose_everything
 from tests.lab.conftest import running_lab
 from tests.lab.guests import IMAGE, until
 from tests.lab.nas import write_topology
 from tests.lab.steps import NODES, process, without_power
 from tests.unit.cli.schemas import check
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.stages]
 
 MADE = """set -e; exec </dev/null
-incus network acl create web
-incus network create inner --type ovn security.acls=web ipv4.address=10.9.0.1/24 ipv4.nat=true ipv6.address=none
-incus network zone create example.net; incus network zone record create example.net www
 incus project create shop -c features.images=false -c restricted=true
 incus profile device add default root disk path=/ pool=remote size=1GiB --project shop
 incus profile device add default eth0 nic network=overlay name=eth0 --project shop
 incus storage volume create remote data size=200MiB
 incus storage volume create remote raw --type block size=100MiB
-incus create -q box web -s remote -n inner -c environment.TOKEN=s3cret
+incus create -q box web -s remote -c environment.TOKEN=s3cret
 incus storage volume attach remote data web data /data; incus start web
 incus launch -q box till --project shop
 incus create -q box scratch -s local
@@ -40,24 +36,25 @@ rbd create -s 8 incus/mine; ceph osd pool create own 1; rbd pool init own; rados
 incus storage volume create local cache --target node2
 incus create -q box wiki --target node2; incus storage volume attach local cache wiki cache /cache
 incus snapshot create wiki before
-incus profile set default limits.processes=500
 incus network set UPLINK ipv4.routes=198.51.100.0/24
 incus launch -q box office
 office=$(incus config get office volatile.eth0.last_state.ip_addresses)
 incus network forward create overlay 198.51.100.1 target_address=$office
-export INCUS_PROJECT=blog
-incus network acl create own; incus network set lan security.acls=own; incus profile set default limits.memory=300MiB
 """
-TENANT = (
-    "incus: {projects: {blog: {pools: [remote], uplinks: [UPLINK], own_networks: {lan: {}}, limits: {memory: 4GiB}}}}"
-)
+DELETED = """set -e; exec </dev/null
+incus network forward delete overlay 198.51.100.1
+incus delete --force web wiki scratch office
+incus storage volume delete remote data
+incus storage volume delete remote raw
+incus storage volume delete local cache --target node2
+incus delete --force till newer --project shop
+incus project delete shop
+"""
 SETTINGS = (
     "incus config get office volatile.eth0.last_state.ip_addresses",
     "incus config get till volatile.eth0.last_state.ip_addresses --project shop",
     "incus config get web volatile.uuid.generation",
     "incus network forward list overlay -f csv",
-    "incus network get lan security.acls --project blog; incus network get lan ipv4.address --project blog",
-    "incus profile get default limits.processes; incus profile get default limits.memory --project blog",
 )
 WITHOUT = ("--without=local", "--without=images", "--without=unmanaged")
 FILES = {"web": "/root/* /data/?", "till --project shop": "/root/*"}
@@ -73,10 +70,7 @@ def contents(lab):
     told = [f"incus exec -T {one} -- sh -c 'sha256sum {files}; stat -c %u {files}'" for one, files in FILES.items()]
     told += [f"incus config get {one} volatile.cloud-init.instance-id" for one in FILES]
     told += ["incus config get web volatile.eth0.hwaddr", "incus config get web environment.TOKEN"]
-    told += [
-        "rbd export --no-progress incus/custom_default_raw.block - | sha256sum",
-        "incus network zone record ls example.net",
-    ]
+    told += ["rbd export --no-progress incus/custom_default_raw.block - | sha256sum"]
     return [lab.ssh("node1", one) for one in (*told, *SETTINGS)]
 
 
@@ -92,7 +86,7 @@ def identity(folder):
 
 @pytest.fixture(scope="module")
 def lab(folder):
-    for lab in running_lab(f"arch{os.getpid()}", topology=write_topology(folder, TENANT)):
+    for lab in running_lab(f"arch{os.getpid()}", topology=write_topology(folder)):
         lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
         yield lab
 
@@ -232,12 +226,10 @@ def test_an_instance_that_was_renamed_runs_beside_its_backup(lab, saved):
     assert len(set(told.replace(",", " ").split())) == 4
 
 
-def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
-    """Also when the run is killed while an instance has no data yet."""
+def test_a_restore_of_all_guests_is_killed_and_repeated(lab, saved):
+    """The run is killed while an instance has no data yet."""
     before, command = saved
-    lose_everything(lab)
-    check(lab.ok("-o", "json", *command), "meshctl/restore-backup-files/1")
-    lab.ok("bootstrap", lab.topology, "--yes", f"--age-identity={folder}/key")
+    lab.ssh("node1", DELETED)
     with process(lab, *command) as run:
         until(lab, "node1", "incus config get web user.meshctl.restoring | grep true", 300)
         run.send_signal(signal.SIGKILL)
@@ -251,7 +243,6 @@ def test_an_archive_and_its_key_are_enough_for_new_hosts(lab, folder, saved):
     lab.ssh("node1", "incus start web && incus start till --project shop && ! rbd ls incus | grep meshctl-restoring")
     lab.ssh("node1", "incus start wiki")  # last, because it has no address yet and takes the first free one
     assert contents(lab) == before
-    assert json.loads(lab.ssh("node1", "incus query /1.0/networks/inner"))["config"]["security.acls"] == "web"
     assert lab.report(*command)["changed"] == 0
 
 

@@ -30,7 +30,7 @@ from meshctl.operations.rehearsal.twin import topology_file
 from meshctl.state import StateFolder
 from meshctl.topology import load, loads, read
 from tests.lab.conftest import Lab, running_lab
-from tests.lab.nas import write_key
+from tests.lab.nas import Nas, write_key
 from tests.lab.steps import write_triangle
 from tests.unit.cli.schemas import check
 
@@ -74,7 +74,7 @@ MARKUP = "<img src=x onerror=document.title=1>"
 BROKEN = f"""
 incus init httpd broken -s local </dev/null
 mkdir '/srv/{MARKUP}'
-incus config device add broken share disk path=/share 'source=/srv/{MARKUP}'
+incus config device add broken share disk path=/share readonly=true 'source=/srv/{MARKUP}'
 """
 CLUSTER_STATE = """
 find /etc /var/lib/meshctl /var/lib/dpkg/status -type f -exec sha256sum {} + | sort
@@ -151,7 +151,10 @@ def write_image(directory):
 
 @pytest.fixture(scope="module")
 def owner(tmp_path_factory):
-    """A cluster with an outdated Incus and two backups. The second has an instance that needs a host's directory."""
+    """A cluster with an outdated Incus, a repository and two archives.
+
+    The second archive has an instance that needs a host's directory.
+    """
     directory = tmp_path_factory.mktemp("owner")
     (directory / "backups").mkdir()
     (directory / "my.yaml").write_text(TOPOLOGY.replace("RECIPIENT", write_key(directory)))
@@ -159,6 +162,8 @@ def owner(tmp_path_factory):
         write_image(directory)
         found = Owner(lab, directory)
         lab.ok(found.key, "bootstrap", lab.topology, "--yes", f"--report={directory}/bootstrap.html", timeout=1200)
+        with (nas := Nas(lab, directory)).serving():
+            nas.run("backup", f"--out={nas.url('home')}")
         for script in (BY_HAND, BROKEN):
             lab.ssh("node1", f"set -e{script}")
             lab.ok(found.key, "backup", lab.topology, f"--out={directory}/backups")
@@ -249,8 +254,10 @@ async def assert_faults_are_noticed(lab):
     assert [(one.where, one.what) for one in found] == [("web", "port 81 did not answer within 2 s")]
 
 
-def test_a_mistyped_gateway_fails(owner):
-    result = owner.rehearse("bad-edit", 4, "--apply", owner.edited("203.0.113.1/24", "203.0.113.2/24"))
+def test_a_guest_is_restored_from_a_repository_and_a_mistyped_gateway_fails(owner):
+    backup = (f"--backup=restic:{Nas(owner.lab, owner.directory).path('home')}", "--only=web")
+    result = owner.rehearse("bad-edit", 4, *backup, "--apply", owner.edited("203.0.113.1/24", "203.0.113.2/24"))
+    assert summaries(result)["restore"].startswith("instances started: 1")
     assert list(problems(result)) == ["apply"]
     assert "gateway does not answer on eth3" in problems(result)["apply"]
 

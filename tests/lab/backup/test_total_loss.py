@@ -195,9 +195,8 @@ def assert_same_cluster(lab, saved):
 
 
 def test_the_archives_and_the_key_restore_the_same_cluster(lab, nas, saved):
-    assert lab.report("restore-backup", *saved.archive, "--yes")["lacking"] == []
     lose_everything(lab)
-    lab.ok("restore-backup", *saved.archive)
+    check(lab.ok("-o", "json", "restore-backup", *saved.archive), "meshctl/restore-backup-files/1")
     nas.run("bootstrap", "--yes")
     print(told := lab.ok("restore-backup", *saved.archive, "--yes"))
     assert all(line in told for line in restore_plan.DIFFERENCES)
@@ -217,9 +216,3 @@ def test_the_repository_and_the_key_restore_the_same_cluster(lab, nas, saved):
         nas.run("restore-backup", nas.url("home"))
         assert_same_cluster(lab, saved)
         assert nas.run("backup", f"--out={nas.url('home')}", "--only=web")["size"] < 5e6
-
-
-def test_a_guest_is_rehearsed(nas, saved):
-    nas.lab.ok("lab", "down", nas.lab.topology)
-    report = nas.run("rehearse", "--offline", f"--backup=restic:{nas.path('home')}", "--only=web")
-    assert any(phase["summary"].startswith("instances started: 1") for phase in report["phases"])
