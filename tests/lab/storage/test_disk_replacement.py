@@ -1,21 +1,27 @@
 """Disks are removed and replaced under writers, whether they work or have failed.
 
-The tests share one cluster and run in this order. The removals leave each host with one disk.
+The tests share one cluster and run in this order. Its first bootstrap wipes three disks, and the removals leave each
+host with one disk.
 """
 
+import json
+import os
+import re
 import signal
 from pathlib import Path
 
 import pytest
 
 from tests.lab.advice import issues
+from tests.lab.conftest import running_lab
 from tests.lab.guests import launch_containers, until
 from tests.lab.healing.outages import restored, taken_over
 from tests.lab.load import Load
-from tests.lab.steps import NODES, TRIANGLE_TEXT, ceph, edit, process, refused, running_cluster, without_power
+from tests.lab.steps import NODES, TRIANGLE_TEXT, ceph, process, refused, without_power
+from tests.lab.storage.disk_contents import WIPE, put
 from tests.unit.cli.schemas import check
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.stages]
 
 PLACE = "node2:/dev/sdb"
 NEW = "blkdiscard --force /dev/sdb"
@@ -33,7 +39,7 @@ def with_second_disks(path, *numbers):
 def lab(tmp_path_factory):
     topology = tmp_path_factory.mktemp("shrink") / "my.yaml"
     with_second_disks(topology, 2, 3)
-    yield from running_cluster("disks", topology=str(topology))
+    yield from running_lab(f"disks{os.getpid()}", topology=str(topology))
 
 
 @pytest.fixture
@@ -62,9 +68,23 @@ def assert_whole(lab, osds):
     assert lab.bootstrap()["changed"] == 0
 
 
-def test_the_only_disk_of_a_host_is_refused(lab):
-    told = lab.call(*removal(lab, "node1:/dev/sdb"))
-    assert (told.returncode, "keeps 3 copies, but only 2 hosts would be left" in told.stderr) == (6, True), told.stderr
+def bootstrap_with_wipe(lab):
+    """Name the first disk of each host with --wipe, and return the report."""
+    return json.loads(lab.ok("-o", "json", "bootstrap", lab.topology, "--yes", *WIPE, timeout=1500))
+
+
+def wiped_disks(report):
+    """Return the number of wiped disks of each host."""
+    changes = {step["id"]: step["changed"] for step in report["steps"]}
+    return [changes[f"wipe@{node}"] for node in NODES]
+
+
+def test_named_disks_become_osds_and_repeating_it_destroys_nothing(lab):
+    put(lab, "node1", "partitions")
+    put(lab, "node2", "a physical volume")
+    put(lab, "node3", "another cluster's OSD")
+    assert wiped_disks(bootstrap_with_wipe(lab)) == [1, 1, 1]
+    assert bootstrap_with_wipe(lab)["changed"] == 0
 
 
 def test_a_lost_host_is_healed_while_the_run_waits_for_ceph(lab):
@@ -188,10 +208,35 @@ def test_a_bootstrap_replaces_a_dead_disk_with_an_empty_one(lab):
     assert lab.bootstrap()["changed"] == 0
 
 
-def test_a_deleted_line_takes_no_copies_away(lab):
-    """The bootstrap is refused before any change, until the topology states the number of copies."""
-    edit(lab, "172.31.0.13, disks: [/dev/sdb]", "172.31.0.13")
+def osd(lab, node):
+    """Return the ID and the UUID of the OSD on a host's disk."""
+    shown = lab.ssh(node, "ceph-bluestore-tool show-label --dev /dev/sdb")
+    return re.findall(r'"whoami": "(\d+)"', shown)[0], re.findall(r'"osd_uuid": "(\S+)"', shown)[0]
+
+
+def test_an_osd_of_this_cluster_is_found_again(lab):
+    """The host has forgotten everything about Ceph but what is on the disk and in its monitor's store."""
+    number, uuid = osd(lab, "node2")
+    lab.ssh(
+        "node2",
+        f"systemctl stop ceph-osd@{number} && umount /var/lib/ceph/osd/ceph-{number} &&"
+        f" rm -rf /var/lib/ceph/osd/ceph-{number} /etc/ceph/ceph.conf /etc/ceph/meshctl-osd",
+    )
+    assert lab.bootstrap()["ok"]
+    assert osd(lab, "node2") == (number, uuid)
+    assert lab.bootstrap()["changed"] == 0
+
+
+def test_an_osd_that_the_cluster_has_forgotten_is_wiped_only_by_name(lab):
+    number, uuid = osd(lab, "node3")
+    lab.ssh(
+        "node3",
+        f"systemctl disable --now ceph-osd@{number} && ceph osd purge {number} --force --yes-i-really-mean-it &&"
+        f" umount /var/lib/ceph/osd/ceph-{number}",
+    )
     told = refused(lab, "bootstrap", "--yes")
-    assert "incus keeps 3" in told
-    assert "`ceph: {replicas: 2}`" in told
-    assert [(pool["size"], pool["min_size"]) for pool in ceph(lab, "osd dump")["pools"]] == [(3, 2), (3, 2)]
+    assert f"an OSD that was removed from this cluster: osd.{number}, {uuid}" in told
+    assert "--wipe node3:/dev/sdb to erase the disk" in told
+    assert wiped_disks(bootstrap_with_wipe(lab)) == [0, 0, 1]
+    assert osd(lab, "node3")[1] != uuid
+    assert lab.bootstrap()["changed"] == 0

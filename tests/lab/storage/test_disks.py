@@ -1,84 +1,26 @@
 """Disks with something on them: refused by name before any change, and emptied only when named with --wipe."""
 
 import asyncio
-import base64
 import os
 import re
-import struct
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
-from typing import Any
 
 import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.roles.preflight.role import Preflight
 from meshctl.roles.wipe.role import WipeRole
-from meshctl.services.disks.label import crc32c
 from meshctl.topology import Topology
-from tests.lab.conftest import ROOT, Lab, running_lab
+from tests.lab.conftest import Lab, running_lab
 from tests.lab.failing import inside
 from tests.lab.steps import NODES
+from tests.lab.storage.disk_contents import BYTES, SCRIPTS, THEIRS, WIPE, put
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-THEIRS = "3f6f9e0a-1b7c-4a54-9a3a-0d5e2c1b7a11"
-WIPE = tuple(word for node in NODES for word in ("--wipe", f"{node}:/dev/sdb"))
 TITLE = r"/dev/sdb \(unknown model, no serial number, 8\.6 GB\)"
 
-# What a host's shell does to its disk, and what preflight then says is on it.
-SCRIPTS = {
-    "partitions": (
-        "sgdisk --new 1:0:+1G $d && partx --add $d",
-        r"part /dev/loop\d+p1; signatures: gpt, PMBR",
-    ),
-    "ext4": ("mkfs.ext4 -q $d", "signatures: ext4"),
-    "xfs": ("mkfs.xfs -q $d", "signatures: xfs"),
-    "swap": ("mkswap $d", "signatures: swap"),
-    "a physical volume": ("pvcreate --quiet $d", "signatures: LVM2_member"),
-    "a volume group": ("pvcreate --quiet $d && vgcreate --quiet pictures $d", "LVM volume group pictures;"),
-    "a mounted file system": ("mkfs.ext4 -q $d && mount $d /mnt", "mounted on /mnt; signatures: ext4"),
-    "the system": ("mkfs.ext4 -q $d && mount $d /boot", "this host's operating system; mounted on /boot"),
-    "random data": ("head -c 1M /dev/urandom | tr '\\0' x >$d", "data in an unknown format"),
-}
-CLEAN = (
-    "umount -q /mnt /boot; pkill -x sleep; partx --delete --nr 1:128 $d; wipefs --all --force --quiet $d;"
-    " dd if=/dev/zero of=$d bs=1M count=10 conv=fsync status=none; rm -rf /etc/lvm/archive /etc/lvm/backup"
-)
-
-
-def label(*, fsid: str | None, damaged: bool = False) -> bytes:
-    """A BlueStore label as the capture of a real one has it; without fsid the OSD was never finished."""
-    text = Path(ROOT, "tests/roles/preflight/data/own-osd.txt").read_text()
-    found = re.search(r"^@@ head /dev/sdb\n(\S+)", text, re.MULTILINE)
-    assert found
-    head = base64.b64decode(found[1])
-    end = 66 + int(struct.unpack_from("<I", head, 62)[0])
-    body = bytearray(head[:end])
-    if fsid is None:
-        body = body.replace(b"ceph_fsid", b"some_fsid")
-    checksum = crc32c(bytes(body)) ^ int(damaged)
-    return (bytes(body) + struct.pack("<I", checksum)).ljust(4096, b"\0")
-
-
-def raid() -> bytes:
-    """The first 8 KiB of a member of an array: a superblock of version 1.2 (linux/raid/md_p.h)."""
-    block = bytearray(4096)
-    struct.pack_into("<IIII16s32s", block, 0, 0xA92B4EFC, 1, 0, 0, b"meshctl-md-array", b"host:0")
-    struct.pack_into("<IIQII", block, 72, 1, 0, 16000000, 0, 2)  # level, layout, size, chunk, disks
-    struct.pack_into("<QQQ", block, 128, 2048, 16000000, 8)  # data's offset and size, this block's place
-    total = sum(struct.unpack("<64I", block[:256]))
-    struct.pack_into("<I", block, 216, (total & 0xFFFFFFFF) + (total >> 32) & 0xFFFFFFFF)
-    return bytes(4096) + bytes(block)
-
-
-BYTES = {
-    "another cluster's OSD": (label(fsid=THEIRS), f"an OSD of the Ceph cluster {THEIRS}"),
-    "an OSD never finished": (label(fsid=None), r"an OSD that was only partly created \("),
-    "a damaged label": (label(fsid=THEIRS, damaged=True), f"a damaged label of an OSD of the Ceph cluster {THEIRS}"),
-    "a member of an array": (raid(), "signatures: linux_raid_member"),
-}
 KINDS = (*SCRIPTS, *BYTES)
 IN_USE = {"a volume group", "a mounted file system", "the system"}
 ROUNDS = [KINDS[start : start + 3] for start in range(0, len(KINDS), 3)]
@@ -87,18 +29,6 @@ ROUNDS = [KINDS[start : start + 3] for start in range(0, len(KINDS), 3)]
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
     yield from running_lab(f"fld{os.getpid()}")
-
-
-def put(lab: Lab, node: str, kind: str) -> str:
-    """Let there be this on the host's disk; what preflight should say."""
-    if kind in BYTES:
-        content, said = BYTES[kind]
-        text = base64.b64encode(content).decode()
-        script = f"echo {text} | base64 -d | dd of=/dev/sdb conv=notrunc,fsync status=none"
-    else:
-        script, said = SCRIPTS[kind]
-    lab.ssh(node, f"d=/dev/sdb; {{ {CLEAN}; }} >/dev/null 2>&1; {{ {script}; }} && touch /tmp/reference")
-    return said
 
 
 def look(lab: Lab, *wipe: str, empty: bool = False) -> dict[str, list[str]]:
@@ -196,51 +126,3 @@ def test_plan_shows_what_would_be_destroyed(lab: Lab) -> None:
         pattern = rf"Wipe on {node}\n.*\n +because: --wipe destroys everything on {TITLE}: .*{contents}"
         assert re.search(pattern, done.stdout), done.stdout
     assert signatures(lab) == [{"gpt", "PMBR"}, {"LVM2_member"}, {"ceph_bluestore"}]
-
-
-def test_named_disks_become_osds_and_repeating_it_destroys_nothing(lab: Lab) -> None:
-    first = lab.report("bootstrap", lab.topology, "--yes", *WIPE)
-    assert steps(first, "wipe@") == {"wipe@node1": 1, "wipe@node2": 1, "wipe@node3": 1}
-    again = lab.report("bootstrap", lab.topology, "--yes", *WIPE)
-    assert again["changed"] == 0
-    assert lab.bootstrap()["changed"] == 0
-
-
-def steps(report: dict[str, Any], prefix: str) -> dict[str, int]:
-    return {step["id"]: step["changed"] for step in report["steps"] if step["id"].startswith(prefix)}
-
-
-def osd(lab: Lab, node: str) -> tuple[str, str]:
-    """Id and uuid of the OSD on a host's disk."""
-    shown = lab.ssh(node, "ceph-bluestore-tool show-label --dev /dev/sdb")
-    return re.findall(r'"whoami": "(\d+)"', shown)[0], re.findall(r'"osd_uuid": "(\S+)"', shown)[0]
-
-
-def test_an_osd_of_this_cluster_is_found_again(lab: Lab) -> None:
-    """The host has forgotten everything about Ceph but what is on the disk and in its monitor's store."""
-    number, uuid = osd(lab, "node2")
-    lab.ssh(
-        "node2",
-        f"systemctl stop ceph-osd@{number} && umount /var/lib/ceph/osd/ceph-{number} &&"
-        f" rm -rf /var/lib/ceph/osd/ceph-{number} /etc/ceph/ceph.conf /etc/ceph/meshctl-osd",
-    )
-    assert lab.bootstrap()["ok"]
-    assert osd(lab, "node2") == (number, uuid)
-    assert lab.bootstrap()["changed"] == 0
-
-
-def test_an_osd_that_the_cluster_has_forgotten_is_wiped_only_by_name(lab: Lab) -> None:
-    number, uuid = osd(lab, "node3")
-    lab.ssh(
-        "node3",
-        f"systemctl disable --now ceph-osd@{number} && ceph osd purge {number} --force --yes-i-really-mean-it &&"
-        f" umount /var/lib/ceph/osd/ceph-{number}",
-    )
-    done = lab.call("bootstrap", lab.topology, "--yes")
-    assert done.returncode == 6, done.stdout + done.stderr
-    assert f"an OSD that was removed from this cluster: osd.{number}, {uuid}" in done.stdout
-    assert "--wipe node3:/dev/sdb to erase the disk" in done.stdout
-    report = lab.report("bootstrap", lab.topology, "--yes", *WIPE)
-    assert steps(report, "wipe@") == {"wipe@node1": 0, "wipe@node2": 0, "wipe@node3": 1}
-    assert osd(lab, "node3")[1] != uuid
-    assert lab.bootstrap()["changed"] == 0
