@@ -28,6 +28,16 @@ def sent_alerts(inbox, since):
     return [{**alert, "seconds": hook.at - since} for hook in hooks for alert in hook.body["alerts"]]
 
 
+def changed_alerts(inbox, since, status):
+    """Return the sorted names of the alerts that have changed to a status. Notifications repeat unchanged alerts."""
+    last, names = {}, []
+    for alert in sent_alerts(inbox, since):
+        if alert["status"] == status and last.get(alert["fingerprint"], "resolved") != status:
+            names.append(alert["labels"]["alertname"])
+        last[alert["fingerprint"]] = alert["status"]
+    return sorted(names)
+
+
 def heartbeats(inbox, since):
     return [one.at for one in inbox.received if one.path == "/alive" and one.at > since]
 

@@ -18,8 +18,18 @@ from tests.lab.advice import doctor
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.diagnosis.examinations import cpu_shares, result
-from tests.lab.diagnosis.messages import WITHIN, awaited, heartbeats, query, sent_alerts, told, wait_for_calm
-from tests.lab.guests import launch_containers, wait_for
+from tests.lab.diagnosis.messages import (
+    WITHIN,
+    awaited,
+    changed_alerts,
+    heartbeats,
+    query,
+    sent_alerts,
+    told,
+    wait_for_calm,
+)
+from tests.lab.diagnosis.named_parts import NAMED_PARTS, check_named_everywhere
+from tests.lab.guests import delete_all, launch_containers, wait_for
 from tests.lab.healing.outages import restored, taken_over
 from tests.lab.maintenance.reboots import reboot
 from tests.lab.steps import CONTROLLER, NODES, open_inbox, without_power, write_triangle
@@ -45,10 +55,6 @@ LOSSY_CABLE = "table netdev loss { chain in { type filter hook ingress device et
 LOSSY_CABLE %= "icmp type echo-request numgen random mod 100 < 20 drop"
 
 
-def stopped(name):
-    return f"systemctl stop {name}", f"systemctl start {name}"
-
-
 def configured(where, line):
     return OSPF.format(where, line), OSPF.format(where, f"no {line}")
 
@@ -59,13 +65,7 @@ FAULTS = {
         "full-osd": ("ceph osd set-nearfull-ratio 0.0001", "ceph osd set-nearfull-ratio 0.85"),
         "traffic-kept-away": configured("router ospf", AVOID),
         "no-adjacency": configured("interface eth1", "ip ospf passive"),
-        "healing-stopped": stopped("meshctl-healing"),
-    },
-    "daemons": {
-        "cable-down": ("ip link set eth1 down", "ip link set eth1 up"),
-        "osd-down": stopped("ceph-osd.target"),
-        "monitor-down": stopped("ceph-mon.target"),
-        "daemon-silent": stopped("ovn-ovsdb-server-nb"),
+        "healing-stopped": ("systemctl stop meshctl-healing", "systemctl start meshctl-healing"),
     },
     "stalls": {
         "unequal-mtu": ("ip link set eth1 mtu 1400", "ip link set eth1 mtu 1500"),
@@ -73,6 +73,15 @@ FAULTS = {
     },
 }
 """Some at a time, on node3: what makes each, and what mends it."""
+CELLS_IN_TURN = (
+    ("osd-disk/hung", "chrony/killed", "uplink/hung"),
+    ("mesh-nic/killed", "observer/stopped"),
+    ("ovn-controller/no-program",),
+    ("ceph-mon/no-state",),
+    ("ceph-osd/no-program",),
+    ("incus/no-program",),
+)
+"""The cells of one row fail together. None of them may explain another, because the page shows only root causes."""
 
 
 @pytest.fixture(scope="module")
@@ -87,7 +96,7 @@ def lab(tmp_path_factory):
 def inbox(lab):
     with open_inbox(lab, SLOW_MAIL) as made:
         assert lab.bootstrap()["ok"]
-        launch_containers(lab, **{f"on-{node}": f"--target {node}" for node in NODES})
+        launch_containers(lab, **{f"on-{node}": f"--target {node}" for node in NODES}, web="--target node1")
         yield made
 
 
@@ -161,15 +170,15 @@ def test_faults_that_only_doctor_knew_become_alerts(lab, inbox):
     wait_for_calm(lab)
     began = time.monotonic()
     lab.ssh("node1", "nft -f -", given=LOSSY_CABLE)
-    lab.ssh("node3", "systemd-run -q sh -c 'sleep 1; ip link set eth0 down'")
     try:
+        check_named_everywhere(lab, inbox, ["management-nic/hung"])
         for words in ("lan-port-dead on node3: node3 runs", "node1:eth1 <-> node2:eth2 loses packets"):
             wait_for(words, lambda words=words: any(words in summary for summary in summaries(inbox, began)), 240)
             print(f"{words}: {time.monotonic() - began:.0f} s")
     finally:
         lab.ssh("node1", "nft delete table netdev loss")
-        lab.ssh("node1", "ssh -F /usr/local/lib/meshctl/timers/ssh_config node3 ip link set eth0 up")
     assert len(summaries(inbox, began)) == 2
+    wait_for("the resolution", lambda: "known-issue" in changed_alerts(inbox, began, "resolved"), 2 * WITHIN)
 
 
 def result_after_boot(lab, node):
@@ -177,9 +186,7 @@ def result_after_boot(lab, node):
 
 
 def test_a_host_that_is_down_is_one_message_and_another_host_examines(lab, inbox):
-    launch_containers(lab, web="--target node1")
     wait_for_calm(lab)
-    time.sleep(30)  # until the exporter has looked, and Prometheus has asked it
     with without_power(lab, "node1"):
         began = time.monotonic()
         print(awaited(inbox, began, ["host-down"]))
@@ -242,6 +249,27 @@ def test_a_nearly_full_disk_of_an_instance_is_a_note_and_an_alert(lab, inbox):
     wait_for("the alert", lambda: summary in summaries(inbox, began), 300)
     assert "instance-disk-full" in notes(lab)
     lab.ssh("node1", "incus delete -f filled")
+
+
+@pytest.fixture(scope="module")
+def idle_since(lab, inbox):
+    """Delete the instances, which would raise alerts of their own. Return a time at which no alert is active."""
+    delete_all(lab)
+    wait_for_calm(lab)
+    return time.monotonic()
+
+
+@pytest.mark.usefixtures("idle_since")
+@pytest.mark.parametrize("cells", CELLS_IN_TURN, ids=",".join)
+def test_doctor_the_page_and_the_alert_name_the_same_part(lab, inbox, cells):
+    check_named_everywhere(lab, inbox, cells)
+
+
+def test_each_of_those_faults_has_sent_one_alert_and_its_resolution(lab, inbox, idle_since):
+    expected = sorted(NAMED_PARTS[cell].alert for cells in CELLS_IN_TURN for cell in cells)
+    wait_for_calm(lab)
+    wait_for("all resolutions", lambda: changed_alerts(inbox, idle_since, "resolved"), 60, accept=expected.__eq__)
+    assert changed_alerts(inbox, idle_since, "firing") == expected
 
 
 def test_without_the_section_nothing_is_left(lab, inbox):
