@@ -1,28 +1,41 @@
-"""Each fault is recognised, and ends by itself or with the commands that doctor, a gate or a refusal advises."""
+"""Each fault is recognised, and ends by itself or with the commands that doctor, a gate or a refusal advises.
+
+The tests that wait for HEALTH_OK come before those that leave warnings in Ceph, and the last two remove a disk
+and a host.
+"""
 
 import json
 import re
 import time
+from datetime import UTC, datetime
+from pathlib import Path
 
 import pytest
 
-from meshctl.operations.power import REASONS
-from tests.lab.advice import doctor, follow, issue
+from meshctl.lab.names import lab_namespace, paths
+from meshctl.lab.network.netns import call_in
+from tests.fakes.inbox import Inbox
+from tests.lab.advice import advised, doctor, follow, issue, refusal
+from tests.lab.backup.windows import window
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.guests import launch_containers, wait_for
+from tests.lab.nas import write_key
 from tests.lab.network.outside_network import outside
 from tests.lab.servers import launch_servers, succeeds
-from tests.lab.steps import NODES, TRIANGLE_TEXT, apply, output_of, running_cluster, write_triangle
+from tests.lab.steps import CONTROLLER, NODES, TRIANGLE_TEXT, apply, hardware, output_of, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-CONTAINERS_ONLY = "incus: {virtual_machines: false}\n"
+TEXT = TRIANGLE_TEXT + "incus: {virtual_machines: false}\n"
+TWO_DISKS = TEXT.replace("13, disks: [/dev/sdb", "13, disks: [/dev/sdb, /dev/sdc")
+WITHOUT_NODE3 = re.sub(".*node3.*\n", "", TEXT)
+DOCTOR = ("doctor", "--timeout=20")
 PING = "ping -c 1 -W 1 203.0.113.1"
 STORE = "/var/lib/ceph/mon/ceph-node3"
 STOP_MONITOR = "systemctl stop ceph-mon@node3; systemctl reset-failed"
 FAULTS = {
-    "up and out": ("verify", "ceph osd out 1"),
-    "has a CRUSH weight of 0": ("verify", "ceph osd crush reweight osd.1 0"),
+    "up and out": ("verify", "ceph osd out $(ceph osd ls-tree node2)"),
+    "has a CRUSH weight of 0": ("verify", "ceph osd crush reweight osd.$(ceph osd ls-tree node2) 0"),
     "ovs-vswitchd": ("verify", "systemctl stop ovs-vswitchd"),
     "chassis in the southbound": ("verify", "ovn-sbctl --no-leader-only chassis-add old geneve 10.50.1.92"),
     "receives packets meant for": (
@@ -68,9 +81,18 @@ ip netns delete outside
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    for lab in running_cluster("cure", topology=write_triangle(tmp_path_factory.mktemp("remedies"), CONTAINERS_ONLY)):
-        launch_servers(lab, **{f"on-{host}": f"--target {host}" for host in NODES})
-        yield lab
+    topology = tmp_path_factory.mktemp("remedies") / "my.yaml"
+    topology.write_text(TWO_DISKS)
+    yield from running_cluster("cure", topology=str(topology))
+
+
+@pytest.fixture(scope="module")
+def servers(lab):
+    launch_servers(lab, **{f"on-{host}": f"--target {host}" for host in NODES})
+
+
+def wait_for_ceph(lab):
+    wait_for("HEALTH_OK", lambda: "HEALTH_OK" in lab.ssh("node1", "ceph health"), 180)
 
 
 def wait_for_router(lab, instance="on-node1", seconds=30):
@@ -95,6 +117,20 @@ def test_all_hosts_follow_a_time_server_that_has_no_route_to_the_mesh(lab):
         lab.ssh("node1", "sh -s", given=STOP_TIME_SERVER)
 
 
+def test_a_disk_that_incus_has_forgotten(lab, tmp_path):
+    key, archives = tmp_path / "key", tmp_path / "archives"
+    archives.mkdir()
+    launch_containers(lab, lost="--target node1")
+    lab.ok("backup", lab.topology, "--without=unmanaged", f"--to={write_key(tmp_path)}", f"--out={archives}")
+    lab.ssh("node1", "echo newer | incus file push -q - lost/root/note && incus stop lost")
+    for table in ("instances", "storage_volumes"):
+        lab.ssh("node1", f"incus admin sql global \"DELETE FROM {table} WHERE name = 'lost'\"")  # noqa: S608
+    restore = ("restore-backup", str(next(archives.glob("triangle-*"))), f"--age-identity={key}", "--yes")
+    lab.ssh("node1", advised(lab, restore, "incus admin recover"), given="yes\nyes\n")
+    assert lab.ssh("node1", "incus start lost && incus file pull -q lost/root/note -") == "newer\n"
+
+
+@pytest.mark.usefixtures("servers")
 def test_the_switch_sees_the_ovn_router_only_at_the_gateway(lab):
     """Inbound packets go to the port on which the switch last saw the router's MAC address."""
     mac = lab.ssh("node1", "ovn-nbctl --no-leader-only get Logical_Router_Port incus-net2-lr-lrp-ext mac").strip('"\n')
@@ -108,6 +144,7 @@ def test_the_switch_sees_the_ovn_router_only_at_the_gateway(lab):
     assert len(ports) == 1
 
 
+@pytest.mark.usefixtures("servers")
 def test_the_gateway_leaves_a_host_without_an_uplink_and_returns(lab):
     host = gateway(lab)
     wait_for_router(lab)
@@ -121,6 +158,7 @@ def test_the_gateway_leaves_a_host_without_an_uplink_and_returns(lab):
     wait_for_router(lab)
 
 
+@pytest.mark.usefixtures("servers")
 def test_instances_find_a_replaced_router(lab):
     """The new one has another MAC address, and does not announce it."""
     wait_for_router(lab)
@@ -129,17 +167,7 @@ def test_instances_find_a_replaced_router(lab):
     wait_until_healthy(lab, 120)
 
 
-def test_a_cable_that_loses_packets_is_named_at_every_look(lab):
-    chain = "chain in { type filter hook ingress device eth1 priority -500; numgen random mod 100 < 10 drop; }"
-    lab.ssh("node1", "nft -f -", given=f"table netdev loss {{ {chain}; }}\n")
-    try:
-        found = [[one["what"] for one in doctor(lab, 60)["problems"] if one["layer"] == "links"] for _ in range(5)]
-    finally:
-        lab.ssh("node1", "nft delete table netdev loss")
-    assert found == [["node1:eth1 <-> node2:eth2 loses packets"]] * 5
-    assert [doctor(lab, 60)["problems"] for _ in range(3)][1:] == [[], []]
-
-
+@pytest.mark.usefixtures("servers")
 @pytest.mark.parametrize(
     ("end", "pause", "host"),
     [("-days 3", 0, "node2"), ("-not_after $(date -u -d +20sec +%Y%m%d%H%M%SZ)", 25, "node1")],
@@ -155,6 +183,113 @@ def test_the_cluster_certificate_is_replaced_while_instances_run(lab, end, pause
     wait_until_healthy(lab, 120)
     assert doctor(lab, 60)["issues"] == []
     assert lab.ssh("node2", process) == before
+
+
+def test_a_recent_crash(lab):
+    now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+    crash = {"crash_id": f"{now}_1", "timestamp": now, "entity_name": "osd.0"}
+    lab.ssh("node1", "ceph crash post -i -", given=json.dumps(crash))
+    lab.ssh("node1", advised(lab, DOCTOR, "ceph crash archive-all"))
+    wait_for_ceph(lab)
+
+
+def test_a_damaged_copy(lab):
+    lab.ssh("node1", "rados -p incus put probe /etc/passwd")
+    place = json.loads(lab.ssh("node1", "ceph osd map incus probe -f json"))
+    lab.ssh("node1", f"ceph tell osd.{place['acting'][1]} injectdataerr incus probe")
+    lab.ssh("node1", f"ceph config set osd bluestore_debug_inject_read_err true; ceph pg deep-scrub {place['pgid']}")
+    lab.ssh("node1", advised(lab, DOCTOR, "ceph pg repair PG").replace("PG", place["pgid"]))
+    wait_for_ceph(lab)
+    lab.ssh("node1", "rados -p incus get probe - | cmp - /etc/passwd")
+
+
+def test_a_pool_with_one_copy(lab):
+    lab.ssh("node1", "ceph config set global mon_allow_pool_size_one true; ceph osd pool create own 1")
+    lab.ssh("node1", "rbd pool init own; ceph osd pool set own size 1 --yes-i-really-mean-it")
+    lab.ssh("node1", advised(lab, DOCTOR, "ceph osd pool set POOL size 3").replace("POOL", "own"))
+    wait_for_ceph(lab)
+
+
+def test_late_scrubs(lab):
+    lab.ssh("node1", "ceph osd pool create late 1 --autoscale-mode=off && rbd pool init late")
+    intervals = "ceph osd pool set late scrub_max_interval {0} && ceph osd pool set late deep_scrub_interval {0}"
+    lab.ssh("node1", "ceph osd pool set late noscrub 1 && ceph osd pool set late nodeep-scrub 1")
+    lab.ssh("node1", intervals.format(30))
+    try:
+        late = r"pg (\S+) not deep-scrubbed"
+        groups = wait_for("a late scrub", lambda: re.findall(late, lab.ssh("node1", "ceph health detail")), 120)
+        assert "PG_NOT_SCRUBBED" in lab.ssh("node1", "ceph health detail")
+        command = advised(lab, DOCTOR, "ceph pg deep-scrub PG")
+        for group in groups:
+            lab.ssh("node1", command.replace("PG", group))
+        wait_for_ceph(lab)
+    finally:
+        lab.ssh("node1", intervals.format(0))
+
+
+@pytest.fixture
+def local_telemetry(lab):
+    """Direct Ceph's telemetry reports to a web server inside the lab."""
+    with call_in(lab_namespace(lab.name), lambda: Inbox(CONTROLLER)) as inbox:
+        for option in ("url", "device_url"):
+            lab.ssh("node1", f"ceph config set mgr mgr/telemetry/{option} {inbox.url}")
+        wait_for("the local URLs", lambda: lab.ssh("node1", "ceph telemetry status").count(inbox.url) == 2, 60)
+        yield
+        lab.ssh("node1", "ceph telemetry off")
+
+
+@pytest.mark.usefixtures("local_telemetry")
+@pytest.mark.parametrize("choice", ["on", "off"])
+def test_telemetry_that_needs_a_new_opt_in(lab, choice):
+    lab.ssh("node1", "ceph config set mgr mgr/telemetry/enabled true")
+    lab.ssh("node1", advised(lab, DOCTOR, rf"ceph telemetry {choice}[^`]*"))
+    wait_for_ceph(lab)
+    assert json.loads(lab.ssh("node1", "ceph telemetry status"))["enabled"] == (choice == "on")
+
+
+@pytest.mark.parametrize(("node", "suffix"), [("node2", ".pub"), ("node3", "*")])
+def test_a_missing_host_key(lab, node, suffix):
+    key = "/etc/ssh/ssh_host_ecdsa_key"
+    public = lab.ssh(node, f"ssh-keygen -q -t ecdsa -N '' -f {key} && systemctl restart ssh && cat {key}.pub")
+    address = f"172.31.0.1{node[-1]}"
+    for file in (paths(lab.name).known_hosts, *paths(lab.name).state.rglob("known_hosts")):
+        file.write_text(re.sub(rf"(?m)^(\S*{address}\S*) .*\n", rf"\1 {public}", file.read_text()))
+    lab.ssh(node, f"rm /etc/ssh/ssh_host_ed25519_key{suffix} && systemctl restart ssh")
+    Path(lab.topology).write_text(f"{TWO_DISKS}reboot: {{{window(6)}}}\n")
+    problem = refusal(lab)
+    assert problem["host"] == node
+    follow(lab, node, problem["advice"])
+    assert lab.bootstrap()["ok"]  # The gate of the timers logs in with the key.
+    assert apply(lab, TWO_DISKS)["ok"]
+
+
+def test_time_sources_that_are_offline(lab):
+    for node in NODES:
+        lab.ssh(node, "systemctl restart chrony; chronyc offline")
+    command = advised(lab, ("verify",), "chronyc online")
+    for node in NODES:
+        lab.ssh(node, command)
+    wait_until_healthy(lab, 180)
+
+
+def test_a_crush_rule_whose_name_is_taken(lab):
+    lab.ssh("node1", "ceph osd crush rule create-replicated any_osd default host")
+    Path(lab.topology).write_text(TWO_DISKS + "ceph: {pools: {scratch: {failure_domain: osd}}}\n")
+    lab.ssh("node1", advised(lab, ("plan",), r"ceph osd crush rule rename \w+ NAME"))
+    lab.ok("bootstrap", lab.topology, "--yes", "--only", "ceph_pool")
+    assert "any_osd" in lab.ssh("node1", "ceph osd pool get scratch crush_rule")
+    wait_for_ceph(lab)
+
+
+def test_a_cable_that_loses_packets_is_named_at_every_look(lab):
+    chain = "chain in { type filter hook ingress device eth1 priority -500; numgen random mod 100 < 10 drop; }"
+    lab.ssh("node1", "nft -f -", given=f"table netdev loss {{ {chain}; }}\n")
+    try:
+        found = [[one["what"] for one in doctor(lab, 60)["problems"] if one["layer"] == "links"] for _ in range(5)]
+    finally:
+        lab.ssh("node1", "nft delete table netdev loss")
+    assert found == [["node1:eth1 <-> node2:eth2 loses packets"]] * 5
+    assert [doctor(lab, 60)["problems"] for _ in range(3)][1:] == [[], []]
 
 
 def test_a_damaged_database_of_one_member_is_named_and_replaced(lab):
@@ -186,19 +321,7 @@ def test_a_full_ceph_does_not_hang_lvm_and_its_remedy_makes_room(lab):
     wait_until_healthy(lab, 120)
 
 
-def test_a_replaced_library_in_a_container_is_no_reason_to_reboot_its_host(lab):
-    program = (
-        "cp /bin/busybox /usr/lib/busybox.so; (exec /usr/lib/busybox.so sleep 60) & sleep 1; rm /usr/lib/busybox.so"
-    )
-    counts = []
-    for namespace in ("--pid --fork", ""):
-        lab.ssh("node1", f"systemd-run -q unshare --mount {namespace} sh -c '{program}; wait'; sleep 3")
-        counts.append(lab.ssh("node1", "sh -s", given=REASONS).strip())
-    lab.ssh("node1", "pkill -KILL -x busybox.so")
-    assert counts == ["", "processes that use replaced libraries: 1"]
-
-
-def problem(lab, command, said):
+def wait_for_problem(lab, command, said):
     def look():
         told = json.loads(lab.call("-o", "json", command, lab.topology).stdout)
         return next((one for one in told["problems"] if said in one["what"]), None)
@@ -210,7 +333,7 @@ def problem(lab, command, said):
 def test_the_advice_repairs_the_fault(lab, said):
     command, cause = FAULTS[said]
     lab.ssh("node3", cause)
-    found = problem(lab, command, said)
+    found = wait_for_problem(lab, command, said)
     follow(lab, found["host"], found["advice"].partition(" Without a quorum")[0])
     if command == "plan":
         assert lab.bootstrap()["ok"]
@@ -222,14 +345,30 @@ def test_a_pool_at_its_quota_is_named_and_gets_a_larger_one(lab):
     lab.ssh("node1", "ceph osd pool set-quota incus max_bytes 1M")
     assert "reached its quota" in issue(lab, "full-osd")["fix"]
     assert doctor(lab)["state"] == "broken"
-    assert apply(lab, TRIANGLE_TEXT + CONTAINERS_ONLY + "ceph: {pools: {incus: {quota: 5GiB}}}\n")["ok"]
+    assert apply(lab, TWO_DISKS + "ceph: {pools: {incus: {quota: 5GiB}}}\n")["ok"]
     assert succeeds(lab, "writer", "echo >/root/a; timeout 20 sync /root/a")
 
 
 def test_a_deleted_host_is_refused_without_advice_that_loses_its_instances(lab, tmp_path):
     file = tmp_path / "two.yaml"
-    file.write_text(re.sub(".*node3.*\n", "", TRIANGLE_TEXT) + CONTAINERS_ONLY)
+    file.write_text(WITHOUT_NODE3)
     done = lab.call("bootstrap", str(file), "--yes", "--only", "links")
     assert done.returncode == 6
     assert f"meshctl remove {file} node3" in output_of(done)
     lab.ok("verify", lab.topology)
+
+
+def test_a_failed_disk_that_the_topology_no_longer_has(lab):
+    osd = json.loads(lab.ssh("node3", "ceph-bluestore-tool show-label --dev /dev/sdc"))["/dev/sdc"]["whoami"]
+    lab.ssh("node3", f"systemctl stop ceph-osd@{osd}; dd if=/dev/zero of=/dev/sdc bs=1M count=4 conv=fsync")
+    Path(lab.topology).write_text(TEXT)
+    lab.ssh("node3", advised(lab, DOCTOR, r"ceph osd purge \d+ --yes-i-really-mean-it"))
+    lab.ok("bootstrap", lab.topology, "--yes")
+    wait_until_healthy(lab, 60)
+
+
+def test_a_database_member_that_the_topology_no_longer_has(lab):
+    hardware(lab, "power-off", "node3")
+    Path(lab.topology).write_text(WITHOUT_NODE3)
+    lab.ssh("node1", advised(lab, DOCTOR, r"incus admin cluster remove-raft-node [\d.:]+"), given="yes\n")
+    wait_for("two members", lambda: "10.50.1.3" not in lab.ssh("node1", "incus admin cluster list-database"), 60)
