@@ -7,7 +7,7 @@ import pytest
 
 from tests.lab.conftest import Lab, running_lab
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.stages]
 
 BGP = "frr defaults traditional\nrouter bgp 65001\n neighbor 192.0.2.9 remote-as 65002\n!\n"
 CEPH = "[global]\nfsid = 11111111-2222-3333-4444-555555555555\nmon_host = 192.0.2.5\n"
@@ -22,9 +22,8 @@ def past() -> Iterator[Lab]:
 
 
 def test_everything_foreign_is_refused_at_once_and_before_the_first_change(past: Lab) -> None:
-    past.ssh("node1", "cat >/etc/frr/frr.conf", given=BGP)
-    past.ssh("node1", "ovn-nbctl ls-add mine")
-    past.ssh("node2", "mkdir -p /etc/ceph && cat >/etc/ceph/ceph.conf", given=CEPH)
+    past.ssh("node1", "cat >/etc/frr/frr.conf && systemctl restart frr && ovn-nbctl ls-add kept", given=BGP)
+    past.ssh("node2", "mkdir -p /etc/ceph && cat >/etc/ceph/ceph.conf && ovn-nbctl ls-add dropped", given=CEPH)
     past.ssh("node3", "ip addr add 10.9.9.3/32 dev lo; ip addr add 10.9.13.2/30 dev eth1")
     past.ssh("node3", "hostname pve1; mkdir -p /etc/pve/nodes/pve1")
     before = {node: past.ssh(node, LOOK) for node in ("node1", "node2", "node3")}
@@ -45,27 +44,20 @@ def test_everything_foreign_is_refused_at_once_and_before_the_first_change(past:
     assert {node: past.ssh(node, LOOK) for node in before} == before
 
 
-def test_what_was_said_solves_it_and_a_file_that_was_replaced_comes_back(past: Lab) -> None:
-    past.ssh("node1", ": >/etc/frr/frr.conf; ovn-nbctl ls-del mine; echo '# mine' >/etc/default/ovn-central")
-    past.ssh("node2", "mkdir /root/ceph-before && mv /etc/ceph/ceph.conf /var/lib/ceph/mon /root/ceph-before")
-    past.ssh("node3", "ip addr del 10.9.9.3/32 dev lo; ip addr del 10.9.13.2/30 dev eth1")
-    past.ssh("node3", "hostname node3; rm -r /etc/pve")
+def test_the_printed_commands_make_way_for_a_bootstrap(past: Lab) -> None:
+    past.ssh("node3", "ip addr del 10.9.13.2/30 dev eth1; hostname node3; rm -r /etc/pve")
+    problems = json.loads(past.call("-o", "json", "bootstrap", past.topology, "--yes").stdout)["problems"]
+    assert len(problems) == 5
+    for one in problems:
+        past.ssh(one["host"], one["advice"].split("`")[-2 if one["host"] == "node1" else 1])
+    past.ssh("node1", ": >/etc/frr/frr.conf; echo '# mine' >/etc/default/ovn-central")
     past.ssh("node3", f"{EMPTY_TABLE}; wipefs -n /dev/sdb | grep -q dos")
     assert past.bootstrap()["ok"]
-    assert past.report("bootstrap", past.topology, "--yes")["changed"] == 0
+    assert past.bootstrap()["changed"] == 0
+    switches = past.ssh("node3", "ovn-nbctl --no-leader-only ls-list")
+    assert ("kept" in switches, "dropped" in switches) == (True, False)
+
+
+def test_a_file_that_was_replaced_comes_back(past: Lab) -> None:
     past.ok("destroy", past.topology, "--yes", "triangle")
     assert past.ssh("node1", "cat /etc/default/ovn-central; wc -c </etc/frr/frr.conf") == "# mine\n0\n"
-
-
-def test_the_printed_commands_make_way_for_a_bootstrap() -> None:
-    for lab in running_lab("advised"):
-        lab.ssh("node1", "cat >/etc/frr/frr.conf && systemctl restart frr && ovn-nbctl ls-add kept", given=BGP)
-        lab.ssh("node2", "mkdir -p /etc/ceph && cat >/etc/ceph/ceph.conf && ovn-nbctl ls-add dropped", given=CEPH)
-        lab.ssh("node3", "ip addr add 10.9.9.3/32 dev lo")
-        problems = json.loads(lab.call("-o", "json", "bootstrap", lab.topology, "--yes").stdout)["problems"]
-        assert len(problems) == 5
-        for one in problems:
-            lab.ssh(one["host"], one["advice"].split("`")[-2 if one["host"] == "node1" else 1])
-        assert lab.bootstrap()["ok"]
-        switches = lab.ssh("node3", "ovn-nbctl --no-leader-only ls-list")
-        assert ("kept" in switches, "dropped" in switches) == (True, False)
