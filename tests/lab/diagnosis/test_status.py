@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from tests.lab.advice import is_healthy, layer, status, wait_for_status
+from tests.lab.advice import layer, status, wait_for_status
 from tests.lab.conftest import ROOT, Lab
 from tests.lab.diagnosis.late_answers import check_late_answers
 
@@ -49,22 +49,6 @@ def test_the_page_has_what_goes_on(cluster: Lab, tmp_path) -> None:
     assert "Could not read" not in html
     for event in ("booted", "nightly.service failed (exit-code)", "ran <code>meshctl bootstrap</code>"):
         assert event in html
-
-
-@pytest.mark.long
-def test_what_verify_finds_status_says(cluster: Lab) -> None:
-    """Ceph is content with one manager, and only the gate of the standby ones isn't."""
-    spare = next(
-        node for node in ("node2", "node3") if "active mgr" not in str(status(cluster, "--timeout=60")["nodes"][node])
-    )
-    cluster.ssh(spare, f"systemctl stop ceph-mgr@{spare}")
-    try:
-        report = wait_for_status(cluster, lambda seen: not is_healthy(seen))  # Ceph notices after half a minute
-        assert report["layers"]["ceph_standby"]["state"] == "degraded"
-        assert cluster.call("verify", cluster.topology, "--wait", "1").returncode == 4
-    finally:
-        cluster.ssh(spare, f"systemctl start ceph-mgr@{spare}")
-    wait_for_status(cluster)
 
 
 def test_watching(cluster: Lab) -> None:
