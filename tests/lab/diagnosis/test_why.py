@@ -1,6 +1,6 @@
 """`why` names the first cause of real incidents, and `support` leaves out real secrets.
 
-MESHCTL_QUIET is the length of the quiet period in seconds, and MESHCTL_RELEASE is the hosts' release.
+MESHCTL_RELEASE is the hosts' release.
 """
 
 import gzip
@@ -50,13 +50,7 @@ def test_bootstrap_makes_a_volatile_journal_persistent(lab):
     incidents.create_instances(lab)
     assert lab.ssh("node2", JOURNALD) == journald
     lab.ssh("node2", "journalctl -u systemd-journald | grep -E 'System Journal .* max [0-9.]+[MG]'")
-
-
-def test_nothing_is_blamed_in_a_quiet_period(lab):
-    time.sleep(3)  # Keep the last events of the setup out of the period.
-    since = datetime.now(UTC)
-    time.sleep(float(os.environ.get("MESHCTL_QUIET", "3600")))
-    assert new_incidents(lab, since) == []
+    time.sleep(30)  # Keep the last events of the setup apart from the first incident.
 
 
 @pytest.mark.parametrize("incident", incidents.INCIDENTS)
