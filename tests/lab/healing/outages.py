@@ -3,7 +3,7 @@
 import time
 
 from tests.lab.guests import runs, until, wait_for
-from tests.lab.steps import NODES, others
+from tests.lab.steps import CONTROLLER, NODES, others
 
 STATE = "cat /run/meshctl-healing/state"
 
@@ -32,3 +32,16 @@ def restored(lab, node):
     assert not runs(lab, node, f"on-{node}")
     lab.ok("restore", lab.topology, node, "--yes")
     assert [one for one in NODES if runs(lab, one, f"on-{node}")] == [node]
+
+
+def add_default_routes(lab, nodes):
+    """Give the hosts a default route, as real ones have. Packets for a lost host then get no answer."""
+    for node in nodes:
+        lab.ssh(node, f"ip route replace default via {CONTROLLER}")
+
+
+def check_file_system(lab, node, container):
+    disk = f"incus/container_{container}"
+    lab.ssh(node, f"incus stop {container}")
+    lab.ssh(node, f"set -e; disk=$(rbd --id incus map {disk}); fsck.ext4 -fn $disk; rbd unmap $disk")
+    lab.ssh(node, f"incus start {container}")

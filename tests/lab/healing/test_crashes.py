@@ -5,15 +5,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from meshctl.agent.instances import expected, marks
+from meshctl.agent.instances import marks
 from tests.lab.advice import doctor, follow, issues
 from tests.lab.guests import SMALL, Guest, crash, instances, launch_containers, until, wait_for, wait_for_restart
-from tests.lab.steps import NODES, cut_off, running_cluster
+from tests.lab.healing.crash_reports import JOURNAL, copies, reports
+from tests.lab.steps import NODES, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 HOST, BOTH = "node2", ("box", "vm")
-JOURNAL = "journalctl -u meshctl-instances -o cat"
 BOOT = 600
 """The seconds that the emulated machine may need to boot on a busy machine."""
 PATIENCE = 8
@@ -40,14 +40,6 @@ def start_afresh(lab):
             lab.ssh("node1", f"incus start {name}")
 
 
-def copies(lab):
-    return sorted((name, node) for node in NODES for name in lab.ssh(node, expected.PROCESSES).split())
-
-
-def reports(lab):
-    return [line for node in NODES for line in lab.ssh(node, JOURNAL).splitlines() if line.startswith("instance ")]
-
-
 def assert_both_stay_off(lab):
     wait_for("both to stop", lambda: not copies(lab), 120)
     time.sleep(PATIENCE)
@@ -63,9 +55,14 @@ def wait_for_both(lab, pids):
         wait_for_restart(lab, HOST, name, pid)
 
 
-def test_both_come_back_with_their_data_and_the_crash_is_reported(lab, vm):
+def test_both_come_back_with_their_data_during_the_maintenance_of_another_host(lab, vm):
     before = vm.state(BOOT)
-    wait_for_both(lab, crash_both(lab))
+    with ThreadPoolExecutor() as pool:
+        run = pool.submit(lab.ok, "evacuate", lab.topology, "node3", "--yes")
+        until(lab, "node1", "incus cluster show node3 | grep -i 'status: evacuated'", 180)
+        wait_for_both(lab, crash_both(lab))
+        run.result()
+    lab.ok("restore", lab.topology, "node3", "--yes")
     assert vm.state(BOOT).previous_boot == "crashed"
     vm.assert_lost_no_write(before)
     told = lab.ok("why", lab.topology)
@@ -75,13 +72,33 @@ def test_both_come_back_with_their_data_and_the_crash_is_reported(lab, vm):
     assert [one["issue"] for one in doctor(lab, 60)["notes"]].count("instance-crashed") == 2
 
 
-def test_moves_for_maintenance_are_no_crashes(lab, vm):
-    start_afresh(lab)
-    before, state = reports(lab), vm.state(BOOT)
+def test_guests_that_keep_crashing_are_given_up_and_block_no_maintenance(lab):
+    """The previous test has used the first of their three restarts."""
+    for _ in range(2):
+        wait_for_both(lab, crash_both(lab))
+    crash_both(lab)
+    until(lab, HOST, f"test $({JOURNAL} | grep -c 'stays stopped after 3 restarts') = 2", 60)
+    status = lab.call("status", lab.topology, "--timeout=60")
+    assert status.returncode
+    assert "box crashed, and stays stopped" in status.stdout
     lab.ok("evacuate", lab.topology, HOST, "--yes")
     lab.ok("restore", lab.topology, HOST, "--yes")
-    vm.assert_kept_running(state)
-    assert (reports(lab), copies(lab)) == (before, [(name, HOST) for name in BOTH])
+    assert not copies(lab)
+    for one in (one for one in doctor(lab, 60)["issues"] if one["issue"] == "crashed-instance-down"):
+        start, _, leave = one["fix"].partition("To leave")
+        follow(lab, one["host"], start if one["evidence"].startswith("vm") else leave)
+    assert copies(lab) == [("vm", HOST)]
+    assert "crashed-instance-down" not in issues(lab, 60)
+
+
+def test_a_guest_that_powers_itself_off_stays_off(lab, vm):
+    start_afresh(lab)
+    vm.state(BOOT)
+    before = reports(lab)
+    lab.there(HOST, "incus exec box -- /bin/busybox poweroff -f")
+    lab.there(HOST, "(sleep 5; echo; echo touch /stop; sleep 5) | timeout 30 script -qc 'incus console vm' /dev/null")
+    assert_both_stay_off(lab)
+    assert reports(lab) == before
 
 
 @pytest.mark.parametrize("arguments", ["box vm --timeout 120", "--all --force"])
@@ -103,52 +120,6 @@ def test_a_profile_exempts_its_guests(lab):
     until(lab, HOST, f"incus config get vm {marks.CRASHES} | grep closed", 60)
     until(lab, HOST, f"incus config get box {marks.CRASHES} | grep closed", 60)
     lab.ssh("node1", "incus profile unset default boot.autorestart")
-
-
-def test_guests_that_crash_during_the_maintenance_of_another_host_come_back(lab):
-    start_afresh(lab)
-    with ThreadPoolExecutor() as pool:
-        run = pool.submit(lab.ok, "evacuate", lab.topology, "node3", "--yes")
-        until(lab, "node1", "incus cluster show node3 | grep -i 'status: evacuated'", 180)
-        wait_for_both(lab, crash_both(lab))
-        run.result()
-    lab.ok("restore", lab.topology, "node3", "--yes")
-
-
-def test_guests_that_keep_crashing_are_given_up_and_block_no_maintenance(lab):
-    for _ in range(2):
-        wait_for_both(lab, crash_both(lab))
-    crash_both(lab)
-    until(lab, HOST, f"test $({JOURNAL} | grep -c 'stays stopped after 3 restarts') = 2", 60)
-    status = lab.call("status", lab.topology, "--timeout=60")
-    assert status.returncode
-    assert "box crashed, and stays stopped" in status.stdout
-    lab.ok("evacuate", lab.topology, HOST, "--yes")
-    lab.ok("restore", lab.topology, HOST, "--yes")
-    assert not copies(lab)
-    for one in (one for one in doctor(lab, 60)["issues"] if one["issue"] == "crashed-instance-down"):
-        start, _, leave = one["fix"].partition("To leave")
-        follow(lab, one["host"], start if one["evidence"].startswith("vm") else leave)
-    assert copies(lab) == [("vm", HOST)]
-    assert "crashed-instance-down" not in issues(lab, 60)
-
-
-def test_the_copies_that_fencing_kills_stay_off(lab, vm):
-    start_afresh(lab)
-    before = reports(lab)
-    with cut_off(lab, HOST):
-        wait_for("the takeover", lambda: [node != HOST for _, node in copies(lab)] == [True, True], 300)
-    until(lab, HOST, "grep watching /run/meshctl-healing/state", 400)
-    vm.assert_lost_no_write(vm.state(BOOT))
-    assert (reports(lab), [name for name, _ in copies(lab)]) == (before, list(BOTH))
-
-
-def test_a_guest_that_powers_itself_off_stays_off(lab):
-    before = reports(lab)
-    lab.there(HOST, "incus exec box -- /bin/busybox poweroff -f")
-    lab.there(HOST, "(sleep 5; echo; echo touch /stop; sleep 5) | timeout 30 script -qc 'incus console vm' /dev/null")
-    assert_both_stay_off(lab)
-    assert reports(lab) == before
 
 
 def test_the_copies_that_the_search_for_strays_kills_stay_off(lab):

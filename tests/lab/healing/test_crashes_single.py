@@ -7,12 +7,12 @@ import pytest
 
 from tests.lab.conftest import running_lab
 from tests.lab.guests import SMALL, crash, launch_containers, until, wait_for, wait_for_restart
+from tests.lab.healing.crash_reports import JOURNAL
 from tests.lab.steps import CONTROLLER, apply, open_inbox
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 HOST = "node1"
-JOURNAL = "journalctl -u meshctl-instances -o cat"
 TOPOLOGY = """cluster: single
 nodes:
   node1: {address: 172.31.0.11, disks: [/dev/sdb, /dev/sdc]}

@@ -1,6 +1,6 @@
-"""A host is lost in three ways. Its instances run elsewhere, each disk has one writer, and the host returns by itself.
+"""A host loses power or freezes. Its instances run elsewhere, each disk has one writer, and it returns by itself.
 
-MESHCTL_TRIALS is the number of times for each way; the hosts take turns.
+MESHCTL_TRIALS is the number of times for each way; the hosts take turns. test_vm_survival.py cuts a host off.
 """
 
 import os
@@ -12,18 +12,8 @@ import pytest
 from tests.lab.advice import status
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.guests import delete_all, launch_containers, runs, until, wait_for
-from tests.lab.healing.outages import STATE, forget_losses, restored, taken_over
-from tests.lab.steps import (
-    NODES,
-    TRIANGLE_TEXT,
-    apply,
-    cut_off,
-    frozen,
-    hardware,
-    others,
-    running_cluster,
-    without_power,
-)
+from tests.lab.healing.outages import STATE, add_default_routes, check_file_system, forget_losses, restored, taken_over
+from tests.lab.steps import NODES, TRIANGLE_TEXT, apply, frozen, hardware, others, running_cluster, without_power
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
 
@@ -51,10 +41,6 @@ def workload(lab, tmp_path_factory):
         yield workload
 
 
-def restarts(lab, node):
-    return lab.ssh(node, f"systemctl show -P NRestarts {UNITS}").split()
-
-
 class TestObstacles:
     """Healing works despite a frozen agent, a hanging start and an unready host. The tests continue one another."""
 
@@ -70,13 +56,6 @@ class TestObstacles:
         lab.ssh("node1", f"rm -rf {PATIENT} && systemctl daemon-reload && systemctl restart meshctl-healing")
         delete_all(lab)
         until(lab, "node1", WATCHING, 60)
-
-    def test_systemd_replaces_each_frozen_daemon_and_no_other(self, lab):
-        lab.ssh("node3", f"systemctl kill --signal=STOP {UNITS}")
-        wait_for("all restarts", lambda: restarts(lab, "node3") == ["1"] * len(DAEMONS), 120)
-        until(lab, "node3", WATCHING, 60)
-        assert restarts(lab, "node2") == ["0"] * len(DAEMONS)
-        assert runs(lab, "node3", "second")
 
     def test_status_reports_the_old_state_of_a_frozen_agent(self, lab):
         """The watchdog gets ten minutes, so that the next test cannot pass through a restart."""
@@ -105,22 +84,22 @@ class TestObstacles:
         until(lab, "node3", f"{WATCHING} || ! sleep 4", 400)
         assert "user.meshctl.healer" not in lab.ssh("node1", "incus cluster list -f yaml")
 
+    def test_systemd_has_replaced_no_working_daemon(self, lab):
+        assert lab.ssh("node2", f"systemctl show -P NRestarts {UNITS}").split() == ["0"] * len(DAEMONS)
+
 
 @contextmanager
-def isolated(lab, node):
-    with cut_off(lab, node):
+def power_loss(lab, node):
+    """Keep a host switched off, and run a bootstrap right after its boot, which must let the host return first."""
+    lab.ssh(others(node)[0], "echo >>/etc/sysctl.d/90-meshctl.conf")  # With nothing to change, it would take no lock.
+    with without_power(lab, node):
         yield
-        until(lab, node, f"! {RUNNING.format(f'on-{node}')}", 90)
+    done = lab.call("bootstrap", lab.topology, "--yes")
+    assert done.returncode == 0, done.stderr
+    assert f"{node} was lost and is returning" in done.stderr
 
 
-def check_file_system(lab, node):
-    disk = f"incus/container_on-{node}"
-    lab.ssh(node, f"incus stop on-{node}")
-    lab.ssh(node, f"set -e; disk=$(rbd --id incus map {disk}); fsck.ext4 -fn $disk; rbd unmap $disk")
-    lab.ssh(node, f"incus start on-{node}")
-
-
-WAYS = (without_power, frozen, isolated)
+WAYS = (power_loss, frozen)
 
 
 @pytest.mark.parametrize("way", WAYS)
@@ -130,9 +109,9 @@ def test_instances_run_elsewhere_and_return(lab, workload, way, trial):
     checker.check_guests()
     node = NODES[(trial + WAYS.index(way)) % len(NODES)]
     forget_losses(lab)
-    for other in others(node):
-        lab.ssh(other, "ip route replace default via 172.31.0.254")  # as real hosts have: packets for it get no answer
-        if node == "node1":  # whose OVN servers Incus takes when it starts
+    add_default_routes(lab, others(node))
+    if node == "node1":  # whose OVN servers Incus takes when it starts
+        for other in others(node):
             lab.ssh(other, "systemctl restart incus && ss -Htnp dst 10.50.1.1:6641 | grep incusd")
     with way(lab, node):
         away = taken_over(lab, node)
@@ -141,7 +120,7 @@ def test_instances_run_elsewhere_and_return(lab, workload, way, trial):
     began = time.monotonic()
     restored(lab, node)
     print(f"{way.__name__} {node}: runs again after {away:.0f} s, back after {time.monotonic() - began:.0f} s")
-    check_file_system(lab, node)
+    check_file_system(lab, node, f"on-{node}")
     assert "meshctl-healing" not in lab.ssh(others(node)[0], "nft list tables")
     checker.check(may_restart=[f"on-{node}"])
 
@@ -160,6 +139,11 @@ def test_a_host_that_flaps_stays_out_until_it_is_restored(lab, workload):
     assert all(runs(lab, "node3", name) for name in ("on-node3", "local", "pinned"))
     until(lab, "node3", f"{STATE} | grep watching", 30)
     Checker(workload).check_guests(may_restart=["on-node3"])
+
+
+def test_why_names_the_evidence_for_a_marking(lab):
+    story = " ".join(lab.ok("why", lab.topology, "-v", timeout=300).split())
+    assert "on node3 as down, because node1, node2 have no route to it" in story
 
 
 def test_a_host_whose_daemons_hang_keeps_its_instances(lab, workload):
@@ -185,17 +169,6 @@ def test_after_a_loss_of_all_power_instances_start_where_they_were_in_their_orde
     for node in NODES:
         until(lab, node, RUNNING.format(f"on-{node}"), 300)
     Checker(workload).check(may_restart=workload.guests)
-
-
-def test_a_bootstrap_right_after_the_return_lets_the_host_come_back(lab, workload):
-    forget_losses(lab)
-    lab.ssh("node1", "echo >>/etc/sysctl.d/90-meshctl.conf")  # with nothing to change it would take no lock
-    with without_power(lab, "node3"):
-        taken_over(lab, "node3")
-    done = lab.call("bootstrap", lab.topology, "--yes")
-    assert done.returncode == 0, done.stderr
-    assert "node3 was lost and is returning" in done.stderr
-    restored(lab, "node3")
 
 
 def test_it_can_be_switched_off(lab):

@@ -9,8 +9,9 @@ import pytest
 
 from meshctl.agent.strays import ABANDONED, EVERY
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.guests import SMALL, Guest, instances, launch_containers, until, wait_for
-from tests.lab.healing.outages import STATE, forget_losses
+from tests.lab.guests import SMALL, Guest, instances, launch_containers, runs, until, wait_for
+from tests.lab.healing.crash_reports import copies, reports
+from tests.lab.healing.outages import STATE, add_default_routes, check_file_system, forget_losses
 from tests.lab.nas import write_key
 from tests.lab.steps import cut_off, hardware, others, running_cluster, without_power, write_triangle
 
@@ -47,9 +48,9 @@ def lose_source(lab, guest, source, before):
     began = time.monotonic()
 
     def restarted():
-        copies = [pid for node in survivors if (pid := lab.there(node, QEMU).stdout)]
-        assert old not in copies or len(copies) == 1, "the guest runs twice"
-        return copies and old not in copies
+        pids = [pid for node in survivors if (pid := lab.there(node, QEMU).stdout)]
+        assert old not in pids or len(pids) == 1, "the guest runs twice"
+        return pids and old not in pids
 
     wait_for("a new QEMU", restarted, 180)
     print(f"the guest started again after {time.monotonic() - began:.0f} s")
@@ -129,9 +130,17 @@ def test_with_both_cables_cut_nothing_of_the_old_copy_remains(lab, guest):
     lab.ssh("node3", "cat >/run/client.py && systemd-run -q python3 /run/client.py", given=CEPHFS_CLIENT)
     client = wait_for("the CephFS client", lambda: lab.there("node3", "cat /run/cephfs-client").stdout, 60)
     before, old_tpm = guest.state(), lab.ssh("node3", "pgrep -x swtpm").strip()
+    crashes = reports(lab)
+    add_default_routes(lab, others("node3"))
     with cut_off(lab, "node3"):
         healed = restarted_elsewhere(guest, before)
+        assert "10.50.1.3:0/0" in lab.ssh("node1", "ceph osd blocklist ls").split()
+        wait_for("the end of the old container", lambda: not runs(lab, "node3", "web"), 90)
     returned_without_an_outage(guest, *healed)
+    assert copies(lab) == [("vm", "node3"), ("web", "node3")]
+    assert reports(lab) == crashes, "a guard has taken the fencing or a move for a crash"
+    assert "meshctl-healing" not in lab.ssh("node1", "nft list tables")
+    check_file_system(lab, "node3", "web")
     lab.ssh("node3", f"! kill -0 {old_tpm}")
     banned = lab.ssh("node1", "ceph osd blocklist ls").split()
     assert client.strip("[]").removeprefix("v1:").removeprefix("v2:") in banned
