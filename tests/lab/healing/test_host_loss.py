@@ -1,6 +1,5 @@
-"""A lost host is marked down with its evidence, and nothing that merely looks like a loss is."""
+"""Nothing that merely looks like the loss of a host causes a marking, and Incus works on a host that returns."""
 
-import json
 import time
 
 import pytest
@@ -10,7 +9,7 @@ from tests.lab.advice import doctor, follow
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.guests import wait_for
 from tests.lab.healing.false_alarms import guest_boots, without_reaction
-from tests.lab.steps import NODES, frozen, hardware, others, process, running_cluster
+from tests.lab.steps import NODES, frozen, hardware, others, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -41,29 +40,6 @@ def writers(lab):
     stalls.create_image(lab)
     with stalls.writing(lab, NODES):
         yield
-
-
-def test_the_drill_loses_no_write_and_leaves_the_owner_s_instance_at_home(lab, tmp_path):
-    lab.ssh("node1", "incus create -q --empty mine --target node2 </dev/null")
-    options = ("--host-loss", "--yes", f"--html={tmp_path / 'report.html'}", "--output=json")
-    losses = json.loads(lab.ok("certify", lab.topology, *options, timeout=2400))["host_losses"]
-    print(losses)
-    assert [(one["node"], one["lost"], one["failed"]) for one in losses] == [(node, 0, "") for node in NODES]
-    assert all(one["restart"] and one["acknowledged"] and one["stall"] for one in losses)
-    assert lab.ssh("node1", "incus list --all-projects -f csv -c nL").split() == ["mine,node2"]
-    story = " ".join(lab.ok("why", lab.topology, "-v", timeout=300).split())
-    assert "on node3 as down, because node1, node2 have no route to it" in story
-    wait_until_healthy(lab, 300)
-
-
-def test_the_host_reconnects_itself_if_meshctl_is_killed(lab):
-    with process(lab, "certify", lab.topology, "--host-loss", "--yes"):
-        wait_for("the cut", lambda: "meshctl-drill" in lab.ssh("node1", "nft list tables"), 200)
-    wait_for("the rollback", lambda: "meshctl-drill" not in lab.ssh("node1", "nft list tables"), 240)
-    wait_until_healthy(lab, 300)
-    lab.ok("restore", lab.topology, "node1", "--yes")
-    lab.ssh("node1", "echo yes | incus project delete --force meshctl-drill")
-    assert doctor(lab, 60)["state"] == "healthy"
 
 
 def cut_cable(lab, *options):

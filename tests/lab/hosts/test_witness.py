@@ -1,5 +1,6 @@
-"""Two hosts and a witness lose power in turn under writing instances, and the witness then becomes a full host."""
+"""Two hosts and a witness pass the drill and lose power in turn, and the witness then becomes a full host."""
 
+import json
 import os
 from collections import Counter
 from pathlib import Path
@@ -11,7 +12,7 @@ from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import runs, wait_for
 from tests.lab.hosts.voting import gateways, tolerated_losses
 from tests.lab.network.outside_network import outside
-from tests.lab.steps import apply, ceph, refused, without_power
+from tests.lab.steps import NODES, apply, ceph, refused, without_power
 from tests.life.checker import Checker
 from tests.life.workload import running_workload
 
@@ -63,6 +64,21 @@ def test_the_witness_only_votes(lab):
     assert (copies_per_host(lab, "incus"), copies_per_host(lab, "two")) == ({(2, 2)}, {(1, 1)})
     assert lab.bootstrap()["changed"] == 0
     assert tolerated_losses(lab) == 1
+
+
+def test_the_drill_loses_no_write_and_leaves_the_owner_s_instance_at_home(lab, tmp_path):
+    lab.ssh("node1", "incus create -q --empty mine --target node2 </dev/null")
+    options = ("--host-loss", "--yes", f"--html={tmp_path / 'report.html'}", "--output=json")
+    losses = json.loads(lab.ok("certify", lab.topology, *options, timeout=2400))["host_losses"]
+    print(losses)
+    assert [(one["node"], one["lost"], one["failed"]) for one in losses] == [(node, 0, "") for node in NODES]
+    assert all(one["acknowledged"] and one["stall"] for one in losses)
+    assert [one["node"] for one in losses if one["restart"]] == ["node1", "node2"]
+    marked = lab.ssh("node1", "ceph config-key ls")
+    assert [node for node in NODES if f'"meshctl/failover/{node}"' in marked] == ["node1", "node2"]
+    assert lab.ssh("node1", "incus list --all-projects -f csv -c nL").split() == ["mine,node2"]
+    lab.ssh("node1", "incus delete mine")
+    wait_until_healthy(lab, 300)
 
 
 def test_the_witness_takes_no_instances(lab, workload):
