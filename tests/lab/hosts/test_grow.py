@@ -1,4 +1,4 @@
-"""A cluster of three grows to four hosts and shrinks again: real daemons, its data and instances all the time."""
+"""A cluster of three grows to seven hosts, and one is removed again. It keeps its data and its instances."""
 
 import os
 from pathlib import Path
@@ -11,7 +11,7 @@ from tests.lab.hosts.recovery import SUM
 from tests.lab.hosts.replacement import statuses, whole, work
 from tests.lab.steps import TRIANGLE_TEXT
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.stages]
 
 WRAPPER = "/usr/local/sbin/ovs-vsctl"
 LATE_OVN = """#!/bin/sh
@@ -20,17 +20,19 @@ exec /usr/bin/ovs-vsctl "$@"
 """
 
 
-@pytest.fixture
-def four(tmp_path):
-    """Four cabled hosts, three of which are a cluster."""
-    yield from founded(f"gr{os.getpid()}", grown(tmp_path, 4))
+@pytest.fixture(scope="module")
+def labs(tmp_path_factory):
+    """Yield one lab of seven cabled hosts, with a topology for each size. The first three hosts are a cluster."""
+    directory = tmp_path_factory.mktemp("grow")
+    for lab in running_lab(f"gr{os.getpid()}", topology=grown(directory, 7)):
+        labs = {count: Lab(lab.name, grown(directory, count)) for count in range(3, 8)}
+        assert labs[3].bootstrap()["ok"]
+        yield labs
 
 
-def founded(name: str, topology: str):
-    """All hosts of the topology, and a cluster of the triangle's three."""
-    for lab in running_lab(name, topology=topology):
-        assert Lab(name).bootstrap()["ok"]
-        yield lab
+@pytest.fixture(scope="module", autouse=True)
+def checksum(labs):
+    return work(labs[3])
 
 
 def grown(folder: Path, count: int) -> str:
@@ -58,9 +60,8 @@ def delay_ovn(lab, node: str, *, unnoticed: bool = False):
     lab.ssh(node, f"cat >{WRAPPER} && chmod +x {WRAPPER}", given=script)
 
 
-def test_a_fourth_host_is_added_and_removed_again(four):
-    three = Lab(four.name)
-    before = work(three)
+def test_a_fourth_host_with_a_used_disk_is_added_after_a_failed_join(labs):
+    four = labs[4]
     four.ssh("node4", "mkdir /srv/fast && mkfs.ext4 -q /dev/sdb")
     assert four.call("add", four.topology, "node4", "--yes").returncode == 6
     delay_ovn(four, "node4", unnoticed=True)
@@ -72,29 +73,30 @@ def test_a_fourth_host_is_added_and_removed_again(four):
     whole(four, 4)
     again = four.report("add", four.topology, "node4", "--yes", "--wipe", "node4:/dev/sdb")
     assert (again["ok"], again["changed"]) == (True, 0)
-    launch_containers(four, **{"on-node4": "-s local --target node4"})
 
-    removed = four.report("remove", four.topology, "node4", "--yes", "node4")
+
+def test_four_become_seven(labs, checksum):
+    seven = labs[7]
+    delay_ovn(seven, "node5")
+    for count in (5, 6, 7):
+        seven.ssh(f"node{count}", "mkdir", "/srv/fast")
+        added = seven.report("add", labs[count].topology, f"node{count}", "--yes")
+        print(f"{count} hosts after {added['wall_s']:.0f} s")
+        assert added["ok"]
+    seven.ssh("node5", f"test ! -e {WRAPPER}")
+    whole(seven, 7)
+    assert seven.ssh("node1", SUM) == checksum
+
+
+def test_a_host_with_an_instance_is_removed_and_cleaned(labs, checksum):
+    seven, six = labs[7], labs[6]
+    launch_containers(seven, **{"on-node7": "-s local --target node7"})
+    removed = seven.report("remove", seven.topology, "node7", "--yes", "node7")
     print(f"removed in {removed['wall_s']:.0f} s")
     assert removed["ok"]
-    whole(three, 3)
-    assert three.ssh("node1", SUM) == before
-    assert statuses(three) == dict.fromkeys(("on-node1", "on-node3", "on-node4"), "RUNNING")
-    left = four.ssh("node4", "ip -br -4 address; wipefs /dev/sdb; ls /etc/ceph /var/lib/ceph/osd")
+    whole(six, 6)
+    assert six.ssh("node1", SUM) == checksum
+    assert statuses(six) == dict.fromkeys(("on-node1", "on-node3", "on-node7"), "RUNNING")
+    left = seven.ssh("node7", "ip -br -4 address; wipefs /dev/sdb; ls /etc/ceph /var/lib/ceph/osd")
     assert "10.50.1" not in left
     assert "bluestore" not in left
-
-
-def test_three_become_seven(tmp_path):
-    files = {count: grown(tmp_path, count) for count in (4, 5, 6, 7)}
-    for lab in founded(f"g7{os.getpid()}", files[7]):
-        before = work(Lab(lab.name))
-        delay_ovn(lab, "node4")
-        for count, file in files.items():
-            Lab(lab.name, file).ssh(f"node{count}", "mkdir", "/srv/fast")
-            added = lab.report("add", file, f"node{count}", "--yes")
-            print(f"{count} hosts after {added['wall_s']:.0f} s")
-            assert added["ok"]
-        lab.ssh("node4", f"test ! -e {WRAPPER}")
-        whole(Lab(lab.name, files[7]), 7)
-        assert lab.ssh("node1", SUM) == before
