@@ -89,18 +89,6 @@ def test_a_host_that_is_missed_is_not_taken_away(lab):
     assert is_up(lab, osd)
 
 
-def test_evacuate_and_restore(lab):
-    lab.ok("evacuate", lab.topology, "node2", "--yes")
-    left = lab.ssh("node2", "systemctl list-units --plain --no-legend --state=running -t service | cut -d' ' -f1")
-    assert "frr.service" in left
-    assert not any(word in left for word in ("ceph-osd", "ceph-mon", "ceph-mgr", "ovn-", "incus.service")), left
-    assert host_flags(lab) == {}, "noout would outlive the run"
-    lab.ok("restore", lab.topology, "node2", "--yes")
-    assert "meshctl-restore" not in lab.ssh("node2", "ovn-nbctl", "--no-leader-only", "list", "HA_Chassis_Group")
-    again = lab.report("restore", lab.topology, "node2", "--yes")
-    assert again["changed"] == 0
-
-
 def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(lab):
     with process(lab, "reboot", lab.topology, "--nodes", "node3", "--yes"):
         wait_for("noout", lambda: host_flags(lab) == {"node3": ["noout"]}, 600)
@@ -112,6 +100,7 @@ def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(lab):
     assert report["ok"]
     assert report["changed"] > 0
     assert member_status(lab, "node3") == "Online"
+    assert lab.report("restore", lab.topology, "node3", "--yes")["changed"] == 0
     assert watchdogs(lab) == []
 
 
@@ -214,11 +203,15 @@ def restore(lab):
 def test_an_evacuated_host_serves_again_when_a_second_host_fails(lab, writers):
     for _ in range(2):
         lab.ok("evacuate", lab.topology, "node2", "--yes")
-    assert lab.there("node2", OSD_RUNS).returncode
+    left = lab.ssh("node2", "systemctl list-units --plain --no-legend --state=running -t service | cut -d' ' -f1")
+    assert "frr.service" in left
+    assert not any(word in left for word in ("ceph-osd", "ceph-mon", "ceph-mgr", "ovn-", "incus.service")), left
+    assert host_flags(lab) == {}, "noout would outlive the run"
     with without_power(lab, "node3"):
         wait_for_writes(lab)
         wait_for("healing", lambda: len(stalls.reports(lab, "node1", "1")) == len(NODES), 200)
     restore(lab)
+    assert "meshctl-restore" not in lab.ssh("node2", "ovn-nbctl", "--no-leader-only", "list", "HA_Chassis_Group")
 
 
 def test_the_osds_of_a_reboot_start_again_when_a_second_host_fails(lab, writers):

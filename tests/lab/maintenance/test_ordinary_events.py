@@ -1,4 +1,4 @@
-"""Updates, a crash of Incus, a second owner and a desktop that suspends cost a running cluster nothing."""
+"""Updates, a crash of Incus, greedy guests, a second owner and a desktop that suspends do a cluster no harm."""
 
 import json
 import re
@@ -8,17 +8,28 @@ import pytest
 import yaml
 
 from meshctl.agent.instances import capacity, marks
-from tests.lab.guests import SMALL, Guest, instances, launch_containers
+from tests.lab.advice import doctor
+from tests.lab.bootstrap.settling import wait_until_healthy
+from tests.lab.guests import IMAGE, SMALL, Guest, instances, launch_containers, until, wait_for
+from tests.lab.healing.crash_reports import copies, reports
 from tests.lab.in_lan import example, write
+from tests.lab.incidents import RATIOS
 from tests.lab.newer import Newer
 from tests.lab.repacked import SOURCES
-from tests.lab.steps import NODES, output_of, running_cluster
+from tests.lab.steps import NODES, ceph, output_of, running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 UNRELATED = "ethtool"
 """A package that no daemon of the cluster runs."""
 NEW_FLAG = "new_mitigation"
+WRITER = """set -e
+incus launch -q box hog -d root,size=2GiB --target node2 </dev/null
+systemd-run -q incus exec hog -- sh -c 'while :; do
+    busybox dd if=/dev/urandom bs=1M count=2 >>/filler && busybox sync /filler; busybox sleep 1
+done'
+"""
+GROWTH = "grep -rqs growing_instances /run/meshctl-observer"
 
 # From the next boot on, /proc/cpuinfo is the kernel's file with one edit of sed.
 _EDIT_CPU = """set -e
@@ -45,8 +56,10 @@ _DAEMONS = "systemctl show -p Id,InvocationID incus.service frr.service 'ceph-*@
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
-    topology = write(tmp_path_factory.mktemp("events") / "my.yaml", example("triangle"))
-    yield from running_cluster("events", topology=topology)
+    shop = {"pools": {"remote": "1GiB"}, "networks": ["shopnet"], "instance": {"disk": "1GiB"}}
+    networks = {"shopnet": {"address": "10.20.5.1/24"}}
+    content = example("triangle", networks=networks, projects={"shop": shop})
+    yield from running_cluster("events", topology=write(tmp_path_factory.mktemp("events") / "my.yaml", content))
 
 
 def test_suspend_is_refused(lab):
@@ -87,6 +100,38 @@ def test_the_older_file_of_either_owner_undoes_nothing(lab, tmp_path):
 
     add_network(lab.topology, "second", "10.20.8.1/24")
     lab.bootstrap()
+
+
+def test_a_tenant_with_an_image_gets_the_whole_quota_and_can_be_moved(lab):
+    lab.ssh("node1", "sh -s shop box box", given=IMAGE)
+    lab.ssh("node1", "incus launch -q box till --project shop -d root,size=1GiB --target node3 </dev/null")
+    assert lab.there("node1", "incus storage volume create remote more size=64MiB --project shop").returncode
+    lab.ok("evacuate", lab.topology, "node3", "--yes")
+    assert lab.ssh("node1", "incus list --project shop -f csv -c sL") in {"RUNNING,node1\n", "RUNNING,node2\n"}
+    lab.ok("restore", lab.topology, "node3", "--yes")
+
+
+def test_the_advice_for_a_full_ceph_stops_the_writer(lab):
+    lab.ssh("node1", "sh -s default box box", given=IMAGE)
+    lab.ssh("node2", "sh -s", given=WRITER)
+    until(lab, "node2", GROWTH, 400)
+    osd = max(ceph(lab, "osd df")["nodes"], key=lambda one: one["kb_used"])
+    lab.ssh("node1", RATIOS.format(*(f"{(osd['kb_used'] + mib * 1024) / osd['kb']:.6f}" for mib in (5, 10, 20))))
+
+    def full():
+        return [one for one in doctor(lab)["issues"] if one["evidence"].startswith("OSD_FULL")]
+
+    (finding,) = wait_for("a full OSD", full, 180)
+    assert "/ of hog by" in finding["evidence"]
+    stop, reset = finding["fix"].split("`")[1::2]
+    lab.ssh("node1", stop)
+    assert instances(lab)["hog"][1] == "STOPPED"
+    lab.ssh("node1", "incus delete hog")
+    until(lab, "node1", "! ceph health detail | grep -q OSD_FULL", 120)
+    lab.ssh("node1", reset)
+    lab.ssh("node1", "incus exec till --project shop -- sh -c 'echo kept >/file && busybox sync /file' </dev/null")
+    lab.ssh("node1", "incus delete -f till --project shop")
+    wait_until_healthy(lab, 180)
 
 
 @pytest.fixture(scope="module")
@@ -135,12 +180,14 @@ def published_flags(lab, node):
     return capacity.published(lab.ssh(node, f"incus cluster get {node} {capacity.KEY}")).flags
 
 
-def test_a_reboot_that_adds_a_cpu_flag_restarts_no_machine(lab, machine):
-    before = machine.state()
+def test_a_reboot_that_adds_a_cpu_flag_restarts_no_machine(lab, container, machine):
+    before, crashes = machine.state(), reports(lab)
     reboot_with_other_flags(lab, NODES, f"s/$/ {NEW_FLAG}/")
     assert all(NEW_FLAG in published_flags(lab, node) for node in NODES)
     machine.assert_kept_running(before)
     assert machine.host() == "node1"
+    assert copies(lab) == [(container, "node3"), ("machine", "node1")]
+    assert reports(lab) == crashes, "a guard has taken a move for a crash"
 
 
 def test_a_machine_stays_away_from_a_host_that_has_lost_a_cpu_flag(lab, machine):

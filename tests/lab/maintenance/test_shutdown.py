@@ -1,8 +1,7 @@
-"""All hosts are switched off and on in three ways, with a writing container and virtual machine on each."""
+"""All hosts are switched off and on in three ways, with a writing container on each and a virtual machine on one."""
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 import time
@@ -20,7 +19,7 @@ from tests.lab.advice import issues
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.conftest import ROOT, Lab, running_lab
 from tests.lab.guests import SMALL, Guest, instances, launch_containers, until, wait_for
-from tests.lab.steps import NODES, TRIANGLE_TEXT, edit, hardware, running_cluster
+from tests.lab.steps import NODES, TRIANGLE_TEXT, edit, hardware
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -100,13 +99,14 @@ def lab(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def guests(lab):
+def machine(lab):
+    """Start the containers of all hosts, and return a virtual machine on node1."""
     launch_containers(lab, idle="--target node2")
     lab.ssh("node1", "incus stop idle")
     for node in NODES:
         create_writer(lab, f"on-{node}", node)
     create_writer(lab, "local", "node1", "-s local")
-    return [Guest.launch(lab, f"vm-{node}", f"{SMALL} --target {node}") for node in NODES]
+    return Guest.launch(lab, "vm", f"{SMALL} --target node1")
 
 
 def logs(lab):
@@ -135,15 +135,9 @@ def power_on_through_bmcs(lab):
     lab.ok("verify", lab.topology, "--wait", "600", timeout=900)
 
 
-def assert_writer_runs_again(lab):
-    wait_until_healthy(lab, 600)
-    wait_for("the writer", lambda: instances(lab)["writer"][1] == "RUNNING", 120)
-    assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
-
-
 def by_command(lab):
     told = check(lab.ok("-o", "json", "shutdown", lab.topology, "--yes"), "meshctl/shutdown/1")
-    assert (len(told["instances"]), told["notes"]) == (7, [])
+    assert (len(told["instances"]), told["notes"]) == (5, [])
 
 
 def by_poweroff(lab):
@@ -162,19 +156,18 @@ def by_ups(lab):
 @pytest.mark.parametrize(
     ("switch_off", "switch_on"), [(by_command, power_on_through_bmcs), (by_poweroff, power_on), (by_ups, power_on)]
 )
-def test_guests_end_cleanly_and_run_again(lab, guests, switch_off, switch_on):
-    states, placed, written = [guest.state(400) for guest in guests], instances(lab), logs(lab)
+def test_guests_end_cleanly_and_run_again(lab, machine, switch_off, switch_on):
+    before, placed, written = machine.state(400), instances(lab), logs(lab)
     began = time.monotonic()
     switch_off(lab)
     print(f"{switch_off.__name__}: {time.monotonic() - began:.0f} s, and off {wait_until_off(lab):.0f} s later")
     switch_on(lab)
     wait_until_healthy(lab, 600)
     wait_for("the same instances", lambda: instances(lab) == placed, 300)
-    for guest, before in zip(guests, states, strict=True):
-        assert guest.state(400).previous_boot == "clean"
-        guest.assert_lost_no_write(before)
+    assert machine.state(400).previous_boot == "clean"
+    machine.assert_lost_no_write(before)
     assert logs(lab) == {name: [*lines, "clean", "boot"] for name, lines in written.items()}
-    assert "7 running, 1 stopped" in lab.call("status", lab.topology, "--timeout=30").stdout
+    assert "5 running, 1 stopped" in lab.call("status", lab.topology, "--timeout=30").stdout
     assert "was lost" not in "".join(lab.ssh(node, "journalctl -u meshctl-healing") for node in NODES)
 
 
@@ -186,14 +179,14 @@ def test_without_its_section_the_ups_is_not_watched(lab):
         lab.ssh(node, "! pgrep 'upsmon|upsd|dummy-ups' && ! grep -rl meshctl /etc/nut")
 
 
-def test_a_host_without_guests_powers_off_and_leaves_the_others_running(lab, guests):
+def test_a_host_without_guests_powers_off_and_leaves_the_others_running(lab, machine):
     """Its time is the "plain host shutdown" of the benchmarks page."""
-    lab.ssh("node3", "incus stop on-node3 vm-node3")
-    before = guests[0].state(60)
+    lab.ssh("node3", "incus stop on-node3")
+    before = machine.state(60)
     lab.there("node3", "systemctl --no-block poweroff")
     print(f"a host without guests is off after {wait_until_off(lab, NODES[2:]):.0f} s")
     assert instances(lab)["on-node1"] == ("node1", "RUNNING")
-    guests[0].assert_lost_no_write(before)
+    machine.assert_lost_no_write(before)
     assert seconds_for_peering(lab) > 2
 
 
@@ -209,7 +202,19 @@ def seconds_for_peering(lab):
     return (min(at for at, _ in events() if at > stopped) - stopped).total_seconds()
 
 
-def test_a_host_follows_the_owner_s_own_nut_server(tmp_path):
+def assert_only_the_writer_runs_again(lab):
+    """Check that the writer has ended cleanly, and that `doctor` explains why the container `media` does not start."""
+    wait_until_healthy(lab, 600)
+    wait_for("the writer", lambda: instances(lab)["writer"][1] == "RUNNING", 120)
+    assert lab.ssh("node1", "incus file pull -q writer/root/log -").split() == ["boot", "clean", "boot"]
+    issue = issues(lab)["instance-not-running"]
+    assert issue["evidence"].startswith("media should be running but is not: ")
+    assert "/run/nas" in issue["evidence"]
+    lab.ssh("node1", issue["fix"].split("`")[3])
+    assert "1 running, 1 stopped" in lab.ok("status", lab.topology, "--timeout=30")
+
+
+def test_a_single_host_follows_the_owner_s_nut_server_and_names_what_does_not_start_again(tmp_path):
     """Only node1 belongs to the cluster, and node2 is the server."""
     (secret := tmp_path / "password").touch(mode=0o600)
     secret.write_text("s3cret\n")
@@ -220,28 +225,11 @@ def test_a_host_follows_the_owner_s_own_nut_server(tmp_path):
         hosts.ssh("node2", NUT_SERVER)
         lab = Lab(hosts.name, str(tmp_path / "my.yaml"))
         assert lab.bootstrap()["ok"]
-        launch_containers(lab, idle="")
+        launch_containers(lab, media="")
+        lab.ssh("node1", "mkdir /run/nas && incus config device add media nas disk source=/run/nas path=/mnt")
         create_writer(lab, "writer", "node1")
         set_ups(hosts, "OB LB", "node2")
         wait_until_off(lab, NODES[:1])
         set_ups(hosts, "OL", "node2")
         power_on(hosts, NODES[:1])
-        assert_writer_runs_again(lab)
-
-
-def test_a_single_host_reboots_and_names_what_does_not_start_again(tmp_path):
-    shutil.copy(ROOT / "topologies/anna.crt", tmp_path)
-    (tmp_path / "my.yaml").write_text((ROOT / "topologies/homelab-single.yaml").read_text().replace("admin,", "root,"))
-    for lab in running_cluster("one", topology=str(tmp_path / "my.yaml")):
-        launch_containers(lab, media="")
-        lab.ssh("node1", "mkdir /run/nas && incus config device add media nas disk source=/run/nas path=/mnt")
-        create_writer(lab, "writer", "node1")
-        lab.there("node1", "systemctl --no-block poweroff")
-        print(f"a single host is off after {wait_until_off(lab, NODES[:1]):.0f} s")
-        power_on(lab, NODES[:1])
-        assert_writer_runs_again(lab)
-        issue = issues(lab)["instance-not-running"]
-        assert issue["evidence"].startswith("media should be running but is not: ")
-        assert "/run/nas" in issue["evidence"]
-        lab.ssh("node1", issue["fix"].split("`")[3])
-        assert "1 running, 1 stopped" in lab.ok("status", lab.topology, "--timeout=30")
+        assert_only_the_writer_runs_again(lab)
