@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from meshctl.topology import load
-from tests.life.events import EVENTS, choose_events
+from tests.life.events import EVENTS, SHARES, choose_events, choose_share
 from tests.life.rough_hour import choose_rough_events
 from tests.life.topologies import LAYOUTS, create_topology
 
@@ -18,6 +18,15 @@ def test_a_seed_repeats_its_events_and_a_longer_life_begins_with_them():
 def test_every_event_can_be_chosen():
     chosen = {name for seed in range(30) for name in choose_events("triangle", seed, 21)}
     assert chosen == set(EVENTS) - {"rotate_keys"}  # test_key_rotation.py runs that one.
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_every_kind_of_event_happens_on_some_layout(seed):
+    kinds = {layout: [name.removeprefix("killed_") for name in choose_share(layout, seed)] for layout in LAYOUTS}
+    for layout in LAYOUTS:
+        assert sorted(kinds[layout]) == sorted(event.__name__ for event in SHARES[layout])
+    left = {name for name in EVENTS if not name.startswith("killed_")}.difference(*kinds.values())
+    assert left == {"half_dead", "rotate_keys"}  # test_key_rotation.py runs these.
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)
