@@ -1,4 +1,7 @@
-"""One cluster is backed up twice, loses a host, heals, and has an instance restored, a host replaced and an upgrade."""
+"""One cluster is backed up twice, loses a host, heals, and has an instance restored.
+
+Another one has a host evacuated and replaced, and is upgraded.
+"""
 
 import os
 
@@ -12,10 +15,12 @@ pytestmark = pytest.mark.lab
 
 UNTIL_THE_RESTORE = SHORT_LIFE[:3]
 """The events that `make test` has time for on a slow machine."""
+AFTER_THE_RESTORE = SHORT_LIFE[3:]
 
 
 @pytest.mark.parametrize(
-    "events", [pytest.param(UNTIL_THE_RESTORE, id="first"), pytest.param(SHORT_LIFE, id="all", marks=pytest.mark.long)]
+    "events",
+    [pytest.param(UNTIL_THE_RESTORE, id="first"), pytest.param(AFTER_THE_RESTORE, id="rest", marks=pytest.mark.long)],
 )
 def test_guests_and_their_data_survive_a_short_life(events):
     Life(
