@@ -33,7 +33,8 @@ def incus6():
 
 
 def test_debian_12_is_maintained(debian12):
-    live(debian12, "Debian 12", again, all_rebooted, without_power, replaced)
+    """The mixed cluster has hosts of both releases with Incus 6.0, so its reboot and its power loss cover both."""
+    live(debian12, "Debian 12", again, replaced)
     live(debian12, "Debian 12 and 13", replaced_by_newer, again, any_northd_works, all_rebooted, without_power)
     live(debian12, "Debian 13", rest_replaced_by_newer, again, any_northd_works)
 
@@ -52,8 +53,8 @@ def test_a_virtual_machine_runs_through_the_upgrade_to_debian_13(debian12):
     everything_is_new(debian12)
 
 
-def test_incus_6_is_maintained_and_a_host_catches_up_with_incus_7(incus6, tmp_path):
-    live(incus6, "Incus 6.0", again, all_rebooted, without_power)
+def test_a_host_with_incus_6_catches_up_with_incus_7(incus6, tmp_path):
+    again(incus6)
     with running_workload(incus6, tmp_path) as workload:
         for host in ("node1", "node2"):
             workload.launch(f"on-{host}", f"--target {host}")
