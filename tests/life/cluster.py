@@ -1,6 +1,5 @@
 """The cluster that the life test keeps from its first event to its last, and the hardware faults that it can suffer."""
 
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -8,7 +7,6 @@ from pathlib import Path
 import yaml
 
 from meshctl.lab.hosts.cgroups import host_cgroup
-from meshctl.lab.names import paths
 from tests.life.checker import Checker, wait_until_none
 from tests.life.history import History
 from tests.life.owner import Owner
@@ -130,8 +128,3 @@ class Cluster:
         """Stop or continue every process of a host. Its kernel still answers pings and accepts connections."""
         self.say(f"  {'freeze' if frozen else 'thaw'} {host}")
         (host_cgroup(self.lab.name, host) / "cgroup.freeze").write_text(str(int(frozen)))
-
-    def fingerprint(self, host):
-        """Return the fingerprint of a host's SSH key, as its console would show it."""
-        key = paths(self.lab.name).host(host).upper / "etc/ssh/ssh_host_ed25519_key.pub"
-        return subprocess.run(["ssh-keygen", "-lf", key], capture_output=True, text=True, check=True).stdout.split()[1]

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 from meshctl.services.apt import PIN
 from tests.lab.guests import wait_for
+from tests.lab.steps import fingerprint
 from tests.life import serving
 from tests.life.checker import wait_until_none
 
@@ -134,4 +135,4 @@ def replace_host(cluster, random, host=""):
     for update in cluster.memory.updates:  # A new installation has the newest packages.
         update.offer(cluster.lab, host)
         cluster.lab.ssh(host, UPGRADE_BY_HAND)
-    cluster.owner.operate("replace", host, f"--host-key={cluster.fingerprint(host)}")
+    cluster.owner.operate("replace", host, f"--host-key={fingerprint(cluster.lab, host)}")

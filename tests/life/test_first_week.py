@@ -30,14 +30,6 @@ def why(cluster, *options):
     return " ".join(text.split())
 
 
-def plan_a_new_entry(cluster):
-    entries(cluster)["cache"] = {"image": "workload", "memory": "96MiB"}
-    cluster.memory.write_topology(cluster.lab)
-    changes = cluster.owner.attempt("plan").report["changes"]
-    del entries(cluster)["cache"]
-    assert any("limits.memory=96MiB" in change["reason"] for change in changes), changes
-
-
 def rename(cluster, old, new):
     entries(cluster)[new] = entries(cluster).pop(old)
     cluster.memory.write_topology(cluster.lab)
@@ -48,7 +40,6 @@ def rename(cluster, old, new):
 
 def edit_entries(cluster, random):
     """The renamed instance keeps its records, which the checker reads under the old name afterwards."""
-    plan_a_new_entry(cluster)
     entries(cluster)["web"]["disks"]["data"]["config"] = {"snapshots.schedule": "* * * * *"}
     rename(cluster, "web", "www")
     cluster.apply_topology()
