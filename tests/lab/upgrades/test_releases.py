@@ -7,6 +7,7 @@ import time
 import pytest
 
 from meshctl.lab.image.build import image_path
+from meshctl.services.apt import PIN
 from tests.lab.advice import follow, issue
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.fetched import fetch
@@ -140,17 +141,18 @@ def incus_from_backports(directory):
 
 
 def miss_upgrade_of_incus(workload):
-    """The owner upgrades Incus by hand while node3 is off, and then follows the advice of `doctor`."""
+    """The owner gets around meshctl's pin to upgrade Incus while node3 is off, and follows the advice of `doctor`."""
     lab = workload.lab
     Checker(workload).check_guests()
     incus_from_backports(workload.directory).offer(lab)
     hardware(lab, "power-off", "node3")
     for host in ("node1", "node2"):
         by_hand = "apt-get -qq update && DEBIAN_FRONTEND=noninteractive apt-get -qqy dist-upgrade"
-        lab.ssh(host, f"systemd-run --unit=by-hand sh -c '{by_hand}'")
+        lab.ssh(host, f"mv {PIN} /root/pin && systemd-run --unit=by-hand sh -c '{by_hand}'")
     restarted = "! systemctl -q is-active by-hand || journalctl -u incus -g 'Wait for other cluster'"
     for host in ("node1", "node2"):
         until(lab, host, restarted, 400)
+        lab.ssh(host, f"mv /root/pin {PIN}")
     hardware(lab, "power-on", "node3")
     found = issue(lab, "outdated-incus")
     assert found["host"] == "node3"
