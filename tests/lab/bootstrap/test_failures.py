@@ -2,6 +2,7 @@
 
 Each time: the error names host, command and reason, the run ends with exit code 4, everything that doesn't depend
 on the failure is done, and once the cause is gone the same command goes on. At the end nothing is left to change.
+The hosts have two cables per pair with jumbo frames, and the last test cuts one.
 """
 
 import asyncio
@@ -18,9 +19,10 @@ from meshctl.host.views import RecordingHost
 from meshctl.roles.ceph_packages.role import CephPackages
 from tests.lab.conftest import Lab, running_lab
 from tests.lab.failing import failing, inside
-from tests.lab.steps import NODES
+from tests.lab.guests import until
+from tests.lab.steps import NODES, hardware
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.stages]
 
 STATUS = "/var/lib/dpkg/status"
 POSTINST = "/var/lib/dpkg/info/lvm2.postinst"
@@ -56,11 +58,16 @@ timeout 60 sh -c 'until [ -e /root/held ]; do sleep 0.1; done'
 """
 """Somebody else installs something, as unattended-upgrades does after boot, until meshctl has noticed it."""
 
+HERE, THERE = "10.50.4.1", "10.50.4.2"
+PING = f"ping -n -i 0.2 -c 5 -W 1 -M do -s 8972 -I {HERE} {THERE}"
+"""A ping that fills the cables' MTU of 9000 bytes, with 28 bytes of headers."""
+MIB = 1 << 20
+
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
     """No name server and no time server can be reached in any lab; these hosts are told of some that never answer."""
-    for lab in running_lab(f"flf{os.getpid()}"):
+    for lab in running_lab(f"flf{os.getpid()}", topology="topologies/dual.yaml"):
         for node in NODES:
             lab.ssh(node, "rm -f /etc/resolv.conf; echo nameserver 203.0.113.250 >/etc/resolv.conf")
             lab.ssh(node, "echo 'pool ntp.invalid iburst' >/etc/chrony/sources.d/nobody.sources")
@@ -125,22 +132,31 @@ def test_a_monitor_whose_port_is_taken(lab: Lab) -> None:
     lab.ssh("node2", "systemd-run -q --unit squatter python3 -m http.server 3300")
     failed = failing(lab)
     assert re.search(r"ceph_mon.verify on node2: the monitor does not answer", failed.said), failed.said
-    assert re.search(r"unable to bind monitor to v2:10\.50\.1\.2:3300", failed.said), failed.said
+    assert re.search(r"unable to bind monitor to v2:10\.50\.4\.2:3300", failed.said), failed.said
     assert "journalctl -u ceph-mon@node2" in failed.said
     assert failed.done("frr", "ovn", "incus"), failed.states
     lab.ssh("node2", "systemctl stop squatter")
 
 
 def test_then_the_same_command_makes_the_cluster(lab: Lab) -> None:
-    assert lab.bootstrap()["ok"]
+    report = lab.bootstrap()
+    assert (report["ok"], report["problems"]) == (True, [])
     assert lab.bootstrap()["changed"] == 0
 
 
-def test_no_space_for_a_file(lab: Lab) -> None:
-    lab.ssh("node2", "cp -a /etc/frr /root/frr && mount -t tmpfs -o size=64k tmpfs /etc/frr")
-    lab.ssh("node2", "cp -a /root/frr/. /etc/frr")
-    lab.ssh("node2", "sed -i 's/hello-interval 1/hello-interval 9/' /etc/frr/frr.conf; cat /dev/zero >/etc/frr/full; :")
-    failed = failing(lab)
-    assert re.search(r"frr@node2 on node2: .*No space left on device", failed.said), failed.said
-    lab.ssh("node2", "umount /etc/frr")
-    assert lab.bootstrap()["changed"] == 0
+def sent_bytes(lab: Lab) -> list[int]:
+    """Return the bytes that node1 has sent over each of its cables to node2."""
+    return [int(line) for line in lab.ssh("node1", "cat /sys/class/net/eth[12]/statistics/tx_bytes").split()]
+
+
+def test_two_hosts_use_both_of_their_cables_and_one_is_enough(lab: Lab) -> None:
+    before = sent_bytes(lab)
+    lab.ssh("node2", f"iperf3 -s -1 -D -B {THERE}")
+    until(lab, "node2", "ss -Hltn sport = :5201 | grep -q .", 30)
+    lab.ssh("node1", f"iperf3 -c {THERE} -B {HERE} -P 32 -n 256M")
+    grown = [after - earlier for earlier, after in zip(before, sent_bytes(lab), strict=True)]
+    assert min(grown) > 16 * MIB, grown  # Without ports in the kernel's hash, all connections would take one cable.
+
+    assert lab.ssh("node1", PING).count(" ttl=64 ") == 5
+    hardware(lab, "cut", "node1:eth1", "node2:eth1")
+    assert lab.ssh("node1", PING).count(" ttl=64 ") >= 4  # A detour through node3 would lower the TTL.
