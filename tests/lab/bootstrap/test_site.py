@@ -6,32 +6,35 @@ The tests share one lab and build on each other.
 import json
 import os
 import re
-import socket
-import ssl
 import subprocess
 import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
-from http.client import HTTPException
 from pathlib import Path
-from threading import Event
 
 import pytest
 
 from meshctl.lab import running
 from meshctl.lab.names import lab_namespace, paths
 from meshctl.lab.network.netns import call_in
-from meshctl.roles.ceph_gateway.probe import Client
 from meshctl.services.floating import UNIT
+from tests.lab.bootstrap.floating import (
+    FLOATING,
+    answering_member,
+    await_all_ready,
+    await_holder_in_status,
+    handshake,
+    holders,
+    incus,
+    s3_client,
+)
 from tests.lab.conftest import running_lab
 from tests.lab.fetched import fetch
 from tests.lab.guests import wait_for
 from tests.lab.site_servers import ADDRESS, MIRROR, PROXY, build_mirror, http_server, time_server
 from tests.lab.steps import NODES, TRIANGLE_TEXT, refused
 
-pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.stages]
 
-FLOATING, FLOATING6, NAME = "172.31.0.10", "fd00:31::10", "cluster.example.net"
+FLOATING6, NAME = "fd00:31::10", "cluster.example.net"
 ABSENT = "http://172.31.0.250"
 OWN_SOURCES = f"deb {ABSENT}/debian trixie main\ndeb {ABSENT}/debian-security trixie-security main\n"
 MIRRORED = {"mirror": f"{MIRROR}/debian", "security_mirror": f"{MIRROR}/debian"}
@@ -41,6 +44,7 @@ SYSTEM = ("--only", "preflight", "nics", "wiring", "system")
 
 def write_topology(path, packages, *, api="management", **keys):
     sections = {
+        "incus_series": "6.0",  # The mirror has no backports.
         "packages": {"extra": ["qemu-utils", "qemu-block-extra"], **packages},
         "incus": {"virtual_machines": False, "api": api, "storage": {"buckets": {"driver": "cephobject"}}},
         "ceph": {"gateway": {"tls": True, "users": ["backup"]}},
@@ -70,108 +74,11 @@ def site_directory(lab):
 def requests(lab):
     """Run the site's servers, and return the requests that the mirror and the proxy have received."""
     directory, image = site_directory(lab), Path(running.existing_plan(lab.name).image)
-    if not (directory / "key.asc").exists():
-        packages = [*(image / "repo").glob("*.deb"), *fetch(image / "rootfs", directory / "apt", "keepalived")]
-        (client,) = (image / "repo").glob("incus-client_*.deb")
-        subprocess.run(["dpkg-deb", "-x", client, directory / "client"], check=True)
-        (directory / "key.asc").write_bytes(build_mirror(directory, {"trixie": packages, "trixie-security": []}))
-        (directory / "debian-security").symlink_to("debian")
+    packages = [*(image / "repo").glob("*.deb"), *fetch(image / "rootfs", directory / "apt", "keepalived")]
+    (directory / "key.asc").write_bytes(build_mirror(directory, {"trixie": packages, "trixie-security": []}))
+    (directory / "debian-security").symlink_to("debian")
     with http_server(lab, MIRROR, directory) as direct, http_server(lab, PROXY, directory) as proxied, time_server(lab):
         yield {MIRROR: direct, PROXY: proxied}
-
-
-def incus(lab, *words, timeout=60):
-    """Run the Incus client in the management network."""
-    root, home = Path(running.existing_plan(lab.name).image, "rootfs"), site_directory(lab) / "client"
-    loader = [root / "lib64/ld-linux-x86-64.so.2", "--library-path", root / "usr/lib/x86_64-linux-gnu"]
-    argv = ["ip", "netns", "exec", lab_namespace(lab.name), *loader, home / "usr/bin/incus", *words]
-    environment = {"HOME": str(home), "PATH": os.environ["PATH"]}
-    return subprocess.check_output(argv, stdin=subprocess.DEVNULL, text=True, env=environment, timeout=timeout)
-
-
-def answering_member(lab, remote):
-    return json.loads(incus(lab, "query", f"{remote}:/1.0"))["environment"]["server_name"]
-
-
-def s3_client(lab, address):
-    """Return a function that sends a request to the endpoint that `access` prints, with TLS verification."""
-    told, ca = lab.report("access", lab.topology, "--s3", "backup"), site_directory(lab) / "ca.pem"
-    assert address in told["endpoint"]
-    ca.write_text(told["ca"])
-
-    def send(*request):
-        client = Client(address, {"port": 7480, "ca": ca, "seconds": 3}, told["access_key"], told["secret_key"])
-        try:
-            status, body = call_in(lab_namespace(lab.name), lambda: client.ask(*request))
-        finally:
-            client.connection.close()
-        assert status == 200, body
-        return body
-
-    return send
-
-
-def handshake(lab, port, ca, name, address=FLOATING):
-    context = ssl.create_default_context(cadata=ca)
-    with call_in(lab_namespace(lab.name), lambda: socket.create_connection((address, port), timeout=0.5)) as sock:
-        sock.settimeout(3)
-        context.wrap_socket(sock, server_hostname=name).close()
-
-
-def holders(lab, address=FLOATING):
-    return [node for node in NODES if lab.ssh(node, f"ip -o address show to {address}")]
-
-
-def repeat(action, done, successes):
-    while not done.wait(0.3):
-        try:
-            action(len(successes))
-        except (OSError, HTTPException, subprocess.SubprocessError):
-            continue  # The caller measures the gap between successes.
-        successes.append(time.monotonic())
-
-
-@contextmanager
-def busy_clients(lab, event):
-    """Use S3 and Incus throughout the block, then read all uploads back. Yield the longest pause of each client."""
-    s3, pinned = s3_client(lab, FLOATING), lab.ssh("node1", "cat /var/lib/incus/cluster.crt")
-    s3("PUT", f"/{event}")
-    actions = {
-        "TLS": lambda _: handshake(lab, 8443, pinned, FLOATING),
-        "S3": lambda number: s3("PUT", f"/{event}/{number}", b"%8d" % number * 8192),
-        "incus": lambda _: incus(lab, "list", "floating:", timeout=5),
-    }
-    times, done, pauses = {name: [] for name in actions}, Event(), {}
-    with ThreadPoolExecutor(len(actions)) as pool:
-        futures = [pool.submit(repeat, action, done, times[name]) for name, action in actions.items()]
-        try:
-            wait_for("the first requests", lambda: all(times.values()), 60)
-            yield pauses
-            ended = time.monotonic()
-            wait_for("all clients", lambda: all(sum(at > ended for at in one) > 15 for one in times.values()), 180)
-        finally:
-            done.set()
-    for future in futures:
-        future.result()
-    pauses |= {name: round(max(map(float.__sub__, one[1:], one)), 1) for name, one in times.items()}
-    print(f"\n{event}: {len(times['S3'])} uploads; longest pauses in seconds: {pauses}")
-    assert all(s3("GET", f"/{event}/{number}") == b"%8d" % number * 8192 for number in range(len(times["S3"])))
-
-
-def await_holder_in_status(lab):
-    """Repeat `status`, which gives up on slow answers, until it names the host that answers on the address."""
-
-    def shown():
-        return f"{FLOATING} is on {answering_member(lab, 'floating')}" in lab.call("status", lab.topology).stdout
-
-    wait_for("the holder in the status", shown, 90)
-
-
-def await_all_ready(lab):
-    """Wait until the latest priority that each keepalived has logged is the highest possible."""
-    log = f"journalctl -q -o cat _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID {UNIT})"
-    for node in NODES:
-        wait_for(node, lambda one=node: re.findall(r"from \d+ to (\d+)", lab.ssh(one, log))[-1:] == ["225"], 240)
 
 
 def test_unusable_servers_and_addresses_are_refused_before_any_change(lab):
@@ -183,7 +90,6 @@ def test_unusable_servers_and_addresses_are_refused_before_any_change(lab):
         ({"mirror": f"{ABSENT}/debian"}, {}, "cannot use the package mirror"),
         ({"proxy": f"http://{ADDRESS}:3143"}, {}, "cannot use the package proxy"),
         ({}, {"floating": ADDRESS, "ntp": []}, "already uses the address"),
-        ({}, {"floating": "172.31.9.10"}, "not a host address in the network of eth0"),
     ):
         write_topology(lab.topology, packages, **keys)
         assert expected in refused(lab, "bootstrap", "--yes")
@@ -231,36 +137,6 @@ def test_the_certificates_status_and_buckets_name_the_address(lab):
             handshake(lab, port, lab.ssh("node1", f"cat {ca}"), name)
     incus(lab, "storage", "bucket", "create", "floating:buckets", "mine")
     assert f"https://{FLOATING}:7480/mine" in incus(lab, "storage", "bucket", "show", "floating:buckets", "mine")
-
-
-def test_the_address_leaves_before_maintenance(lab):
-    await_all_ready(lab)
-    (holder,) = holders(lab)
-    with busy_clients(lab, "maintenance") as pauses:
-        lab.ok("evacuate", lab.topology, holder, "--yes")
-    (successor,) = holders(lab)
-    stopped, *stopping = (
-        int(lab.ssh(holder, f"systemctl show -P ActiveExitTimestampMonotonic {unit}"))
-        for unit in (UNIT, "incus", f"ceph-radosgw@rgw.{holder}")
-    )
-    lab.ok("restore", lab.topology, holder, "--yes")
-    assert successor != holder
-    assert 0 < stopped < min(stopping)
-    assert pauses["TLS"] < 5
-    await_all_ready(lab)
-    assert holders(lab) == [successor]
-
-
-def test_clients_continue_when_the_holder_loses_power(lab):
-    (holder,) = holders(lab)
-    try:
-        with busy_clients(lab, "power-loss") as pauses:
-            lab.ok("lab", "power-off", lab.topology, holder)
-        await_holder_in_status(lab)
-    finally:
-        lab.ok("lab", "power-on", lab.topology, holder)
-    assert pauses["TLS"] < 10
-    await_all_ready(lab)
 
 
 FAULTS = {
