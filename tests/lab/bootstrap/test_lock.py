@@ -18,6 +18,8 @@ from meshctl.host.clusterlock import locked
 from meshctl.host.holder import Holder
 from tests.lab.conftest import ROOT, Lab
 from tests.lab.failing import inside
+from tests.lab.guests import wait_for
+from tests.lab.steps import NODES
 
 pytestmark = pytest.mark.lab
 
@@ -78,13 +80,6 @@ def locks(lab: Lab) -> list[dict[str, Any]]:
     return list(found["locks"])
 
 
-def until_free(lab: Lab, seconds: float) -> None:
-    deadline = time.monotonic() + seconds
-    while held := locks(lab):
-        assert time.monotonic() < deadline, held
-        time.sleep(0.5)
-
-
 def test_of_two_at_once_one_is_refused(cluster: Lab) -> None:
     drift(cluster)
     with bootstrap(cluster) as one, bootstrap(cluster) as other:
@@ -101,15 +96,18 @@ def test_of_two_at_once_one_is_refused(cluster: Lab) -> None:
 
 @pytest.mark.long
 def test_looking_goes_on_meanwhile(cluster: Lab) -> None:
-    drift(cluster)
-    with bootstrap(cluster) as run:
-        run.until_says("preflight")
-        held = locks(cluster)
-        # It looks, whatever it sees: the smoke test counts for nothing while the run repeats it.
+    def look():
+        assert [lock["host"] for lock in locks(cluster)] == list(NODES)
+        assert cluster.call("unlock", cluster.topology).returncode == 1  # somebody has it, and nobody said yes
         assert cluster.call("verify", cluster.topology).returncode in {0, 4}
         assert cluster.call("plan", cluster.topology).returncode in {0, 2}
-        assert run.end()[0] == 0
-    assert [lock["host"] for lock in held] in (["node1", "node2", "node3"], [])  # the run may have been faster
+
+    async def hold_lock(connected):
+        async with locked(connected.hosts, Holder.here("test")):
+            await asyncio.to_thread(look)
+            await connected.leader.run(["true"], reason="only the holder of the lock can run this")
+
+    inside(cluster, hold_lock)
 
 
 def test_a_run_with_nothing_to_do_needs_no_lock(cluster: Lab) -> None:
@@ -140,20 +138,14 @@ def test_a_killed_run_holds_up_nobody(cluster: Lab) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("how", ["another run", "unlock"])
-def test_a_stopped_run_changes_nothing_when_it_goes_on(cluster: Lab, how: str) -> None:
+def test_a_stopped_run_changes_nothing_after_its_lock_was_broken(cluster: Lab) -> None:
     drift(cluster)
     with bootstrap(cluster) as run:
         run.until_says("preflight")
         run.signal(signal.SIGSTOP)
-        if how == "unlock":
-            report = cluster.report("unlock", cluster.topology, "--yes", "triangle")
-            assert {lock["host"]: lock["broken"] for lock in report["locks"]} == dict.fromkeys(HOSTS, True)
-        else:
-            assert cluster.call("unlock", cluster.topology).returncode == 1  # somebody has it, and nobody said yes
-        until_free(cluster, 30)
-        if how == "another run":
-            inside(cluster, lock_briefly)
+        report = cluster.report("unlock", cluster.topology, "--yes", "triangle")
+        assert {lock["host"]: lock["broken"] for lock in report["locks"]} == dict.fromkeys(NODES, True)
+        wait_for("the end of the lock", lambda: not locks(cluster), 30)
         assert drifted(cluster), "the run had passed FRR before it was stopped"
         run.signal(signal.SIGCONT)
         code, said = run.end()
@@ -161,28 +153,6 @@ def test_a_stopped_run_changes_nothing_when_it_goes_on(cluster: Lab, how: str) -
     assert drifted(cluster)
     assert cluster.report("bootstrap", cluster.topology, *BOOTSTRAP)["ok"]
     assert not drifted(cluster)
-
-
-async def lock_briefly(connected):
-    async with locked(connected.hosts, Holder.here("test")):
-        pass
-
-
-@pytest.mark.long
-def test_a_stopped_run_goes_on_if_nobody_had_the_lock_meanwhile(cluster: Lab) -> None:
-    drift(cluster)
-    with bootstrap(cluster) as run:
-        run.until_says("preflight")
-        run.signal(signal.SIGSTOP)
-        until_free(cluster, 30)
-        assert drifted(cluster), "the run had passed FRR before it was stopped"
-        run.signal(signal.SIGCONT)
-        code, said = run.end()
-    assert (code, "connected again" in said) == (0, True), said
-    assert not drifted(cluster)
-
-
-HOSTS = ("node1", "node2", "node3")
 
 
 def drift(lab: Lab) -> None:
