@@ -2,6 +2,7 @@
 
 import json
 import os
+from functools import reduce
 from pathlib import Path
 
 import pytest
@@ -114,22 +115,16 @@ def traces(lab):
     return [word for command, words in TRACES.items() for word in words if word in told[command]]
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "said"),
-    [
-        ("10.50.1.0/24", "10.60.1.0/24", "loopback address is 10.50.1.1, and cannot be changed"),
-        ("incus:\n", "incus:\n  port: 9443\n", "back to 8443"),
-        ("node3", "store3", "Change the name back to node3"),
-    ],
-    ids=["loopbacks", "port", "name"],
-)
-def test_what_cannot_be_changed_is_refused_also_in_a_limited_run(lab, old, new, said):
-    Path(lab.topology).write_text(text("{}").replace(old, new))
+def test_what_cannot_be_changed_is_refused_also_in_a_limited_run(lab):
+    edits = "mesh: {loopbacks: 10.60.1.0/24}\nincus: {port: 9443}"
+    Path(lab.topology).write_text(text(edits).replace("node3", "store3"))
     runs = [lab.call("plan", lab.topology), lab.call("bootstrap", lab.topology, "--yes", "--only", "links", "firewall")]
     edit(lab)
     assert [run.returncode for run in runs] == [4, 6]
     for output in map(output_of, runs):
-        assert said in output
+        assert "loopback address is 10.50.1.1, and cannot be changed" in output
+        assert "back to 8443" in output
+        assert "Change the name back to node3" in output
         assert "away" not in output
     lab.ok("verify", lab.topology)
 
@@ -195,25 +190,35 @@ def test_a_certificate_loses_its_access_with_its_type_or_its_line(lab):
     assert seen == ["200", "403", "200", "403"]
 
 
-@pytest.mark.parametrize(
-    ("edits", "said"),
-    [
-        ("cluster: other", "is called triangle"),
-        ("incus: {network: lan}", "incus.network is overlay"),
-        ("incus: {uplink: WAN}", "incus.uplink is UPLINK"),
-        ("incus: {remote_pool: ceph}", "incus.remote_pool is remote"),
-        ("incus: {local_pool: disk}", "incus.local_pool is local"),
-        ("incus: {network_address: 10.9.0.1/24}", "has the address 10.158.0.1/24"),
-        ("uplink:", "has the uplink UPLINK"),
-        ("ovn: {southbound_port: 7642}", "listens on pssl:6642"),
-        ("ceph: {pool: other}", "is on incus"),
-        ("ovn: {northbound_raft_port: 7643}", "ssl:10.50.1.1:6643"),
-        ("nodes: {node2: {disks: [{path: /dev/sdb, encrypted: true}]}}", "encrypted: false"),
-    ],
-)
-def test_a_refusal_names_the_present_value(lab, edits, said):
-    edit(lab, edits)
-    assert said in refusal(lab)["what"]
+REFUSED_EDITS = {
+    "name": {"cluster: other": "is called triangle"},
+    "several roles": {
+        "incus: {network: lan}": "incus.network is overlay",
+        "incus: {uplink: WAN}": "incus.uplink is UPLINK",
+        "incus: {remote_pool: ceph}": "incus.remote_pool is remote",
+        "incus: {local_pool: disk}": "incus.local_pool is local",
+        "ovn: {southbound_port: 7642}": "listens on pssl:6642",
+        "nodes: {node2: {disks: [{path: /dev/sdb, encrypted: true}]}}": "encrypted: false",
+    },
+    "network": {
+        "incus: {network_address: 10.9.0.1/24}": "has the address 10.158.0.1/24",
+        "uplink:": "has the uplink UPLINK",
+    },
+    "pool": {"ceph: {pool: other}": "is on incus"},
+    "raft": {"ovn: {northbound_raft_port: 7643}": "ssl:10.50.1.1:6643"},
+}
+"""Each group has edits that one run refuses together, with the words of each refusal."""
+
+
+@pytest.mark.parametrize("group", REFUSED_EDITS)
+def test_a_refusal_names_the_present_value(lab, group):
+    edit(lab, yaml.safe_dump(reduce(merged, map(yaml.safe_load, REFUSED_EDITS[group]))))
+    done = lab.call("-o", "json", "bootstrap", lab.topology, "--yes")
+    assert done.returncode == 6, done.stdout + done.stderr
+    report = json.loads(done.stdout)
+    assert not report["changed"]
+    for said in REFUSED_EDITS[group].values():
+        assert any(said in problem["what"] for problem in report["problems"]), report["problems"]
 
 
 def test_the_uplink_moves_to_another_subnet(lab):

@@ -15,12 +15,14 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 EXAMPLES = ROOT / "topologies"
 
-EDITS = [
-    ("    hdd: {class: hdd", "    fast: {class: ssd}\n    hdd: {class: hdd", "ceph_pool@node1"),
-    ("memory: 32GiB", "memory: 48GiB", "incus_projects@node1"),
-    ("    archive:\n", "    press: {pools: [hdd], networks: [public]}\n    archive:\n", "incus_projects@node1"),
-]
-"""A new pool, a moved limit, a new tenant: what is replaced by what, and the only step that changes something."""
+EDITS = {
+    "ceph_pool@node1": {"    hdd: {class: hdd": "    fast: {class: ssd}\n    hdd: {class: hdd"},
+    "incus_projects@node1": {
+        "memory: 32GiB": "memory: 48GiB",
+        "    archive:\n": "    press: {pools: [hdd], networks: [public]}\n    archive:\n",
+    },
+}
+"""The replacements for a new pool, a moved limit and a new tenant, by the only step that may change something."""
 
 NAME_SERVER = "cat >/run/names.py; ip address add 192.0.2.53/32 dev lo; systemd-run python3 /run/names.py 192.0.2.53"
 """The provider's, which colo.yaml names."""
@@ -55,11 +57,14 @@ def test_the_colocated_cluster_follows_its_edits(tmp_path: Path) -> None:
         assert first["ok"], first["problems"]
         assert "cannot resolve names" not in str(first)
         settled(lab)
-        for old, new, step in EDITS:
-            assert old in text
-            text = text.replace(old, new, 1)
+        for step, replacements in EDITS.items():
+            for old, new in replacements.items():
+                assert old in text
+                text = text.replace(old, new, 1)
             assert lab.call("plan", adapted(text, file)).returncode == 2
             assert {one["id"] for one in lab.bootstrap()["steps"] if one["changed"]} == {step}
+        assert lab.ssh("node1", "incus project get shop limits.memory") == "48GiB\n"
+        lab.ssh("node1", "incus project show press")
 
 
 def grown(text: str, hosts: int) -> str:
@@ -90,5 +95,5 @@ def test_one_host_becomes_three(tmp_path: Path) -> None:
             added = lab.report("add", file, node, "--yes")
             print(f"{node}: {added['wall_s']:.0f} s")
             assert added["ok"]
-        assert "replicated_rule" in lab.ssh("node1", "ceph osd pool get incus crush_rule")
+        assert "replicated_rule" in lab.ssh("node1", "sudo ceph osd pool get incus crush_rule")
         settled(lab)

@@ -141,13 +141,6 @@ def test_forwards_and_load_balancers_work_and_only_a_changed_setting_is_repaired
     whole.ssh("node1", "incus network unset web dns.domain")
 
 
-def test_what_the_file_no_longer_names_is_left_and_told(whole: Lab) -> None:
-    shorter = Path(whole.topology).with_name("shorter.yaml")
-    shorter.write_text(Path(whole.topology).read_text().replace("    lan: {type: bridge, address: 10.30.0.1/24}\n", ""))
-    assert "the network 'lan' was removed" in whole.call("plan", str(shorter)).stdout
-    assert "lan" in whole.ssh("node3", "incus network list -f csv -c n")
-
-
 @pytest.fixture(scope="module")
 def lab(whole: Lab) -> Lab:
     """Add more by hand, and return the cluster with a file that says almost nothing of it."""

@@ -143,7 +143,12 @@ def test_every_drift_is_found_and_repaired_and_nothing_else(cluster: Lab, drifts
 
 
 @pytest.mark.long
-def test_limits_hold(cluster: Lab) -> None:
+def test_limits_hold_and_what_others_added_stays(cluster: Lab) -> None:
+    for node, command, _, _ in FOREIGN.values():
+        cluster.ssh(node, command)
+    seen = planned(cluster)
+    assert seen["summary"] == {"hosts": 0, "changes": 0}, seen["changes"]
+
     for node in ("node2", "node3"):
         # What the gates of these roles don't look at: the gate of a limited run sees all hosts.
         cluster.ssh(node, "echo >>/etc/sysctl.d/90-meshctl.conf && systemctl -q disable frr")
@@ -155,18 +160,10 @@ def test_limits_hold(cluster: Lab) -> None:
     assert {"preflight.verify", "system.verify"} <= gates
     assert "frr.verify" not in gates
     assert steps(planned(cluster)) == {"system@node3", "frr@node2", "frr@node3"}
-    cluster.bootstrap()
 
-
-@pytest.mark.long
-def test_what_others_added_stays(cluster: Lab) -> None:
-    for node, command, _, _ in FOREIGN.values():
-        cluster.ssh(node, command)
-    seen = planned(cluster)
-    assert seen["summary"] == {"hosts": 0, "changes": 0}, seen["changes"]
     cluster.ssh("node1", "ip address del 192.168.11.1/30 dev eth1")
     cluster.ssh("node2", "sed -i /node3/d /etc/hosts")
-    assert applied(cluster) == {"links@node1", "system@node2"}
+    assert applied(cluster) == {"links@node1", "system@node2", "system@node3", "frr@node2", "frr@node3"}
     for what, (node, _, command, shown) in FOREIGN.items():
         assert shown in cluster.ssh(node, command), what
 
