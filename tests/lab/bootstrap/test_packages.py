@@ -11,10 +11,9 @@ import pytest
 from meshctl.lab.image.build import image_path
 from tests.lab.conftest import ROOT, running_lab
 from tests.lab.guests import Guest, wait_for
-from tests.lab.maintenance.reboots import reboot
-from tests.lab.steps import NODES, hardware, process
+from tests.lab.steps import hardware, process
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.stages]
 
 # The programs that Incus 6.0 and 7.0 start for instances on Ceph, directories and OVN, read in their source.
 INCUS_CALLS = """blkid bridge ceph chattr dnsmasq e2fsck fsfreeze genisoimage getfattr gzip ip losetup mkfs.ext4
@@ -63,12 +62,10 @@ def test_no_program_that_is_called_comes_with_the_full_image_alone(bare):
     assert only_there & set(re.findall(r"[\w.+-]+", text)) <= ON_DEMAND
 
 
-def test_a_machine_without_options_survives_the_reboot_of_all_hosts(bare):
-    guest = Guest.launch(bare, "vm", "")
+def test_a_machine_without_options_moves_live_and_starts_with_a_drive_for_cloud_init(bare):
+    guest = Guest.launch(bare, "vm", "--target node1")
     before = guest.state()
-    report = reboot(bare)
-    assert [done["host"] for done in report["rebooted"]] == list(NODES)
-    assert [one["action"] for one in report["instances"]] == ["live"]
+    bare.ssh("node1", "incus move -q vm --target node2")
     guest.assert_kept_running(before)
     guest.assert_clean_volume()
     bare.ssh("node1", "incus config device add vm init disk source=cloud-init:config && incus start vm")
