@@ -1,4 +1,7 @@
-"""One host has fewer CPU threads than the others. A reboot crashes no virtual machine, and its preview is true."""
+"""One host has fewer CPU threads than the others. A reboot crashes no virtual machine, and its preview is true.
+
+The hosts run Incus 6.0, because a machine that Incus 7.0.2 has started can migrate live between such hosts.
+"""
 
 import os
 
@@ -13,7 +16,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
 def test_a_reboot_restarts_only_the_machine_that_it_announces(tmp_path):
-    for lab in running_lab(f"cpus{os.getpid()}", "--threads", "node3=1"):
+    for lab in running_lab(f"cpus{os.getpid()}", "--no-backports", "--threads", "node3=1"):
         assert "and 1 (node3) CPU threads" in str(lab.bootstrap()["notes"])
         assert "mixed-cpu-threads" in {note["issue"] for note in doctor(lab, 60)["notes"]}
         with running_workload(lab, tmp_path) as workload:
