@@ -3,6 +3,7 @@
 The hosts run Debian 12, whose systemd does not notice a new directory of drop-ins by itself.
 """
 
+import re
 import shlex
 from itertools import zip_longest
 
@@ -46,9 +47,11 @@ def test_a_new_directory_of_drop_ins_is_noticed(cluster):
 def test_each_file_is_loaded_by_the_next_run(cluster):
     paths, missed = cluster.ssh("node1", FILES).split(), []
     assert len(paths) > 15
+    # The smoke test writes no unit file, and would take most of the time of each run.
+    roles = {re.split("[.@]", step["id"])[0] for step in cluster.bootstrap()["steps"]} - {"smoke"}
     for group in zip_longest(*[iter(paths)] * len(NODES)):  # A reload covers a whole host, so each gets one file.
         before = {node: (path, forget(cluster, node, path)) for node, path in zip(NODES, group, strict=True) if path}
-        cluster.bootstrap()
+        cluster.ok("bootstrap", cluster.topology, "--yes", "--only", *sorted(roles))
         missed += [path for node, (path, time) in before.items() if cluster.ssh(node, LOADED_AT) == time]
     assert missed == []
     assert cluster.bootstrap()["changed"] == 0
