@@ -6,8 +6,9 @@ import time
 import pytest
 
 from meshctl.lab.dhcp import NAME as ROUTER
-from tests.lab.conftest import ONE_PC, running_pcs
+from tests.lab.conftest import running_pcs
 from tests.lab.guests import wait_for
+from tests.lab.steps import without_power
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -57,9 +58,8 @@ def test_a_lease_is_renewed(lab):
     wait_for("a renewed lease", lambda: int(lab.ssh("node1", LEASE_LEFT)) > 30, 60)
 
 
-def test_the_gateway_is_away_while_the_router_reboots():
-    for lab in running_pcs(f"router{os.getpid()}", topology=ONE_PC):
-        lab.ok("lab", "power-off", lab.topology, ROUTER)
+def test_the_gateway_is_away_while_the_router_reboots(lab):
+    """The test before has left node1 with a lease that outlasts the reboot."""
+    with without_power(lab, ROUTER):
         assert "100% packet loss" in lab.ssh("node1", "LC_ALL=C ping -c 1 -w 2 172.31.14.1 || true")
-        lab.ok("lab", "power-on", lab.topology, ROUTER)
-        lab.ssh("node1", "ping -c 1 -w 30 172.31.14.1")
+    lab.ssh("node1", "ping -c 1 -w 30 172.31.14.1")
