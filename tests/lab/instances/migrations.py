@@ -27,4 +27,3 @@ def assert_recovers_from_a_failed_move(lab, guest, action):
     assert lab.ssh("node1", "incus config get vm volatile.eth1.host_name").startswith("tap")
     lab.ssh("node1", "timeout 120 incus move -q vm --target node2")
     guest.assert_kept_running(before)
-    guest.assert_clean_volume()

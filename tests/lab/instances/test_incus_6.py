@@ -36,6 +36,7 @@ def lab(tmp_path_factory):
 def test_a_move_whose_target_fails_is_cancelled_although_incus_does_not_notice(lab):
     guest = launch_machine(lab)
     assert_recovers_from_a_failed_move(lab, guest, FAIL)
+    guest.assert_clean_volume()
     guest.delete()
 
 

@@ -1,4 +1,4 @@
-"""Two containers and a virtual machine follow their entries in `incus.instances`."""
+"""Containers and virtual machines follow their entries in `incus.instances`, and keep their data and their identity."""
 
 import json
 import os
@@ -7,13 +7,18 @@ import shlex
 from pathlib import Path
 
 import pytest
+import yaml
 
 from meshctl.lab.image.guest import ON_HOSTS
-from tests.lab.conftest import running_lab
-from tests.lab.guests import instances
+from meshctl.topology.lint.rules import risk_names
+from meshctl.topology.risks import REPEATED_FIRST_BOOT
+from tests.lab.conftest import ROOT, running_lab
+from tests.lab.guests import instances, wait_for
+from tests.lab.in_lan import write
 from tests.lab.instances.entries import CLUSTER, pids
 from tests.lab.nas import write_key
-from tests.lab.steps import edit
+from tests.lab.network.lan_guests import BLOCKED, OPEN, build_image, page
+from tests.lab.steps import edit, refused
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 TOPOLOGY = f"""{CLUSTER}\
@@ -25,7 +30,7 @@ TOPOLOGY = f"""{CLUSTER}\
       host: node2
       profiles: [default, small]
       memory: 64MiB
-      disks: {{root: 1GiB, data: {{size: 200MiB, path: /srv}}}}
+      disks: {{root: 1GiB, pages: {{size: 200MiB, path: /srv}}}}
       networks: {{eth0: {{network: overlay, address: 10.158.0.200}}}}
       cloud_init: "#cloud-config\\npassword: planted-secret\\n"
       port: 80
@@ -55,6 +60,9 @@ printf '#!/bin/sh\ntrap exit PWR; udhcpc -b -s /etc/lease; httpd\nwhile :; do sl
 chmod 755 sbin/init etc/lease; cd ..
 echo "{{architecture: $(uname -m), creation_date: 1}}" >metadata.yaml; tar -cf image.tar metadata.yaml rootfs
 incus image import -q image.tar --alias httpd && incus image import -q {ON_HOSTS} --alias guest"""
+SERVER, ROUTER, OUTSIDE = "10.20.1.50", "10.20.1.1", "203.0.113.1"
+ALLOW = {"action": "allow"}
+CHANGES_PENDING = 2
 
 
 @pytest.fixture(scope="module")
@@ -148,16 +156,31 @@ def test_the_explicit_command_deletes(lab):
     lab.ssh("node1", re.search(r"`(incus storage .*)`", " ".join(output.split()))[1])
 
 
+def test_the_snapshots_of_the_manual_restore_the_root_disk_and_the_volume(lab):
+    manual = (ROOT / "docs/how-to/instances.md").read_text()
+    section = manual.partition("## Take a snapshot before a change")[2].partition("\n## ")[0]
+    blocks = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+    take, go_back, delete = (f"set -e; exec </dev/null; {block}" for block in blocks)
+    inside(lab, "echo earlier | tee /root/note /srv/note")
+    lab.ssh("node1", take)
+    inside(lab, "echo later | tee /root/note /srv/note")
+    lab.ssh("node1", go_back)
+    assert inside(lab, "cat /root/note /srv/note").split() == ["earlier", "earlier"]
+    lab.ssh("node1", delete)
+    assert lab.ssh("node1", "incus snapshot list web -f csv") == ""
+    assert lab.ssh("node1", "incus storage volume snapshot list remote web_pages -f csv") == ""
+
+
 def test_a_new_instance_does_not_hide_its_backup(lab, tmp_path):
     Path(lab.topology).write_text(TOPOLOGY.partition("    vm:")[0])
     recipient, key = write_key(tmp_path), tmp_path / "key"
     lab.ok("backup", lab.topology, "--to", recipient, "--out", str(tmp_path))
-    lab.ssh("node1", "incus delete -f web && incus storage volume delete remote web_data")
+    lab.ssh("node1", "incus delete -f web && incus storage volume delete remote web_pages")
     lab.bootstrap()
     restore = ("restore-backup", lab.topology, str(next(tmp_path.glob("*.age"))), "--age-identity", str(key))
-    refused = lab.call(*restore, "--yes")
-    assert refused.returncode == 6
-    lab.ssh("node1", re.search(r"`(incus delete [^`]*)`", " ".join(refused.stderr.split()))[1])
+    done = lab.call(*restore, "--yes")
+    assert done.returncode == 6
+    lab.ssh("node1", re.search(r"`(incus delete [^`]*)`", " ".join(done.stderr.split()))[1])
     lab.ok(*restore, "--yes")
     lab.bootstrap()
     assert inside(lab, "cat /srv/file /root/file").split() == ["on-the-volume", "on-the-root"]
@@ -192,3 +215,77 @@ def test_an_interrupted_growth_is_completed(lab):
     lab.bootstrap()
     assert inside(lab, "df -m /", "big").split()[-5] == "3072"
     assert lab.ssh("node1", "incus config get big user.meshctl.growing").strip() == ""
+    lab.ssh("node1", "incus storage unset remote volume.block.filesystem")
+
+
+def write_neighbours(lab, *, desk=None, user_data="#cloud-config\ntimezone: UTC\n", repeat_first_boot=False):
+    """Write a topology with three containers under one ACL, and the machine `desk` with the given further keys."""
+
+    def container(host, address):
+        return {"image": "small", "host": host, "networks": {"eth0": {"network": "own", "address": address}}}
+
+    incus = {
+        "images": {"small": {"file": "small.tar"}},
+        "acls": {"web": {"ingress": [ALLOW | {"protocol": "tcp", "destination_port": OPEN}], "egress": [ALLOW]}},
+        "networks": {"own": {"address": f"{ROUTER}/24", "acls": ["web"]}},
+        "instances": {
+            "server": container("node1", SERVER) | {"cloud_init": user_data},
+            "near": container("node1", "10.20.1.51"),
+            "far": container("node2", "10.20.1.52"),
+            "desk": {"type": "virtual-machine", "running": False, **(desk or {})},
+        },
+    }
+    accept = [name for name in risk_names() if repeat_first_boot or name != REPEATED_FIRST_BOOT]
+    write(lab.topology, yaml.safe_load(CLUSTER) | {"incus": incus, "accept": accept})
+
+
+def plan_notes(lab):
+    done = lab.call("-o", "json", "plan", lab.topology)
+    assert done.returncode == CHANGES_PENDING, done.stdout + done.stderr
+    return " ".join(json.loads(done.stdout)["notes"])
+
+
+def assert_only_the_open_port_answers(lab):
+    for asker in ("near", "far"):
+        wait_for("the server", lambda asker=asker: page(lab, asker, SERVER, OPEN) == "server", 60)
+        assert page(lab, asker, SERVER, BLOCKED) == ""
+
+
+def test_an_egress_rule_without_a_destination_opens_no_port_of_a_neighbour(lab):
+    build_image(Path(lab.topology).parent)
+    lab.ssh("node1", "incus create -q --empty --vm desk -d root,size=64MiB </dev/null")
+    write_neighbours(lab, desk={"windows": True})
+    lab.bootstrap()
+    assert_only_the_open_port_answers(lab)
+    lab.ssh("node1", f"incus exec far -- ip route replace default via {ROUTER}")
+    lab.ssh("node1", f"incus exec far -- busybox ping -c 1 -w 20 {OUTSIDE}")
+
+
+def test_the_plan_says_what_stops_when_an_existing_rule_is_limited(lab):
+    as_written = {"config": {}, "egress": [ALLOW | {"state": "enabled"}]}
+    lab.ssh("node1", f"incus query -X PATCH -d '{json.dumps(as_written)}' /1.0/network-acls/web")
+    wait_for("the closed port to open", lambda: page(lab, "far", SERVER, BLOCKED) == "server", 30)
+    assert "stop reaching the other instances" in plan_notes(lab)
+    lab.bootstrap()
+    assert_only_the_open_port_answers(lab)
+
+
+def test_a_machine_keeps_its_tpm_when_the_key_windows_is_deleted(lab):
+    write_neighbours(lab)
+    removal = re.search("`(incus config device remove [^`]+)`", plan_notes(lab))
+    lab.bootstrap()
+    assert "tpm" in lab.ssh("node1", "incus config device list desk").split()
+    lab.ssh("node1", removal[1])
+    assert lab.bootstrap()["changed"] == 0
+
+
+def test_an_edit_repeats_the_first_boot_only_if_that_is_accepted(lab):
+    identity = "incus config get server volatile.cloud-init.instance-id"
+    before, edited = lab.ssh("node1", identity), "#cloud-config\npackages: []\n"
+    write_neighbours(lab, user_data=edited)
+    refused(lab, "bootstrap", "--yes")
+    assert lab.call("instance", "restart", lab.topology, "server", "--yes").returncode == 6
+    assert lab.ssh("node1", identity) == before
+    write_neighbours(lab, user_data=edited, repeat_first_boot=True)
+    lab.ok("instance", "restart", lab.topology, "server", "--yes")
+    assert lab.ssh("node1", identity) != before
