@@ -290,6 +290,13 @@ async def test_an_incus_that_is_older_than_the_firmware_restarts(triangle, hosts
     assert [host.ran.count("systemctl restart incus.service") for host in hosts.values()] == [0, restarts, 0]
 
 
+async def test_a_failed_check_of_qemu_is_repeated_in_the_first_bootstrap(triangle, hosts):
+    host = hosts["node2"].on("sh -c *cpuinfo*", "kvm firmware")
+    host.on(incusworld.QEMU_CHECK, "failed", then=lambda: host.on(incusworld.QEMU_CHECK))
+    await bootstrap(triangle, hosts)
+    assert [host.ran.count("systemctl restart incus.service") for host in hosts.values()] == [0, 1, 0]
+
+
 @pytest.mark.parametrize(("cured", "restarts"), [(True, 1), (False, 2)])
 async def test_a_failed_check_of_qemu_is_repeated_at_most_twice(triangle, hosts, cured, restarts):
     await bootstrap(triangle, hosts)
