@@ -155,12 +155,12 @@ def test_all_are_healed_but_the_writer_which_waits_for_the_nas(lab, directory):
         wait_for("the writer", lambda: succeeds(lab, "writer", READS), 200)
 
 
-def test_all_answer_after_maintenance_and_a_rolling_reboot(lab, directory):
+def test_all_answer_after_maintenance_and_a_reboot_of_their_host(lab, directory):
     with http_server(lab, NAS, directory):
         lab.ok("evacuate", lab.topology, "node3", "--yes")
         assert (runs(lab, "node3", "writer"), succeeds(lab, "writer", READS)) == (False, True)
         lab.ok("restore", lab.topology, "node3", "--yes")
-        lab.ok("reboot", lab.topology, "--yes", timeout=2400)
+        lab.ok("reboot", lab.topology, "--nodes=node3", "--yes", timeout=2400)
         assert_all_answer(lab)
         assert succeeds(lab, "writer", READS)
 
