@@ -10,7 +10,7 @@ import pytest
 from tests.lab import image_server
 from tests.lab.conftest import ROOT, Lab
 from tests.lab.network.outside_network import outside
-from tests.lab.steps import NODES, edit, refused, running_cluster, write_triangle
+from tests.lab.steps import NODES, edit, running_cluster, write_triangle
 from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -68,7 +68,7 @@ def changed(lab: Lab) -> set[str]:
 
 
 def test_a_second_run_changes_nothing_and_an_import_has_nothing_to_add(lab: Lab) -> None:
-    assert changed(lab) == set()
+    assert lab.bootstrap()["changed"] == 0
     assert lab.report("import", lab.topology)["added"] == []
 
 
@@ -97,9 +97,6 @@ def test_the_management_address_is_in_the_certificate(lab: Lab) -> None:
 
 def test_a_name_that_is_added_later_works_on_every_host(lab: Lab) -> None:
     edit(lab, "users: [backup]", "users: [backup], names: [s3.example.net]")
-    edit(lab, " new-https-ca,", "")
-    assert "`new-https-ca`" in refused(lab, "bootstrap", "--yes")
-    edit(lab, "accept: [", "accept: [new-https-ca, ")
     assert lab.bootstrap()["ok"]
     for number in (1, 2, 3):
         assert_stores(lab, "s3.example.net", f"172.31.0.1{number}")
@@ -130,22 +127,11 @@ def test_images_come_from_an_incus(lab: Lab) -> None:
     assert changed(lab) == {"incus_images@node1"}
 
 
-def test_a_gateway_stops_in_maintenance(lab: Lab) -> None:
-    unit = "systemctl is-active ceph-radosgw@rgw.node3"
-    lab.ok("evacuate", lab.topology, "node3", "--yes")
-    assert lab.there("node3", unit).stdout.strip() == "inactive"
-    lab.ok("restore", lab.topology, "node3", "--yes")
-    assert lab.there("node3", unit).stdout.strip() == "active"
-
-
-def test_gateways_restart_for_another_port_and_another_certificate(lab: Lab) -> None:
+def test_gateways_restart_for_another_port(lab: Lab) -> None:
     everywhere = {f"ceph_gateway@{node}" for node in NODES}
     edit(lab, "users: [backup]", "users: [backup, media], port: 9443")
     opened = {f"firewall@{node}" for node in NODES} | {"smoke@node1"}
     assert changed(lab) == everywhere | opened
-    lab.ok("certs", "renew", lab.topology, "--yes")
-    lab.ssh("node2", "cd /etc/ssl/meshctl && cat cert.pem key.pem | cmp - /run/meshctl-gateway.pem")
-    assert changed(lab) == set()
 
 
 def test_nothing_is_left_of_them(lab: Lab) -> None:

@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from meshctl.lab.login import ssh_argv
 from tests.lab.conftest import Lab
 
+DAEMONS = "pgrep -x 'ovsdb-server|ovn-northd|ovn-controller|ovs-vswitchd' | sort -n"
+
 # A new client each time, with the certificates that the host has at that moment, at each of the three databases. A
 # client that starts between two of the host's files being replaced is right to fail: it asks once more.
 NEW_CLIENTS = """

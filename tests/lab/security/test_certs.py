@@ -8,12 +8,11 @@ import pytest
 
 from meshctl.lab.login import ssh_argv
 from tests.lab.conftest import ROOT, Lab
-from tests.lab.security.ovn_clients import asked_all_the_while, is_admitted
+from tests.lab.security.ovn_clients import DAEMONS, asked_all_the_while, is_admitted
+from tests.lab.steps import NODES
 
 pytestmark = pytest.mark.lab
 
-NODES = ("node1", "node2", "node3")
-DAEMONS = "pgrep -x 'ovsdb-server|ovn-northd|ovn-controller|ovs-vswitchd' | sort -n"
 # A client with the old certificate, ten times a second, until the file /tmp/enough is there. Prints what failed.
 CLIENT = """
 rm -rf /tmp/enough /root/pki; cp -a /etc/ovn/pki /root/pki; n=0
@@ -70,14 +69,6 @@ def test_renewal_is_no_outage(cluster: Lab) -> None:
     assert all(cluster.ssh(node, "systemctl show -P InvocationID incus") != incus[node] for node in NODES)
     assert {node: cluster.ssh(node, DAEMONS) for node in NODES} == daemons
     assert cluster.bootstrap()["changed"] == 0
-
-
-@pytest.mark.long
-def test_one_host_alone(cluster: Lab) -> None:
-    before = serials(cluster)
-    assert cluster.report("certs", "renew", cluster.topology, "--yes", "--node", "node3")["ok"]
-    after = serials(cluster)
-    assert [node for node in NODES if before[node] != after[node]] == ["node3"]
 
 
 AUTHORITY = "openssl x509 -noout -serial -in /etc/ovn/pki/authority.pem"

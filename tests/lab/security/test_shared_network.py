@@ -4,7 +4,6 @@ The lab's own namespace has no route out. It plays the router, a BMC, a NAS, a l
 """
 
 import json
-import os
 import re
 import subprocess
 import sys
@@ -14,16 +13,15 @@ import pytest
 
 from meshctl.lab.names import lab_namespace
 from meshctl.roles.frr.parse import HELD_METRIC
-from tests.lab.advice import follow
-from tests.lab.conftest import running_lab
+from tests.lab.advice import follow, issues
 from tests.lab.guests import launch_containers, process_id, until, wait_for
 from tests.lab.in_lan import example, write
+from tests.lab.network.outside_network import outside
+from tests.lab.security.release import built_by_the_release
 from tests.lab.steps import NODES
-from tests.released.source import source_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-RELEASE = "7e5f186d"
 ECHO, ECHO_ON_HOSTS = Path(__file__).with_name("echo.py"), "/root/echo.py"
 ROUTER, NAS, BMC, NODE2, FORWARD = (f"172.31.21.{last}" for last in (1, 5, 50, 12, 190))
 LINK_LOCAL, INTERNET, ROUTER6, NAS6 = "169.254.77.7", "198.51.100.7", "2001:db8:21::1", "2001:db8:21::5"
@@ -90,9 +88,7 @@ with rados.Rados(conffile="/etc/ceph/ceph.conf") as cluster, cluster.open_ioctx(
 
 
 def in_lan(lab, *argv):
-    done = subprocess.run(
-        ["ip", "netns", "exec", lab_namespace(lab.name), *argv], capture_output=True, text=True, check=False
-    )
+    done = outside(lab, *argv)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -144,12 +140,9 @@ def launch_guests(lab):
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     directory = tmp_path_factory.mktemp("shared")
-    source = source_of(RELEASE, directory / "released")
     (directory / "bmc.secret").touch(mode=0o600)
     (directory / "bmc.secret").write_text("secret\n")
-    for lab in running_lab(f"shared{os.getpid()}", topology=write(directory / "my.yaml", CLUSTER)):
-        argv = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "bootstrap", lab.topology, "--yes"]
-        subprocess.run(argv, cwd=source, env=os.environ | {"PYTHONPATH": str(source)}, check=True, timeout=1200)
+    for lab in built_by_the_release("shared", write(directory / "my.yaml", CLUSTER)):
         prepare_lan(lab)
         served = {one for one in EVERYTHING if NODE2 not in one} | both(NAS6)
         argv = ["ip", "netns", "exec", lab_namespace(lab.name), sys.executable, ECHO, "serve", *served]
@@ -159,11 +152,6 @@ def lab(tmp_path_factory):
                 yield lab
             finally:
                 server.kill()
-
-
-def findings(lab):
-    report = json.loads(lab.call("--output=json", "doctor", lab.topology, "--timeout=60").stdout)
-    return {one["issue"]: one for one in report["issues"]}
 
 
 def forges_a_host(lab):
@@ -199,7 +187,7 @@ def test_the_earlier_release_leaves_everything_open(lab):
     assert reached_from_lan(lab, both("172.20.20.10")) == both("172.20.20.10")
     assert forges_a_host(lab)
     assert takes_foreign_route(lab)
-    assert "meshctl bootstrap" in findings(lab)["ospf-not-signed"]["fix"]
+    assert "meshctl bootstrap" in issues(lab, 60)["ospf-not-signed"]["fix"]
 
 
 def test_the_plan_names_the_traffic_that_stops(lab):
@@ -297,5 +285,5 @@ def test_a_client_from_before_the_takeover_writes_to_osds_that_only_encrypt(lab)
 
 def test_doctor_names_the_reboots_that_finish_the_encryption(lab):
     lab.ssh("node1", f"incus delete -f {' '.join(GUESTS)} in-lan && incus delete -f --project blog later")
-    follow(lab, "node1", findings(lab)["ceph-encryption-pending"]["fix"], "--yes")
-    assert not findings(lab).keys() & {"ceph-encryption-pending", "ospf-not-signed"}
+    follow(lab, "node1", issues(lab, 60)["ceph-encryption-pending"]["fix"], "--yes")
+    assert not issues(lab, 60).keys() & {"ceph-encryption-pending", "ospf-not-signed"}

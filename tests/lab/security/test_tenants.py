@@ -5,15 +5,19 @@ The tests share one cluster and run in this order. Each subject has a project of
 
 import os
 import re
+import shutil
 
 import pytest
 
 from meshctl.agent.instances import marks
+from meshctl.lab.names import paths
+from meshctl.services import tls
 from tests.lab.advice import doctor, issues
 from tests.lab.conftest import running_lab
 from tests.lab.guests import IMAGE, runs, until
 from tests.lab.healing.outages import taken_over
 from tests.lab.security.clients import Client
+from tests.lab.security.ovn_clients import is_admitted
 from tests.lab.security.tenant_requests import MAY, MAY_NOT, SEES
 from tests.lab.steps import edit, others, output_of, refused, replace_host, without_power, write_triangle
 from tests.life.workload import running_workload
@@ -85,10 +89,14 @@ def clients(lab, directory):
 
 
 def test_instances_stay_in_their_group_when_a_host_is_replaced(lab):
+    """The replacement needs no state directory, because the hosts keep the CA."""
     create = "incus create -q --empty model --project ai </dev/null --target"
     assert "isn't allowed" in lab.there("node1", create, "node1").stderr
     lab.ssh("node1", create, "node3")
+    shutil.rmtree(paths(lab.name).state)
     assert replace_host(lab, "node3")["ok"]
+    assert is_admitted(lab, "node3", tls.CERTIFICATE, tls.KEY)
+    assert list(paths(lab.name).state.glob("*.pem")) == []
     assert lab.ssh("node1", "incus list --project ai -f csv -c L") == "node2\n"
     assert "node3" in lab.ssh("node1", "incus cluster group show gpu")
     assert lab.report("plan", lab.topology)["changes"] == []
@@ -199,17 +207,10 @@ def test_what_a_tenant_may_not_do(alice):
     assert [request for request, (status, _, told) in answers if status < 400 and told not in ([], {})] == []
 
 
-@pytest.mark.parametrize(
-    ("old", "new"),
-    [
-        ("limits: {instances: 3, memory: 1GiB}", "limits: {instances: 5, memory: 2GiB}"),
-        ("  certificates:", "    florist: {pools: [local], networks: [overlay]}\n  certificates:"),
-        ("allow: [snapshots]", "allow: []"),
-    ],
-    ids=["limits", "tenant", "permission"],
-)
-def test_a_later_edit_touches_nothing_else(lab, old, new):
-    edit(lab, old, new)
+def test_later_edits_touch_nothing_else(lab):
+    edit(lab, "limits: {instances: 3, memory: 1GiB}", "limits: {instances: 5, memory: 2GiB}")
+    edit(lab, "  certificates:", "    florist: {pools: [local], networks: [overlay]}\n  certificates:")
+    edit(lab, "allow: [snapshots]", "allow: []")
     assert {step["id"] for step in lab.bootstrap()["steps"] if step["changed"]} == {"incus_projects@node1"}
     assert lab.report("plan", lab.topology)["changes"] == []
 

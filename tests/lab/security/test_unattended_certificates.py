@@ -1,28 +1,24 @@
 """A cluster with the single CA of 0.5.0 gets CAs of its own, and then needs no laptop for its certificates."""
 
 import json
-import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from meshctl.lab.names import lab_namespace, paths
 from meshctl.services import tls
-from tests.lab.conftest import running_lab
+from tests.lab.advice import issues
 from tests.lab.diagnosis.page_reading import FLOATING, write_topology
 from tests.lab.guests import wait_for
 from tests.lab.load import NODES, PING, gaps, longest
 from tests.lab.maintenance.reboots import working
-from tests.lab.security.ovn_clients import asked_all_the_while, is_admitted
-from tests.lab.steps import fingerprint
-from tests.released.source import source_of
+from tests.lab.security.ovn_clients import DAEMONS, asked_all_the_while, is_admitted
+from tests.lab.security.release import built_by_the_release
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-SINGLE_CA_RELEASE = "7e5f186d"
 BUCKETS = "incus: {storage: {buckets: {driver: cephobject}}}\n"
 ONE_HOST = """cluster: one
 nodes: {node1: {address: 172.31.0.11, disks: [/dev/sdb]}}
@@ -30,7 +26,6 @@ mesh: {loopbacks: 10.50.1.0/24}
 ceph: {gateway: {users: [app]}}
 """
 PAGE_CREDENTIALS = "/proc/$(systemctl show -P MainPID meshctl-page)/root/run/credentials/meshctl-page.service"
-OVN_DAEMONS = "pgrep -x 'ovsdb-server|ovn-northd|ovn-controller|ovs-vswitchd' | sort -n"
 LASTS_A_YEAR = "openssl x509 -noout -checkend 31536000"
 
 # Let the host's certificates expire in ten days, as after years without an operator.
@@ -49,15 +44,6 @@ incus cluster update-certificate /root/short cluster.key
 """
 
 
-def built_by_the_release(name, topology, directory):
-    released = source_of(SINGLE_CA_RELEASE, directory / "released")
-    for lab in running_lab(f"{name}{os.getpid()}", topology=str(topology)):
-        command = [sys.executable, "-m", "meshctl", f"--lab={lab.name}", "bootstrap", lab.topology, "--yes"]
-        environment = {**os.environ, "PYTHONPATH": str(released)}
-        subprocess.run(command, cwd=released, env=environment, timeout=1200, check=True)
-        yield lab
-
-
 def answers(lab, url, ca=""):
     """Return whether curl in the lab's LAN, which trusts only this CA file, gets an answer from the server."""
     (file := Path(lab.topology).with_name("trusted.pem")).write_text(ca)
@@ -69,11 +55,6 @@ def answers(lab, url, ca=""):
 def all_answer(lab, ca):
     addresses = ("172.31.0.11", "172.31.0.12", "172.31.0.13", FLOATING)
     return all(answers(lab, f"https://{address}:{port}/", ca) for address in addresses for port in (7480, 8444))
-
-
-def findings(lab, issue):
-    report = json.loads(lab.call("-o", "json", "doctor", lab.topology).stdout)
-    return [one for one in report["issues"] if one["issue"] == issue]
 
 
 def s3_access(lab):
@@ -100,17 +81,17 @@ class TestThreeHosts:
         directory = tmp_path_factory.mktemp("three")
         topology = Path(write_topology(directory))
         topology.write_text(f"{topology.read_text()}ceph: {{gateway: {{tls: true, users: [app]}}}}\n{BUCKETS}")
-        yield from built_by_the_release("ca", topology, directory)
+        yield from built_by_the_release("ca", topology)
 
     def test_a_bootstrap_changes_the_ca_while_guests_and_clients_work(self, lab):
         assert is_admitted(lab, "node2", f"{PAGE_CREDENTIALS}/certificate", f"{PAGE_CREDENTIALS}/key")
         assert_certificate_gates_pass(lab, "page")
-        former_ca, daemons = s3_access(lab)["ca"], [lab.ssh(node, OVN_DAEMONS) for node in NODES]
+        former_ca, daemons = s3_access(lab)["ca"], [lab.ssh(node, DAEMONS) for node in NODES]
         with working(lab) as load, asked_all_the_while(lab):
             assert lab.bootstrap()["ok"]
             assert max(longest(gaps(load.pings(*pair), PING)) for pair in load.pairs()) < 1
             assert [load.failures(node) for node in NODES] == [[], [], []]
-        assert [lab.ssh(node, OVN_DAEMONS) for node in NODES] == daemons
+        assert [lab.ssh(node, DAEMONS) for node in NODES] == daemons
         assert all_answer(lab, former_ca)
         assert_ovn_rejects_the_servers_keys(lab)
         listed = lab.report("certs", "list", lab.topology)["certificates"]
@@ -118,7 +99,7 @@ class TestThreeHosts:
         assert lab.bootstrap()["changed"] == 0
 
     def test_the_advice_of_doctor_retires_the_former_ca(self, lab):
-        assert "certs renew" in findings(lab, "former-ca")[0]["fix"]
+        assert "certs renew" in issues(lab)["former-ca"]["fix"]
         both = s3_access(lab)["ca"]
         assert all_answer(lab, both)
         assert lab.report("certs", "renew", lab.topology, "--yes")["ok"]
@@ -126,14 +107,14 @@ class TestThreeHosts:
         assert all_answer(lab, both)
         assert s3_access(lab)["ca"] == lab.ssh("node1", "cat", tls.HTTPS_CA)
         assert_ovn_rejects_the_servers_keys(lab)
-        assert findings(lab, "former-ca") == []
+        assert "former-ca" not in issues(lab)
 
     def test_the_hosts_renew_by_themselves(self, lab):
         lab.ssh("node1", AGE_CLUSTER_CERTIFICATE)
         for node in NODES:
             lab.ssh(node, AGE_CERTIFICATES)
         lab.ok("verify", lab.topology, "--wait", "90")
-        assert findings(lab, "certificate-expiring")
+        assert "certificate-expiring" in issues(lab)
         for node in NODES:
             lab.ssh(node, "systemctl is-active meshctl-certificates.timer && systemctl start meshctl-certificates")
         for node in NODES:
@@ -142,21 +123,11 @@ class TestThreeHosts:
                 wait_for(served, lambda served=served, node=node: lab.there(node, served).returncode == 0, 60)
         assert all_answer(lab, lab.ssh("node1", "cat", tls.HTTPS_CA))
         lab.ok("verify", lab.topology, "--wait", "90")
-        assert findings(lab, "certificate-expiring") == []
+        assert "certificate-expiring" not in issues(lab)
         assert lab.bootstrap()["changed"] == 0
 
-    def test_a_host_is_replaced_without_the_state_directory(self, lab):
-        ca = lab.ssh("node1", "cat", tls.HTTPS_CA)
-        shutil.rmtree(paths(lab.name).state)
-        lab.ok("lab", "power-off", lab.topology, "node3")
-        lab.ok("lab", "renew", lab.topology, "node3")
-        options = ("--yes", "node3", "--host-key", fingerprint(lab, "node3"))
-        lab.ok("replace", lab.topology, "node3", *options, timeout=1200)
-        assert is_admitted(lab, "node3", tls.CERTIFICATE, tls.KEY)
-        assert all_answer(lab, ca)
-        assert list(paths(lab.name).state.glob("*.pem")) == []
-
     def test_the_cas_are_replaced_without_the_state_directory(self, lab):
+        shutil.rmtree(paths(lab.name).state)
         before = lab.ssh("node1", "cat", tls.HTTPS_CA)
         lab.ssh("node2", "cp -a /etc/ovn/pki /root/old")
         with asked_all_the_while(lab):
@@ -164,6 +135,8 @@ class TestThreeHosts:
         assert not is_admitted(lab, "node2", "/root/old/cert.pem", "/root/old/key.pem")
         assert not answers(lab, "https://172.31.0.11:7480/", before)
         assert all_answer(lab, lab.ssh("node1", "cat", tls.HTTPS_CA))
+        lab.ssh("node2", f"cd {tls.HTTPS_FOLDER} && cat cert.pem key.pem | cmp - {tls.GATEWAY_COPY}")
+        assert lab.bootstrap()["changed"] == 0
 
 
 class TestOneHost:
@@ -172,7 +145,7 @@ class TestOneHost:
     def lab(cls, tmp_path_factory):
         directory = tmp_path_factory.mktemp("one")
         (topology := directory / "one.yaml").write_text(ONE_HOST + BUCKETS)
-        yield from built_by_the_release("plain", topology, directory)
+        yield from built_by_the_release("plain", topology)
 
     def test_a_plain_gateway_keeps_serving(self, lab):
         started = "systemctl show -P InvocationID ceph-radosgw@rgw.node1"
@@ -185,10 +158,10 @@ class TestOneHost:
         assert lab.bootstrap()["changed"] == 0
 
     def test_the_advice_of_doctor_turns_tls_on(self, lab):
-        assert "`ceph.gateway.tls: true`" in findings(lab, "plain-s3")[0]["fix"]
+        assert "`ceph.gateway.tls: true`" in issues(lab)["plain-s3"]["fix"]
         topology = Path(lab.topology)
         topology.write_text(topology.read_text().replace("users:", "tls: true, users:"))
         assert lab.bootstrap()["ok"]
         access = s3_access(lab)
         assert answers(lab, access["endpoint"], access["ca"])
-        assert findings(lab, "plain-s3") == []
+        assert "plain-s3" not in issues(lab)

@@ -139,6 +139,15 @@ async def test_clients_of_the_existing_hosts_do_not_notice_a_new_host(tmp_path, 
     assert all(accepts(browsers_ca(cluster), leaf) for leaf in leaves(cluster))
 
 
+async def test_a_replaced_host_gets_a_certificate_of_the_same_ca_without_the_state_directory(tmp_path, accepts):
+    cluster = new_cluster(tmp_path, S3)
+    await bootstrap(cluster)
+    imported = browsers_ca(cluster)
+    cluster.hosts["node3"].files.clear()
+    await bootstrap(replace(cluster, state=StateFolder(tmp_path / "elsewhere")))
+    assert [accepts(imported, leaf) for leaf in leaves(cluster)] == [True, True, True]
+
+
 async def test_a_name_that_locks_s3_clients_out_needs_acceptance(tmp_path, accepts):
     cluster = new_cluster(tmp_path, S3)
     await bootstrap(cluster)

@@ -55,6 +55,11 @@ def test_what_goes_on_where_a_run_ended_is_the_same_command() -> None:
     assert job(Options(lab="x"), triangle, ("node3", "node2"), ca=False).again.endswith(" --node node3 --node node2")
 
 
+def test_only_the_named_host_gets_a_new_certificate() -> None:
+    steps = job(Options(), golden.topology("triangle"), ("node3",), ca=False).operation.steps
+    assert [step.id for step in steps if step.id.startswith("pki_renewal@")] == ["pki_renewal@node3"]
+
+
 def test_unknown_node_is_named(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["certs", "renew", str(TRIANGLE), "--node", "node9"]) == 1
     assert "there is no node node9" in capsys.readouterr().err
