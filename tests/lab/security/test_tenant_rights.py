@@ -6,6 +6,8 @@ from dataclasses import dataclass
 
 import pytest
 
+from meshctl.topology.lint.rules import risk_names
+from meshctl.topology.risks import UNPATCHED_INCUS
 from tests.lab.advice import doctor, follow, issue
 from tests.lab.conftest import Lab, running_lab
 from tests.lab.guests import wait_for
@@ -34,7 +36,8 @@ for address in re.findall(rb"(?s)\x03nas" + re.escape(name) + rb"\0\x01\0\x01...
 """
 
 
-def write_topology(path, accept=("unpatched-incus", "no-backup", "no-alerts"), **more):
+def write_topology(path, *, accept_unpatched=True, **more):
+    """Write a topology with two hosts, of which the second receives forwarded requests."""
     small = {"pools": ["local"], "images": "shared", "instance": {"disk": "100MiB"}}
     nas = {"image": "small", "networks": {"eth0": {"network": "own", "address": OWN_NAS}}}
     incus = {
@@ -52,7 +55,11 @@ def write_topology(path, accept=("unpatched-incus", "no-backup", "no-alerts"), *
             "bakery": small | {"uplinks": ["UPLINK"], "own_networks": {"lan": {"address": "10.20.6.1/24"}}},
         },
     }
-    return write(path, example("triangle", **incus | more) | {"accept": list(accept)})
+    content = example("triangle", **incus | more)
+    content["nodes"] = {"node1": content["nodes"]["node1"], "node2": {"address": "172.31.0.12"}}
+    content["cables"] = ["node1:eth1 <-> node2:eth1"]
+    content["accept"] = [name for name in risk_names() if accept_unpatched or name != UNPATCHED_INCUS]
+    return write(path, content)
 
 
 @dataclass(frozen=True)
@@ -154,7 +161,7 @@ def test_the_gate_notices_that_incus_does_not_ask_the_scriptlet(site, log_in):
 
 def test_a_new_tenant_on_incus_6_needs_the_accepted_risk(site):
     lab, new = site.lab, {"dora": {"certificate": certificate("dora"), "projects": ["shop"]}}
-    careful = {"accept": ("no-backup", "no-alerts"), "oidc": OIDC, "users": USERS}
+    careful = {"accept_unpatched": False, "oidc": OIDC, "users": USERS}
     site.apply(**careful)
     assert ("unpatched-incus" in {one["issue"] for one in doctor(lab, 60)["issues"]}) == site.is_incus_6
     write_topology(lab.topology, **careful, certificates=new)
