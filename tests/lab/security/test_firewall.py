@@ -11,29 +11,20 @@ from pathlib import Path
 import pytest
 
 from tests.lab.conftest import ROOT, Lab, running_lab
+from tests.lab.guests import process_id
 from tests.lab.load import image
+from tests.lab.network.outside_network import outside
+from tests.lab.steps import NODES
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 UPLINK = "topologies/uplink.yaml"
-NODES = ("node1", "node2", "node3")
+ECHO = Path(__file__).with_name("echo.py")
 MANAGEMENT, LOOPBACK, OUTSIDE = ([f"{start}{number}" for number in last] for start, last in (
     ("172.31.9.", (11, 12, 13)), ("10.50.9.", (1, 2, 3)), ("203.0.113.", (9, 10, 11))))  # fmt: skip
 SSH, WEB, BGP, INCUS = 22, 9999, 179, 8443
 OVN, RAFT, CEPH = {6641, 6642}, {6643, 6644}, {3300, 6800}
 PORTS = (SSH, WEB, BGP, INCUS, *OVN, *RAFT, *CEPH)
-SCAN = """
-import socket, sys
-from concurrent.futures import ThreadPoolExecutor
-def ask(target):
-    with socket.socket() as asking:
-        asking.settimeout(2)
-        return asking.connect_ex((target.partition(":")[0], int(target.partition(":")[2]))) == 0
-targets = sys.stdin.read().split()
-with ThreadPoolExecutor(64) as pool:
-    print(*(target for target, open_ in zip(targets, pool.map(ask, targets)) if open_))
-"""
-FROM_INSTANCE = "for one in $(cat); do nc -w 2 ${one%:*} ${one#*:} </dev/null >/dev/null 2>&1 && echo $one; done; :"
 
 
 @pytest.fixture(scope="module")
@@ -63,33 +54,36 @@ def furnish(lab: Lab) -> None:
     lab.ssh("provider1", "ip", "route", "replace", "10.50.9.0/24", "via", OUTSIDE[0])
 
 
-def targets(addresses: list[str]) -> str:
-    return "\n".join(f"{address}:{port}" for address in addresses for port in PORTS)
+def scan_arguments(addresses: list[str]) -> list[str]:
+    return ["ask", *(f"tcp/{address}/{port}" for address in addresses for port in PORTS)]
 
 
 def open_ports(told: str) -> dict[str, set[int]]:
-    """By address."""
+    """Return the ports in the output of a scan, by address."""
     found: dict[str, set[int]] = {}
-    for one in told.split():
-        address, _, port = one.partition(":")
+    for target in told.split():
+        _, address, port = target.split("/")
         found.setdefault(address, set()).add(int(port))
     return found
 
 
 def from_management(lab: Lab, addresses: list[str]) -> dict[str, set[int]]:
-    argv = ["ip", "netns", "exec", f"mesh.{lab.name}", sys.executable, "-c", SCAN]
-    done = subprocess.run(argv, input=targets(addresses), capture_output=True, text=True, check=True, timeout=120)
+    done = outside(lab, sys.executable, str(ECHO), *scan_arguments(addresses))
+    assert done.returncode == 0, done.stderr
     return open_ports(done.stdout)
 
 
+def from_machine(lab: Lab, machine: str, addresses: list[str], python: str = "python3") -> dict[str, set[int]]:
+    return open_ports(lab.ssh(machine, python, "-", *scan_arguments(addresses), given=ECHO.read_text()))
+
+
 def from_uplink(lab: Lab) -> dict[str, set[int]]:
-    lab.ssh("provider1", "tee", "/root/scan.py", given=SCAN)
-    return open_ports(lab.ssh("provider1", "python3", "/root/scan.py", given=targets([*OUTSIDE, LOOPBACK[0]])))
+    return from_machine(lab, "provider1", [*OUTSIDE, LOOPBACK[0]])
 
 
 def from_instance(lab: Lab) -> dict[str, set[int]]:
-    asking = ("incus", "exec", "inside", "-T", "--", "sh", "-c", f"'{FROM_INSTANCE}'")
-    return open_ports(lab.ssh("node1", *asking, given=targets([OUTSIDE[0], MANAGEMENT[0], LOOPBACK[0], "192.0.2.1"])))
+    python = f"nsenter -n -t {process_id(lab, 'node1', 'inside')} python3"
+    return from_machine(lab, "node1", [OUTSIDE[0], MANAGEMENT[0], LOOPBACK[0], "192.0.2.1"], python)
 
 
 def test_before_everybody_reaches_everything(open_cluster: Lab) -> None:
@@ -98,8 +92,8 @@ def test_before_everybody_reaches_everything(open_cluster: Lab) -> None:
     print("from the management LAN:", found)
     assert all(found[address] >= {SSH, WEB, *OVN} for address in MANAGEMENT)
     assert all(found[address] >= {SSH, WEB, INCUS, *OVN, *RAFT, *CEPH} for address in LOOPBACK)
-    print("from the uplink:", outside := from_uplink(open_cluster))
-    assert outside[OUTSIDE[0]] >= {SSH, WEB, BGP, *OVN}
+    print("from the uplink:", uplink := from_uplink(open_cluster))
+    assert uplink[OUTSIDE[0]] >= {SSH, WEB, BGP, *OVN}
     print("from an instance:", inside := from_instance(open_cluster))
     assert inside[OUTSIDE[0]] >= {SSH, WEB}
 
@@ -121,12 +115,12 @@ def test_afterwards_only_members_reach_the_mesh(open_cluster: Lab) -> None:
     assert found.keys() == {*MANAGEMENT, *LOOPBACK}
     assert all(ports - {INCUS} == {SSH, WEB} for ports in found.values())
     assert all(INCUS not in found[address] for address in LOOPBACK)
-    print("from the uplink:", outside := from_uplink(lab))
-    assert all(outside[address] == {BGP} for address in OUTSIDE)
-    assert set().union(*outside.values()) == {BGP}
+    print("from the uplink:", uplink := from_uplink(lab))
+    assert all(uplink[address] == {BGP} for address in OUTSIDE)
+    assert set().union(*uplink.values()) == {BGP}
     print("from an instance:", inside := from_instance(lab))
     assert inside.keys() == {"192.0.2.1"}
-    members = open_ports(lab.ssh("node2", "python3", "-c", f"'{SCAN}'", given=targets(LOOPBACK)))
+    members = from_machine(lab, "node2", LOOPBACK)
     assert all(members[address] >= {INCUS, *OVN, *RAFT, *CEPH} for address in LOOPBACK)
 
 

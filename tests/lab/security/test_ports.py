@@ -1,7 +1,6 @@
 """Compare the ports that instances, a LAN device and a host reach with docs/reference/ports.md.
 
-Two clusters cover the three kinds of uplink, because each has a NAT bridge as its second uplink. Run the tests with
-`-s` to see the tables.
+Two clusters cover the three kinds of uplink, because each has a NAT bridge as its second uplink.
 """
 
 import os
@@ -104,17 +103,6 @@ def promised_to_instance(uplink):
     return {row: count(row) for row in all_rows()}
 
 
-def table(title, counts):
-    """Format how many machines each sender reaches. Ports with the same results share a line."""
-    ports = {}
-    for row in all_rows():
-        cells = (row.place, *(str(by_row.get(row, "-")) for by_row in counts.values()))
-        ports.setdefault(cells, []).append(str(row.port))
-    lines = [f"\n{title}", f"| address | ports | {' | '.join(counts)} |", "|---" * (len(counts) + 2) + "|"]
-    lines += [f"| {place} | {', '.join(some)} | {' | '.join(cells)} |" for (place, *cells), some in ports.items()]
-    return "\n".join(lines)
-
-
 def differences(counts, expected):
     return [
         f"{sender} reaches {row.port} at {counts[sender][row]} {row.place} addresses instead of {count}"
@@ -132,7 +120,7 @@ def test_bootstrap_does_not_take_the_nas_from_an_instance_that_uses_it(survey, l
 
 
 def test_admitted_senders_reach_every_probed_port(survey, layout):
-    """This is the control: each port that the tables show as closed has a listener, and a route leads to it."""
+    """This is the control: each port that the page calls closed has a listener, and a route leads to it."""
     clients = [survey.nas, BRIDGE_SUBNET, *(node.management for node in survey.nodes)]
     done = apply_firewall(survey, layout, clients=clients, nas_clients=[BRIDGE_SUBNET])
     assert done.returncode == 0, done
@@ -140,7 +128,6 @@ def test_admitted_senders_reach_every_probed_port(survey, layout):
     everything[Row(MANAGEMENT, Port("udp", 6081))] = 0  # Only hosts may send Geneve.
     expected = dict.fromkeys((*NAT_GUESTS, LAN_DEVICE), everything)
     counts = survey.measure(expected)
-    print(table(f"Control, {layout}: the senders are in `firewall.clients` and `firewall.nas_clients`", counts))
     assert not differences(counts, expected)
 
 
@@ -151,9 +138,6 @@ def test_each_sender_reaches_what_the_page_says(survey, layout):
     uplinks = {"guest": FIRST_UPLINK[layout], **dict.fromkeys(NAT_GUESTS, NAT_BRIDGE)}
     expected = {guest: promised_to_instance(uplink) for guest, uplink in uplinks.items()} | others
     counts = survey.measure(expected)
-    for uplink in dict.fromkeys(uplinks.values()):
-        senders = [*(guest for guest in uplinks if uplinks[guest] == uplink), *others]
-        print(table(f"Uplink: {uplink}, {layout}", {sender: counts[sender] for sender in senders}))
     assert not differences(counts, expected)
     for guest, uplink in uplinks.items():
         [source] = survey.sources_at_nas(guest)

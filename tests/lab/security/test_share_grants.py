@@ -3,7 +3,6 @@
 The lab's containers cannot mount NFS, so their `mount.nfs` makes a bind mount. The tests run in order on one host.
 """
 
-import json
 import os
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,11 +13,11 @@ import yaml
 from meshctl.agent.shares import mount_point, mount_unit
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
 from tests.lab.guests import launch_containers, process_id, until
+from tests.lab.security.clients import Client
 from tests.unit.topology.certificates import keyed
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-CLIENT = Path(__file__).with_name("tenant_client.py").read_text()
 FILMS, WEB = "/mnt/meshctl/films", "/1.0/instances/web?project=shop"
 NAS = """set -e
 cat >/sbin/mount.nfs <<'END'
@@ -55,7 +54,7 @@ def lab(tmp_path_factory):
     for lab in running_lab(f"grants{os.getpid()}", topology=str(folder / "t.yaml")):
         lab.ssh("node1", "sh", given=NAS)
         lab.bootstrap()
-        for name, text in {"client.py": CLIENT, "alice.crt": certificate, "alice.key": key}.items():
+        for name, text in {"alice.crt": certificate, "alice.key": key}.items():
             lab.ssh("node1", f"cat >/root/{name}", given=text)
         launch_containers(lab, media="-s local", web="--project shop")
         yield lab
@@ -70,8 +69,7 @@ def edited(lab):
 def tenant_attaches(lab, source):
     """Set the source of the tenant's disk with the tenant's certificate, and return the error of Incus or ""."""
     request = ("PATCH", WEB, {"devices": {"nas": {"type": "disk", "source": source, "path": "/nas"}}})
-    client = "python3 /root/client.py 10.50.1.1 /root/alice.crt /root/alice.key"
-    return json.loads(lab.ssh("node1", client, given=json.dumps([request])))[0][1]
+    return Client(lab, ("/root/alice.crt", "/root/alice.key")).ask(request)[0][1]
 
 
 def owner_attaches(lab, name, source, options=""):
