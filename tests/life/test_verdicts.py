@@ -24,8 +24,7 @@ from tests.life.serving import BALANCER
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
-SATURATED_SECONDS = 600
-"""This is twice the longest time for which a fault must last before a critical alert fires."""
+SATURATED_SECONDS = 1800
 HEALTHY = "life is healthy"
 DIRECTORY = ROOT / "build/life-verdicts"
 

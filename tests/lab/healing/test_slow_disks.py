@@ -22,8 +22,7 @@ ROLES = (
 )
 ONLY = [f"--only={role}" for role in ROLES]
 PROBE = "python3 /root/ceph_probe.py"
-DELAYS = [float(seconds) for seconds in os.environ.get("MESHCTL_DELAYS", "3").split()]
-"""The seconds that each sync of one monitor takes. It misses the short election with any delay from 1 s."""
+DELAYS = (0, 1, 1.5, 2.2, 3)
 STOCK_LEASE = 16
 SETUP = """set -e
 ceph osd pool create probe 8 --autoscale-mode=off
