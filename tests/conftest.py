@@ -14,7 +14,7 @@ def pytest_addoption(parser):
     """Add the options that repeat a part of a test. The runner never passes them, so it records only whole runs."""
     group = parser.getgroup("meshctl")
     group.addoption("--seed", type=int, help="the seed of a life, or of the kill matrix's groups (default: a new one)")
-    group.addoption("--events", metavar="NAME,…", help="the events of a life, instead of those from the seed")
+    group.addoption("--events", metavar="NAME,…|N", help="the events of a life, or how many to draw from all kinds")
     group.addoption("--keep", action="store_true", help="leave the lab of a life up after a failure")
     group.addoption("--resume", action="store_true", help="continue in a kept lab with the event that failed")
     group.addoption("--points", metavar="REGEX", default="", help="only these points of the kill matrix")

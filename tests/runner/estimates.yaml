@@ -4,9 +4,6 @@
 # These were measured on earlier releases, mostly with Incus 6.0 and a second lab on two cores.
 kernel/shares: 1976
 lab/backup/timers: 2467
-lab/bootstrap/bootstrap: 279
-lab/bootstrap/destroy: 461
-lab/bootstrap/failures: 553
 lab/bootstrap/installed: 116
 lab/bootstrap/jump_host: 71
 lab/bootstrap/plan: 601
@@ -20,18 +17,14 @@ lab/diagnosis/past: 259
 lab/diagnosis/status: 419
 lab/diagnosis/why: 774
 lab/diagnosis/zabbix: 668
-lab/healing/host_loss_layouts: 2154
 lab/hosts/grow: 2239
 lab/hosts/recover: 1080
 lab/hosts/replace: 479
-lab/hosts/voters: 400
 lab/hosts/witness: 562
 lab/instances/instance_entries: 747
 lab/instances/instance_import: 224
 lab/instances/owners_devices: 149
-lab/instances/slow_qemu: 914
 lab/instances/usual_guests: 3382
-lab/itself/parallel: 184
 lab/maintenance/unattended: 43
 lab/network/anycast: 217
 lab/network/deadman: 111
@@ -57,9 +50,7 @@ lab/security/web_ui: 258
 lab/storage/disks: 507
 lab/storage/storage: 806
 lab/upgrades/incus_versions: 79
-lab/upgrades/releases: 3269
 lab/upgrades/takeover: 163
-lab/upgrades/upgrade: 2729
 life/agent_migration: 763
 life/first_week: 951
 life/verdicts: 2660
@@ -67,7 +58,6 @@ life/takeover_with_bypass: 492
 
 # These were measured with Incus 7.0 on two cores. The first is the sum of its tests, which ran one by one.
 kernel/busy_host: 2900
-lab/instances/priorities: 222
 lab/maintenance/ordinary_events: 814
 
 # These are model-labelled estimates, from the times of the files whose tests they contain and from their number of labs.
@@ -76,39 +66,54 @@ lab/backup/old_release: 840
 lab/backup/rehearse: 2539
 lab/backup/repository_servers: 1340
 lab/backup/total_loss: 3300
+lab/bootstrap/bootstrap: 540
 lab/bootstrap/edit_classes: 1020
 lab/bootstrap/examples: 1140
+lab/bootstrap/failures: 540
 lab/bootstrap/import: 300
 lab/bootstrap/packages: 840
 lab/diagnosis/alerts: 1594
-lab/diagnosis/doctor: 1573
-lab/diagnosis/manual_remedies: 543
-lab/diagnosis/readiness: 623
-lab/diagnosis/remedies: 1116
+lab/diagnosis/doctor: 2040
+lab/diagnosis/quiet_hour: 3780
+lab/diagnosis/remedies: 1500
 lab/healing/healing: 2013
 lab/healing/host_loss: 2100
 lab/healing/vm_survival: 1496
-lab/hosts/voter_membership: 752
+lab/hosts/voters: 960
 lab/instances/incus_6: 540
-lab/instances/instances: 1920
+lab/instances/instances: 1980
 lab/instances/objects_and_images: 420
+lab/instances/virtual_machine: 900
 lab/maintenance/evacuation: 986
 lab/maintenance/shutdown: 860
 lab/maintenance/under_load: 1140
+lab/network/lan_bridge: 960
+lab/network/lan_guests: 1260
 lab/network/mesh: 240
+lab/network/mtu_edit: 540
 lab/security/tenants: 1080
 lab/storage/disk_replacement: 1500
 lab/storage/virtual_osds: 1769
+lab/upgrades/incus_series: 1260
 lab/upgrades/mirror_upgrades: 193
+lab/upgrades/mixed_agents: 390
 lab/upgrades/release_upgrade: 1080
+lab/upgrades/releases: 3300
+lab/upgrades/upgrade: 1800
+life/ceph_upgrade: 1680
+life/cut_off: 1140
+life/forky: 1680
+life/key_rotation: 840
+life/last_release: 1680
+life/seeded/pcs: 1560
+life/seeded/single: 660
+life/seeded/triangle: 2760
+life/seeded/witness: 1860
+life/short_life: 1260
 
 # These come from the measured times of the same stages or events.
 installer/installation: 9546
 kernel/cluster: 7260
-life/seeded/pcs: 3240
-life/seeded/single: 1020
-life/seeded/triangle: 4800
-life/seeded/witness: 6060
 
 # These are extrapolated, and were never measured: 28 minutes for each demo, 32 s for each point of the matrix.
 life/seeded/rough_hour: 4500
