@@ -142,9 +142,11 @@ def cluster(empty_lab: Lab, first_run: dict[str, Any]) -> Lab:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """For `--dist loadgroup`: one worker has the shared cluster, and a file with a lab of its own stays together.
 
-    The two longest groups, the life and the shared cluster, start first, so that neither runs alone at the end.
+    The longest groups are the life, the shared cluster and the tutorial. They start first, so that none runs alone at
+    the end.
     """
     sharing = {item.path for item in items if "empty_lab" in item.fixturenames}
+    items.sort(key=lambda item: item.path.stem != "test_tutorial")
     items.sort(key=lambda item: (item.path.stem != "test_short_life", item.path not in sharing))
     for item in items:
         if item.get_closest_marker("lab"):
