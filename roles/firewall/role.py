@@ -36,6 +36,12 @@ _SCRIPT = Path(__file__).with_name("check.sh").read_bytes()
 _ABSENT = "absent"
 _UNITS = (UNIT, "nftables.service")
 
+_FIRST_DEADLINE = 100.0
+"""The seconds until a host rolls back its first rules.
+
+A new host installs Ceph's packages at the same time. Each sync and each reload of systemd then takes several seconds.
+"""
+
 
 class Firewall(Role):
     """The role that manages meshctl's nftables tables and leaves all other tables unchanged."""
@@ -74,7 +80,8 @@ class Firewall(Role):
         if fault == _ABSENT:
             await refuse_outside_clients(self.topology, node, host, cluster)
         await refuse_nas_clients(self.topology, host, cluster)
-        async with deadman.guarded(host, {*files, AT_BOOT}, (), deadline=deadman.deadline(self.topology)):
+        deadline = deadman.deadline(self.topology, _FIRST_DEADLINE if fault == _ABSENT else deadman.DEADLINE)
+        async with deadman.guarded(host, {*files, AT_BOOT}, (), deadline=deadline):
             await host.put(files)
             reason = "the firewall rules have changed" if differing else fault
             await host.run(["systemctl", "enable", UNIT], reason=reason)  # This also reloads systemd's units.

@@ -69,6 +69,14 @@ async def test_the_change_is_confirmed_over_a_new_connection() -> None:
     assert confirmed.startswith("fresh: ")
 
 
+@pytest.mark.parametrize(("fault", "seconds"), [("absent", "100"), ("not loaded", "15"), ("", "15")])
+async def test_only_the_first_rules_get_time_for_the_installation_of_packages(fault, seconds):
+    host = host_with(fault)
+    await apply(host)
+    _token, armed_seconds, *_paths = host.safeguards[0].rpartition(" arm ")[2].split()
+    assert armed_seconds == seconds
+
+
 async def test_rules_that_somebody_removed_are_loaded_again() -> None:
     host = host_with()
     await apply(host)
