@@ -34,7 +34,7 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
     """Remove static routes, stop FRR (which withdraws its routes) and delete its configuration history."""
     del node
     if files := await static.leftovers(host):
-        await static.remove_routes(host, files)
+        await static.remove_routes(cluster.topology, host, files)
     if (await host.query(OURS, ok=None)).ok:
         reason = "the cluster is being destroyed"
         await held_routes.delete(cluster.topology, host, reason=reason)

@@ -117,7 +117,7 @@ class Frr(Role):
         await self._converge_with_held_routes(node, cluster, seen)
         if seen.static:
             await self._wait_for_routes(node, cluster)
-            await static.remove_routes(host, list(seen.static))
+            await static.remove_routes(self.topology, host, list(seen.static))
 
     async def _converge_with_held_routes(self, node: Node, cluster: Cluster, seen: FrrState) -> None:
         """Apply the configuration. If it changes OSPF's authentication, keep the routes until all hosts have it."""

@@ -150,12 +150,12 @@ async def leftovers(host: Host) -> list[str]:
     return await present(host, _dropin("", "*"), SYSCTL)
 
 
-async def remove_routes(host: Host, files: list[str]) -> None:
+async def remove_routes(topology: Topology, host: Host, files: list[str]) -> None:
     """Remove the static routes and their files once they are no longer needed."""
     reason = "the static routes are no longer needed"
     directories = [PurePosixPath(path).parent for path in files if path != SYSCTL]
     nics = {directory.name.split("-", 2)[2].removesuffix(".network.d") for directory in directories}
-    async with deadman.guarded(host, files, nics):
+    async with deadman.guarded(host, files, nics, deadline=deadman.deadline(topology)):
         await erase(host, *files, *map(str, directories), reason=reason)
         await networkd.reload(host, reason=reason)
         await host.run(["sysctl", "-q", "-e", "-w", f"{SKIP_DEAD}=0", f"{SKIP_DEAD6}=0"], reason=reason)

@@ -122,7 +122,7 @@ async def test_frr_is_stopped_only_if_meshctl_has_configured_it(is_ours):
 async def test_frr_without_static_routes_of_meshctl_deletes_none(monkeypatch):
     removed = []
 
-    async def remove_routes(_host, files):
+    async def remove_routes(_topology, _host, files):
         removed.append(files)
 
     monkeypatch.setattr(static, "remove_routes", remove_routes)

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -184,6 +185,17 @@ async def test_it_is_taken_away(mesh: Topology) -> None:
     await removal.remove(host.node, host, cluster)
     assert [line.split()[0] for line in host.ran] == ["rm", "networkctl", "sysctl"]
     assert "50-meshctl-static.conf" in host.ran[0]
+
+
+async def test_a_slow_host_gets_more_time_to_confirm_the_removal(mesh):
+    mesh = replace(mesh, timeouts=mesh.timeouts.model_copy(update={"slow": 4}))
+    hosts, cluster = static_hosts(mesh)
+    host = hosts["node1"]
+    await Frr(mesh).apply(host.node, host, cluster)
+    host.safeguards.clear()
+    await removal.remove(host.node, host, cluster)
+    _token, armed_seconds, *_paths = host.safeguards[0].rpartition(" arm ")[2].split()
+    assert armed_seconds == "60"
 
 
 class Returning(FrrHost):
