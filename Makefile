@@ -8,7 +8,8 @@ TOPOLOGY ?= topologies/triangle.yaml
 FUZZ ?= long
 VENV := .venv
 BIN := $(VENV)/bin
-EVERY_CORE := -n auto --dist worksteal  # for tests that need no lab
+# Tests without a lab get one more worker than there are cores, because many of them wait for restic or sshd.
+EVERY_CORE := -n $(shell expr $$(nproc) + 1) --dist worksteal
 TWO_LABS := -n 2 --dist loadgroup --no-loadscope-reorder  # tests/lab/conftest.py sets the order
 NO_LAB := -m "not lab and not vagrantfile"
 CAN_INSTALL := { [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; }

@@ -31,6 +31,7 @@ def test_a_healthy_cluster(cluster: Lab) -> None:
     assert report["lock"] == report["issues"] == []
 
 
+@pytest.mark.long
 def test_late_answers_make_no_line_false(cluster: Lab) -> None:
     wait_for_status(cluster)
     check_late_answers(cluster, examples=50)
