@@ -142,8 +142,8 @@ def cluster(empty_lab: Lab, first_run: dict[str, Any]) -> Lab:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """For `--dist loadgroup`: one worker has the shared cluster, and a file with a lab of its own stays together.
 
-    The life and the tutorial start first, so that the cores have other work while they wait for timers. The shared
-    cluster is the longest of the other groups, and follows the life.
+    The life and the tutorial start first, so that neither runs alone at the end. The shared cluster is the longest of
+    the other groups, and follows the life.
     """
     sharing = {item.path for item in items if "empty_lab" in item.fixturenames}
     first = {"test_short_life": 0, "test_tutorial": 1}
