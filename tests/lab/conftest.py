@@ -142,12 +142,10 @@ def cluster(empty_lab: Lab, first_run: dict[str, Any]) -> Lab:
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """For `--dist loadgroup`: one worker has the shared cluster, and a file with a lab of its own stays together.
 
-    The life and the tutorial start first, so that neither runs alone at the end. The shared cluster is the longest of
-    the other groups, and follows the life.
+    The two longest groups, the life and the shared cluster, start first, so that neither runs alone at the end.
     """
     sharing = {item.path for item in items if "empty_lab" in item.fixturenames}
-    first = {"test_short_life": 0, "test_tutorial": 1}
-    items.sort(key=lambda item: (first.get(item.path.stem, len(first)), item.path not in sharing))
+    items.sort(key=lambda item: (item.path.stem != "test_short_life", item.path not in sharing))
     for item in items:
         if item.get_closest_marker("lab"):
             item.add_marker(pytest.mark.xdist_group("shared" if item.path in sharing else item.path.stem))
