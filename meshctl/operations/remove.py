@@ -13,7 +13,7 @@ from typing import Any
 from meshctl.agent import reserved
 from meshctl.condition.gather import examine
 from meshctl.condition.hosts import AbsentHost
-from meshctl.condition.margin import may_fail
+from meshctl.condition.margin import LATE_REPLIES, Reason, may_fail
 from meshctl.contract.ability import OnHost
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.maintenance import Maintenance
@@ -25,11 +25,12 @@ from meshctl.engine.events import Report, Step
 from meshctl.engine.limits import INFRASTRUCTURE
 from meshctl.engine.plan import bootstrap_plan
 from meshctl.engine.steps import for_node, host_step, in_turn, role_step
-from meshctl.errors import ConnectError, HostError, RefusedError
+from meshctl.errors import ConnectError, HostError, RefusedError, WaitError
 from meshctl.host.base import Host
+from meshctl.host.wait import until
 from meshctl.operations.destroy import destroy_steps
 from meshctl.operations.evacuate import evacuation
-from meshctl.operations.maintenance import PATIENCE
+from meshctl.operations.maintenance import BUSY, PATIENCE
 from meshctl.operations.membership import host_resources, remove_member_steps
 from meshctl.operations.operation import Operation, Part, Parts, Session
 from meshctl.services.voters import FEWEST
@@ -173,8 +174,27 @@ async def blockers(roles: Sequence[Role], node: Node, cluster: Cluster, missing:
     """Return the reasons why the cluster cannot tolerate the permanent loss of this host."""
     asked = [provider.offers.blockers for provider in providers(roles, Membership) if provider.offers.blockers]
     found = await asyncio.gather(*(ask(node, cluster) for ask in asked))
-    examined = await examine(cluster, missing, patience=cluster.topology.timeouts.stretched(PATIENCE))
-    return [*(reason for reasons in found for reason in reasons), *map(str, may_fail(examined.facts, node.name))]
+    margin = await _margin_blockers(node, cluster, missing)
+    return [*(reason for reasons in found for reason in reasons), *map(str, margin)]
+
+
+async def _margin_blockers(node: Node, cluster: Cluster, missing: Mapping[str, HostError]) -> list[Reason]:
+    """Return the reasons why the host must not fail now. Raise RefusedError if other hosts keep answering late."""
+    timeouts = cluster.topology.timeouts
+    reasons: list[Reason] = []
+
+    async def late_replies() -> str:
+        nonlocal reasons
+        examined = await examine(cluster, missing, patience=timeouts.stretched(PATIENCE))
+        reasons = may_fail(examined.facts, node.name)
+        return "; ".join(reason.text for reason in reasons if reason.about == LATE_REPLIES)
+
+    try:
+        await until("the hosts to answer in time", late_replies, timeout=timeouts.stretched(BUSY), every=1.0)
+    except WaitError as error:
+        advice = "Run the command again when the hosts are less busy, or raise `timeouts.slow` in the topology."
+        raise RefusedError(node.name, error.seen, advice=advice) from error
+    return reasons
 
 
 def with_absent_host(cluster: Cluster, node: Node, why: HostError | None) -> Cluster:

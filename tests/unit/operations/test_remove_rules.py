@@ -91,6 +91,29 @@ async def test_a_host_stays_if_the_cluster_would_not_survive_its_loss(examinatio
     assert not (await may_leave(ROUTING)).ok
 
 
+def with_late_host(facts):
+    return replace(facts, late=frozenset({"node1"}), unchecked=frozenset({"node1"}))
+
+
+async def test_a_host_that_answers_late_is_asked_again(examination, monkeypatch):
+    answers = [with_late_host(examination.facts), examination.facts]
+
+    async def examine(*_arguments, **_options):
+        return SimpleNamespace(facts=answers.pop(0))
+
+    monkeypatch.setattr(remove, "examine", examine)
+    assert (await may_leave(ROUTING)).ok
+    assert answers == []
+
+
+async def test_a_host_stays_while_another_keeps_answering_late(examination, monkeypatch):
+    examination.facts = with_late_host(examination.facts)
+    monkeypatch.setattr(remove, "BUSY", 0)
+    with pytest.raises(RefusedError, match="node1 answered too slowly") as refusal:
+        await remove.blockers([], NODE, cluster_of(FIVE), {})
+    assert "less busy" in refusal.value.advice
+
+
 async def test_every_role_can_give_a_reason_to_keep_a_host(examination, monkeypatch):
     async def too_few_copies(_node, _cluster):
         return ["too few hosts for the copies"]
