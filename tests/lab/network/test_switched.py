@@ -27,11 +27,10 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 
 def owners(lab: Lab, address: str) -> set[str]:
     """The MAC addresses that the router hears for an address; a probe from 0.0.0.0 would be answered by every NIC."""
-    router = b'$mac . pack("C4", 172, 31, 13, 1) . "\\0" x 6'
-    script = arp.SCRIPT.replace(b"delete $silent", b"$silent").replace(b'$mac . "\\0" x 10', router)
-    assert router in script
+    script = arp.SCRIPT.replace(b"delete $silent", b"$silent")
+    assert script != arp.SCRIPT
     argv = ["nsenter", f"--net={NETNS / lab_namespace(lab.name)}", "unshare", "-m", "sh", "-c"]
-    command = f"mount -t sysfs s /sys && exec perl - management {address} 1"
+    command = f"mount -t sysfs s /sys && exec perl - management {address} 1 172.31.13.1"
     told = subprocess.run([*argv, command], input=script, capture_output=True, check=False).stdout.decode()
     return {line.split()[1] for line in told.splitlines()}
 
