@@ -71,7 +71,7 @@ give_back() {
 		gone) rm -f -- "$R$path" ;;
 		esac
 		case ${path%/*} in
-		*/pki | *.service.d | *.network.d) rmdir -- "$R${path%/*}" 2>/dev/null || : ;;
+		*/pki | *.service.d | *.slice.d | *.network.d) rmdir -- "$R${path%/*}" 2>/dev/null || : ;;
 		esac
 	done
 	[ ! -d "$COPIES" ] || find "$COPIES" -depth -type d -empty -delete

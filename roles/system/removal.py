@@ -40,8 +40,9 @@ async def remove(node: Node, host: Host, cluster: Cluster) -> None:
         original = await host.read(copy_of(hosts.PATH)) or ""
         nodes = {one.name for one in cluster.topology.nodes}
         await host.put({hosts.PATH: text(hosts.restore_entries(names, original, nodes))})
-    unrendered = (*cloud_init.FILES, SYSCTL_ROUTER, priorities.MEMORY, AHEAD, ORPHAN)
+    unrendered = (*cloud_init.FILES, SYSCTL_ROUTER, AHEAD, ORPHAN)
     await erase(host, copy_of(hosts.PATH), *unrendered, reason=reason)
+    await give_back(host, [priorities.MEMORY], reason=reason, certain=[priorities.MEMORY])
     await mirrors.restore(host)
     await ceph_source.remove(host, reason=reason)
     await journal.remove_directory(host, reason=reason)
