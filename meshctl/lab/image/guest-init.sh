@@ -22,8 +22,9 @@ ip route add default via "$router"'
     script /etc/acpi/PWRF/00000080 'touch /stop'
 }
 
-until [ -e /dev/sda2 ]; do sleep 0.1; done
-mount /dev/sda2 /data
+# Linux names SCSI disks in no fixed order, and only the root disk has a second partition.
+until ls /dev/sd?2 >/dev/null 2>&1; do sleep 0.1; done
+mount /dev/sd?2 /data
 cat /data/state >/previous 2>/dev/null || echo new >/previous
 echo crashed >/data/state && sync
 number=$(tail -n 1 /data/log 2>/dev/null || echo 0)

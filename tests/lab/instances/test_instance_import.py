@@ -113,8 +113,7 @@ def test_an_ova_boots_with_its_data(lab, qcow2, tmp_path):
     imported(lab, source)
     assert_image(lab, "virtual-machine_mail-server.block", build.convert(qcow2, tmp_path / "a.raw").read_bytes())
     assert_image(lab, "custom_default_mail-server-disk1.block", SECOND_DISK)
-    # The lab's guest mounts /dev/sda2, and Linux names two SCSI disks in no fixed order.
-    lab.ssh("node1", "incus config device set mail-server disk1 io.bus=virtio-blk && incus start mail-server")
+    lab.ssh("node1", "incus start mail-server")
     guest = assert_boots_with_its_data(lab, "mail-server")
     assert "00:50:56:aa:bb:01" in lab.ssh("node1", "incus network list-leases overlay")
     assert lab.ssh("node1", "incus config get mail-server limits.memory") == "320MiB\n"
