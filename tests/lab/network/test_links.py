@@ -76,7 +76,7 @@ def test_another_renderer_takes_over_without_a_gap(lab: Lab, folder: Path) -> No
     assert links(lab, other) > 0
     assert lab.ssh("node2", ADDRESSES) == before
     assert "05-meshctl" not in lab.ssh("node2", NETWORKD)
-    assert "pre-up ip link set dev eth3 master $IFACE" in lab.ssh("node2", f"cat {INTERFACES}")
+    assert "ip link set dev eth3 master br-up" in lab.ssh("node2", f"cat {INTERFACES}")
     assert "master br-up" in lab.ssh("node2", "ip -o link show eth3")
     assert links(lab, other) == 0
 
