@@ -7,7 +7,7 @@ lab/healing/killed_drill: {commit: 5ad09b819aa3, date: '2027-01-09 10:44:50', in
 lab/hosts/voters: {failed_on: 5ad09b819aa3}
 lab/network/ipv6_uplink: {commit: 5ad09b819aa3, date: '2027-01-09 11:01:45', incus: 7.0.2, seconds: 396}
 lab/network/links: {failed_on: 5ad09b819aa3}
-lab/network/switched: {failed_on: 5ad09b819aa3}
+lab/network/switched: {commit: 94020a83eb54, date: '2027-01-09 11:24:28', incus: 7.0.2, seconds: 396}
 lab/security/firewall: {failed_on: 5ad09b819aa3}
 lab/security/tenant_rights: {commit: 5ad09b819aa3, date: '2027-01-09 10:49:58', incus: '6.0.4, 7.0.2', seconds: 446}
 vagrant/ordinary_user: {failed_on: 8b953f648f0c}

@@ -13,7 +13,6 @@ lab/bootstrap/tutorial: 2033
 lab/bootstrap/unequal: 759
 lab/diagnosis/certify: 192
 lab/diagnosis/certify_disks: 508
-lab/diagnosis/past: 259
 lab/diagnosis/status: 419
 lab/diagnosis/why: 774
 lab/diagnosis/zabbix: 668
@@ -29,7 +28,6 @@ lab/maintenance/unattended: 43
 lab/network/anycast: 217
 lab/network/deadman: 111
 lab/network/ipv6_only: 245
-lab/network/ipv6_uplink: 507
 lab/network/lan: 984
 lab/network/leases: 40
 lab/network/links: 363
@@ -69,7 +67,6 @@ lab/backup/total_loss: 3300
 lab/bootstrap/bootstrap: 540
 lab/bootstrap/edit_classes: 1020
 lab/bootstrap/examples: 1140
-lab/bootstrap/failures: 540
 lab/bootstrap/import: 300
 lab/bootstrap/packages: 840
 lab/diagnosis/alerts: 1594
