@@ -182,7 +182,6 @@ def schedule_backup(reader, nas):
     wait_for("the scheduled backup", is_over, 600)
 
 
-@pytest.mark.long
 @needs_chromium
 def test_the_page_and_an_alert_report_the_missing_backup_until_one_is_scheduled(reader, tmp_path):
     lab = Lab(reader.lab.name, str(reader.user.home / "meshctl.yaml"))
