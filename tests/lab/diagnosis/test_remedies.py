@@ -15,7 +15,7 @@ import pytest
 from meshctl.lab.names import lab_namespace, paths
 from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
-from tests.lab.advice import advised, doctor, follow, issue, refusal
+from tests.lab.advice import advised, doctor, follow, issue, refusal, wait_for_doctor
 from tests.lab.backup.windows import window
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.guests import launch_containers, wait_for
@@ -126,7 +126,8 @@ def test_a_disk_that_incus_has_forgotten(lab, tmp_path):
     for table in ("instances", "storage_volumes"):
         lab.ssh("node1", f"incus admin sql global \"DELETE FROM {table} WHERE name = 'lost'\"")  # noqa: S608
     restore = ("restore-backup", str(next(archives.glob("triangle-*"))), f"--age-identity={key}", "--yes")
-    lab.ssh("node1", advised(lab, restore, "incus admin recover"), given="yes\nyes\n")
+    # Incus asks whether to add another pool, whether to scan, and whether to recover what it has found.
+    lab.ssh("node1", advised(lab, restore, "incus admin recover"), given="no\nyes\nyes\n")
     assert lab.ssh("node1", "incus start lost && incus file pull -q lost/root/note -") == "newer\n"
 
 
@@ -179,9 +180,10 @@ def test_the_cluster_certificate_is_replaced_while_instances_run(lab, end, pause
     request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -nodes -keyout k -out c -subj /CN=x"
     request += f" -addext subjectAltName=DNS:x {end}"
     lab.ssh("node1", f"{request} && incus cluster update-certificate c k && sleep {pause}")
-    follow(lab, host, issue(lab, "certificate-expiring")["fix"])
+    for_self_signed = issue(lab, "certificate-expiring")["fix"].rpartition("Otherwise")[2]
+    follow(lab, host, for_self_signed)
     wait_until_healthy(lab, 120)
-    assert doctor(lab, 60)["issues"] == []
+    wait_for_doctor(lab)
     assert lab.ssh("node2", process) == before
 
 
@@ -264,11 +266,17 @@ def test_a_missing_host_key(lab, node, suffix):
 
 
 def test_time_sources_that_are_offline(lab):
+    """The timer that would bring the sources online by itself is stopped."""
     for node in NODES:
-        lab.ssh(node, "systemctl restart chrony; chronyc offline")
-    command = advised(lab, ("verify",), "chronyc online")
-    for node in NODES:
-        lab.ssh(node, command)
+        lab.ssh(node, "systemctl stop meshctl-chrony.timer; systemctl restart chrony; chronyc offline")
+    try:
+        command = advised(lab, ("verify",), "chronyc online")
+        for node in NODES:
+            lab.ssh(node, command)
+        wait_for("the source", lambda: "10.50.1.1" in lab.ssh("node2", "chronyc -c -n tracking"), 180)
+    finally:
+        for node in NODES:
+            lab.ssh(node, "systemctl start meshctl-chrony.timer")
     wait_until_healthy(lab, 180)
 
 
@@ -315,8 +323,9 @@ def test_a_full_ceph_does_not_hang_lvm_and_its_remedy_makes_room(lab):
     lab.ssh("node1", f"systemd-run -q {fill.format(1)}")
     scanned = lab.ssh("node1", "ls /dev/rbd* >&2 && timeout 20 lvmdiskscan")
     assert "/dev/rbd" not in scanned
-    raise_limit, put_back = full[0]["fix"].split("`")[1::2]
-    lab.ssh("node1", f"{raise_limit} && timeout 120 incus delete -f hog && {put_back}")
+    stop_and_raise_limit, put_back = full[0]["fix"].replace("NAME", "hog").split("`")[1::2][-2:]
+    lab.ssh("node1", stop_and_raise_limit)
+    lab.ssh("node1", f"timeout 120 incus delete hog && {put_back}")
     lab.ssh("node1", "ceph osd set-backfillfull-ratio 0.9 && ceph osd set-nearfull-ratio 0.85")
     wait_until_healthy(lab, 120)
 

@@ -208,7 +208,12 @@ def test_everything_survives_the_loss_of_the_guests_host(lab):
         assert_names_and_filters_work(lab)
     lab.ssh("node3", "systemctl stop vrrp")
     until(lab, "node2", "grep watching /run/meshctl-healing/state", 400)
-    wait_for("a healthy cluster", lambda: lab.call("doctor", lab.topology).returncode == 0, 400)
+    wait_for(
+        "a healthy cluster",
+        lambda: lab.call("doctor", lab.topology, "--timeout=60"),
+        400,
+        accept=lambda done: done.returncode == 0,
+    )
 
 
 def test_the_name_server_is_removed_with_its_key(lab):
