@@ -3,9 +3,11 @@ installer/bmc: {commit: f75f9e251192, date: '2027-01-05 16:21:22', seconds: 66}
 lab/backup/defaults: {commit: 5ad09b819aa3, date: '2027-01-09 10:38:39', incus: 7.0.2, seconds: 517}
 lab/bootstrap/failures: {commit: 5ad09b819aa3, date: '2027-01-09 10:55:08', incus: 7.0.2, seconds: 310}
 lab/diagnosis/past: {commit: 5ad09b819aa3, date: '2027-01-09 11:15:26', incus: 7.0.2, seconds: 233}
+lab/diagnosis/remedies: {failed_on: 2b670d11ce06}
 lab/healing/killed_drill: {commit: 5ad09b819aa3, date: '2027-01-09 10:44:50', incus: 7.0.2, seconds: 593}
 lab/hosts/voters: {failed_on: 5ad09b819aa3}
 lab/network/ipv6_uplink: {commit: 5ad09b819aa3, date: '2027-01-09 11:01:45', incus: 7.0.2, seconds: 396}
+lab/network/lan_guests: {failed_on: 2b670d11ce06}
 lab/network/links: {failed_on: 5ad09b819aa3}
 lab/network/switched: {commit: 94020a83eb54, date: '2027-01-09 11:24:28', incus: 7.0.2, seconds: 396}
 lab/security/firewall: {failed_on: 5ad09b819aa3}
