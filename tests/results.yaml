@@ -8,8 +8,9 @@ lab/healing/killed_drill: {commit: 5ad09b819aa3, date: '2027-01-09 10:44:50', in
 lab/hosts/voters: {failed_on: 5ad09b819aa3}
 lab/network/ipv6_uplink: {commit: 5ad09b819aa3, date: '2027-01-09 11:01:45', incus: 7.0.2, seconds: 396}
 lab/network/lan_guests: {failed_on: 2b670d11ce06}
-lab/network/links: {failed_on: 5ad09b819aa3}
+lab/network/links: {commit: 133a16a6c117, date: '2027-01-09 14:20:02', incus: 7.0.2, seconds: 260}
+lab/network/names: {commit: 133a16a6c117, date: '2027-01-09 14:22:59', incus: 7.0.2, seconds: 150}
 lab/network/switched: {commit: 94020a83eb54, date: '2027-01-09 11:24:28', incus: 7.0.2, seconds: 396}
-lab/security/firewall: {failed_on: 5ad09b819aa3}
+lab/security/firewall: {commit: 133a16a6c117, date: '2027-01-09 14:14:54', incus: 7.0.2, seconds: 493}
 lab/security/tenant_rights: {commit: 5ad09b819aa3, date: '2027-01-09 10:49:58', incus: '6.0.4, 7.0.2', seconds: 446}
 vagrant/ordinary_user: {failed_on: 8b953f648f0c}

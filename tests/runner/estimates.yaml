@@ -30,8 +30,6 @@ lab/network/deadman: 111
 lab/network/ipv6_only: 245
 lab/network/lan: 984
 lab/network/leases: 40
-lab/network/links: 363
-lab/network/names: 106
 lab/network/one_port: 356
 lab/network/protocols: 275
 lab/network/renderers: 552
@@ -42,7 +40,6 @@ lab/network/uplink: 395
 lab/network/wiring: 177
 lab/security/access: 146
 lab/security/certs: 620
-lab/security/firewall: 504
 lab/security/secrets: 269
 lab/security/web_ui: 258
 lab/storage/disks: 507
