@@ -15,7 +15,7 @@ import pytest
 from meshctl.lab.names import lab_namespace, paths
 from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
-from tests.lab.advice import advised, doctor, follow, issue, refusal, wait_for_doctor
+from tests.lab.advice import advised, doctor, follow, issue, refusal
 from tests.lab.backup.windows import window
 from tests.lab.bootstrap.settling import wait_until_healthy
 from tests.lab.guests import launch_containers, wait_for
@@ -183,7 +183,7 @@ def test_the_cluster_certificate_is_replaced_while_instances_run(lab, end, pause
     for_self_signed = issue(lab, "certificate-expiring")["fix"].rpartition("Otherwise")[2]
     follow(lab, host, for_self_signed)
     wait_until_healthy(lab, 120)
-    wait_for_doctor(lab)
+    assert doctor(lab, 60)["issues"] == []
     assert lab.ssh("node2", process) == before
 
 

@@ -210,7 +210,7 @@ def test_everything_survives_the_loss_of_the_guests_host(lab):
     until(lab, "node2", "grep watching /run/meshctl-healing/state", 400)
     wait_for(
         "a healthy cluster",
-        lambda: lab.call("doctor", lab.topology, "--timeout=60"),
+        lambda: lab.call("doctor", lab.topology),
         400,
         accept=lambda done: done.returncode == 0,
     )
