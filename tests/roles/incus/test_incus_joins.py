@@ -11,6 +11,7 @@ from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, KilledError, World
 from tests.fakes.incus_runs import bootstrap, verify
 from tests.roles import golden
+from tests.roles.incus.running_cluster import resource
 
 # Killed
 
@@ -355,8 +356,7 @@ async def test_a_member_whose_incus_was_purged_is_refused_before_any_change(tria
 
 async def test_a_host_joins_after_the_mount_points_of_its_earlier_incus_are_deleted(triangle, hosts, incus):
     incus.found("node1", "node2")
-    incus.pools["remote"] = {"name": "remote", "driver": "ceph", "status": "Created", "locations": ["node1", "node2"]}
-    incus.pools["remote"] |= {"config": {}, "used_by": []}
+    incus.pools["remote"] = resource("remote", ["node1", "node2"], driver="ceph")
     daemon = incus.daemons["node3"]
     daemon.folder = "/var/lib/incus/storage-pools/remote"
     hosts["node3"].on(f"test -d {daemon.folder}")
@@ -380,8 +380,7 @@ async def test_a_newcomer_in_the_place_of_a_fenced_host_can_open_the_clusters_po
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
     incus.found("node1", "node2")
-    incus.pools["remote"] = {"name": "remote", "driver": "ceph", "status": "Created", "locations": ["node1", "node2"]}
-    incus.pools["remote"] |= {"config": {}, "used_by": []}
+    incus.pools["remote"] = resource("remote", ["node1", "node2"], driver="ceph")
     incus.fenced = {"10.50.1.3:0/0", "10.50.1.3:0/1706362594"}
     hosts["node3"].on("* open-disks *").on("systemctl reset-failed ceph-*").on("systemctl restart --no-block *")
     clients = "Id=ceph-mgr@node3.service\nActiveState=active\n\nId=ceph-mds@node3.service\nActiveState=inactive\n"

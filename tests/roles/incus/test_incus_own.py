@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import replace
-from typing import Any
 
 import pytest
 
@@ -17,6 +16,7 @@ from meshctl.topology.networks import NetworkSection
 from meshctl.topology.pools import PoolSection
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, World
+from tests.roles.incus.running_cluster import resource
 
 FAST, LAN = Key("storage-pool", "fast", "source"), Key("network", "lan", "parent")
 
@@ -32,9 +32,8 @@ def grown(incus: World) -> World:
     incus.daemons["node3"].clustered = ""
     incus.daemons["node3"].config.clear()
     incus.status["node3"] = "Offline"
-    thing: dict[str, Any] = {"status": "Created", "config": {}, "used_by": [], "locations": list(incus.members)}
-    incus.pools["fast"] = {"name": "fast", "driver": "dir", **thing}
-    incus.networks["lan"] = {"name": "lan", "type": "physical", "managed": True, **thing}
+    incus.pools["fast"] = resource("fast", driver="dir")
+    incus.networks["lan"] = resource("lan", type="physical")
     incus.own = [*rows("node1", "/srv/fast", "eth5"), *rows("node2", "/srv/fast", "eth5"), *rows("node3", "/x", "eth9")]
     return incus
 

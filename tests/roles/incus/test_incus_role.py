@@ -11,6 +11,7 @@ from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, World
 from tests.fakes.incus_runs import bootstrap, verify
 from tests.roles import golden
+from tests.roles.incus.running_cluster import resource
 
 
 def stdins(host: IncusHost) -> list[dict[str, object]]:
@@ -110,8 +111,7 @@ async def test_a_growing_cluster_states_what_exists_on_the_new_member(
 ) -> None:
     incus.found("node1", "node2")
     for name in ("local", "remote"):
-        incus.pools[name] = {"name": name, "driver": "dir", "status": "Created", "locations": ["node1", "node2"]}
-        incus.pools[name] |= {"config": {}, "used_by": []}
+        incus.pools[name] = resource(name, ["node1", "node2"], driver="dir")
     incus.networks["UPLINK"] = {"name": "UPLINK", "type": "physical", "managed": True}
     await bootstrap(triangle, hosts)
     (preseed,) = stdins(hosts["node3"])
@@ -127,8 +127,7 @@ async def test_a_users_pool_keeps_a_host_from_joining_and_nothing_is_changed(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
     incus.found("node1", "node2")
-    thing = {"driver": "zfs", "status": "Created", "locations": ["node1", "node2"], "config": {}, "used_by": []}
-    incus.pools = {"local": {"name": "local", **thing}, "tank": {"name": "tank", **thing}}
+    incus.pools = {name: resource(name, ["node1", "node2"], driver="zfs") for name in ("local", "tank")}
     with pytest.raises(RefusedError, match="storage-pool tank needs a `source` value for this host"):
         await bootstrap(triangle, hosts)
     assert incusworld.changes(hosts) == []
@@ -168,8 +167,7 @@ async def test_a_sleeping_member_is_woken_before_anybody_founds_a_cluster(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
     incus.found("node1", "node2", "node3")
-    incus.pools["local"] = {"name": "local", "driver": "dir", "status": "Created", "config": {}, "used_by": []}
-    incus.pools["local"]["locations"] = ["node1", "node2", "node3"]
+    incus.pools["local"] = resource("local", driver="dir")
     asleep(incus, "node1", hosts["node1"])
     await bootstrap(triangle, hosts)
     assert incusworld.changes(hosts) == ["node1: systemctl enable --now incus.socket incus-startup.service"]

@@ -3,6 +3,7 @@
 import hashlib
 import os
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,7 @@ from meshctl.topology import Topology
 from meshctl.topology.incus_section import Incus
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.roles.incus.running_cluster import converge_role
 from tests.roles.incus_images.image_store import Store
 
 
@@ -22,18 +24,7 @@ def topology(folder: Path = Path("/nowhere"), **incus: Any) -> Topology:
     return replace(golden.topology("triangle"), source=folder / "t.yaml", incus=Incus.model_validate(incus))
 
 
-async def apply(mesh: Topology, host: Store) -> list[str]:
-    """What it changes, after which the gate is content and a second run changes nothing."""
-    host.ran.clear()
-    notes: list[str] = []
-    cluster = cluster_of(mesh, {node.name: host for node in mesh.nodes}, note=notes.append)
-    role = IncusImagesRole(mesh)
-    await role.apply(mesh.nodes[0], host, cluster)
-    changed = list(host.ran)
-    assert await role.verify(cluster) == []
-    await role.apply(mesh.nodes[0], host, cluster)
-    assert host.ran == changed
-    return changed + notes[: len(notes) // 2]
+apply = partial(converge_role, IncusImagesRole)
 
 
 async def test_without_images_nothing_is_asked() -> None:

@@ -1,18 +1,16 @@
 """Fake hosts for the networks in a topology."""
 
 import json
-from pathlib import Path
+from functools import partial
 
 import pytest
 
-from meshctl.host.base import text
 from meshctl.roles.incus_network.role import IncusNetworkRole
-from meshctl.services import tls
 from meshctl.topology import load
-from tests.fakes import incus as incusworld
 from tests.roles import golden
+from tests.roles.incus.running_cluster import apply_role, verify_role
+from tests.roles.incus_network.northbound import NORTHBOUND
 
-NORTHBOUND = (Path(__file__).parent / "data" / "northbound.txt").read_text()
 NETWORKS = """
 incus:
   acls:
@@ -41,11 +39,6 @@ def topology(tmp_path):
     return load(file)
 
 
-@pytest.fixture
-def incus(topology):
-    return incusworld.world(topology).found("node1", "node2", "node3")
-
-
 def northbound(without: str = "") -> tuple[str, str]:
     """What OVN has for `overlay` (number 2), `web` (3) and `db` (4)."""
     ports, groups, chassis = NORTHBOUND.splitlines()
@@ -65,12 +58,9 @@ def northbound(without: str = "") -> tuple[str, str]:
 
 
 @pytest.fixture
-def hosts(topology, incus):
-    hosts = incusworld.hosts(topology, incus)
+def hosts(hosts):
     for host in hosts.values():
-        host.on("perl - eth3 203.0.113.1 2")
         answer(host)
-        host.files.update({path: text(f"{path}\n") for path in (tls.CA, tls.CERTIFICATE, tls.KEY)})
     return hosts
 
 
@@ -79,10 +69,5 @@ def answer(host, without: str = "") -> None:
     host.on("ovn-nbctl *", routers).on("ovn-nbctl *Load_Balancer*", objects)
 
 
-async def apply(topology, hosts, notes=None):
-    cluster = incusworld.cluster(topology, hosts, [] if notes is None else notes)
-    await IncusNetworkRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
-
-
-async def verify(topology, hosts):
-    return [p.what for p in await IncusNetworkRole(topology).verify(incusworld.cluster(topology, hosts, []))]
+apply = partial(apply_role, IncusNetworkRole)
+verify = partial(verify_role, IncusNetworkRole)

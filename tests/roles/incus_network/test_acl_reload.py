@@ -8,9 +8,9 @@ from meshctl.roles.incus_network.acl_reload import PENDING
 from meshctl.topology import loads
 from tests.fakes import incus as incusworld
 from tests.roles import golden
-from tests.roles.incus_network.declared import NETWORKS, apply, hosts, incus, topology, verify
+from tests.roles.incus_network.declared import NETWORKS, apply, hosts, topology, verify
 
-__all__ = ["hosts", "incus", "topology"]  # the fixtures
+__all__ = ["hosts", "topology"]  # the fixtures
 
 PATH = "/1.0/network-acls/web"
 

@@ -10,9 +10,9 @@ from meshctl.roles.incus_network.role import IncusNetworkRole
 from meshctl.topology import loads
 from tests.fakes import incus as incusworld
 from tests.roles import golden
-from tests.roles.incus_network.declared import answer, apply, hosts, incus, topology, verify
+from tests.roles.incus_network.declared import answer, apply, hosts, topology, verify
 
-__all__ = ["hosts", "incus", "topology"]  # the fixtures
+__all__ = ["hosts", "topology"]  # the fixtures
 
 
 async def test_only_the_entries_within_networks_and_zones_are_harmless_for_the_smoke_test(topology, hosts):

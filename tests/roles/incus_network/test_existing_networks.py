@@ -4,9 +4,9 @@ from meshctl.roles.incus_network.existing import EXISTING
 from tests.fakes import incus as incusworld
 from tests.roles import golden
 from tests.roles.importing import imported, omitted
-from tests.roles.incus_network.declared import apply, hosts, incus, topology, verify
+from tests.roles.incus_network.declared import apply, hosts, topology, verify
 
-__all__ = ["hosts", "incus", "topology"]
+__all__ = ["hosts", "topology"]
 TRIANGLE = (golden.TOPOLOGIES / "triangle.yaml").read_text()
 
 

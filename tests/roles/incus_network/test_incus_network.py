@@ -11,7 +11,6 @@ from meshctl.host.base import Result, text
 from meshctl.host.fake import FakeHost
 from meshctl.roles.incus_network import checks, nb, wanted
 from meshctl.roles.incus_network.dns import with_name_servers
-from meshctl.roles.incus_network.role import IncusNetworkRole
 from meshctl.services import incus as incusapi
 from meshctl.services import tls
 from meshctl.services.incus import Resource, overlay
@@ -20,39 +19,11 @@ from meshctl.topology.networks import NetworkSection
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, KilledError, World
 from tests.roles import golden
+from tests.roles.incus.running_cluster import resource
+from tests.roles.incus_network.declared import apply, verify
 from tests.roles.incus_network.northbound import DATA, NORTHBOUND
 
 ADDRESSES = "ssl:10.50.1.1:6641,ssl:10.50.1.2:6641,ssl:10.50.1.3:6641"
-
-
-@pytest.fixture
-def triangle() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
-def incus(triangle: Topology) -> World:
-    return incusworld.world(triangle).found("node1", "node2", "node3")
-
-
-@pytest.fixture
-def hosts(triangle: Topology, incus: World) -> dict[str, IncusHost]:
-    hosts = incusworld.hosts(triangle, incus)
-    for host in hosts.values():
-        host.on("perl - eth3 203.0.113.1 2")
-        host.on("ovn-nbctl *", NORTHBOUND)
-        host.files.update({path: text(f"{path}\n") for path in (tls.CA, tls.CERTIFICATE)})
-        host.files[tls.KEY] = text("KEY\n", mode=0o600, secret=True)
-    return hosts
-
-
-async def apply(topology: Topology, hosts: dict[str, IncusHost], notes: list[str] | None = None) -> None:
-    cluster = incusworld.cluster(topology, hosts, [] if notes is None else notes)
-    await IncusNetworkRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
-
-
-async def verify(topology: Topology, hosts: dict[str, IncusHost]) -> list[str]:
-    return [p.what for p in await IncusNetworkRole(topology).verify(incusworld.cluster(topology, hosts, []))]
 
 
 # Pure parts
@@ -332,15 +303,7 @@ async def test_an_errored_network_in_use_is_refused(
 async def test_a_users_network_of_that_name_is_refused(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
-    incus.networks["overlay"] = {
-        "name": "overlay",
-        "type": "bridge",
-        "status": "Created",
-        "managed": True,
-        "config": {},
-        "used_by": [],
-        "locations": ["node1", "node2", "node3"],
-    }
+    incus.networks["overlay"] = resource("overlay", type="bridge")
     with pytest.raises(RefusedError, match="of type bridge"):
         await apply(triangle, hosts)
     assert incus.networks["overlay"]["type"] == "bridge"

@@ -1,7 +1,6 @@
 """What Incus leaves in OVN of a member that was permanently lost."""
 
 import json
-from pathlib import Path
 
 from meshctl.contract.cluster import Cluster
 from meshctl.host.fake import FakeHost
@@ -10,10 +9,10 @@ from tests.clusters import cluster_of
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, World
 from tests.roles import golden
+from tests.roles.incus_network.northbound import NORTHBOUND
 
 TRIANGLE = golden.topology("triangle")
 NODE3 = TRIANGLE.nodes[2]
-NORTHBOUND = (Path(__file__).parent / "data" / "northbound.txt").read_text().strip()
 LOST, ALIVE = "6bf31b0a-6a0e-4b9b-9f43-0f6ab0a6d8a1", "0d1d7ad2-9a3b-4a4d-8f05-3a2c6c8b7a10"
 
 
@@ -32,7 +31,9 @@ LISTING = ports(
 
 def cluster(incus: World) -> tuple[IncusHost, Cluster]:
     host = IncusHost("node1", world=incus)
-    host.on("ovn-nbctl * list Logical_Switch_Port", f"{NORTHBOUND}\n{LISTING}\n").on("ovn-nbctl * --timeout=20 *")
+    host.on("ovn-nbctl * list Logical_Switch_Port", f"{NORTHBOUND.strip()}\n{LISTING}\n").on(
+        "ovn-nbctl * --timeout=20 *"
+    )
     return host, cluster_of(TRIANGLE, [host, IncusHost("node2", world=incus), FakeHost(name="node3")])
 
 

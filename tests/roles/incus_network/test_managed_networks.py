@@ -7,17 +7,10 @@ import pytest
 from meshctl.errors import CommandError
 from meshctl.host.fake import FakeHost
 from meshctl.roles.incus_network import role
+from tests.roles.incus.running_cluster import resource
 
 USED_BY = ["/1.0/networks/lan", "/1.0/network-acls/web", "/1.0/networks/gone", "/1.0/profiles/default"]
-LAN = {
-    "name": "lan",
-    "type": "bridge",
-    "managed": True,
-    "status": "Created",
-    "locations": [],
-    "config": {},
-    "used_by": [],
-}
+LAN = resource("lan", [], type="bridge")
 
 
 def incus(error: str) -> FakeHost:

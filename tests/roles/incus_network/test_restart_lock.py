@@ -1,28 +1,21 @@
 """The steps that run beside incus_network send Incus no request while that role restarts it."""
 
 import asyncio
-from pathlib import Path
 
 import pytest
 
-from meshctl.host.base import text
 from meshctl.roles.incus_network.role import IncusNetworkRole
 from meshctl.roles.incus_pools.role import IncusPoolsRole
 from meshctl.roles.incus_storage.role import IncusStorageRole
-from meshctl.services import tls
 from tests.fakes import incus
 from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
-NORTHBOUND = (Path(__file__).parent / "data/northbound.txt").read_text()
 
 
 @pytest.fixture
-def cluster():
-    hosts = incus.hosts(TRIANGLE, incus.world(TRIANGLE).found("node1", "node2", "node3"))
-    for host in hosts.values():
-        host.on("ovn-nbctl *", NORTHBOUND).on("rbd * ls *", "[]")
-        host.files |= dict.fromkeys((tls.CA, tls.CERTIFICATE, tls.KEY), text("PEM\n"))
+def cluster(hosts):
+    hosts["node1"].on("rbd * ls *", "[]")
     return incus.cluster(TRIANGLE, hosts, [])
 
 

@@ -1,6 +1,7 @@
 """Fake hosts for additional storage pools."""
 
 import json
+from functools import partial
 
 import pytest
 
@@ -9,6 +10,7 @@ from meshctl.services import ceph
 from meshctl.topology import load
 from tests.fakes import incus as incusworld
 from tests.roles import golden
+from tests.roles.incus.running_cluster import apply_role, verify_role
 
 POOLS = """
 ceph: {pools: {ssd: {}}, filesystems: {shared: {}}}
@@ -44,10 +46,5 @@ def hosts(topology, incus):
     return hosts
 
 
-async def apply(topology, hosts, notes=None):
-    cluster = incusworld.cluster(topology, hosts, [] if notes is None else notes)
-    await IncusPoolsRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
-
-
-async def verify(topology, hosts):
-    return [p.what for p in await IncusPoolsRole(topology).verify(incusworld.cluster(topology, hosts, []))]
+apply = partial(apply_role, IncusPoolsRole)
+verify = partial(verify_role, IncusPoolsRole)

@@ -4,6 +4,7 @@ from meshctl.roles.incus_pools.existing import EXISTING
 from tests.fakes import incus as incusworld
 from tests.roles import golden
 from tests.roles.importing import imported, omitted
+from tests.roles.incus.running_cluster import resource
 from tests.roles.incus_pools.pool_hosts import POOLS, apply, hosts, incus, topology, verify
 
 __all__ = ["hosts", "incus", "topology"]
@@ -34,15 +35,12 @@ incus:
 
 async def test_what_is_on_unknown_things_is_left_out(topology, hosts, incus):
     await apply(topology, hosts)
-    pool = {"status": "Created", "locations": ["node1"], "used_by": [], "description": ""}
-    incus.pools["tank"] = {
-        "name": "tank",
-        "driver": "zfs",
-        "config": {"source": "tank", "zfs.pool_name": "tank"},
-        **pool,
-    }
-    incus.pools["far"] = {"name": "far", "driver": "truenas", "config": {}, **pool}
-    incus.pools["remote"] = {"name": "remote", "driver": "ceph", "config": {"volume.size": "20GiB"}, **pool}
+    tank = {"source": "tank", "zfs.pool_name": "tank"}
+    incus.pools["tank"] = resource("tank", ["node1"], driver="zfs", config=tank, description="")
+    incus.pools["far"] = resource("far", ["node1"], driver="truenas", description="")
+    incus.pools["remote"] = resource(
+        "remote", ["node1"], driver="ceph", config={"volume.size": "20GiB"}, description=""
+    )
     incus.of_members["scratch", "node1"]["size"] = "5GiB"
     found = await imported(EXISTING, incusworld.cluster(topology, hosts, []), BEFORE.replace("ssd: {}", ""))
     assert found.added == ("incus.storage.scratch", "incus.storage.fast", "incus.storage.shared")

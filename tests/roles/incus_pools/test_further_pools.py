@@ -12,6 +12,7 @@ from meshctl.services.incus.storagepools import access, wanted
 from meshctl.topology.pools import PoolSection
 from tests.fakes import incus as incusworld
 from tests.roles import golden
+from tests.roles.incus.running_cluster import resource
 from tests.roles.incus_pools.pool_hosts import apply, hosts, incus, topology, verify
 
 __all__ = ["hosts", "incus", "topology"]  # the fixtures
@@ -75,14 +76,7 @@ async def test_what_is_no_longer_named_is_left_and_told(topology, hosts):
 
 
 async def test_a_pool_of_another_kind_is_refused(topology, hosts, incus):
-    incus.pools["fast"] = {
-        "name": "fast",
-        "driver": "zfs",
-        "status": "Created",
-        "locations": ["node1"],
-        "config": {},
-        "used_by": [],
-    }
+    incus.pools["fast"] = resource("fast", ["node1"], driver="zfs")
     with pytest.raises(RefusedError, match="storage pool 'fast' of type zfs"):
         await apply(topology, hosts)
 

@@ -1,3 +1,4 @@
+import functools
 import json
 from collections.abc import Callable
 from pathlib import Path
@@ -12,19 +13,11 @@ from meshctl.services.incus.storagepools import locks, parse
 from meshctl.topology import Topology
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, KilledError, World
-from tests.roles import golden
+from tests.roles.incus.running_cluster import apply_role, incus, resource, triangle, verify_role
+
+__all__ = ["incus", "triangle"]  # the fixtures
 
 POOLS = (Path(__file__).parent / "data" / "pools.json").read_text()
-
-
-@pytest.fixture
-def triangle() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
-def incus(triangle: Topology) -> World:
-    return incusworld.world(triangle).found("node1", "node2", "node3")
 
 
 @pytest.fixture
@@ -36,23 +29,12 @@ def hosts(triangle: Topology, incus: World) -> dict[str, IncusHost]:
 
 def left(status: str, *locations: str) -> dict[str, object]:
     """The pool as an interrupted attempt left it; Incus writes the settings down when all members are announced."""
-    return {
-        "name": "remote",
-        "driver": "ceph",
-        "status": status,
-        "config": {"ceph.user.name": "incus"} if status == "Errored" else {},
-        "used_by": [],
-        "locations": list(locations),
-    }
+    config = {"ceph.user.name": "incus"} if status == "Errored" else {}
+    return resource("remote", locations, driver="ceph", status=status, config=config)
 
 
-async def apply(topology: Topology, hosts: dict[str, IncusHost], notes: list[str] | None = None) -> None:
-    cluster = incusworld.cluster(topology, hosts, [] if notes is None else notes)
-    await IncusStorageRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
-
-
-async def verify(topology: Topology, hosts: dict[str, IncusHost]) -> list[str]:
-    return [p.what for p in await IncusStorageRole(topology).verify(incusworld.cluster(topology, hosts, []))]
+apply = functools.partial(apply_role, IncusStorageRole)
+verify = functools.partial(verify_role, IncusStorageRole)
 
 
 def test_pools_of_a_lab_cluster() -> None:
@@ -180,14 +162,7 @@ async def test_folders_of_an_interrupted_attempt_are_removed(triangle: Topology,
 async def test_a_users_pool_of_that_name_is_refused(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
-    incus.pools["remote"] = {
-        "name": "remote",
-        "driver": "zfs",
-        "status": "Created",
-        "config": {},
-        "used_by": [],
-        "locations": ["node1"],
-    }
+    incus.pools["remote"] = resource("remote", ["node1"], driver="zfs")
     with pytest.raises(RefusedError, match="type zfs"):
         await apply(triangle, hosts)
 

@@ -6,18 +6,10 @@ from meshctl.roles.smoke import plan
 from meshctl.topology import Topology
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, World
-from tests.roles import golden
+from tests.roles.incus.running_cluster import incus, triangle
 from tests.roles.smoke.runs import NODES, OK, SUM, running
 
-
-@pytest.fixture
-def triangle() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
-def incus(triangle: Topology) -> World:
-    return incusworld.world(triangle).found(*NODES)
+__all__ = ["incus", "triangle"]  # the fixtures
 
 
 @pytest.fixture

@@ -1,9 +1,12 @@
 """Run the smoke role against fake hosts."""
 
+from functools import partial
+
 from meshctl.roles.smoke.role import SmokeRole
 from meshctl.topology import Topology
 from tests.fakes import incus
 from tests.fakes.incus import IncusHost
+from tests.roles.incus.running_cluster import verify_role
 
 SUM = "c0ffee  -\n"
 OK = "mtu 1442\nok 10.158.0.2\nok 10.158.0.3\nok 10.158.0.4\nok 203.0.113.1\nend\n"
@@ -22,5 +25,4 @@ async def apply(
     await SmokeRole(topology).apply(topology.nodes[0], cluster.leader, cluster)
 
 
-async def verify(topology: Topology, hosts: dict[str, IncusHost]) -> list[str]:
-    return [p.what for p in await SmokeRole(topology).verify(incus.cluster(topology, hosts, []))]
+verify = partial(verify_role, SmokeRole)

@@ -17,6 +17,7 @@ from meshctl.topology import Topology, loads
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, KilledError, World
 from tests.roles import golden
+from tests.roles.incus.running_cluster import resource
 from tests.roles.smoke.runs import NODES, OK, SUM, apply, verify
 
 DATA = Path(__file__).parent / "data"
@@ -163,8 +164,7 @@ async def test_with_ipv6_alone_instances_have_nothing_else(triangle: Topology, h
 async def test_a_name_server_that_answers_no_instance_is_named(triangle: Topology, hosts, incus: World) -> None:
     notes: list[str] = []
     config = {"dns.nameservers": "192.0.2.53,192.0.2.54"}
-    network = {"name": "UPLINK", "type": "physical", "status": "Created", "managed": True, "config": config}
-    incus.networks["UPLINK"] = {**network, "locations": [], "used_by": []}
+    incus.networks["UPLINK"] = resource("UPLINK", [], type="physical", config=config)
     for host in hosts.values():
         host.on("incus exec *", OK.replace("end", "names 192.0.2.53 silence\nnames 192.0.2.54 \nend"))
     await apply(triangle, hosts, notes=notes)
