@@ -10,14 +10,7 @@ from meshctl.errors import RefusedError
 from meshctl.roles.ceph_config.identity import HostIdentity, entities, identify, new_key
 from meshctl.services.ceph.key_types import NEW, OLD, type_of
 from meshctl.topology import Topology
-from tests.roles import golden
-
-FSID = "25ba3556-bf5f-43b4-8b83-afb67ec1f63b"
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
+from tests.fakes.ceph import FSID
 
 
 def test_empty_hosts_get_a_new_cluster_every_time(mesh: Topology) -> None:

@@ -1,7 +1,6 @@
 """The ceph_config role against fake hosts."""
 
 import base64
-import configparser
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,12 +23,11 @@ from meshctl.roles.ceph_config.role import (
 from meshctl.services.ceph import CONF
 from meshctl.services.ceph.fsid import fsid
 from meshctl.topology import Topology
-from tests.clusters import cluster_of
 from tests.fakes.ceph import FSID, changes, plain
 from tests.roles import golden
+from tests.roles.applying import apply_role, changes_of_next_run
 
 DATA = Path(__file__).parent / "data"
-TRIXIE = 'ID=debian\nVERSION_ID="13"\n'
 RELOAD = "systemctl show * ceph-mgr@*"
 
 
@@ -40,21 +38,17 @@ class Bare(FakeHost):
     dies_before: str = "never"
 
     def __post_init__(self) -> None:
-        self.files["/etc/os-release"] = plain(TRIXIE)
         self.on("sh -c *store.db/CURRENT* sh /var/lib/ceph/mon/ceph-*", "absent\n")
         self.on(RELOAD, f"Id=ceph-mgr@{self.name}.service\nActiveState=inactive\nNeedDaemonReload=no\n")
         self.on("sh -c *auth-allowed-ciphers*", status=1).on("sh -c *libceph*", status=1)
         self.on("stat -c *", "", status=1)
         self.on("test -d /usr/share/ceph/mgr/__pycache__", status=1)
         self.on("install -d *", then=self._folders)
-        self.on("sh -c *compileall*", then=lambda: self._is("test -d /usr/share/ceph/mgr/__pycache__"))
+        self.on("sh -c *compileall*", then=lambda: self.on("test -d /usr/share/ceph/mgr/__pycache__"))
         self.on("ceph-mon --version", (DATA / "version.txt").read_text())
         monmap = base64.b64encode(f"monmap by {self.name}".encode()).decode()
         self.on("sh -c *monmaptool* --create *", monmap)
         self.on("sh -c *ceph-mon --mkfs*", then=self._store)
-
-    def _is(self, pattern: str) -> None:
-        self.on(pattern)
 
     def _folders(self) -> None:
         paths = ("/var/lib/ceph/meshctl", f"/var/lib/ceph/mgr/ceph-{self.name}")
@@ -82,26 +76,8 @@ class Bare(FakeHost):
 
 
 @pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
 def hosts(mesh: Topology) -> list[Bare]:
     return [Bare(name=node.name) for node in mesh.nodes]
-
-
-@pytest.fixture
-def cluster(mesh: Topology, hosts: list[Bare]) -> Cluster:
-    return cluster_of(mesh, hosts)
-
-
-async def bootstrap(cluster: Cluster) -> CephConfigRole:
-    role = CephConfigRole(cluster.topology)
-    await role.prepare(cluster)
-    for node in cluster.topology.nodes:
-        await role.apply(node, cluster.host(node), cluster)
-    return role
 
 
 def test_files_are_as_reviewed() -> None:
@@ -109,8 +85,10 @@ def test_files_are_as_reviewed() -> None:
     golden.check(__file__, CephConfigRole, {**cases, "triangle-slow": golden.slowed("triangle", 2.5)})
 
 
-async def test_all_hosts_become_one_cluster(cluster: Cluster, hosts: list[Bare]) -> None:
-    role = await bootstrap(cluster)
+async def test_all_hosts_become_one_cluster_and_a_second_run_changes_nothing(
+    cluster: Cluster, hosts: list[Bare]
+) -> None:
+    role = await apply_role(CephConfigRole, cluster)
     fsids = {fsid(host.files[CONF].content.decode()) for host in hosts}
     assert len(fsids) == 1
     for path in (ADMIN, INCUS, FOUNDING_KEYRING, FOUNDING_MONMAP):
@@ -120,25 +98,18 @@ async def test_all_hosts_become_one_cluster(cluster: Cluster, hosts: list[Bare])
     assert sum("monmaptool" in line for line in changes(hosts)) == 1
     assert "--addv node3 [v2:10.50.1.3:3300]" in next(line for line in hosts[0].ran if "monmaptool" in line)
     assert await role.verify(cluster) == []
+    assert all(MGR_DROPIN in host.files for host in hosts)
+    assert await changes_of_next_run(CephConfigRole, cluster) == []
 
 
 async def test_no_secret_is_in_a_command_line(cluster: Cluster, hosts: list[Bare]) -> None:
-    await bootstrap(cluster)
+    await apply_role(CephConfigRole, cluster)
     keys = parse.keyring(hosts[0].files[FOUNDING_KEYRING].content.decode()).values()
     assert len(keys) == 7
     lines = [line for host in hosts for line in [*host.ran, *host.queried]]
     assert not [line for line in lines for key in keys if key in line]
     for path, file in hosts[0].files.items():
         assert file.secret == any(key.encode() in file.content for key in keys) or path.endswith("-node1/keyring")
-
-
-async def test_second_run_changes_nothing(cluster: Cluster, hosts: list[Bare]) -> None:
-    await bootstrap(cluster)
-    for host in hosts:
-        host.ran.clear()
-        host.written.clear()
-    await bootstrap(cluster)
-    assert changes(hosts) == []
 
 
 @pytest.mark.parametrize(
@@ -151,10 +122,10 @@ async def test_killed_anywhere_the_next_run_ends_at_one_cluster(
     hosts[victim].dies_before = moment
     if moment != "monmaptool" or victim == 0:
         with pytest.raises(ConnectionLost):
-            await bootstrap(cluster)
+            await apply_role(CephConfigRole, cluster)
     before = {bytes(host.files[path].content) for host in hosts for path in [FOUNDING_KEYRING] if path in host.files}
     hosts[victim].dies_before = "never"
-    role = await bootstrap(cluster)
+    role = await apply_role(CephConfigRole, cluster)
     assert await role.verify(cluster) == []
     after = {host.files[FOUNDING_KEYRING].content for host in hosts}
     assert len(after) == 1
@@ -166,44 +137,28 @@ async def test_a_store_that_is_none_is_refused(cluster: Cluster, hosts: list[Bar
     with pytest.raises(
         RefusedError, match="/var/lib/ceph/mon/ceph-node2 is neither empty nor a complete monitor store"
     ):
-        await bootstrap(cluster)
+        await apply_role(CephConfigRole, cluster)
     assert hosts[1].written == []
-
-
-async def test_every_distribution_gets_the_stand_ins(cluster: Cluster, hosts: list[Bare]) -> None:
-    hosts[0].files["/etc/os-release"] = plain("ID=ubuntu\nVERSION_ID=24.04\n")
-    await bootstrap(cluster)
-    assert MGR_DROPIN in hosts[0].files
-    assert MGR_DROPIN in hosts[1].files
 
 
 async def test_a_running_mgr_with_an_old_unit_file_means_reload(cluster: Cluster, hosts: list[Bare]) -> None:
     hosts[0].on(RELOAD, "Id=ceph-mgr@node1.service\nActiveState=active\nNeedDaemonReload=yes\n")
     hosts[0].on("systemctl daemon-reload")
-    await bootstrap(cluster)
+    await apply_role(CephConfigRole, cluster)
     assert "systemctl daemon-reload" in hosts[0].ran
 
 
 async def test_a_broken_keyring_is_an_error_without_its_text(cluster: Cluster, hosts: list[Bare]) -> None:
     hosts[0].files[ADMIN] = plain("key AQtopsecret")
     with pytest.raises(ParseError) as caught:
-        await bootstrap(cluster)
+        await apply_role(CephConfigRole, cluster)
     assert "topsecret" not in str(caught.value)
 
 
 async def test_verify_names_the_host_without_a_store_or_with_another_fsid(cluster: Cluster, hosts: list[Bare]) -> None:
-    role = await bootstrap(cluster)
+    role = await apply_role(CephConfigRole, cluster)
     hosts[2].on("sh -c *store.db/CURRENT* sh /var/lib/ceph/mon/ceph-*", "absent\n")
     hosts[1].files[CONF] = plain(f"fsid = {FSID}\n")
     problems = await role.verify(cluster)
     assert ("node3", "the monitor has no store") in [(p.host, p.what) for p in problems]
     assert FSID in [p.seen for p in problems]
-
-
-def test_instances_can_map_their_disks_although_no_monitor_speaks_the_first_protocol() -> None:
-    topology = golden.topology("triangle")
-    conf = CephConfigRole(topology).render(topology.nodes[0])[CONF].content.decode()
-    options = configparser.ConfigParser()
-    options.read_string(conf)
-    assert options["global"]["ms_bind_msgr1"] == "false"
-    assert options["client"]["rbd_default_map_options"] == "ms_mode=prefer-crc,osdkeepalive=1"

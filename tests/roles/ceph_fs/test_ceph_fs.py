@@ -35,11 +35,6 @@ def cluster() -> Cluster:
     return cluster_of(mesh(), hosts)
 
 
-def world_of(cluster: Cluster) -> World:
-    assert isinstance(cluster.leader, CephHost)
-    return cluster.leader.world
-
-
 async def bootstrap(cluster: Cluster, topology: Topology) -> CephFsRole:
     role = CephFsRole(topology)
     await cluster.each(lambda node, host: role.apply(node, host, cluster))
@@ -50,7 +45,7 @@ async def test_made_once_with_a_server_on_each_host(cluster: Cluster) -> None:
     assert next(p.what for p in await CephFsRole(mesh()).verify(cluster)) == "there is no file system 'shared'"
     role = await bootstrap(cluster, mesh())
     assert await role.verify(cluster) == []
-    assert world_of(cluster).servers == ["node1", "node2", "node3"]
+    assert cluster.leader.world.servers == ["node1", "node2", "node3"]
     for host in cluster.hosts.values():
         host.forget()
     await bootstrap(cluster, mesh())
@@ -58,7 +53,7 @@ async def test_made_once_with_a_server_on_each_host(cluster: Cluster) -> None:
 
 
 async def test_without_file_systems_nothing_is_asked(cluster: Cluster) -> None:
-    world_of(cluster).refused["fs dump"] = 5
+    cluster.leader.world.refused["fs dump"] = 5
     role = await bootstrap(cluster, golden.topology("triangle"))
     assert await role.verify(cluster) == []
     assert changes(cluster.hosts.values()) == []
@@ -73,7 +68,7 @@ async def test_snapshots_are_forbidden_and_allowed_again(cluster: Cluster) -> No
 
 
 async def test_a_file_system_on_other_pools_is_refused_until_they_are_named(cluster: Cluster) -> None:
-    world = world_of(cluster)
+    world = cluster.leader.world
     world.pools |= {"old_meta": {"size": 3}, "old_data": {"size": 3}}
     world.filesystems["shared"] = {"pools": ("old_meta", "old_data"), "snapshots": True}
     with pytest.raises(RefusedError, match="uses different pools than configured: old_data, old_meta"):
@@ -87,7 +82,7 @@ async def test_another_server_takes_over_in_maintenance(cluster: Cluster) -> Non
     node, host = cluster.topology.nodes[0], cluster.leader
     host.on("systemctl stop ceph-mds@node1.service")
     await drain(node, host, cluster)
-    assert world_of(cluster).servers == ["node2", "node3"]
+    assert cluster.leader.world.servers == ["node2", "node3"]
     assert [p.host for p in await CephFsRole(mesh()).verify(cluster)] == ["node1"]
     await restore(node, host, cluster)
     assert await CephFsRole(mesh()).verify(cluster) == []

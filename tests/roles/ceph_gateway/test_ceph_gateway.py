@@ -18,6 +18,7 @@ from meshctl.topology import Topology, loads
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World, changes
 from tests.roles import golden
+from tests.roles.applying import apply_role, changes_of_next_run
 from tests.roles.importing import imported
 
 TRIANGLE = (golden.TOPOLOGIES / "triangle.yaml").read_text()
@@ -58,10 +59,7 @@ def cluster() -> Cluster:
 
 
 async def bootstrap(cluster: Cluster, topology: Topology) -> CephGatewayRole:
-    role = CephGatewayRole(topology)
-    for node in topology.nodes:
-        await role.apply(node, cluster.host(node), cluster)
-    return role
+    return await apply_role(CephGatewayRole, replace(cluster, topology=topology))
 
 
 async def test_made_once(cluster: Cluster) -> None:
@@ -75,9 +73,7 @@ async def test_made_once(cluster: Cluster) -> None:
     for host in cluster.hosts.values():
         assert isinstance(host, CephHost)
         assert unit(host.name) in host.active & host.enabled
-        host.forget()
-    await bootstrap(cluster, mesh())
-    assert changes(cluster.hosts.values()) == []
+    assert await changes_of_next_run(CephGatewayRole, cluster) == []
 
 
 @pytest.mark.parametrize(("existing", "option"), [(False, "beast ssl_port=7480"), (True, "beast port=7480")])

@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,11 +16,10 @@ from meshctl.services.ceph.read_lease import FALLBACK, SHORT
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
-from tests.roles import golden
+from tests.roles.ceph_health.healthy_ceph import data
 
-DATA = Path(__file__).parent / "data"
-HEALTHY: dict[str, Any] = json.loads((DATA / "status.json").read_text())
-DEGRADED: dict[str, Any] = json.loads((DATA / "status_degraded.json").read_text())
+HEALTHY: dict[str, Any] = json.loads(data("status"))
+DEGRADED: dict[str, Any] = json.loads(data("status_degraded"))
 LONG_LEASE = {(FALLBACK.who, FALLBACK.name): FALLBACK.value}
 SHORT_LEASE = {(SHORT.who, SHORT.name): SHORT.value}
 
@@ -29,12 +27,6 @@ SHORT_LEASE = {(SHORT.who, SHORT.name): SHORT.value}
 def test_a_healthy_cluster() -> None:
     status = parse.status(json.dumps(HEALTHY))
     assert (status.health, status.checks, status.unclean, status.pg_count) == ("HEALTH_OK", {}, "", 33)
-
-
-def test_a_cluster_without_one_host() -> None:
-    status = parse.status(json.dumps(DEGRADED))
-    assert status.checks["MON_DOWN"] == "1/3 mons down, quorum node1,node2"
-    assert status.unclean
 
 
 @pytest.mark.parametrize(
@@ -54,18 +46,13 @@ def test_what_is_not_clean(pgs: dict[str, int], count: int, unclean: str) -> Non
 
 
 def test_settings_for_whole_kinds_of_daemons() -> None:
-    present = parse.present((DATA / "config_dump_founding.json").read_text())
+    present = parse.present(data("config_dump_founding"))
     assert ("global", "mgr_stats_period") in present
     assert ("osd", "osd_memory_target") not in present
 
 
 def test_an_osd_that_was_announced_and_never_made() -> None:
-    assert parse.ghosts((DATA / "osd_dump_ghost.json").read_text()) == [0]
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
+    assert parse.ghosts(data("osd_dump_ghost")) == [0]
 
 
 @pytest.fixture
@@ -151,18 +138,7 @@ async def test_verify_tells_every_check(cluster: Cluster, host: CephHost) -> Non
     host.world.status = DEGRADED
     groups, health = await CephHealthRole(cluster.topology).verify(cluster)
     assert groups.what == "placement groups are not active+clean"
-    assert "MON_DOWN: 1/3 mons down" in health.seen
-
-
-async def test_heartbeats_that_were_slow_hold_nobody_up(cluster: Cluster, host: CephHost) -> None:
-    slow = {"severity": "HEALTH_WARN", "summary": {"message": "Slow OSD heartbeats on back (longest 1171.856ms)"}}
-    warned = {"status": "HEALTH_WARN", "checks": {"OSD_SLOW_PING_TIME_BACK": slow}}
-    host.world.status = {**HEALTHY, "health": warned}
-    role = CephHealthRole(cluster.topology)
-    assert await role.verify(cluster) == []
-    warned["checks"] = {"OSD_SLOW_PING_TIME_BACK": slow, "MON_DOWN": slow}
-    (problem,) = await role.verify(cluster)
-    assert problem.seen.startswith("MON_DOWN: ")
+    assert "MON_DOWN: 1/3 mons down, quorum node1,node2" in health.seen.split("; ")
 
 
 async def test_a_cluster_without_osds_has_no_placement_groups(mesh: Topology, host: CephHost) -> None:

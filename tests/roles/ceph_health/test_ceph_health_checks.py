@@ -1,11 +1,10 @@
 """Warnings of what was, which stop nothing, and what is known about the others."""
 
-import json
 from typing import Any
 
 import pytest
 
-from meshctl.roles.ceph_health import checks, parse
+from meshctl.roles.ceph_health import checks
 from meshctl.roles.ceph_health.role import CephHealthRole
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
@@ -36,8 +35,9 @@ async def test_what_was_is_noted_and_stops_nothing(check: str) -> None:
     assert checks.advice(check)
 
 
-async def test_what_is_stops_the_run_and_only_that_is_said_to() -> None:
-    problems, notes = await verify(status(RECENT_CRASH=False, OSD_DOWN=False, POOL_FULL=True))
+@pytest.mark.parametrize("past", ["RECENT_CRASH", "OSD_SLOW_PING_TIME_BACK"])
+async def test_only_a_present_check_that_is_not_muted_stops_the_run(past: str) -> None:
+    problems, notes = await verify(status(**{past: False}, OSD_DOWN=False, POOL_FULL=True))
     assert problems == ["OSD_DOWN: osd_down"]
     assert len(notes) == 1
 
@@ -45,11 +45,6 @@ async def test_what_is_stops_the_run_and_only_that_is_said_to() -> None:
 async def test_a_warning_without_a_reason_is_one_all_the_same() -> None:
     problems, _ = await verify(status())
     assert problems == ["HEALTH_WARN: for an unknown reason"]
-
-
-def test_muted_checks_are_no_checks() -> None:
-    told = parse.status(json.dumps(status(POOL_NO_REDUNDANCY=True, MON_DOWN=False)))
-    assert told.checks == {"MON_DOWN": "mon_down"}
 
 
 def test_copies_that_differ_have_a_cure() -> None:

@@ -7,7 +7,6 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.roles.ceph_mgr import parse
 from meshctl.roles.ceph_mgr.role import CephMgrRole
-from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
 from tests.roles import golden
 
@@ -26,11 +25,6 @@ def test_no_module_has_failed() -> None:
 def hosts() -> list[CephHost]:
     world = World()
     return [CephHost(name=node.name, world=world) for node in golden.topology("triangle").nodes]
-
-
-@pytest.fixture
-def cluster(hosts: list[CephHost]) -> Cluster:
-    return cluster_of(golden.topology("triangle"), hosts)
 
 
 async def bootstrap(cluster: Cluster) -> CephMgrRole:

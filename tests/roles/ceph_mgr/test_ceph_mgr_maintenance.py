@@ -7,7 +7,7 @@ import pytest
 from meshctl.errors import WaitError
 from meshctl.roles.ceph_mgr import maintenance
 from tests.clusters import cluster_of
-from tests.fakes.maintenance_host import MaintenanceHost
+from tests.fakes.membership_host import QuickHost
 from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
@@ -15,12 +15,7 @@ NODE1 = TRIANGLE.nodes[0]
 UNIT = "ceph-mgr@node1.service"
 
 
-class Quick(MaintenanceHost):
-    async def until(self, what, probe, *, timeout, every=0.2):  # type: ignore[no-untyped-def]  # noqa: ASYNC109
-        await super().until(what, probe, timeout=min(timeout, 0.05), every=min(every, 0.001))
-
-
-def world(active: str, heir: str = "node2") -> list[Quick]:
+def world(active: str, heir: str = "node2") -> list[QuickHost]:
     """`heir` is active once `active` has failed, at the second look."""
     now = [active]
 
@@ -35,7 +30,7 @@ def world(active: str, heir: str = "node2") -> list[Quick]:
         return {}
 
     ceph = {"mgr stat": stat, "mgr fail": fail}
-    return [Quick(name=node.name, ceph=ceph, units={UNIT: "active"}) for node in TRIANGLE.nodes]
+    return [QuickHost(name=node.name, ceph=ceph, units={UNIT: "active"}) for node in TRIANGLE.nodes]
 
 
 async def test_another_manager_is_ready_before_this_one_stops() -> None:

@@ -14,9 +14,7 @@ from meshctl.roles.ceph_mon.role import CephMonRole
 from meshctl.roles.ceph_mon.settings import FOUNDING, permanent_changes
 from meshctl.services.ceph import FOUNDING_KEY
 from meshctl.topology import Topology
-from tests.clusters import cluster_of
-from tests.fakes.ceph import World, changes
-from tests.roles import golden
+from tests.fakes.ceph import World
 from tests.roles.ceph_mon.monitor_hosts import DATA, LEADER, MonHost, bootstrap
 
 FAILOVER = {("mon", "mon_lease"), ("mon", "mon_osd_adjust_heartbeat_grace")}
@@ -33,10 +31,6 @@ def test_status_of_a_leader() -> None:
     assert status.monmap["node2"] == ("v2:10.50.1.2:3300",)
 
 
-def test_status_without_one_of_them() -> None:
-    assert parse.mon_status((DATA / "without_node3.json").read_text()).quorum == {"node1", "node2"}
-
-
 def test_settings_by_who_and_name() -> None:
     settings = parse.settings((DATA / "config_dump.json").read_text())
     assert settings["mon", "paxos_propose_interval"] == "0.200000"
@@ -51,19 +45,9 @@ class Hurried(CephMonRole):
 
 
 @pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
 def hosts(mesh: Topology) -> list[MonHost]:
     world = World()
     return [MonHost(name=node.name, world=world) for node in mesh.nodes]
-
-
-@pytest.fixture
-def cluster(mesh: Topology, hosts: list[MonHost]) -> Cluster:
-    return cluster_of(mesh, hosts)
 
 
 async def test_monitors_start_and_the_founding_is_marked(cluster: Cluster, hosts: list[MonHost]) -> None:
@@ -76,14 +60,6 @@ async def test_monitors_start_and_the_founding_is_marked(cluster: Cluster, hosts
     assert world.config.keys() == {(s.who, s.name) for s in FOUNDING} | LASTING
     assert world.told[0]["key"] == FOUNDING_KEY, "the mark comes before what it marks"
     assert await mons.verify(cluster) == []
-
-
-async def test_second_run_changes_nothing(cluster: Cluster, hosts: list[MonHost]) -> None:
-    await bootstrap(cluster)
-    for host in hosts:
-        host.forget()
-    await bootstrap(cluster)
-    assert changes(hosts) == []
 
 
 async def test_an_established_cluster_gets_no_founding_again(cluster: Cluster, hosts: list[MonHost]) -> None:

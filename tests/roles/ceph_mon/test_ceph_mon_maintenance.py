@@ -6,9 +6,7 @@ import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.roles.ceph_mon import maintenance
-from tests.clusters import cluster_of
 from tests.fakes.maintenance_host import MaintenanceHost
-from tests.roles import golden
 
 NAMES = ("node1", "node2", "node3")
 EXIT, ENTER = "ceph daemon mon.node1 quorum exit", "ceph daemon mon.node1 quorum enter"
@@ -41,11 +39,6 @@ def world() -> World:
 @pytest.fixture
 def hosts(world: World) -> list[MaintenanceHost]:
     return [world.host(name) for name in NAMES]
-
-
-@pytest.fixture
-def cluster(hosts: list[MaintenanceHost]) -> Cluster:
-    return cluster_of(golden.topology("triangle"), hosts)
 
 
 async def test_it_leaves_the_quorum_before_it_stops(cluster: Cluster, hosts: list[MaintenanceHost]) -> None:

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from meshctl.roles.ceph_standby import parse
 from meshctl.roles.ceph_standby.role import CephStandbyRole
 from tests.clusters import cluster_of
@@ -30,24 +32,13 @@ async def test_every_host_but_the_first_gets_one() -> None:
     assert await role.verify(cluster) == []
 
 
-async def test_the_key_of_a_host_that_joined_later_is_let_in() -> None:
-    mesh, world = golden.topology("triangle"), World(standbys=["node1", "node2"], strangers={"mgr.node3"})
-    hosts = [CephHost(name=node.name, world=world) for node in mesh.nodes]
-    hosts[2].on("ceph --connect-timeout 10 auth import -i /var/lib/ceph/mgr/ceph-node3/keyring")
-    cluster, role = cluster_of(mesh, hosts), CephStandbyRole(mesh)
-    await role.apply(mesh.nodes[2], hosts[2], cluster)
-    assert [line for line in hosts[2].ran if "auth" in line] == [
-        "ceph --connect-timeout 10 auth import -i /var/lib/ceph/mgr/ceph-node3/keyring"
-    ]
-    assert await role.verify(cluster) == []
-
-
-async def test_a_first_host_that_joined_later_gets_its_key_too() -> None:
-    """Its manager was started before (ceph_mgr), and could not log in."""
-    mesh, world = golden.topology("triangle"), World(standbys=["node2", "node3"], strangers={"mgr.node1"})
-    hosts = [CephHost(name=node.name, world=world) for node in mesh.nodes]
-    hosts[0].on("ceph --connect-timeout 10 auth import -i /var/lib/ceph/mgr/ceph-node1/keyring")
-    cluster, role = cluster_of(mesh, hosts), CephStandbyRole(mesh)
-    await role.apply(mesh.nodes[0], hosts[0], cluster)
-    assert any("auth import" in line for line in hosts[0].ran)
+@pytest.mark.parametrize("name", ["node3", "node1"])
+async def test_the_key_of_a_host_that_joined_later_is_let_in(mesh, name) -> None:
+    """The role ceph_mgr has started the manager of the first host before, but that manager could not log in."""
+    world = World(standbys=[node.name for node in mesh.nodes if node.name != name], strangers={f"mgr.{name}"})
+    cluster = cluster_of(mesh, [CephHost(name=node.name, world=world) for node in mesh.nodes])
+    command = f"ceph --connect-timeout 10 auth import -i /var/lib/ceph/mgr/ceph-{name}/keyring"
+    host, role = cluster.hosts[name].on(command), CephStandbyRole(mesh)
+    await role.apply(mesh.node(name), host, cluster)
+    assert [line for line in host.ran if "auth" in line] == [command]
     assert await role.verify(cluster) == []
