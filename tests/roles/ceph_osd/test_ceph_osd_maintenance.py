@@ -72,11 +72,6 @@ def hosts(world: World) -> list[MaintenanceHost]:
     ]
 
 
-@pytest.fixture
-def cluster(hosts: list[MaintenanceHost]) -> Cluster:
-    return cluster_of(golden.topology("triangle"), hosts)
-
-
 async def test_both_flags_are_set_under_the_eyes_of_all_others(
     cluster: Cluster, hosts: list[MaintenanceHost], world: World
 ) -> None:

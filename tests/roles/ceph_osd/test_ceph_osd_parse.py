@@ -11,11 +11,10 @@ from meshctl.services import memory
 from meshctl.services.ceph.osdmap import Osd, osds_by_uuid
 from meshctl.services.disks import DiskFacts
 from meshctl.services.disks.facts import disks as disks_of
-from tests.fakes.ceph import UUID
+from tests.fakes.ceph import FSID, UUID
 from tests.fakes.disk_facts import FINISHED, label, told, volume
 
 DATA = Path(__file__).parent / "data"
-FSID = "25ba3556-bf5f-43b4-8b83-afb67ec1f63b"
 
 
 def read(name: str) -> str:

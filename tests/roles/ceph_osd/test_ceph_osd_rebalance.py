@@ -1,18 +1,15 @@
 """What an added disk moves is said in bytes and minutes before it happens."""
 
-from dataclasses import replace
-
 import pytest
 
 from meshctl.roles.ceph_osd.rebalance import Place, Pool, incoming_bytes
-from meshctl.roles.ceph_osd.role import CephOsdRole
 from meshctl.topology import Disk
-from tests.clusters import cluster_of
 from tests.fakes.ceph import World
 from tests.fakes.disk_host import DiskHost
-from tests.roles import golden
+from tests.roles.ceph_osd.osd_hosts import MESH, bootstrap, with_disks
 
 GIB = 1 << 30
+LARGER = with_disks("node2", Disk(path="/dev/sdb"), Disk(path="/dev/sdc"))
 
 
 def hdds(*hosts, size=1.0):
@@ -42,41 +39,27 @@ def test_share(new, there, pool, gets):
 
 @pytest.fixture
 async def hosts():
-    """A cluster with data, and a second disk for node2."""
+    """Return three hosts with an OSD each."""
     world = World()
-    made = [DiskHost(name=node.name, world=world) for node in golden.topology("triangle").nodes]
+    made = [DiskHost(name=node.name, world=world) for node in MESH.nodes]
     for host in made:
         host.on("cat -- /sys/class/net/*/speed *", "10000\n10000\n")
-    await bootstrap(golden.topology("triangle"), made)
+    await bootstrap(made)
     for host in made:
         host.forget()
     return made
 
 
-async def bootstrap(topology, hosts):
-    cluster = cluster_of(topology, hosts)
-    role = CephOsdRole(topology)
-    await role.prepare(cluster)
-    for node in topology.nodes:
-        await role.apply(node, cluster.host(node), cluster)
-
-
-@pytest.fixture
-def larger():
-    one, two, three = (mesh := golden.topology("triangle")).nodes
-    return replace(mesh, nodes=(one, replace(two, disks=(*two.disks, Disk(path="/dev/sdc"))), three))
-
-
-async def test_an_added_disk(hosts, larger):
+async def test_an_added_disk(hosts):
     hosts[0].world.pools["incus"] = {"size": 3, "min_size": 2, "application_metadata": {}}
     hosts[0].world.stored["incus"] = 600 * GIB
-    await bootstrap(larger, hosts)
+    await bootstrap(hosts, LARGER)
     (reason,) = [one for host in hosts for one in host.reasons if "/dev/sdc" in one]
     assert reason.endswith("has no OSD; then Ceph moves data to it: up to 300 GiB to copy, about 72 min")
 
 
-async def test_without_data_there_is_nothing_to_say(hosts, larger):
-    await bootstrap(larger, hosts)
+async def test_without_data_there_is_nothing_to_say(hosts):
+    await bootstrap(hosts, LARGER)
     (reason,) = [one for host in hosts for one in host.reasons if "/dev/sdc" in one]
     assert reason.endswith("has no OSD")
 
@@ -84,5 +67,5 @@ async def test_without_data_there_is_nothing_to_say(hosts, larger):
 async def test_nothing_more_is_asked_where_no_disk_is_new(hosts):
     for host in hosts:
         host.queried.clear()
-    await bootstrap(golden.topology("triangle"), hosts)
+    await bootstrap(hosts)
     assert not [line for host in hosts for line in host.queried if '"df"' in line]

@@ -12,14 +12,12 @@ from meshctl.errors import RefusedError
 from meshctl.roles.ceph_osd.parse import FormerDisk, former_disks
 from meshctl.roles.ceph_osd.purge import ENV_DIRECTORY
 from meshctl.roles.ceph_osd.replacement import place, retire
-from meshctl.roles.ceph_osd.role import CephOsdRole
 from meshctl.topology import Disk, Topology
 from tests.clusters import cluster_of
 from tests.fakes.ceph import FSID, UUID, World
 from tests.fakes.disk_host import DiskHost
-from tests.roles import golden
+from tests.roles.ceph_osd.osd_hosts import MESH, bootstrap, with_disks
 
-MESH = golden.topology("triangle")
 NODE = MESH.nodes[1]
 DISK = NODE.disks[0]
 FORMER = {
@@ -41,14 +39,6 @@ async def hosts() -> list[DiskHost]:
     for host in found:
         host.forget()
     return found
-
-
-async def bootstrap(hosts: list[DiskHost], mesh: Topology = MESH, **more: Any) -> CephOsdRole:
-    role, cluster = CephOsdRole(mesh), cluster_of(mesh, hosts, **more)
-    await role.prepare(cluster)
-    for node in mesh.nodes:
-        await role.apply(node, cluster.host(node), cluster)
-    return role
 
 
 async def seen(hosts: list[DiskHost], **more: Any) -> Place:
@@ -111,7 +101,7 @@ def with_db(hosts: list[DiskHost]) -> Topology:
     for path, osd in (("/dev/sdc", 1), ("/dev/sdd", 7)):
         hosts[1].labels[path] = {"osd_uuid": UUID.format(osd), "kind": "bluefs db"}
     disks = (DISK.model_copy(update={"db": "/dev/sdc"}), Disk(path="/dev/sde", db="/dev/sdd"))
-    return replace(MESH, nodes=(MESH.nodes[0], replace(NODE, disks=disks), MESH.nodes[2]))
+    return with_disks("node2", *disks)
 
 
 def emptied(host: DiskHost) -> int:

@@ -17,11 +17,13 @@ from meshctl.roles.ceph_osd.role import CephOsdRole
 from meshctl.roles.ceph_osd.unfinished import abandoned_osds
 from meshctl.services.ceph.osdmap import Osd
 from meshctl.services.disks import has_mark, uuid_mark
+from meshctl.topology import Disk
 from tests.clusters import cluster_of
 from tests.fakes.ceph import FSID, World, changes
 from tests.fakes.disk_facts import marked, volume
 from tests.fakes.disk_host import DiskHost
-from tests.roles import golden
+from tests.roles.applying import apply_role
+from tests.roles.ceph_osd.osd_hosts import with_disks
 
 MARK = uuid_mark(FSID, "node2", "/dev/sdb")
 OSD, GROUP, DB_GROUP, DB_VOLUME = (marked(number, MARK) for number in range(4))
@@ -63,14 +65,8 @@ def purged(world):
 
 async def bootstrap(hosts, **options):
     """Run the role on all hosts, with these options for the disk of node2, and return the gate's problems."""
-    mesh = golden.topology("triangle")
-    one, two, three = mesh.nodes
-    two = replace(two, disks=(two.disks[0].model_copy(update=options),))
-    cluster = cluster_of(replace(mesh, nodes=(one, two, three)), hosts)
-    role = CephOsdRole(cluster.topology)
-    await role.prepare(cluster)
-    for node in cluster.topology.nodes:
-        await role.apply(node, cluster.host(node), cluster)
+    cluster = cluster_of(with_disks("node2", Disk(path="/dev/sdb", **options)), hosts)
+    role = await apply_role(CephOsdRole, cluster)
     return await role.verify(cluster)
 
 

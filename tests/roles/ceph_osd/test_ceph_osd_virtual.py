@@ -8,15 +8,13 @@ import pytest
 from meshctl.errors import RefusedError
 from meshctl.roles.ceph_osd.membership import stale_members
 from meshctl.roles.ceph_osd.replacement import place, retire
-from meshctl.roles.ceph_osd.role import CephOsdRole
 from meshctl.roles.ceph_vm.role import CephVmRole
 from meshctl.topology import Disk
 from tests.clusters import cluster_of
 from tests.fakes.ceph import World
 from tests.fakes.disk_host import DiskHost
-from tests.roles import golden
+from tests.roles.ceph_osd.osd_hosts import MESH, bootstrap
 
-MESH = golden.topology("triangle")
 ADDRESS, NVME = "10.50.1.12", "/dev/disk/by-path/pci-0000:03:00.0-nvme-1"
 DRIVER, MACHINE = "/sys/bus/pci/drivers/vfio-pci/0000:03:00.0", "/var/lib/incus/virtual-machines/osd-10-50-1-12"
 
@@ -32,11 +30,9 @@ class Hypervisor(DiskHost):
 
 async def virtual(path="/dev/sdb"):
     """Return the arguments of `place` for node2, whose osd.1 runs at the machine's address."""
-    world, role = World(), CephOsdRole(MESH)
+    world = World()
     hosts = [Hypervisor(name=node.name, world=world) for node in MESH.nodes]
-    await role.prepare(cluster := cluster_of(MESH, hosts))
-    for node in MESH.nodes:
-        await role.apply(node, cluster.host(node), cluster)
+    await bootstrap(hosts)
     world._address = lambda osd: {"addrvec": [{"addr": f"{ADDRESS if osd % 2 else '10.50.1.1'}:6800"}]}
     for osd in world.osds.values():
         osd["up_from"] = 5

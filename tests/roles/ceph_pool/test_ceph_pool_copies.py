@@ -5,11 +5,10 @@ from dataclasses import replace
 import pytest
 
 from meshctl.errors import RefusedError
-from meshctl.roles.ceph_pool.role import CephPoolRole
 from meshctl.topology import Topology
-from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost
 from tests.roles import golden
+from tests.roles.ceph_pool.classed_pools import bootstrap
 
 THREE = {"size": 3, "min_size": 2}
 TRIANGLE = golden.topology("triangle")
@@ -33,20 +32,11 @@ def sizes(host: CephHost) -> dict[str, tuple[int, int]]:
     return {name: (pool["size"], pool["min_size"]) for name, pool in host.world.pools.items()}
 
 
-async def bootstrap(topology: Topology, host: CephHost) -> CephPoolRole:
-    role, cluster = CephPoolRole(topology), cluster_of(topology, [host])
-    await role.apply(topology.nodes[0], host, cluster)
-    assert await role.verify(cluster) == []
-    return role
-
-
 async def test_a_deleted_disk_is_no_wish_for_fewer_copies(host: CephHost) -> None:
-    topology = with_disks(2)
-    role, cluster = CephPoolRole(topology), cluster_of(topology, [host])
     with pytest.raises(
         RefusedError, match=r"incus keeps 3, \.mgr keeps 3, but in .* only 2 hosts have disks"
     ) as raised:
-        await role.apply(topology.nodes[0], host, cluster)
+        await bootstrap(with_disks(2), host)
     assert "`ceph: {replicas: 2}`" in raised.value.advice
     assert host.ran == []
 
@@ -93,6 +83,6 @@ async def test_several_disks_a_host_have_work_for_all(disks: int, groups: dict[s
     some = tuple(TRIANGLE.nodes[0].disks[0].model_copy(update={"path": f"/dev/sd{n}"}) for n in range(disks))
     topology = replace(TRIANGLE, nodes=tuple(replace(node, disks=some) for node in TRIANGLE.nodes))
     host = CephHost(name="node1")
-    await CephPoolRole(topology).apply(topology.nodes[0], host, cluster_of(topology, [host]))
+    await bootstrap(topology, host)
     (made,) = (command for command in host.world.told if command.get("pool") == "incus" and "pg_num" in command)
     assert {key: made[key] for key in ("pg_num", "bulk") if key in made} == groups
