@@ -1,11 +1,19 @@
-"""A triangle that is in order, as facts; tests spoil what they are about."""
+"""A triangle that is in order, as facts; tests spoil what they are about, and read the verdicts and the reports."""
 
+import json
 from dataclasses import replace
+from datetime import UTC, datetime
+from typing import NamedTuple
 
+from meshctl.certify.document import as_json
 from meshctl.certify.facts import Clock, Cut, LinkFacts, Measured, Nic, Plugged, Throughput, Way
+from meshctl.certify.page import page
 from meshctl.certify.probes import Loss
+from meshctl.certify.text import lines
+from meshctl.certify.verdicts import Check, Verdict, evaluate_measurements
 from meshctl.topology import End, Topology
 from tests.roles import golden
+from tests.unit.cli.schemas import check
 
 TRIANGLE = golden.topology("triangle")
 IDLE = Nic(1500, up=True, carrier=True, speed=10000, duplex="full", carrier_changes=2, sent=0, received=0, errors=0,
@@ -48,3 +56,23 @@ def with_link(first: LinkFacts, topology: Topology = TRIANGLE) -> Measured:
     """Healthy but for the first link."""
     whole = healthy(topology)
     return replace(whole, links=(first, *whole.links[1:]))
+
+
+def faults(measured: Measured) -> list[Check]:
+    """Return the checks that have not passed."""
+    return [one for one in evaluate_measurements(measured) if one.verdict is not Verdict.PASS]
+
+
+class Reports(NamedTuple):
+    text: str
+    document: dict
+    html: str
+
+
+def reports(measured: Measured, checks=None) -> Reports:
+    """Return the three forms of the report, after validating the JSON document against its schema."""
+    if checks is None:
+        checks = evaluate_measurements(measured)
+    text = "\n".join(lines(measured, checks, lambda line, _colour: line))
+    document = check(json.dumps({"schema": "meshctl/certify/1", **as_json(measured, checks)}), "meshctl/certify/1")
+    return Reports(text, document, page(measured, checks, datetime(2026, 11, 20, tzinfo=UTC)))

@@ -1,7 +1,6 @@
 """What a cut runs on the hosts, in which order, and that everything is put back whatever happens."""
 
 import asyncio
-from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
@@ -11,7 +10,6 @@ from meshctl.certify.measure import iperf
 from meshctl.certify.rehearse import INITIAL_TIMEOUT, isolates, next_hops, rehearse, stable_route_counts
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import CommandError, HostError
-from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 from tests.clusters import cluster_of
 from tests.roles import golden
@@ -56,17 +54,10 @@ async def test_restored_when_the_measurement_fails() -> None:
 class Slow(FakeHost):
     """Takes a while for everything."""
 
-    async def safeguard(
-        self,
-        argv: Sequence[str],
-        *,
-        stdin: bytes | None = None,
-        timeout: float = 60,  # noqa: ASYNC109  (contract of Host)
-        fresh: float | None = None,
-    ) -> Result | None:
+    async def safeguard(self, argv, **options):
         for _ in range(5):
             await asyncio.sleep(0)
-        return await super().safeguard(argv, stdin=stdin, timeout=timeout, fresh=fresh)
+        return await super().safeguard(argv, **options)
 
 
 async def test_when_one_end_can_not_be_restored_the_other_is_waited_for() -> None:

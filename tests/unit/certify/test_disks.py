@@ -1,24 +1,18 @@
 """Disks of the topology: the empty ones are measured, judged and reported."""
 
-import json
 from dataclasses import replace
-from datetime import UTC, datetime
 
 import pytest
 
 from meshctl.certify.disks import measure_disks
-from meshctl.certify.document import as_json
 from meshctl.certify.facts import Measured, MeasuredDisk, WithoutCache
-from meshctl.certify.page import page
-from meshctl.certify.text import lines
 from meshctl.certify.verdicts import Verdict, evaluate_measurements, worst
 from meshctl.host.fake import FakeHost
 from meshctl.services.disks import DiskFacts, Speed
 from meshctl.topology.settings import Certify
 from tests.clusters import cluster_of
 from tests.fakes.disk_facts import told
-from tests.unit.certify.measurements import TRIANGLE
-from tests.unit.cli.schemas import check
+from tests.unit.certify.measurements import TRIANGLE, reports
 
 SSD = DiskFacts("/dev/sdb", "/dev/sdb", "block", 1 << 40, readable=True, model="870 EVO", serial="S5")
 SLOW, FAST = Speed(310, 3.1, 5.25, 4.12e8), Speed(21000, 0.04, 0.1, 2e9)
@@ -78,23 +72,18 @@ def test_verdicts(disk: MeasuredDisk, wishes: dict[str, int], verdict: Verdict) 
 
 def test_nothing_is_certified_where_no_disk_is_empty() -> None:
     found = measured(MeasuredDisk("node1", SSD, contents="signatures: ext4"))
-    assert (
-        next(lines(found, evaluate_measurements(found), lambda text, _colour: text)) == "triangle: nothing was measured"
-    )
+    assert reports(found).text.splitlines()[0] == "triangle: nothing was measured"
 
 
 def test_reports() -> None:
     found = measured(MeasuredDisk("node1", SSD, SLOW), MeasuredDisk("node2", SSD, contents="an OSD"))
-    checks = evaluate_measurements(found)
-    text = "\n".join(lines(found, checks, lambda text, _colour: text))
+    text, document, shown = reports(found)
     assert text.startswith("triangle: disks certified, with warnings\n\nnode1  /dev/sdb (870 EVO, S5, 1099.5 GB)\n")
     assert (
         "  310 synchronous writes/s, 3.1 ms each (99th percentile: 5.2), 412 MB/s sequential\n  slow for Ceph" in text
     )
     assert "  not measured: an OSD\n" in text
     assert "warn: node1:/dev/sdb: synchronous writes\n  expected at least 1000 a second, seen 310 a second" in text
-    document = check(json.dumps({"schema": "meshctl/certify/1", **as_json(found, checks)}), "meshctl/certify/1")
     assert [disk["writes"] for disk in document["disks"]] == [310, None]
-    shown = page(found, checks, datetime(2026, 11, 20, tzinfo=UTC))
     assert "<td>/dev/sdb (870 EVO, S5, 1099.5 GB)</td><td>310 synchronous" in shown
     assert "<h2>Links</h2>" not in shown

@@ -1,20 +1,13 @@
 """The drill's filter, the evaluation of its reports, and its three outputs."""
 
-import json
-from datetime import UTC, datetime
-
 from meshctl.certify import writers
-from meshctl.certify.document import as_json
 from meshctl.certify.facts import HostLoss, Measured
 from meshctl.certify.isolation import ruleset
-from meshctl.certify.page import page
-from meshctl.certify.text import lines
 from meshctl.certify.verdicts import Verdict, evaluate_measurements, worst
 from meshctl.host.fake import FakeHost
 from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.unit.certify.measurements import TRIANGLE
-from tests.unit.cli.schemas import check
+from tests.unit.certify.measurements import TRIANGLE, reports
 
 REPORTS = """\
 10:66:6a:00:00:01 none 0000000a root 1 1 5.00
@@ -55,15 +48,8 @@ def test_a_lost_write_fails_and_a_long_stall_warns():
     assert verdict(HostLoss("node1", 4, None, 500, failed="no restart")) is Verdict.FAIL
 
 
-def test_all_outputs_have_the_three_results():
-    measured = Measured(TRIANGLE, host_losses=(HostLoss("node1", 4.26, 19.6, 500),))
-    checks = evaluate_measurements(measured)
-    text = "\n".join(lines(measured, checks, lambda line, _colour: line))
-    for output in (text, page(measured, checks, datetime.now(UTC))):
+def test_all_outputs_have_the_three_results_and_no_diagram():
+    text, _, html = reports(Measured(TRIANGLE, host_losses=(HostLoss("node1", 4.26, 19.6, 500),)))
+    for output in (text, html):
         assert all(part in output for part in ("host losses certified", "waited 4.3 s", "after 20 s", "0 of 500"))
-    check(json.dumps({"schema": "meshctl/certify/1", **as_json(measured, checks)}), "meshctl/certify/1")
-
-
-def test_a_report_that_measured_no_cable_does_not_draw_the_hosts_as_unconnected():
-    measured = Measured(TRIANGLE, host_losses=(HostLoss("node1", 4, 20, 500),))
-    assert "<svg" not in page(measured, evaluate_measurements(measured), datetime.now(UTC))
+    assert "<svg" not in html, "no cable was measured, so a diagram would show the hosts as unconnected"

@@ -2,38 +2,24 @@
 
 import json
 from dataclasses import replace
-from datetime import UTC, datetime
 from ipaddress import ip_address
 
 import pytest
 
-from meshctl.certify.document import as_json
 from meshctl.certify.facts import Measured, OverlayWay, Throughput
 from meshctl.certify.overlay import measure_overlay
-from meshctl.certify.page import page
 from meshctl.certify.parse import cpu_seconds
-from meshctl.certify.text import lines
-from meshctl.certify.verdicts import evaluate_measurements
 from meshctl.errors import RefusedError
 from meshctl.host.fake import FakeHost
 from tests.clusters import cluster_of
-from tests.unit.certify.measurements import TRIANGLE
-from tests.unit.cli.schemas import check
+from tests.unit.certify.measurements import TRIANGLE, reports
 
 WORKING = OverlayWay("node1", "node2", Throughput(1000), 0.5)
 DEAD = OverlayWay("node2", "node3", Throughput(None, missing="unable to connect to server"), 0.1)
 
 
-def reports(*ways):
-    found = Measured(TRIANGLE, overlay=ways)
-    checks = evaluate_measurements(found)
-    document = check(json.dumps({"schema": "meshctl/certify/1", **as_json(found, checks)}), "meshctl/certify/1")
-    text = "\n".join(lines(found, checks, lambda text, _colour: text))
-    return text, document, page(found, checks, datetime(2026, 11, 20, tzinfo=UTC))
-
-
 def test_the_throughput_and_its_cost_are_reported():
-    text, document, html = reports(WORKING)
+    text, document, html = reports(Measured(TRIANGLE, overlay=(WORKING,)))
     assert text.startswith("triangle: overlay certified\n")
     assert text.endswith("node1 → node2  1000 Mbit/s, 250 MB per CPU second")
     assert document["overlay"][0]["bytes_per_cpu_second"] == 250_000_000
@@ -41,13 +27,13 @@ def test_the_throughput_and_its_cost_are_reported():
 
 
 def test_containers_that_cannot_reach_each_other_fail():
-    text, document, _ = reports(WORKING, DEAD)
+    text, document, _ = reports(Measured(TRIANGLE, overlay=(WORKING, DEAD)))
     assert "node2 → node3  not measured: unable to connect to server" in text
     assert not document["ok"]
 
 
 def test_a_peer_that_does_not_answer_is_not_blamed_on_the_cluster():
-    text, document, _ = reports(replace(DEAD, target="192.0.2.7", to_peer=True))
+    text, document, _ = reports(Measured(TRIANGLE, overlay=(replace(DEAD, target="192.0.2.7", to_peer=True),)))
     assert "Run `iperf3 --server` on 192.0.2.7" in text
     assert not document["ok"]
 

@@ -4,24 +4,19 @@ import errno
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from meshctl.certify import poolwrites
-from meshctl.certify.document import as_json
 from meshctl.certify.facts import Measured, MeasuredOsd, MeasuredPool, MeasuredPools
-from meshctl.certify.page import page
 from meshctl.certify.pools import measure_pools, unclean
-from meshctl.certify.text import lines
-from meshctl.certify.verdicts import Check, Verdict, evaluate_measurements
+from meshctl.certify.verdicts import Verdict
 from meshctl.services.disks import Speed
 from tests.clusters import cluster_of
 from tests.fakes.ceph import FSID, CephHost, World
-from tests.unit.certify.measurements import TRIANGLE
-from tests.unit.cli.schemas import check
+from tests.unit.certify.measurements import TRIANGLE, faults, reports
 
 SPEED = Speed(310, 3.2, 8.1, 2.1e8)
 
@@ -147,11 +142,9 @@ async def test_pools_are_measured_through_the_first_host(hosts: list[CephHost]) 
     assert measured.speed.median == pytest.approx(3)
     assert str(measured.slowest) == "osd.2 on node3"
     assert (measured.reads, measured.encryption) == ((256 << 20, 512 << 20), (400 << 20, 300 << 20))
-    report = Measured(TRIANGLE, disks=(), pools=found)
-    text = "\n".join(lines(report, (), lambda text, _colour: text))
+    text, document, _ = reports(Measured(TRIANGLE, disks=(), pools=found), checks=())
     assert "419 MB/s, 315 MB/s with ceph.encryption\n  4 KiB, 16 at a time: 9000 reads/s, 900 writes/s\n" in text
     assert text.endswith("CPU governor\n  not compared: no host has a CPU governor that can be changed")
-    document = check(json.dumps({"schema": "meshctl/certify/1", **as_json(report, ())}), "meshctl/certify/1")
     assert document["pools"][0]["parallel"] == {"reads": 9000, "writes": 900}
 
 
@@ -187,32 +180,21 @@ def measured(*commits: tuple[str, float]) -> Measured:
     return Measured(TRIANGLE, disks=(), pools=MeasuredPools((MeasuredPool("incus", 3, SPEED, osds),), 1.25e9))
 
 
-def wrong(found: Measured) -> list[Check]:
-    return [one for one in evaluate_measurements(found) if one.verdict is not Verdict.PASS]
-
-
 def test_the_weakest_member_is_named() -> None:
-    assert wrong(measured(("ssd", 0.3), ("ssd", 0.4), ("ssd", 0.3))) == []
-    assert wrong(measured(("hdd", 8), ("hdd", 9), ("hdd", 8))) == []
-    slow, late = wrong(measured(("ssd", 0.3), ("ssd", 4), ("ssd", 0.3)))
+    assert faults(measured(("ssd", 0.3), ("ssd", 0.4), ("ssd", 0.3))) == []
+    assert faults(measured(("hdd", 8), ("hdd", 9), ("hdd", 8))) == []
+    slow, late = faults(measured(("ssd", 0.3), ("ssd", 4), ("ssd", 0.3)))
     assert (slow.verdict, slow.seen) == (Verdict.WARN, "osd.1 on node2 250")
     assert late.seen == "osd.1 on node2 takes 4 ms, others 0.3"
 
 
 def test_reports() -> None:
-    found = measured(("ssd", 0.3), ("ssd", 0.4), ("ssd", 0.3))
-    text = "\n".join(lines(found, evaluate_measurements(found), lambda text, _colour: text))
+    text, document, shown = reports(measured(("ssd", 0.3), ("ssd", 0.4), ("ssd", 0.3)))
     assert "pool incus\n  310 synchronous writes/s, 3.2 ms each (99th percentile: 8.1), 210 MB/s sequential\n" in text
     assert "  slowest disk: osd.1 on node2, 0.4 ms for a write, 150 MB/s\n" in text
     assert text.endswith("  disks allow 150 MB/s with 3 copies, one cable allows 1250 MB/s")
-    shown = page(found, evaluate_measurements(found), datetime(2026, 11, 20, tzinfo=UTC))
     assert "<td>incus</td><td>310 synchronous writes/s" in shown
-    document = check(
-        json.dumps({"schema": "meshctl/certify/1", **as_json(found, evaluate_measurements(found))}), "meshctl/certify/1"
-    )
     assert document["pools"][0]["slowest"] == 1
     missing = Measured(TRIANGLE, disks=(), pools=MeasuredPools(missing="no quorum"))
-    assert [one.verdict for one in wrong(missing)] == [Verdict.UNMEASURED]
-    assert "Ceph's pools: not measured: no quorum" in "\n".join(
-        lines(missing, evaluate_measurements(missing), lambda text, _: text)
-    )
+    assert [one.verdict for one in faults(missing)] == [Verdict.UNMEASURED]
+    assert "Ceph's pools: not measured: no quorum" in reports(missing).text

@@ -1,25 +1,14 @@
 """The three forms of a certificate."""
 
-import json
 import re
 from dataclasses import replace
-from datetime import UTC, datetime
 from xml.etree import ElementTree as ET
 
-from meshctl.certify.document import as_json
 from meshctl.certify.facts import Measured, Throughput
-from meshctl.certify.page import link_diagram, page
-from meshctl.certify.text import lines
+from meshctl.certify.page import link_diagram
 from meshctl.certify.verdicts import evaluate_measurements
 from tests.roles import golden
-from tests.unit.certify.measurements import TRIANGLE, healthy, link, plugged, way, with_link
-from tests.unit.cli.schemas import check
-
-WHEN = datetime(2026, 11, 20, 12, 0, tzinfo=UTC)
-
-
-def plain(text: str, _colour: str) -> str:
-    return text
+from tests.unit.certify.measurements import TRIANGLE, healthy, link, plugged, reports, way, with_link
 
 
 def sick() -> Measured:
@@ -28,8 +17,7 @@ def sick() -> Measured:
 
 
 def test_text_of_a_healthy_cluster() -> None:
-    measured = healthy()
-    text = list(lines(measured, evaluate_measurements(measured), plain))
+    text = reports(healthy()).text.splitlines()
     assert text[:5] == [
         "triangle: 3 links certified",
         "",
@@ -42,20 +30,19 @@ def test_text_of_a_healthy_cluster() -> None:
 
 
 def test_text_names_what_failed() -> None:
-    text = "\n".join(lines(sick(), evaluate_measurements(sick()), plain))
+    text = reports(sick()).text
     assert text.startswith("triangle: not certified: 1 of 3 links failed\n\nFAIL  node1:eth1 <-> node2:eth2")
     assert "fail: node2:eth2 → node1:eth1: throughput\n  expected at least 700 Mbit/s, seen 8 Mbit/s" in text
 
 
 def test_json_is_what_its_schema_says() -> None:
-    for measured in (healthy(), sick(), replace(healthy(), cuts=None)):
-        found = as_json(measured, evaluate_measurements(measured))
-        check(json.dumps({"schema": "meshctl/certify/1", **found}), "meshctl/certify/1")
-    assert as_json(sick(), evaluate_measurements(sick()))["ok"] is False
+    assert reports(healthy()).document["ok"] is True
+    assert reports(replace(healthy(), cuts=None)).document["ok"] is True
+    assert reports(sick()).document["ok"] is False
 
 
 def test_page_needs_nothing_else_and_has_every_link_in_its_colour() -> None:
-    text = page(sick(), evaluate_measurements(sick()), WHEN)
+    text = reports(sick()).html
     assert "<td>8 Mbit/s</td><td>0.25 / 0.37 / 0.40 ms</td><td>0.0 % lost</td></tr>" in text
     assert not re.search(r"(src|href)=|url\(|https?://|@import", text)
     assert text.count('<g class="link fail"><title>node1:eth1 &lt;-&gt; node2:eth2: fail</title>') == 1
@@ -66,7 +53,7 @@ def test_page_needs_nothing_else_and_has_every_link_in_its_colour() -> None:
 
 def test_names_in_the_page_are_escaped() -> None:
     strange = replace(healthy(), topology=replace(TRIANGLE, cluster="<script>alert(1)</script>"))
-    assert "<script>" not in page(strange, evaluate_measurements(strange), WHEN)
+    assert "<script>" not in reports(strange).html
 
 
 def test_parallel_cables_are_drawn_beside_each_other() -> None:

@@ -1,28 +1,22 @@
 """The governor and a disk's write cache are changed only for a measurement. The scripts run on a copy of /sys."""
 
-import json
 import re
 import subprocess
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
-from meshctl.certify.document import as_json
 from meshctl.certify.facts import Governor, Measured, MeasuredDisk, MeasuredPools, WithoutCache
 from meshctl.certify.governor import CPUFREQ, compare_governor
-from meshctl.certify.page import page
-from meshctl.certify.text import lines
-from meshctl.certify.verdicts import Verdict, evaluate_measurements
+from meshctl.certify.verdicts import Verdict
 from meshctl.certify.write_cache import measure_without_cache
 from meshctl.errors import CommandError, ConnectionLost
 from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 from meshctl.services.disks import DiskFacts, Speed
 from tests.clusters import cluster_of
-from tests.unit.certify.measurements import TRIANGLE
-from tests.unit.cli.schemas import check
+from tests.unit.certify.measurements import TRIANGLE, faults, reports
 
 DISK = DiskFacts("/dev/disk/by-id/ata-disk", "/dev/sdb", "block", 1 << 40, readable=True, rotational=True)
 CACHE_TYPE = "sdb/device/scsi_disk/2:0:0:0/cache_type"
@@ -159,14 +153,10 @@ def comparisons(cache, speed=FAST, with_performance=600):
     return Measured(TRIANGLE, disks=(disk,), pools=pools)
 
 
-def warnings(measured):
-    return [one for one in evaluate_measurements(measured) if one.verdict is not Verdict.PASS]
-
-
 def test_only_a_large_gain_is_advised_and_the_advice_applies_it(tmp_path):
     cache, governor = write(tmp_path / CACHE_TYPE, "write back"), write(tmp_path / GOVERNOR, "powersave")
-    assert warnings(comparisons(cache, replace(SLOW, writes=120), 480)) == []
-    for warning in warnings(comparisons(cache)):
+    assert faults(comparisons(cache, replace(SLOW, writes=120), 480)) == []
+    for warning in faults(comparisons(cache)):
         assert warning.verdict is Verdict.WARN
         command = re.search("`(.*)`", warning.advice)[1].replace(CPUFREQ, str(tmp_path))
         subprocess.run(["sh", "-c", command], check=True, capture_output=True)
@@ -174,11 +164,8 @@ def test_only_a_large_gain_is_advised_and_the_advice_applies_it(tmp_path):
 
 
 def test_the_reports_show_both_comparisons():
-    found = comparisons(Path("/sys/class/block", CACHE_TYPE))
-    checks = evaluate_measurements(found)
-    text = "\n".join(lines(found, checks, lambda text, _colour: text))
-    for shown in (text, page(found, checks, datetime(2026, 11, 20, tzinfo=UTC))):
+    text, document, html = reports(comparisons(Path("/sys/class/block", CACHE_TYPE)))
+    for shown in (text, html):
         assert "without the write cache: 900 synchronous writes/s" in shown
         assert "400 synchronous writes/s with powersave, 600 with performance" in shown
-    document = check(json.dumps({"schema": "meshctl/certify/1", **as_json(found, checks)}), "meshctl/certify/1")
     assert (document["disks"][0]["without_cache"]["writes"], document["governor"]["with_performance"]) == (900, 600)

@@ -5,16 +5,12 @@ from typing import Any
 
 import pytest
 
-from meshctl.certify.facts import LinkFacts, Measured, Throughput
+from meshctl.certify.facts import LinkFacts, Throughput
 from meshctl.certify.probes import Loss
-from meshctl.certify.verdicts import Check, Verdict, allowed_outage, cable_checks, evaluate_measurements, worst
+from meshctl.certify.verdicts import Verdict, allowed_outage, cable_checks, evaluate_measurements, worst
 from meshctl.topology import Topology
 from meshctl.topology.settings import Bfd, Certify
-from tests.unit.certify.measurements import NOTHING, PINGED, SOME, TRIANGLE, cut, healthy, link, with_link
-
-
-def wrong(measured: Measured) -> list[Check]:
-    return [check for check in evaluate_measurements(measured) if check.verdict is not Verdict.PASS]
+from tests.unit.certify.measurements import NOTHING, PINGED, SOME, TRIANGLE, cut, faults, healthy, link, with_link
 
 
 def asking(**wishes: float) -> Topology:
@@ -47,7 +43,7 @@ def spoilt_end(**nic: Any) -> LinkFacts:
     ],
 )
 def test_ends(nic: dict[str, object], what: str, seen: str) -> None:
-    found = wrong(with_link(spoilt_end(**nic)))
+    found = faults(with_link(spoilt_end(**nic)))
     assert [(check.cable, check.what, check.seen, check.verdict) for check in found] == [(0, what, seen, "fail")]
 
 
@@ -59,7 +55,7 @@ def test_ends(nic: dict[str, object], what: str, seen: str) -> None:
 def test_counters_that_grew(later: dict[str, int], what: str, verdict: str) -> None:
     good = link(0)
     end = replace(good.ends[1], after=replace(PINGED, **later))  # type: ignore[arg-type]
-    found = wrong(with_link(replace(good, ends=(good.ends[0], end))))
+    found = faults(with_link(replace(good, ends=(good.ends[0], end))))
     assert [(check.where, check.what, check.verdict) for check in found] == [("node2:eth2", what, verdict)]
 
 
@@ -80,23 +76,23 @@ def spoilt_way(**values: object) -> LinkFacts:
     ],
 )
 def test_ways(values: dict[str, object], what: str) -> None:
-    (found,) = wrong(with_link(spoilt_way(**values)))
+    (found,) = faults(with_link(spoilt_way(**values)))
     assert (found.cable, found.where, found.what) == (0, "node2:eth2 → node1:eth1", what)
     assert found.verdict is Verdict.FAIL
 
 
 def test_throughput_that_nobody_could_measure() -> None:
     bare = spoilt_way(throughput=Throughput(None, missing="iperf3 is not installed on node1"))
-    (found,) = wrong(with_link(bare))
+    (found,) = faults(with_link(bare))
     assert found.verdict is Verdict.UNMEASURED
     assert found.seen == "not measured: iperf3 is not installed on node1"
     strict = asking(throughput=500)
-    assert [check.verdict for check in wrong(with_link(bare, strict))] == ["fail"]
+    assert [check.verdict for check in faults(with_link(bare, strict))] == ["fail"]
 
 
 def test_the_limit_of_the_test_is_no_fault_of_the_link() -> None:
     slow = spoilt_way(throughput=Throughput(15.0))
-    assert wrong(with_link(slow, asking(rate=20))) == []
+    assert faults(with_link(slow, asking(rate=20))) == []
 
 
 def test_a_link_that_is_dead_in_one_direction_says_which() -> None:
@@ -104,7 +100,7 @@ def test_a_link_that_is_dead_in_one_direction_says_which() -> None:
     deaf = replace(PINGED, received=0)
     ways = tuple(replace(way, full=False, small=False, rtts=()) for way in good.ways)
     dead = replace(good, ends=(good.ends[0], replace(good.ends[1], pinged=deaf, after=deaf)), ways=(ways[0], ways[1]))
-    found = wrong(with_link(dead))
+    found = faults(with_link(dead))
     assert [check.what for check in found] == ["answers", "answers"]
     assert found[0].seen == "no ping was answered; 0 of 620 packets arrived at node2:eth2"
     assert "This direction is dead" in found[0].advice
@@ -114,10 +110,10 @@ def test_a_link_that_is_dead_in_one_direction_says_which() -> None:
 def test_clocks_apart() -> None:
     whole = healthy()
     late = replace(whole, clocks=(*whole.clocks[:2], replace(whole.clocks[2], ms=200.0)))
-    (found,) = wrong(late)
+    (found,) = faults(late)
     assert (found.cable, found.where, found.what) == (None, "node1 and node3", "clocks apart")
     unsure = replace(late, clocks=tuple(replace(clock, error=100.0) for clock in late.clocks))
-    assert wrong(unsure) == []
+    assert faults(unsure) == []
 
 
 def test_what_a_cut_may_cost() -> None:
@@ -136,7 +132,7 @@ def test_cuts_that_cost_too_much() -> None:
     assert whole.cuts is not None
     slow = replace(whole.cuts[0], down={**NOTHING, ("node1", "node2"): Loss(30, 305.0, 63)})
     lossy = replace(whole.cuts[1], down=SOME, up=SOME)
-    found = wrong(replace(whole, cuts=(slow, lossy)))
+    found = faults(replace(whole, cuts=(slow, lossy)))
     assert [(check.what, check.expected, check.seen) for check in found] == [
         ("cut, down", "at most 100 ms", "305 ms, 30 packets"),
         ("planned cut, down", "nothing lost", "72 ms, 7 packets"),
@@ -152,5 +148,5 @@ def test_cuts_that_were_not_tried_or_did_not_end() -> None:
         replace(bare, skipped="the cable is the last path to node3"),
         replace(bare, failed="waited 11 s for answers"),
     )
-    found = wrong(replace(whole, cuts=cuts))
+    found = faults(replace(whole, cuts=cuts))
     assert [check.verdict for check in found] == ["warn", "fail"]
