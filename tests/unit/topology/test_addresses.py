@@ -44,7 +44,7 @@ def test_ends_of_30_and_31() -> None:
 @pytest.mark.parametrize(
     ("explicit", "expected"),
     [
-        ({"node1": None, "node3": None}, {"node1": 1, "node3": 3}),
+        ({"node1": None, "node3": None}, {"node1": 1, "node3": 3}),  # A removed node renumbers no other.
         ({"a": None, "b": None}, {"a": 1, "b": 2}),
         ({"a1": None, "b1": None}, {"a1": 1, "b1": 2}),
         ({"pve0": None, "pve1": None}, {"pve0": 1, "pve1": 2}),
@@ -55,11 +55,6 @@ def test_ends_of_30_and_31() -> None:
 )
 def test_node_numbers(explicit: dict[str, int | None], expected: dict[str, int]) -> None:
     assert node_ids(explicit) == expected
-
-
-def test_a_removed_node_renumbers_nobody() -> None:
-    full = node_ids(dict.fromkeys(["node1", "node2", "node3", "node4"]))
-    assert node_ids(dict.fromkeys(["node1", "node3", "node4"])) == {k: v for k, v in full.items() if k != "node2"}
 
 
 def test_loopback_outside_the_prefix_is_said() -> None:

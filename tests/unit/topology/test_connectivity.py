@@ -8,8 +8,7 @@ import pytest
 
 from meshctl.topology import load
 from meshctl.topology.connectivity import parts, weak_points
-
-TOPOLOGIES = Path(__file__).resolve().parents[3] / "topologies"
+from tests.unit.topology.lint_cases import TOPOLOGIES, TRIANGLE
 
 
 @pytest.mark.parametrize("name", ["triangle", "five", "ring", "dual"])
@@ -22,8 +21,7 @@ def test_these_examples_survive_any_single_loss(name: str) -> None:
 
 
 def test_a_chain_breaks_at_its_middle_and_at_each_cable(tmp_path: Path) -> None:
-    text = (TOPOLOGIES / "triangle.yaml").read_text()
-    (tmp_path / "chain.yaml").write_text(text.replace("  - node3:eth1 <-> node1:eth2\n", ""))
+    (tmp_path / "chain.yaml").write_text(TRIANGLE.replace("  - node3:eth1 <-> node1:eth2\n", ""))
     chain = load(tmp_path / "chain.yaml")
     assert weak_points(chain) == ({"node2"}, {0, 1})
     assert parts(chain, without_cables={0}) == [{"node2", "node3"}, {"node1"}]

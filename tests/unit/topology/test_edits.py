@@ -1,15 +1,11 @@
 """Every key of the schema has a class of edit, and a deleted key that stays in effect is named."""
 
-from pathlib import Path
-
 import pytest
 
 from meshctl.topology.deleted import kept_values
 from meshctl.topology.edits import EDITS
 from meshctl.topology.reference import json_schema
-
-EXAMPLES = Path(__file__).parents[3] / "topologies"
-TEXT = (EXAMPLES / "triangle.yaml").read_text()
+from tests.unit.topology.lint_cases import TOPOLOGIES, TRIANGLE
 
 
 def test_every_key_has_a_class():
@@ -29,9 +25,9 @@ def test_every_key_has_a_class():
     ],
 )
 def test_a_deleted_key_that_stays_in_effect_is_named(before, after, named):
-    assert [note.split()[0] for note in kept_values(TEXT + before, TEXT + after)] == named
+    assert [note.split()[0] for note in kept_values(TRIANGLE + before, TRIANGLE + after)] == named
 
 
-@pytest.mark.parametrize("file", sorted(EXAMPLES.glob("*.yaml")), ids=lambda file: file.stem)
+@pytest.mark.parametrize("file", sorted(TOPOLOGIES.glob("*.yaml")), ids=lambda file: file.stem)
 def test_an_unchanged_topology_has_no_note(file):
     assert list(kept_values(file.read_text(), file.read_text())) == []

@@ -41,15 +41,8 @@ def test_the_rule_is_broken_by_its_case_and_by_nothing_else(rule: object, tmp_pa
         (bonded(strands="eth1 <-> eth2, eth0 <-> eth7"), "reserved-nic"),
         (bonded(strands="eth1 <-> eth2, eth3 <-> eth7"), "reserved-nic"),
         (bonded(", mode: balance-rr"), "bond-mode-direct"),
-    ],
-)
-def test_strands_are_wires_like_others(text: str, rule: str, tmp_path: Path) -> None:
-    assert rule in {finding.rule for finding in findings(text, tmp_path)}
-
-
-@pytest.mark.parametrize(
-    ("text", "rule"),
-    [
+        (bonded(), None),
+        (bonded(", mode: active-backup"), None),
         (tagged("", ", mtu: 1500").replace("vlan: 13", "vlan: 12"), "port-twice"),
         (tagged("", "").replace("node1:eth1 <-> node2", "node1:eth3 <-> node2"), "reserved-nic"),
         (tagged("", "").replace("nic: eth3", "nic: eth1\n  vlan: 13"), "reserved-nic"),
@@ -59,7 +52,7 @@ def test_strands_are_wires_like_others(text: str, rule: str, tmp_path: Path) -> 
         (TRIANGLE.replace("nic: eth3", "nic: eth1\n  bridge: br0"), "reserved-nic"),
     ],
 )
-def test_nics_with_vlans(text: str, rule: str | None, tmp_path: Path) -> None:
+def test_nics_in_bonds_and_with_vlans(text: str, rule: str | None, tmp_path: Path) -> None:
     found = {finding.rule for finding in findings(text, tmp_path)}
     assert (rule in found) if rule else found == set()
 
@@ -153,11 +146,6 @@ def test_every_router_has_an_address_on_the_uplink(tmp_path: Path) -> None:
     assert "203.0.114.8/29 has no address in 203.0.113.0/24 for node1, whose id is 1" in finding.message
 
 
-def test_bond_as_it_should_be(tmp_path: Path) -> None:
-    assert findings(bonded(), tmp_path) == []
-    assert findings(bonded(", mode: active-backup"), tmp_path) == []
-
-
 def test_findings_point_at_their_line(tmp_path: Path) -> None:
     (finding,) = findings(CASES["disk-twice"], tmp_path)
     assert (finding.line, finding.path) == (12, "nodes.node1.disks")
@@ -169,9 +157,15 @@ def test_a_default_that_collides_points_at_the_top(tmp_path: Path) -> None:
     assert finding.rule == "prefix-overlap"
 
 
-@pytest.mark.parametrize("name", ["triangle", "five", "dual", "bonded", "vlans", "uplink", "ipv6-only"])
+@pytest.mark.parametrize("name", ["triangle", "five", "dual", "bonded", "vlans", "uplink", "ipv6-only", "small-pcs"])
 def test_good_examples_have_no_warning(name: str) -> None:
     assert warnings(TOPOLOGIES / f"{name}.yaml") == []
+
+
+def test_the_examples_with_certificates_have_only_the_expected_warnings() -> None:
+    """A single host has no copies elsewhere, and sample certificates must be replaced."""
+    assert {one.rule for one in warnings(TOPOLOGIES / "colo.yaml")} == {"sample-certificate"}
+    assert {one.rule for one in warnings(TOPOLOGIES / "homelab-single.yaml")} == {"sample-certificate", "too-few-disks"}
 
 
 def test_a_password_in_the_address_of_a_proxy(tmp_path: Path) -> None:

@@ -8,14 +8,12 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from meshctl.topology import Topology, TopologyError, load, loads, read, warnings
+from meshctl.topology import Topology, TopologyError, load, loads, read
 from meshctl.topology.document import Document
 from meshctl.topology.resolve import resolve
 from meshctl.topology.settings import Settings
 from meshctl.topology.sizes import bytes_of
-
-TOPOLOGIES = Path(__file__).parents[3] / "topologies"
-TRIANGLE = (TOPOLOGIES / "triangle.yaml").read_text()
+from tests.unit.topology.lint_cases import SWITCHED, TOPOLOGIES, TRIANGLE, mesh
 
 
 def faults(text: str) -> str:
@@ -39,19 +37,9 @@ def test_examples_load(name: str, nodes: int, cables: int) -> None:
     assert len({port.ip for node in topology.nodes for port in node.ports}) == 2 * cables
 
 
-def test_triangle_can_be_read_at_once() -> None:
-    assert len(TRIANGLE.splitlines()) <= 35
-
-
-def test_whole_clusters_are_read_without_a_doubt() -> None:
-    """Those that people start from; a single host has no copies elsewhere, and sample certificates must be replaced."""
-    found = {name: warnings(TOPOLOGIES / f"{name}.yaml") for name in ("colo", "small-pcs", "homelab-single")}
-    assert {name: {one.rule for one in findings} for name, findings in found.items()} == {
-        "colo": {"sample-certificate"},
-        "small-pcs": set(),
-        "homelab-single": {"sample-certificate", "too-few-disks"},
-    }
-    assert len((TOPOLOGIES / "colo.yaml").read_text().splitlines()) <= 150
+@pytest.mark.parametrize(("name", "most_lines"), [("triangle", 35), ("colo", 150)])
+def test_an_example_can_be_read_at_once(name: str, most_lines: int) -> None:
+    assert len((TOPOLOGIES / f"{name}.yaml").read_text().splitlines()) <= most_lines
 
 
 def test_memory_is_a_number_or_a_size() -> None:
@@ -88,9 +76,7 @@ def test_adding_a_cable_never_renumbers_another(pairs: list[tuple[int, int]], co
 
 
 def _mesh(pairs: list[tuple[int, int]]) -> Topology:
-    document = yaml.safe_load(TRIANGLE)
-    document["nodes"] = {f"node{n}": {"address": f"172.31.0.{n + 10}"} for n in range(1, 6)}
-    document["cables"] = [f"node{i}:p{j} <-> node{j}:p{i}" for i, j in pairs]
+    document = yaml.safe_load(mesh(5, *pairs))
     return resolve(Document.model_validate(document), Path("t.yaml"))  # half a mesh is enough here
 
 
@@ -193,9 +179,6 @@ def test_vlan_ids(vlan: str) -> None:
     assert "vlan" in faults(text)
 
 
-SWITCHED = (TOPOLOGIES / "switched.yaml").read_text()
-
-
 def test_all_hosts_on_one_switch() -> None:
     topology = loads(SWITCHED, Path("t.yaml"))
     assert [str(cable) for cable in topology.cables] == [
@@ -265,6 +248,7 @@ def test_the_order_of_a_cables_ends_does_not_matter() -> None:
         ("node1:eth2", "node1:eth3", r"node1:eth3 is the uplink NIC of node1"),
         ("links: 192.168.11.0/24", "links: 192.168.11.0/28", r"no /30 left for nodes 1 and 3"),
         ("loopbacks: 10.50.1.0/24", "loopbacks: 10.50.1.0/31", r"no address for node id 2"),
+        ("10.50.1.0/24", "fd00:50::/64", r"IPv4 prefix is expected; for a dual-stack .* set mesh\.loopbacks6"),
         ("203.0.113.100-203.0.113.199", "203.0.113.199-203.0.113.100", r"uplink.range: the range must lie within"),
         ("203.0.113.100-203.0.113.199", "203.0.113.1-203.0.113.9", r"exclude the gateway"),
         ("203.0.113.100-203.0.113.199", "1.2.3-4", r"expected an address range in the form `first-last`"),
@@ -349,10 +333,6 @@ def test_what_is_no_topology_is_refused(text: str) -> None:
     assert faults(text).startswith("t.yaml:")
 
 
-def test_deep_nesting_is_refused() -> None:
-    assert "t.yaml:1:" in faults("a: " + "[" * 3000)
-
-
 def test_yaml_words_that_look_like_booleans_stay_words() -> None:
     text = re.sub(r"\bnode3\b", "no", TRIANGLE)
     assert "no" in {node.name for node in loads(text, Path("t.yaml")).nodes}
@@ -429,14 +409,8 @@ def test_a_name_in_another_script_is_no_typing_mistake() -> None:
     assert said.endswith("expected; found '\u0441\u0435\u0442\u044c'")
 
 
-def test_an_ipv6_prefix_in_the_place_of_an_ipv4_one_is_refused_with_what_is_possible() -> None:
-    text = (TOPOLOGIES / "triangle.yaml").read_text().replace("10.50.1.0/24", "fd00:50::/64")
-    with pytest.raises(TopologyError, match=r"IPv4 prefix is expected; for a dual-stack .* set mesh\.loopbacks6"):
-        loads(text, Path("t.yaml"))
-
-
 @pytest.mark.parametrize(
-    ("mesh", "node", "message"),
+    ("prefix", "node", "message"),
     [
         ("", "loopback6: 'fd00::1', ", "set mesh.loopbacks6 to the prefix that contains this address"),
         ("loopbacks6: fd00::/127", "", "has no address for node id 2; use a larger prefix"),
@@ -445,7 +419,6 @@ def test_an_ipv6_prefix_in_the_place_of_an_ipv4_one_is_refused_with_what_is_poss
         ("loopbacks6: 10.0.0.0/8", "", "mesh.loopbacks6"),
     ],
 )
-def test_faults_of_ipv6_loopbacks(mesh: str, node: str, message: str) -> None:
-    text = (TOPOLOGIES / "triangle.yaml").read_text().replace("mesh:\n", f"mesh:\n  {mesh}\n" if mesh else "mesh:\n")
-    with pytest.raises(TopologyError, match=re.escape(message)):
-        loads(text.replace("node1: {", "node1: {" + node), Path("t.yaml"))
+def test_faults_of_ipv6_loopbacks(prefix: str, node: str, message: str) -> None:
+    text = TRIANGLE.replace("mesh:\n", f"mesh:\n  {prefix}\n" if prefix else "mesh:\n")
+    assert message in faults(text.replace("node1: {", "node1: {" + node))

@@ -11,12 +11,8 @@ ROOT = Path(__file__).parents[3]
 
 
 @pytest.mark.parametrize("file", sorted((ROOT / "topologies").glob("*.yaml")), ids=lambda file: file.stem)
-def test_examples_match_the_schema(file: Path) -> None:
+def test_an_example_matches_the_schema_and_tells_editors_where_it_is(file: Path) -> None:
     jsonschema.Draft202012Validator(json_schema()).validate(yaml.safe_load(file.read_text()))
-
-
-@pytest.mark.parametrize("file", sorted((ROOT / "topologies").glob("*.yaml")), ids=lambda file: file.stem)
-def test_editors_find_the_schema(file: Path) -> None:
     first = file.read_text().splitlines()[0]
     assert first.startswith("# yaml-language-server: $schema=")
     assert (file.parent / first.partition("=")[2]).exists()
