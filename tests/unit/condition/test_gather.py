@@ -3,7 +3,6 @@
 import asyncio
 import signal
 import time
-from collections.abc import Collection, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar
@@ -27,7 +26,7 @@ from meshctl.errors import (
     HostsError,
     LoginStalledError,
 )
-from meshctl.host.base import File, Files, Host, Result, text
+from meshctl.host.base import File, Files, Host, text
 from meshctl.host.clusterlock import Shown
 from meshctl.host.fake import FakeHost
 from meshctl.host.holder import Holder
@@ -37,19 +36,13 @@ from tests.clusters import cluster_of
 ROOT = Path(__file__).parents[3]
 TRIANGLE = load(ROOT / "topologies" / "triangle.yaml")
 AWAY = ConnectError("node3", "port 22 of 10.0.0.3 does not answer")
+ALL_AWAY = {node.name: ConnectError(node.name, "off") for node in TRIANGLE.nodes}
 
 
 class Mute(FakeHost):
     """Never answers."""
 
-    async def query(
-        self,
-        argv: Sequence[str],
-        *,
-        stdin: bytes | None = None,
-        timeout: float = 20,  # noqa: ASYNC109  (contract of Host)
-        ok: Collection[int] | None = (0,),
-    ) -> Result:
+    async def query(self, _argv, **_options):
         await asyncio.sleep(3600)
         raise AssertionError("nobody waits for so long")
 
@@ -61,14 +54,7 @@ class Mute(FakeHost):
 class Gone(FakeHost):
     """Its connection ends at the first question."""
 
-    async def query(
-        self,
-        argv: Sequence[str],
-        *,
-        stdin: bytes | None = None,
-        timeout: float = 20,  # noqa: ASYNC109  (contract of Host)
-        ok: Collection[int] | None = (0,),
-    ) -> Result:
+    async def query(self, _argv, **_options):
         raise ConnectionLost(self.name, "the connection went away")
 
 
@@ -77,9 +63,7 @@ def cluster(hosts: dict[str, Host]) -> Cluster:
 
 
 async def test_every_layer_bears_that_all_hosts_are_away() -> None:
-    names = [node.name for node in TRIANGLE.nodes]
-    away: dict[str, HostError] = {name: ConnectError(name, "off") for name in names}
-    found = await examine(cluster({}), away)
+    found = await examine(cluster({}), ALL_AWAY)
     layers = tuple(
         layer for layer in ORDER if layer not in {"uplink", "gateway_watch", "instances"}
     )  # these need an answer
@@ -95,8 +79,7 @@ async def test_a_layer_that_can_not_be_examined_is_a_problem(monkeypatch: pytest
         raise HostError("node1", "no answer in time")
 
     monkeypatch.setattr("meshctl.condition.gather.abilities", lambda: {"frr": mute})
-    names = [node.name for node in TRIANGLE.nodes]
-    found = await examine(cluster({}), {name: ConnectError(name, "off") for name in names})
+    found = await examine(cluster({}), ALL_AWAY)
     assert [(one.host, one.what) for one in found.conditions["frr"].problems] == [("node1", "no answer in time")]
 
 

@@ -6,10 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from meshctl.cli.commands import doctor
 from meshctl.condition.gather import Examination
 from meshctl.condition.hosts import AbsentHost
-from meshctl.condition.prognosis import prognosis
 from meshctl.contract.condition import ELECTION, TOO_SLOW, UNREACHABLE, Condition, Part, State, why
 from meshctl.errors import CommandError, CommandTimeout, ConnectError
 from meshctl.host.fake import FakeHost
@@ -26,6 +24,7 @@ from tests.roles import golden
 from tests.roles.floating.floating_clusters import cluster_with
 from tests.roles.incus.member_daemons import DAEMONS
 from tests.roles.ovn.healthy_hosts import healthy
+from tests.unit.cli.conditions import report
 
 MESH = golden.topology("triangle")
 LATE, OFF = Part(State.UNKNOWN, TOO_SLOW), Part(State.BROKEN, UNREACHABLE)
@@ -66,7 +65,7 @@ async def test_an_election_of_the_monitors_is_no_outage(layer, state, expected):
 def test_doctor_names_an_election_once_as_the_reason_for_an_unknown_state():
     electing = Condition(State.UNKNOWN, ELECTION, unknown=ELECTION)
     found = Examination(MESH, {"ceph_mon": electing, "ceph_health": electing})
-    lines = list(doctor.lines(found, prognosis(found), style=lambda text, _: text, columns=None))
+    lines = report(found)
     assert lines[0] == "the state of triangle is unknown"
     assert [line.partition(",")[0] for line in lines if "election" in line] == [f"  Ceph: {ELECTION}"]
 

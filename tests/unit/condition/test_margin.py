@@ -1,16 +1,14 @@
 """Who may fail: from facts alone."""
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
 from meshctl.condition.margin import Facts, cable_may_fail, collect_facts, margin, may_fail
 from meshctl.contract.condition import Condition, PlacementGroup, Quorum, State
-from meshctl.topology import load
+from tests.roles import golden
 
-TOPOLOGIES = Path(__file__).parents[3] / "topologies"
-TRIANGLE, RING, FIVE = (load(TOPOLOGIES / f"{name}.yaml") for name in ("triangle", "ring", "five"))
+TRIANGLE, RING, FIVE = (golden.topology(name) for name in ("triangle", "ring", "five"))
 THREE = frozenset({"node1", "node2", "node3"})
 MONS = Quorum("Ceph's monitors", THREE, THREE, "node1")
 PG = PlacementGroup("2.1f", ("node1", "node2", "node3"), min_size=2)

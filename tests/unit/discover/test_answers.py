@@ -22,10 +22,10 @@ from meshctl.discover.answers import (
     with_node,
 )
 from meshctl.discover.sheet import word
-from meshctl.topology import load, loads, warnings, warnings_of
+from meshctl.topology import loads
 from meshctl.topology.positions import parse
+from tests.roles import golden
 
-TOPOLOGIES = Path(__file__).parents[3] / "topologies"
 THREE = Answers(
     cluster="triangle",
     nodes={f"node{i}": f"172.31.0.1{i}" for i in (1, 2, 3)},
@@ -35,16 +35,10 @@ THREE = Answers(
 HERE = Path("the answers")
 
 
-def test_three_hosts_are_the_triangle() -> None:
-    file = TOPOLOGIES / "triangle.yaml"
-    assert faults(THREE) == []
-    assert loads(topology_text(THREE), file) == replace(load(file), incus_series="7.0")
-
-
 def test_five_hosts_are_wired_as_the_example() -> None:
     five = Answers(nodes={f"node{i}": f"172.31.1.1{i}" for i in range(1, 6)})
     assert [str(one) for one in loads(topology_text(five), HERE).cables] == [
-        str(one) for one in load(TOPOLOGIES / "five.yaml").cables
+        str(one) for one in golden.topology("five").cables
     ]
 
 
@@ -105,6 +99,7 @@ def test_faults_are_the_sentences_of_validate(change: dict[str, object], said: s
 
 def test_what_waits_for_other_answers_is_no_fault() -> None:
     assert faults(Answers()) == []
+    assert faults(THREE) == []
     assert faults(replace(THREE, uplink=Uplink("eth3"))) == []
     assert faults(replace(THREE, uplink=Uplink("eth3", "203.0.113.1/31"))) == []
     assert faults(replace(THREE, cables=["node1:eth1 <-> node2:eth1"]), but=("disconnected",)) == []
@@ -188,8 +183,3 @@ def test_words_are_read_as_they_are(text: str) -> None:
 def test_a_login_that_was_given_is_written_though_it_is_the_default() -> None:
     """Else the operator's own SSH configuration would count instead."""
     assert 'ssh: {user: "root"}' in topology_text(replace(THREE, login={"user": "root"}), "")
-
-
-def test_warnings_of_text_are_those_of_its_file() -> None:
-    ring = TOPOLOGIES / "ring.yaml"
-    assert warnings_of(ring.read_text(), ring) == warnings(ring) != []

@@ -8,8 +8,8 @@ from meshctl.lab import plan
 from meshctl.lab.adapting import adapt_topology
 from meshctl.lab.capabilities import PROBES
 from meshctl.topology import load, loads
+from tests.roles.golden import TOPOLOGIES
 
-TOPOLOGIES = Path(__file__).resolve().parents[3] / "topologies"
 EVERYTHING = {"dm_mod", *(probe.module for probe in PROBES)}
 
 

@@ -71,12 +71,6 @@ def test_missing_tools_are_named_with_the_command(monkeypatch: pytest.MonkeyPatc
     assert e.value.advice.startswith("Install the packages as root: apt-get install -y apt-utils")
 
 
-def test_without_root_it_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("os.geteuid", lambda: 1000)
-    with pytest.raises(LabError, match="needs root"):
-        requirements.check()
-
-
 @pytest.mark.parametrize("as_module", [False, True])
 def test_the_sudo_command_needs_no_path(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, *, as_module: bool) -> None:
     """The PATH of sudo lacks ~/.local/bin, where pipx links the program."""
@@ -87,7 +81,7 @@ def test_the_sudo_command_needs_no_path(monkeypatch: pytest.MonkeyPatch, tmp_pat
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     monkeypatch.setattr("sys.argv", ["/venv/meshctl/__main__.py" if as_module else "./meshctl", *arguments])
     monkeypatch.chdir(link.parent)
-    with pytest.raises(LabError) as e:
+    with pytest.raises(LabError, match="needs root") as e:
         requirements.check()
     command = shlex.split(e.value.advice.partition(": sudo ")[2])
     assert command[-4:] == arguments

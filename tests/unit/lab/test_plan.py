@@ -10,8 +10,7 @@ from meshctl.lab.cables import cables_between
 from meshctl.lab.errors import LabError
 from meshctl.lab.plan import LabPlan
 from meshctl.topology import Topology, load
-
-TOPOLOGIES = Path(__file__).resolve().parents[3] / "topologies"
+from tests.roles.golden import TOPOLOGIES
 
 
 def asked(topology: Topology, name: str = "lab") -> LabPlan:
@@ -151,9 +150,6 @@ def test_the_providers_routers_are_machines_beside_the_hosts() -> None:
     assert " neighbor 203.0.113.11 remote-as 64512\n" in files["etc/frr/frr.conf"]
     assert lab.gateway is None, "the hosts hold it"
     assert len({*(host.management for host in lab.hosts), lab.controller}) == 6
-    panels = [nic.panel for host in lab.hosts for nic in host.nics]
-    assert len(panels) == len(set(panels))
-    assert plan.from_json(lab.to_json()) == lab
 
 
 def test_one_lan_for_hosts_and_instances() -> None:

@@ -31,6 +31,11 @@ def lock(action, command, who="anna"):
     return f"node1 meshctl-run {action} " + json.dumps({"who": who, "where": "laptop", "run": f"2026Z-{command}"})
 
 
+def recorded_run(command, *, ok=True, problems=(), log=None):
+    """Return the history's entry for the run that `lock` writes to the journal."""
+    return Run("2026-01-01 00:00:01 UTC", "anna on laptop", command, ok, 2, 8.0, problems, log or f"2026Z-{command}")
+
+
 @pytest.mark.parametrize("release", RELEASES)
 class TestCaptures:
     @pytest.mark.parametrize("incident", FIRST_CAUSES)
@@ -185,7 +190,7 @@ def test_repeated_failures_are_counted():
     ],
 )
 def test_a_run_appears_once_with_its_operator_and_result(journal, ok, problems, end):
-    run = Run("2026-01-01 00:00:01 UTC", "anna on laptop", "reboot", ok, 2, 8.0, problems, "2026Z-reboot")
+    run = recorded_run("reboot", ok=ok, problems=problems)
     (incident,) = explain(logs_of(journal), runs=[run]).incidents
     assert incident.cause.text == "anna on laptop ran `meshctl reboot`"
     assert [one.text for one in incident.consequences] == [f"The run {end}"]
@@ -293,7 +298,7 @@ def printed(timeline, *, verbose=False):
 def captured_reboot(release, *, ok):
     logs = captured("planned_reboot", release)
     name = next(re.search(r'"run": "(.*?)"', one.message)[1] for one in logs["node1"].records if '"run"' in one.message)
-    return explain(logs, runs=[Run("2026-01-01 00:00:01 UTC", "anna on laptop", "reboot", ok, 2, 8.0, (), name)])
+    return explain(logs, runs=[recorded_run("reboot", ok=ok, log=name)])
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -309,17 +314,7 @@ def test_a_successful_reboot_has_one_line_for_its_host(release):
 def test_a_successful_run_shows_what_outlasts_it_and_only_the_selected_instance():
     lines = [f"1 {lock('locked', 'reboot')}", f"2 {lifecycle('stopped')}", f"3 {lifecycle('stopped', 'web')}"]
     lines += [f"4 {DEGRADED}", f"9 {lock('unlocked', 'reboot')}"]
-    run = Run(
-        "2026-01-01 00:00:01 UTC",
-        "anna on laptop",
-        "reboot",
-        ok=True,
-        changed=2,
-        wall_s=8.0,
-        problems=(),
-        log="2026Z-reboot",
-    )
-    timeline = explain(logs_of("\n".join(lines)), runs=[run])
+    timeline = explain(logs_of("\n".join(lines)), runs=[recorded_run("reboot")])
     everything = printed(timeline)
     assert len(everything) == 4
     assert printed(timeline.of_instance("db")) == [line for line in everything if "web" not in line]
@@ -332,8 +327,7 @@ def test_a_bootstrap_may_interrupt_a_cable_that_it_configures(lost, shown):
     failure = f"node1 systemd-networkd eth1: {lost}" if lost else change.format("Full", "Deleted")
     recovery = "node1 systemd-networkd eth1: Gained carrier" if lost else change.format("Loading", "Full")
     lines = [f"1 {lock('locked', 'bootstrap')}", f"2 {failure}", f"4 {recovery}", f"9 {lock('unlocked', 'bootstrap')}"]
-    run = Run("2026-01-01 00:00:01 UTC", "anna", "bootstrap", True, 2, 8.0, (), "2026Z-bootstrap")
-    timeline = explain(logs_of("\n".join(lines)), runs=[run])
+    timeline = explain(logs_of("\n".join(lines)), runs=[recorded_run("bootstrap")])
     assert sum("The cable" in line for line in printed(timeline, verbose=True)) == 2
     assert sum("The cable" in line for line in printed(timeline)) == shown
 
