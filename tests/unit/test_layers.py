@@ -9,8 +9,6 @@ from pathlib import Path
 import networkx as nx
 import pytest
 
-from tests.unit.contract_modules import CONTRACT
-
 ROOT = Path(__file__).parents[2]
 ORDER: tuple[str, ...] = ("agent", "errors", "reminders textfile", "secrets", "topology", "state", "pki", "host")
 ORDER += (
@@ -24,6 +22,10 @@ ORDER += (
 )
 RANK = {f"meshctl.{name}": rank for rank, names in enumerate(ORDER) for name in names.split()}
 OWNERS = {"asyncssh": ("meshctl.host",), "networkx": ("meshctl.engine.plan", "meshctl.topology.connectivity")}
+ROLE_PACKAGES = {"agent", "topology", "pki", "contract", "services", "backup"}
+"""The packages from which a role may import any module."""
+ROLE_MODULES = {"errors", "state", "host", "host.base", "host.managed", "host.holder", "host.wait"}
+"""The other modules that a role may import."""
 FILES = sorted(path for folder in ("meshctl", "roles") for path in (ROOT / folder).rglob("*.py"))
 
 
@@ -32,27 +34,32 @@ def module_of(path: Path) -> str:
     return ".".join(("meshctl", *parts) if parts[0] == "roles" else parts).removesuffix(".__init__")
 
 
+MODULES = set(map(module_of, FILES))
+
+
 def rank(module: str) -> int:
     """The place of the longest known prefix; the package itself is below everything."""
     return max((r for name, r in RANK.items() if f"{module}.".startswith(f"{name}.")), default=-1)
 
 
-def imports(path: Path) -> Iterator[str]:
-    """Every absolute import, wherever it stands; `from a import b` counts as both a and a.b."""
+def imported_modules(path: Path) -> Iterator[str]:
+    """Yield the modules that a file imports. `from package import module` counts as the module, not as the package."""
+    package = module_of(path if path.name == "__init__.py" else path.with_name("__init__.py"))
     for node in ast.walk(ast.parse(path.read_text())):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
-        elif isinstance(node, ast.ImportFrom) and node.level == 0 and node.module:
-            yield node.module if node.module != "meshctl" else f"meshctl.{node.names[0].name}"
-        elif isinstance(node, ast.ImportFrom) and node.level:
-            package = module_of(path).split(".")[: (0 if path.name == "__init__.py" else -1) or None]
-            yield ".".join([*package[: len(package) - node.level + 1], node.module or ""]).rstrip(".")
+        elif isinstance(node, ast.ImportFrom):
+            source = resolve_name("." * node.level + (node.module or ""), package)
+            for alias in node.names:
+                submodule = f"{source}.{alias.name}"
+                # A name such as `__version__` is no module, but a role may not import it either.
+                yield submodule if submodule in MODULES or source == "meshctl" else source
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: str(path.relative_to(ROOT)))
 def test_imports_only_go_down(path: Path) -> None:
     module = module_of(path)
-    for imported in imports(path):
+    for imported in imported_modules(path):
         owners = OWNERS.get(imported.split(".", maxsplit=1)[0], (module,))
         assert module.startswith(owners), f"{module} imports {imported}"
         if imported.startswith("meshctl."):
@@ -66,7 +73,7 @@ def allowed_in_role(imported: str, role: str) -> bool:
     if imported.startswith("meshctl.roles."):
         return f"{imported}.".startswith(f"{role}.")
     layer = imported.removeprefix("meshctl.")
-    return layer in CONTRACT or layer.split(".")[0] in {"agent", "topology", "pki", "contract", "services", "backup"}
+    return layer in ROLE_MODULES or layer.split(".")[0] in ROLE_PACKAGES
 
 
 def test_every_module_has_a_rank() -> None:
@@ -77,27 +84,13 @@ def test_every_module_has_a_rank() -> None:
 
 @pytest.mark.parametrize(("one", "other"), [("healing", "failover"), ("failover", "healing")])
 def test_healing_and_the_route_watch_do_not_import_each_other(one, other):
-    imported = {name for path in (ROOT / "meshctl/agent" / one).glob("*.py") for name in imports(path)}
+    imported = {name for path in (ROOT / "meshctl/agent" / one).glob("*.py") for name in imported_modules(path)}
     assert not {name for name in imported if name.startswith(f"meshctl.agent.{other}")}
-
-
-def imported_modules(path: Path, modules: set[str]) -> Iterator[str]:
-    """Yield the modules that a file imports. `from package import module` counts as the module, not as the package."""
-    package = module_of(path if path.name == "__init__.py" else path.with_name("__init__.py"))
-    for node in ast.walk(ast.parse(path.read_text())):
-        if isinstance(node, ast.Import):
-            yield from (alias.name for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
-            source = resolve_name("." * node.level + (node.module or ""), package)
-            for alias in node.names:
-                submodule = f"{source}.{alias.name}"
-                yield submodule if submodule in modules else source
 
 
 def test_no_modules_import_each_other() -> None:
     """Imports inside functions and for the type checker count too."""
-    modules = set(map(module_of, FILES))
-    graph = nx.DiGraph((module_of(path), imported) for path in FILES for imported in imported_modules(path, modules))
+    graph = nx.DiGraph((module_of(path), imported) for path in FILES for imported in imported_modules(path))
     assert [cycle for cycle in nx.strongly_connected_components(graph) if len(cycle) > 1] == []
 
 
