@@ -42,13 +42,11 @@ BESIDE = ("certify", "discover")
 """Packages beside the roles that have a `parse.py`; their captured output is in tests/unit."""
 
 NO_PARSER = {
-    *(
-        "ceph_config.parse.render_keyring",
-        "ceph_osd.parse.memory_target",
-        "meshctl.services.incus.storagepools.parse.placeholder",
-    ),
-    *("pki.parse.fault", "pki.parse.common_cas"),
-    *("incus_network.nb.command", "incus_network.nb.connection"),
+    "ceph_config.parse.render_keyring",
+    "meshctl.services.incus.storagepools.parse.placeholder",
+    "pki.parse.fault",
+    "pki.parse.common_cas",
+    "incus_network.nb.connection",
 }
 """What reads no output: their parameters are facts already."""
 

@@ -20,11 +20,8 @@ def state(tmp_path: Path) -> StateFolder:
     return StateFolder(tmp_path / "state")
 
 
-def test_a_fresh_folder_has_no_ca(state: StateFolder) -> None:
-    assert Authority.load(state) is None
-
-
 def test_ca_is_kept_where_only_its_owner_can_read_it(state: StateFolder) -> None:
+    assert Authority.load(state) is None
     made = former_ca(state, "triangle")
     file = state.path / CA_FILE
     assert file.stat().st_mode & 0o777 == 0o600
@@ -65,7 +62,7 @@ def test_leaf_never_outlives_its_ca(state: StateFolder) -> None:
     assert facts.not_after == ca.not_after
 
 
-def test_who_issued_what(state: StateFolder, tmp_path: Path) -> None:
+def test_two_cas_of_one_name_are_told_apart(state: StateFolder, tmp_path: Path) -> None:
     ours = former_ca(state, "triangle")
     theirs = former_ca(StateFolder(tmp_path / "other"), "triangle")
     leaf = ours.issue_for_https("node1", [ADDRESS]).certificate
@@ -73,14 +70,9 @@ def test_who_issued_what(state: StateFolder, tmp_path: Path) -> None:
     assert not certs.issued_by(leaf, theirs.certificate)
     assert not certs.issued_by("", ours.certificate)
     assert not certs.issued_by(leaf, "rubbish")
-
-
-def test_same_certificate_in_other_words(state: StateFolder, tmp_path: Path) -> None:
-    one = former_ca(state, "triangle").certificate
-    other = former_ca(StateFolder(tmp_path / "other"), "triangle").certificate
-    assert certs.same(one, f"\n{one}\n")
-    assert not certs.same(one, other)
-    assert not certs.same(one, "")
+    assert certs.same(ours.certificate, f"\n{ours.certificate}\n")
+    assert not certs.same(ours.certificate, theirs.certificate)
+    assert not certs.same(ours.certificate, "")
 
 
 def test_what_is_no_certificate() -> None:

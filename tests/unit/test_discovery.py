@@ -2,8 +2,7 @@ from typing import ClassVar
 
 import pytest
 
-from meshctl.contract.cluster import Cluster
-from meshctl.contract.role import Problem, Role
+from meshctl.contract.role import Role
 from meshctl.engine import discovery
 from meshctl.errors import UsageError
 
@@ -12,9 +11,6 @@ class Lonely(Role):
     name = "lonely"
     summary = "Needs somebody who is not there."
     needs: ClassVar[frozenset[str]] = frozenset({"nobody"})
-
-    async def verify(self, cluster: Cluster) -> list[Problem]:
-        return []
 
 
 def test_every_role_is_found_and_every_need_is_met() -> None:

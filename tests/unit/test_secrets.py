@@ -21,12 +21,14 @@ def identity(folder: Path, name: str = "identity") -> tuple[str, Path]:
     return str(key.to_public()), file
 
 
-def test_an_encrypted_ca_issues_with_its_identity_only(tmp_path: Path) -> None:
+def test_an_encrypted_ca_shows_no_secret_and_issues_with_its_identity_only(tmp_path: Path) -> None:
     public, file = identity(tmp_path)
     made = former_ca(StateFolder(tmp_path / "state", Seal((public,), file)), "triangle")
     content = (tmp_path / "state" / CA_FILE).read_text()
     assert "PRIVATE KEY" not in content
     assert BEGIN in content
+    assert BEGIN not in repr(made)
+    assert file.read_text().splitlines()[-1] not in repr(made)
     blind = Authority.load(StateFolder(tmp_path / "state"))
     assert blind
     assert blind.certificate == made.certificate
@@ -149,10 +151,3 @@ def test_the_ca_that_takes_over_is_encrypted_as_well(tmp_path: Path) -> None:
     former_ca(plain, "triangle", file=NEXT_FILE)
     assert len(protect(StateFolder(plain.path, Seal((public,), file)))) == 2
     assert not [path.name for path in plain.path.iterdir() if "PRIVATE KEY" in path.read_text()]
-
-
-def test_the_secret_is_shown_nowhere(tmp_path: Path) -> None:
-    public, file = identity(tmp_path)
-    authority = former_ca(StateFolder(tmp_path / "state", Seal((public,), file)), "triangle")
-    assert BEGIN not in repr(authority)
-    assert file.read_text().splitlines()[-1] not in repr(authority)
