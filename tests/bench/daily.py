@@ -23,8 +23,8 @@ from tests.lab.conftest import ROOT, Lab
 from tests.lab.failing import inside
 from tests.lab.guests import IMAGE, instances, launch_containers
 from tests.lab.nas import Nas, write_topology
+from tests.lab.steps import NODES
 
-HOSTS = ("node1", "node2", "node3")
 USUAL_GUESTS, USUAL_BACKUPS, CROWD = 3, 1, 300
 STOPPED_WITH_NIC = 200
 """The number of stopped instances that get a NIC. Each takes one of the 253 addresses of the default network."""
@@ -72,8 +72,8 @@ class Bench:
         present = {name for name in instances(self.lab) if name.startswith(prefix)}
         wanted = [f"{prefix}{number}" for number in range(count)]
         self._for_each("node1", present.difference(wanted), "incus delete --force @")
-        for index, host in enumerate(HOSTS):
-            self._for_each(host, [name for name in wanted[index :: len(HOSTS)] if name not in present], create)
+        for index, host in enumerate(NODES):
+            self._for_each(host, [name for name in wanted[index :: len(NODES)] if name not in present], create)
 
     def _for_each(self, host, names, command):
         self.lab.ssh(host, f"xargs -r -P3 -I@ bash -c '{command}'", given="\n".join(names))

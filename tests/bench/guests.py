@@ -25,7 +25,7 @@ from tests.bench.bench import alternating, busy, fresh_lab, row
 from tests.bench.ceph_settings import ceph_settings
 from tests.lab.conftest import ROOT, TRIANGLE
 from tests.lab.guests import IMAGE, process_id, until, wait_for
-from tests.lab.steps import NODES
+from tests.lab.steps import NODES, TRIANGLE_TEXT, edit
 from tests.lab.uplink_server import UPLINK_ROUTER, server_on_uplink
 
 SECONDS = 2
@@ -39,7 +39,7 @@ SERVER = f"iperf3 --server --daemon --port {IPERF_PORT}"
 
 def write_topology(directory):
     """Write the triangle with jumbo frames. Because of `incus.domain`, the lab uses the image that offers fio."""
-    text = (ROOT / TRIANGLE).read_text().replace("\nmesh:\n", f"\nmesh:\n  mtu: {JUMBO}\n")
+    text = TRIANGLE_TEXT.replace("\nmesh:\n", f"\nmesh:\n  mtu: {JUMBO}\n")
     path = Path(directory, "triangle.yaml")
     path.write_text(text + "incus: {virtual_machines: false, domain: bench.internal}\n")
     return str(path)
@@ -47,8 +47,7 @@ def write_topology(directory):
 
 def prepare(lab):
     """Build the cluster without the domain, and start a container and the iperf3 servers on two hosts."""
-    path = Path(lab.topology)
-    path.write_text(path.read_text().replace(", domain: bench.internal", ""))
+    edit(lab, ", domain: bench.internal", "")
     lab.bootstrap()
     fio.install(lab, SENDER)
     lab.ssh(SENDER, "sh -s default busybox benchmark", given=IMAGE)

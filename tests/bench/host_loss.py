@@ -9,26 +9,37 @@ import statistics
 import sys
 import time
 from collections import defaultdict
+from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from meshctl.certify.host_loss import OBSERVED
+from tests.bench.bench import fresh_lab
 from tests.lab import stalls
 from tests.lab.bootstrap.settling import wait_until_healthy
-from tests.lab.conftest import ROOT, TRIANGLE, running_lab
-from tests.lab.steps import NODES, others, without_power
+from tests.lab.steps import NODES, TRIANGLE_TEXT, apply, others, without_power
 
 SETTLE = 20
 """The seconds after which a read lease of the previous length has ended."""
 
 
 def topology_text(**ceph):
-    return f"{(ROOT / TRIANGLE).read_text()}ceph: {json.dumps(ceph)}\nincus: {{virtual_machines: false}}\n"
+    return f"{TRIANGLE_TEXT}ceph: {json.dumps(ceph)}\nincus: {{virtual_machines: false}}\n"
+
+
+@contextmanager
+def container_cluster(name):
+    """Yield a bootstrapped lab of the triangle that runs no virtual machines, and remove it afterwards."""
+    with TemporaryDirectory() as directory:
+        topology = Path(directory, "triangle.yaml")
+        topology.write_text(topology_text())
+        with fresh_lab(name, topology=str(topology)) as lab:
+            lab.bootstrap()
+            yield lab
 
 
 def configure(lab, *, fast):
-    Path(lab.topology).write_text(topology_text(fast_failover=fast))
-    lab.bootstrap()
+    apply(lab, topology_text(fast_failover=fast))
     time.sleep(SETTLE)
 
 
@@ -67,10 +78,6 @@ def measure(lab, rounds):
 
 
 if __name__ == "__main__":
-    with TemporaryDirectory() as directory:
-        topology = Path(directory, "triangle.yaml")
-        topology.write_text(topology_text())
-        for made in running_lab("hostloss", topology=str(topology)):
-            made.bootstrap()
-            stalls.create_image(made)
-            measure(made, int(sys.argv[1]) if sys.argv[1:] else 5)
+    with container_cluster("hostloss") as made:
+        stalls.create_image(made)
+        measure(made, int(sys.argv[1]) if sys.argv[1:] else 5)

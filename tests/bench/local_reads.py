@@ -7,11 +7,9 @@ import itertools
 import re
 import statistics
 import sys
-from pathlib import Path
-from tempfile import TemporaryDirectory
 
-from tests.bench.host_loss import topology_text
-from tests.lab.conftest import running_lab
+from tests.bench.host_loss import container_cluster, topology_text
+from tests.lab.steps import apply
 
 MIB_READ = 2048
 WRITE = "rbd bench --io-type write --io-threads 4 --rbd_cache=false"
@@ -30,8 +28,7 @@ def mib_received(lab):
 
 def read(lab, *, local):
     """Return the MiB/s, and the share of the data that came over the cables. The client is configured as QEMU is."""
-    Path(lab.topology).write_text(topology_text(local_reads=local))
-    lab.ok("bootstrap", lab.topology, "--yes")
+    apply(lab, topology_text(local_reads=local))
     before = mib_received(lab)
     output = lab.ssh("node1", f"{READ} --rbd_cache=false incus/read")
     per_second = float(re.findall(r"ops/sec: +([\d.]+)", output)[-1])
@@ -49,10 +46,6 @@ def measure(lab, rounds):
 
 
 if __name__ == "__main__":
-    with TemporaryDirectory() as directory:
-        topology = Path(directory, "triangle.yaml")
-        topology.write_text(topology_text())
-        for made in running_lab("localreads", topology=str(topology)):
-            made.bootstrap()
-            fill(made)
-            measure(made, int(sys.argv[1]) if sys.argv[1:] else 5)
+    with container_cluster("localreads") as made:
+        fill(made)
+        measure(made, int(sys.argv[1]) if sys.argv[1:] else 5)

@@ -10,11 +10,8 @@ import sys
 import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
-from tempfile import TemporaryDirectory
 
-from tests.bench.host_loss import topology_text
-from tests.lab.conftest import running_lab
+from tests.bench.host_loss import container_cluster
 from tests.lab.guests import launch_containers, runs, until
 from tests.lab.steps import others, without_power
 
@@ -71,14 +68,10 @@ def measure(lab, rounds):
 
 
 def main(rounds):
-    with TemporaryDirectory() as directory:
-        topology = Path(directory, "triangle.yaml")
-        topology.write_text(topology_text())
-        for lab in running_lab("twenty", topology=str(topology)):
-            lab.bootstrap()
-            launch_containers(lab)
-            for_all(lab, f"create -q obedient @ --target {LOST}", at_once=2)
-            measure(lab, rounds)
+    with container_cluster("twenty") as lab:
+        launch_containers(lab)
+        for_all(lab, f"create -q obedient @ --target {LOST}", at_once=2)
+        measure(lab, rounds)
 
 
 if __name__ == "__main__":
