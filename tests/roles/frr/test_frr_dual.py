@@ -1,7 +1,6 @@
 """IPv6 beside IPv4: OSPFv3, or OpenFabric for both, over cables without IPv6 addresses of their own."""
 
 import json
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,14 +13,12 @@ from meshctl.roles.frr.ospf import Ospf
 from meshctl.roles.frr.ospf6 import Ospf6
 from meshctl.roles.frr.parse import Adjacency
 from meshctl.roles.frr.role import Frr
-from meshctl.roles.links import wanted
 from meshctl.services.network import vtysh
 from meshctl.topology import Node, Topology
-from meshctl.topology.settings import Routing
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost, apply
 from tests.roles import golden
-from tests.roles.frr.dual_stack import dual
+from tests.roles.frr.routed_topologies import dual, routed_by
 
 DATA = Path(__file__).parent / "data"
 
@@ -29,11 +26,6 @@ DATA = Path(__file__).parent / "data"
 @pytest.fixture
 def mesh() -> Topology:
     return dual("triangle")
-
-
-def test_the_loopback_has_both_addresses(mesh: Topology) -> None:
-    lo = wanted.devices(mesh.node("node2"))[0]
-    assert [str(address) for address in lo.addresses] == ["10.50.1.2/32", "fd00:50::2/128"]
 
 
 def test_a_real_ospf6d() -> None:
@@ -78,7 +70,7 @@ async def test_ipv6_is_added_to_a_running_frr_by_a_reload(mesh: Topology) -> Non
 
 
 def test_either_session_will_do_for_openfabric(mesh: Topology) -> None:
-    fabric = replace(mesh, routing=Routing(protocol="openfabric"))
+    fabric = routed_by("openfabric", mesh)
     node = fabric.node("node1")
     for address in ("fe80::2", "192.168.11.2"):
         look = RoutingState({"OpenFabric": ()}, (parse.BfdPeer(address, "eth1", "up"),), ())

@@ -1,11 +1,8 @@
 """What FRR's role writes, for every way to route."""
 
-from dataclasses import replace
-
 from meshctl.roles.frr.role import Frr
-from meshctl.topology.settings import Routing
 from tests.roles import golden
-from tests.roles.frr import dual_stack, openfabric, signed_ospf, static_routes
+from tests.roles.frr.routed_topologies import dual, routed_by, signed
 
 
 def test_files_are_as_reviewed() -> None:
@@ -13,13 +10,13 @@ def test_files_are_as_reviewed() -> None:
     plain += ("colo", "homelab-single", "small-pcs")
     cases = {name: golden.topology(name) for name in plain}
     for name in ("triangle", "five"):
-        dual = dual_stack.dual(name)
+        mesh = golden.topology(name)
         cases |= {
-            f"{name}-signed": signed_ospf.signed(name),
-            f"{name}-signed-ipv6": dual_stack.signed(dual),
-            f"{name}-openfabric": openfabric.woven(name),
-            f"{name}-openfabric-ipv6": replace(dual, routing=Routing(protocol="openfabric")),
-            f"{name}-static": static_routes.fixed(name),
+            f"{name}-signed": signed(mesh),
+            f"{name}-signed-ipv6": signed(dual(name)),
+            f"{name}-openfabric": routed_by("openfabric", mesh),
+            f"{name}-openfabric-ipv6": routed_by("openfabric", dual(name)),
+            f"{name}-static": routed_by("static", mesh),
         }
     cases["triangle-slow"] = golden.slowed("triangle", 2.5)
     golden.check(__file__, Frr, cases)

@@ -17,7 +17,7 @@ from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost, apply
 from tests.roles import golden
-from tests.roles.frr.signed_ospf import signed
+from tests.roles.frr.routed_topologies import signed
 
 LOAD = "sh -c umask 077*vtysh -f*"
 KEY = "0123456789abcdef0123456789abcdef"
@@ -25,7 +25,7 @@ KEY = "0123456789abcdef0123456789abcdef"
 
 @pytest.fixture
 def mesh() -> Topology:
-    return signed("triangle")
+    return signed(golden.topology("triangle"))
 
 
 @pytest.fixture

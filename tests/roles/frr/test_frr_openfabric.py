@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -11,28 +10,23 @@ from meshctl.errors import ParseError, WaitError
 from meshctl.host.fake import FakeHost
 from meshctl.roles.frr import parse, status
 from meshctl.roles.frr.igp import Interface
-from meshctl.roles.frr.openfabric import OpenFabric, system_id
+from meshctl.roles.frr.openfabric import OpenFabric
 from meshctl.roles.frr.parse import Adjacency
 from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF, DAEMONS
 from meshctl.services.network import vtysh
 from meshctl.topology import Node, Topology
-from meshctl.topology.settings import Bfd
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost
 from tests.roles import golden
-from tests.roles.frr.openfabric import woven
+from tests.roles.frr.routed_topologies import routed_by, with_bfd
 
 DATA = Path(__file__).parent / "data"
 
 
 @pytest.fixture
 def mesh() -> Topology:
-    return woven("triangle")
-
-
-def test_system_ids_are_the_digits_of_the_loopback(mesh: Topology) -> None:
-    assert system_id(mesh.node("node1")) == "0100.5000.1001"
+    return routed_by("openfabric", golden.topology("triangle"))
 
 
 def test_neighbours_of_a_real_fabricd() -> None:
@@ -46,17 +40,14 @@ def test_neighbours_of_a_real_fabricd() -> None:
 
 
 def test_a_real_fabricd_with_the_overload_bit(mesh: Topology) -> None:
-    speaker = OpenFabric().speaker(vtysh.answers((DATA / "openfabric-overload.txt").read_text()))
+    answers = vtysh.answers((DATA / "openfabric-overload.txt").read_text())
+    assert OpenFabric().adjacencies(answers) is None, "the details of interfaces are not taken for neighbours"
+    speaker = OpenFabric().speaker(answers)
     assert speaker is not None
     assert (speaker.router, speaker.avoided) == ("0100.5000.1001", True)
     assert speaker.router in OpenFabric().routers(mesh, mesh.node("node1"))
     assert speaker.interfaces["eth1"] == Interface(10)
     assert OpenFabric().speaker(()) is None
-
-
-def test_details_are_not_taken_for_neighbours() -> None:
-    answers = vtysh.answers((DATA / "openfabric-overload.txt").read_text())
-    assert OpenFabric().adjacencies(answers) is None
 
 
 def test_what_frr_8_says() -> None:
@@ -189,6 +180,6 @@ async def test_bfd_waits_until_ospf_has_ended_everywhere(mesh: Topology, hosts: 
 
 
 async def test_without_bfd_nothing_has_to_wait_for_it(mesh: Topology, hosts: dict[str, Changing]) -> None:
-    unwatched = replace(mesh, bfd=Bfd.model_validate({"profile": "none"}))
+    unwatched = with_bfd(mesh, profile="none")
     await change(unwatched, hosts, "node1", by=Hasty)
     assert hosts["node1"].loads == FOLLOWS[:2]

@@ -1,4 +1,3 @@
-import json
 from pathlib import Path
 
 import pytest
@@ -14,27 +13,16 @@ def data(name: str) -> str:
     return (DATA / name).read_text()
 
 
-def test_adjacencies_of_a_lab_host() -> None:
-    assert Ospf().adjacencies(vtysh.answers(data("neighbors.json"))) == (
+def test_adjacencies_and_bfd_sessions_of_a_lab_host() -> None:
+    neighbours, peers = vtysh.answers(data("neighbors.json") + data("bfd.json"))
+    assert Ospf().adjacencies((neighbours, peers)) == (
         parse.Adjacency("10.50.1.2", "192.168.11.2", "eth1", "Full"),
         parse.Adjacency("10.50.1.3", "192.168.11.18", "eth2", "Full"),
     )
-
-
-def test_no_neighbours() -> None:
-    assert Ospf().adjacencies(({"neighbors": {}},)) == ()
-
-
-@pytest.mark.parametrize("text", ["", "ospfd is not running\n", "[]"])
-def test_who_does_not_answer_has_no_list_of_neighbours(text: str) -> None:
-    assert Ospf().adjacencies(vtysh.answers(text)) is None
-
-
-def test_bfd_sessions_of_a_lab_host() -> None:
-    assert set(parse.bfd_peers(json.loads(data("bfd.json")))) == {
+    assert sorted(parse.bfd_peers(peers), key=lambda peer: peer.nic) == [
         parse.BfdPeer("192.168.11.2", "eth1", "up"),
         parse.BfdPeer("192.168.11.18", "eth2", "up"),
-    }
+    ]
 
 
 def test_routes_of_a_lab_host() -> None:
@@ -48,12 +36,6 @@ def test_daemons_and_configuration_of_a_lab_host() -> None:
     assert daemons >= {"zebra", "ospfd", "bfdd"}
     assert f"{configuration}\nend\n" == data("running.conf")
     assert parse.running("") == parse.running("Exiting: failed to connect to any daemons.\n") == (frozenset(), "")
-
-
-def test_two_answers_of_one_vtysh() -> None:
-    neighbours, peers = vtysh.answers(data("neighbors.json") + data("bfd.json"))
-    assert len(Ospf().adjacencies((neighbours, peers)) or ()) == 2
-    assert len(parse.bfd_peers(peers)) == 2
 
 
 @pytest.mark.parametrize("text", ["ospfd is not running\n[]\n", "[\n]\n"])

@@ -13,9 +13,9 @@ from meshctl.roles.frr.checks import routing_problems
 from meshctl.roles.frr.role import Frr
 from meshctl.services.network import vtysh
 from meshctl.topology import Topology
-from meshctl.topology.settings import Routing
 from tests.fakes.frr_host import FrrHost, apply
 from tests.roles import golden
+from tests.roles.frr.routed_topologies import configuration, routed_by
 
 SOURCE = "ip protocol ospf route-map meshctl-source"
 OFFERED = f"vtysh -c configure terminal -c no {SOURCE} -c {SOURCE}"
@@ -95,7 +95,7 @@ async def test_a_host_that_had_another_name_when_frr_started(
     mesh: Topology, protocol: Literal["ospf", "openfabric"], ran: list[str]
 ) -> None:
     """Only OpenFabric tells its neighbours the name."""
-    mesh = replace(mesh, routing=Routing(protocol=protocol))
+    mesh = routed_by(protocol, mesh)
     host = FrrHost()
     await apply(mesh, host)
     host.forget()
@@ -108,7 +108,7 @@ async def test_a_host_that_had_another_name_when_frr_started(
 
 def test_the_service_offers_routes_when_an_address_is_back(mesh: Topology, tmp_path: Path) -> None:
     """The script itself, with commands of our own in the place of the host's."""
-    (tmp_path / "conf").write_text(Frr(mesh).render(mesh.nodes[0])[vty.CONF].content.decode())
+    (tmp_path / "conf").write_text(configuration(mesh))
     script = Frr(mesh).render(mesh.nodes[0])[route_retry.SCRIPT].content.decode()
     commands = {
         "systemctl": "exit 0",

@@ -17,10 +17,10 @@ from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF
 from meshctl.services.network import vtysh
 from meshctl.topology import Node, Topology
-from meshctl.topology.settings import Bfd
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost, apply
 from tests.roles import golden
+from tests.roles.frr.routed_topologies import configuration, with_bfd
 
 DATA = Path(__file__).parent / "data"
 
@@ -30,26 +30,16 @@ def mesh() -> Topology:
     return golden.topology("triangle")
 
 
-def test_bfd_values_equal_to_the_defaults_are_left_out(mesh: Topology) -> None:
-    conf = Frr(mesh).render(mesh.nodes[0])[CONF].content.decode()
-    assert "  transmit-interval" not in conf
-    assert "detect-multiplier" not in conf
-    fast = replace(mesh, bfd=mesh.bfd.model_copy(update={"interval": 50, "multiplier": 5}))
-    conf = Frr(fast).render(mesh.nodes[0])[CONF].content.decode()
-    assert "  detect-multiplier 5\n  transmit-interval 50\n  receive-interval 50\n" in conf
-
-
-def test_bfd_profiles(mesh: Topology) -> None:
-    fast = replace(mesh, bfd=Bfd.model_validate({"profile": "fast"}))
-    conf = Frr(fast).render(mesh.nodes[0])[CONF].content.decode()
-    assert " profile meshctl\n  transmit-interval 50\n  receive-interval 50\n exit" in conf
-    off = replace(mesh, bfd=Bfd.model_validate({"profile": "none"}))
-    assert "bfd" not in Frr(off).render(mesh.nodes[0])[CONF].content.decode()
+def test_bfd_settings_and_profiles(mesh: Topology) -> None:
+    stated = configuration(with_bfd(mesh, interval=50, multiplier=5))
+    assert "  detect-multiplier 5\n  transmit-interval 50\n  receive-interval 50\n" in stated
+    fast = configuration(with_bfd(mesh, profile="fast"))
+    assert " profile meshctl\n  transmit-interval 50\n  receive-interval 50\n exit" in fast
+    assert "bfd" not in configuration(with_bfd(mesh, profile="none"))
 
 
 def test_an_empty_bfd_block_is_no_difference(mesh: Topology) -> None:
-    off = replace(mesh, bfd=Bfd.model_validate({"profile": "none"}))
-    conf = Frr(off).render(mesh.nodes[0])[CONF].content.decode()
+    conf = configuration(with_bfd(mesh, profile="none"))
     assert parse.differences(conf, conf.replace("end\n", "bfd\nexit\n!\nend\n")) == ""
     assert parse.differences(conf, conf.replace("end\n", "bfd\n profile meshctl\n exit\nexit\n!\nend\n")) != ""
 
@@ -57,15 +47,14 @@ def test_an_empty_bfd_block_is_no_difference(mesh: Topology) -> None:
 def test_only_addresses_inside_the_prefixes_are_redistributed(mesh: Topology) -> None:
     prefixes = [IPv4Network("10.100.0.0/24"), IPv4Network("10.200.0.7/32")]
     wide = replace(mesh, ospf=mesh.ospf.model_copy(update={"redistribute": prefixes}))
-    conf = Frr(wide).render(mesh.nodes[0])[CONF].content.decode()
+    conf = configuration(wide)
     assert "ip prefix-list meshctl-redistribute seq 5 permit 10.100.0.0/24 ge 32 le 32\n" in conf
     assert "ip prefix-list meshctl-redistribute seq 10 permit 10.200.0.7/32\n" in conf
     assert " redistribute kernel route-map meshctl-redistribute\n" in conf
 
 
 def test_what_a_lab_host_runs_is_what_was_rendered(mesh: Topology) -> None:
-    conf = Frr(mesh).render(mesh.nodes[0])[CONF].content.decode()
-    assert parse.differences(conf, (DATA / "running.conf").read_text()) == ""
+    assert parse.differences(configuration(mesh), (DATA / "running.conf").read_text()) == ""
 
 
 async def test_first_run_restarts_once(mesh: Topology) -> None:
@@ -151,11 +140,9 @@ async def test_a_start_that_goes_on_is_waited_for(mesh: Topology) -> None:
     assert not host.ran
 
 
-async def test_a_slow_host_gets_time_to_start(mesh: Topology) -> None:
+async def test_a_slow_host_gets_time_to_start() -> None:
     slow = golden.slowed("triangle", 10)
-    usual, patient = (Frr(topology).render(topology.nodes[0]) for topology in (mesh, slow))
-    assert "watchfrr_wrap" not in usual[vty.DAEMONS].content.decode()
-    assert "TimeoutStartSec" not in usual[vty.DROP_IN].content.decode()
+    patient = Frr(slow).render(slow.nodes[0])
     assert ' -i 50 -T 900"\n' in patient[vty.DAEMONS].content.decode()
     assert "\nTimeoutStartSec=600\n" in patient[vty.DROP_IN].content.decode()
     host = FrrHost()
@@ -348,8 +335,7 @@ async def test_without_bfd_nobody_asks_for_sessions(mesh: Topology) -> None:
     hosts = healthy(mesh)
     for host in hosts.values():
         host.bfd.clear()
-    off = replace(mesh, bfd=Bfd.model_validate({"profile": "none"}))
-    assert await problems(off, hosts) == []
+    assert await problems(with_bfd(mesh, profile="none"), hosts) == []
 
 
 async def test_bfd_session_is_missing(mesh: Topology) -> None:

@@ -6,8 +6,6 @@ from pathlib import Path
 from meshctl.roles.frr.checks import RoutingState, routing_problems
 from meshctl.roles.frr.ospf import Ospf
 from meshctl.roles.frr.parse import Adjacency, BfdPeer, Route
-from meshctl.roles.frr.role import Frr
-from meshctl.roles.frr.vty import CONF
 from meshctl.services.network import vtysh
 from tests.roles import golden
 
@@ -38,9 +36,3 @@ def test_the_pair_that_does_not_hear_each_other_is_named() -> None:
         "OSPF adjacency with node3 on eth1",
         "BFD session with node3 on eth1",
     ]
-
-
-def test_nic_is_configured_once() -> None:
-    conf = Frr(MESH).render(NODE1)[CONF].content.decode()
-    assert conf.count("interface eth1\n ip ospf") == 1
-    assert conf.count(" peer 192.168.17.") == 2

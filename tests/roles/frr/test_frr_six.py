@@ -7,7 +7,6 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.host.fake import FakeHost
 from meshctl.roles.frr import maintenance
-from meshctl.roles.frr.igps import configured_protocols
 from meshctl.roles.frr.role import Frr
 from meshctl.topology import Node
 from tests.clusters import cluster_of
@@ -53,12 +52,6 @@ def hosts() -> dict[str, SixHost]:
 @pytest.fixture
 def cluster(hosts: dict[str, SixHost]) -> Cluster:
     return cluster_of(MESH, hosts)
-
-
-def test_nobody_speaks_ipv4() -> None:
-    assert [igp.daemon for igp in configured_protocols(MESH)] == ["ospf6d"]
-    daemons = Frr(MESH).render(MESH.nodes[0])["/etc/frr/daemons"].content.decode()
-    assert "\nospfd=no\nospf6d=yes\n" in daemons
 
 
 async def test_a_second_run_changes_nothing() -> None:

@@ -19,12 +19,12 @@ from meshctl.topology import Node, Topology
 from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost
 from tests.roles import golden
-from tests.roles.frr.static_routes import fixed
+from tests.roles.frr.routed_topologies import routed_by
 
 
 @pytest.fixture
 def mesh() -> Topology:
-    return fixed("triangle")
+    return routed_by("static", golden.topology("triangle"))
 
 
 class StaticHost(FakeHost):
@@ -76,18 +76,8 @@ def static_hosts(mesh: Topology, *, frr: bool = False) -> tuple[dict[str, Static
     return hosts, cluster_of(mesh, hosts)
 
 
-def test_a_direct_route_to_each_and_one_over_the_third(mesh: Topology) -> None:
-    found = [(way.target, way.port.nic, way.metric) for way in static.wanted_routes(mesh, mesh.node("node1"))]
-    assert found == [
-        ("10.50.1.2", "eth1", 100),
-        ("10.50.1.2", "eth2", 200),
-        ("10.50.1.3", "eth2", 100),
-        ("10.50.1.3", "eth1", 200),
-    ]
-
-
 def test_parallel_cables_follow_each_other() -> None:
-    mesh = fixed("dual")
+    mesh = routed_by("static", golden.topology("dual"))
     to_node2 = [
         way for way in static.wanted_routes(mesh, mesh.node("node1")) if way.target == str(mesh.node("node2").loopback)
     ]

@@ -38,7 +38,7 @@ def test_captured_output_is_understood() -> None:
     assert ospf.interfaces["eth2"] == Interface(10, 1500, 10_000)
 
 
-@pytest.mark.parametrize("text", ["", "ospfd is not running\n", "[]\n"])
+@pytest.mark.parametrize("text", ["", "ospfd is not running\n", "[]", "[]\n"])
 def test_daemons_that_do_not_run_leave_nothing(text: str) -> None:
     found = status.host_status(MESH, vtysh.answers(text), ())
     assert (found.routing.adjacencies, found.speakers) == ({"OSPF": None}, {"OSPF": None})
