@@ -1,6 +1,7 @@
 """Joins that were interrupted, and hosts that must not join."""
 
 import asyncio
+import copy
 
 import pytest
 
@@ -56,13 +57,21 @@ async def test_a_join_in_flight_is_waited_for(triangle: Topology, hosts: dict[st
     assert incusworld.changes(hosts) == before
 
 
-async def test_a_cluster_too_busy_to_answer_is_asked_again(
-    triangle: Topology, hosts: dict[str, IncusHost], incus: World
-) -> None:
-    unheard = "Unable to connect to any of the cluster members specified in join token"
-    incus.busy_for = {"node2": [unheard], "node3": [unheard]}
+UNHEARD = "Unable to connect to any of the cluster members specified in join token"
+
+
+@pytest.mark.parametrize(
+    ("fault", "refusals", "used_up"),
+    [
+        pytest.param("busy_for", {"node2": [UNHEARD], "node3": [UNHEARD]}, {"node2": [], "node3": []}, id="too busy"),
+        pytest.param("refused_tokens", 2, 0, id="the first member goes offline just before the token"),
+        pytest.param("electing", {"node2", "node3"}, set(), id="a new member does not know the leader yet"),
+    ],
+)
+async def test_a_cluster_that_refuses_for_a_moment_is_asked_again(triangle, hosts, incus, *, fault, refusals, used_up):
+    setattr(incus, fault, copy.deepcopy(refusals))
     await bootstrap(triangle, hosts)
-    assert not any(incus.busy_for.values())
+    assert getattr(incus, fault) == used_up
     assert await verify(triangle, hosts) == []
 
 
@@ -76,13 +85,6 @@ async def test_a_host_joins_a_cluster_with_ovn_only_after_its_chassis_is_configu
     hosts["node3"].on(remote, status=1, stderr='ovs-vsctl: no key "ovn-remote"', then=configure)
     await bootstrap(triangle, hosts)
     assert (joined_early, "node3" in incus.members) == ([False], True)
-
-
-async def test_a_first_member_that_goes_offline_just_before_the_token_is_asked_again(triangle, hosts, incus):
-    incus.refused_tokens = 2
-    await bootstrap(triangle, hosts)
-    assert not incus.refused_tokens
-    assert await verify(triangle, hosts) == []
 
 
 async def test_an_incus_that_waits_for_itself_is_started_anew(
@@ -166,15 +168,6 @@ async def test_a_leader_whose_heartbeat_is_only_late_is_waited_for(
 def started_anew(host: IncusHost, incus: World) -> None:
     host.on("systemctl kill --kill-whom=main --signal=KILL incus.service")
     host.on("systemctl start incus.service", then=incus.status.clear)
-
-
-async def test_a_new_member_may_not_know_the_leader_yet(
-    triangle: Topology, hosts: dict[str, IncusHost], incus: World
-) -> None:
-    incus.electing = {"node2", "node3"}
-    await bootstrap(triangle, hosts)
-    assert not incus.electing
-    assert await verify(triangle, hosts) == []
 
 
 async def test_a_join_waits_while_the_members_choose_another_leader(

@@ -130,7 +130,10 @@ def mesh(hosts: list[Member]) -> Cluster:
     return cluster_of(TRIANGLE, hosts)
 
 
-async def test_instances_move_before_the_daemon_stops(hosts: list[Member], mesh: Cluster) -> None:
+@pytest.mark.parametrize("late", [0, 3], ids=["all online", "all look offline at first"])
+async def test_instances_move_before_the_daemon_stops(hosts: list[Member], mesh: Cluster, late: int) -> None:
+    """All look offline for some seconds after a leader's death; without the move, instances die with their host."""
+    hosts[0].late = late
     await maintenance.drain(NODE3, hosts[2], mesh)
     assert hosts[0].ran == [EVACUATE]
     assert hosts[2].ran == [f"systemctl stop {' '.join(maintenance.UNITS)}"]
@@ -222,13 +225,6 @@ async def test_instances_wait_until_the_cluster_has_heard_of_their_host(hosts: l
     hosts[2].unheard = 3
     await maintenance.restore(NODE3, hosts[2], mesh)
     assert hosts[2].changed[-1] == RESTORE
-
-
-async def test_instances_move_although_all_members_look_offline_at_first(hosts: list[Member], mesh: Cluster) -> None:
-    """As for some seconds after a leader's death; without the move they would die with their host."""
-    hosts[0].late = 3
-    await maintenance.drain(NODE3, hosts[2], mesh)
-    assert hosts[0].ran == [EVACUATE]
 
 
 async def test_nothing_stops_while_the_database_says_nothing(hosts: list[Member], mesh: Cluster) -> None:

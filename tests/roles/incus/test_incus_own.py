@@ -74,17 +74,11 @@ async def test_what_a_new_host_lacks_is_known_before_anything_is_forgotten(
     assert "node3" in grown.members
 
 
-async def test_one_more_host_does_as_all_others_do(
+async def test_a_new_host_inherits_the_common_values_and_the_owner_decides_the_others(
     triangle: Topology, hosts: dict[str, IncusHost], grown: World
 ) -> None:
     grown.own = [*rows("node1", "/srv/fast", "eth5"), *rows("node2", "/srv/fast", "eth6")]
     assert await member_config.inherited_values(triangle.nodes[2], hosts["node1"]) == {FAST: "/srv/fast"}
-
-
-async def test_where_the_others_differ_the_owner_decides(
-    triangle: Topology, hosts: dict[str, IncusHost], grown: World
-) -> None:
-    grown.own = [*rows("node1", "/srv/fast", "eth5"), *rows("node2", "/srv/fast", "eth6")]
     with pytest.raises(RefusedError, match="network lan needs a `parent`") as caught:
         await member_config.join_values(triangle, triangle.nodes[2], hosts["node1"])
     key, _, text = caught.value.advice.partition("incus config set ")[2].strip("'").partition("=")

@@ -4,7 +4,7 @@ from collections.abc import Callable
 import pytest
 
 from meshctl.errors import CommandError, HostsError, RefusedError
-from meshctl.roles.incus import joining, parse
+from meshctl.roles.incus import joining
 from meshctl.roles.incus.role import DROP_INS
 from meshctl.topology import Topology
 from tests.fakes import incus as incusworld
@@ -21,17 +21,13 @@ def stdins(host: IncusHost) -> list[dict[str, object]]:
 # First run, second run
 
 
-async def test_first_host_founds_the_others_join_in_order(
+async def test_the_first_host_creates_the_cluster_and_the_others_join_once(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
     await bootstrap(triangle, hosts)
     assert incus.members == {"node1": "10.50.1.1:8443", "node2": "10.50.1.2:8443", "node3": "10.50.1.3:8443"}
     assert incus.pools["local"]["locations"] == ["node1", "node2", "node3"]
     assert await verify(triangle, hosts) == []
-
-
-async def test_second_run_changes_nothing(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    await bootstrap(triangle, hosts)
     before = incusworld.changes(hosts)
     for host in hosts.values():
         host.queried.clear()
@@ -81,7 +77,9 @@ async def test_five_hosts(hosts: dict[str, IncusHost]) -> None:
 # Traps of forming a cluster
 
 
-async def test_founding_states_neither_pools_nor_a_threshold(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
+async def test_the_preseeds_have_the_tokens_but_neither_pools_nor_a_threshold(
+    triangle: Topology, hosts: dict[str, IncusHost]
+) -> None:
     """A preseed with pools can't be run twice; a threshold before clustering blocks all other settings."""
     await bootstrap(triangle, hosts)
     assert stdins(hosts["node1"])[0] == {
@@ -89,10 +87,6 @@ async def test_founding_states_neither_pools_nor_a_threshold(triangle: Topology,
         "cluster": {"enabled": True, "server_name": "node1"},
     }
     assert not any("offline_threshold" in line for line in incusworld.changes(hosts))
-
-
-async def test_tokens_never_stand_in_a_command(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    await bootstrap(triangle, hosts)
     assert not any("token-" in line for line in incusworld.changes(hosts))
     assert "token-node2" in json.dumps(stdins(hosts["node2"]))
 
@@ -115,12 +109,12 @@ async def test_a_growing_cluster_states_what_exists_on_the_new_member(
     incus.networks["UPLINK"] = {"name": "UPLINK", "type": "physical", "managed": True}
     await bootstrap(triangle, hosts)
     (preseed,) = stdins(hosts["node3"])
-    values = {(k["entity"], k["name"], k["key"]): k["value"] for k in preseed["cluster"]["member_config"]}  # type: ignore[index]
-    assert values == {
-        ("storage-pool", "local", "source"): "",
-        ("storage-pool", "remote", "source"): "incus",
-        ("network", "UPLINK", "parent"): "eth3",
-    }
+    assert preseed["cluster"]["server_address"] == "10.50.1.3:8443"
+    assert preseed["cluster"]["member_config"] == [
+        {"entity": "storage-pool", "name": "local", "key": "source", "value": ""},
+        {"entity": "storage-pool", "name": "remote", "key": "source", "value": "incus"},
+        {"entity": "network", "name": "UPLINK", "key": "parent", "value": "eth3"},
+    ]
 
 
 async def test_a_users_pool_keeps_a_host_from_joining_and_nothing_is_changed(
@@ -272,14 +266,6 @@ async def test_the_gate_names_the_fault(
     assert any(what in problem for problem in await verify(triangle, hosts))
 
 
-def test_values_of_a_member() -> None:
-    topology = golden.topology("triangle")
-    values = {parse.Key("network", "UPLINK", "parent"): "eth3"}
-    preseed = json.loads(joining.join_preseed(topology, topology.nodes[1], "T", values))["cluster"]
-    assert preseed["server_address"] == "10.50.1.2:8443"
-    assert preseed["member_config"] == [{"entity": "network", "name": "UPLINK", "key": "parent", "value": "eth3"}]
-
-
 @pytest.mark.parametrize(("support", "restarts"), [("kvm firmware", 1), ("firmware", 0), ("kvm", 0)])
 async def test_an_incus_that_is_older_than_the_firmware_restarts(triangle, hosts, support, restarts):
     await bootstrap(triangle, hosts)
@@ -288,16 +274,10 @@ async def test_an_incus_that_is_older_than_the_firmware_restarts(triangle, hosts
     assert [host.ran.count("systemctl restart incus.service") for host in hosts.values()] == [0, restarts, 0]
 
 
-async def test_a_failed_check_of_qemu_is_repeated_in_the_first_bootstrap(triangle, hosts):
-    host = hosts["node2"].on("sh -c *cpuinfo*", "kvm firmware")
-    host.on(incusworld.QEMU_CHECK, "failed", then=lambda: host.on(incusworld.QEMU_CHECK))
-    await bootstrap(triangle, hosts)
-    assert [host.ran.count("systemctl restart incus.service") for host in hosts.values()] == [0, 1, 0]
-
-
-@pytest.mark.parametrize(("cured", "restarts"), [(True, 1), (False, 2)])
-async def test_a_failed_check_of_qemu_is_repeated_at_most_twice(triangle, hosts, cured, restarts):
-    await bootstrap(triangle, hosts)
+@pytest.mark.parametrize(("is_member", "cured", "restarts"), [(False, True, 1), (True, True, 1), (True, False, 2)])
+async def test_a_failed_check_of_qemu_is_repeated_at_most_twice(triangle, hosts, is_member, cured, restarts):
+    if is_member:
+        await bootstrap(triangle, hosts)
     host = hosts["node2"].on("sh -c *cpuinfo*", "kvm firmware")
     host.on(incusworld.QEMU_CHECK, "failed", then=lambda: cured and host.on(incusworld.QEMU_CHECK))
     await bootstrap(triangle, hosts)

@@ -46,9 +46,9 @@ def member(name: str, version: str = "7.0.2", **config: str) -> FakeHost:
     return host.on(f"{ADD} *", token(f"172.31.0.1{number}:8443")).on("incus query --wait *")
 
 
-def without_first(triangle: Topology, **config: str) -> tuple[FakeHost, trust.Cluster]:
+def without_first(triangle: Topology) -> tuple[FakeHost, trust.Cluster]:
     """The first host is off."""
-    host = member("node2", **config)
+    host = member("node2")
     return host, cluster_of(triangle, {"node2": host, "node3": member("node3")})
 
 
@@ -76,16 +76,16 @@ async def test_the_database_gets_time_for_another_leader(triangle: Topology) -> 
 
 
 @pytest.mark.parametrize(
-    ("client", "config", "said"),
+    ("client", "said"),
     [
-        (Client("lap2"), {}, "lap2 already has access with certificate 9ccc60cb4080"),
-        (Client("mine", ("nowhere",)), {}, "there is no project nowhere"),
+        (Client("lap2"), "lap2 already has access with certificate 9ccc60cb4080"),
+        (Client("mine", ("nowhere",)), "there is no project nowhere"),
     ],
 )
 async def test_what_would_not_work_is_refused_before_anything_changes(
-    triangle: Topology, client: Client, config: dict[str, str], said: str
+    triangle: Topology, client: Client, said: str
 ) -> None:
-    host, cluster = without_first(triangle, **config)
+    host, cluster = without_first(triangle)
     with pytest.raises(UsageError, match=said):
         await trust.invite(client, cluster)
     with pytest.raises(UsageError, match=said):
