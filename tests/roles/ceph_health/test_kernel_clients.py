@@ -1,6 +1,5 @@
 """Clients in a host's kernel that Ceph has blocked."""
 
-import os
 import subprocess
 
 import pytest
@@ -8,6 +7,7 @@ import pytest
 from meshctl.roles.ceph_health import kernel_clients
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.roles.stand_ins import install_stand_ins
 
 TRIANGLE = golden.topology("triangle")
 CLIENT = "10.50.1.3:0/3311478102"
@@ -39,9 +39,6 @@ def test_only_a_mount_that_refuses_access_counts_as_evicted(tmp_path):
         "findmnt": "printf '%s\\n' /works /evicted /hangs",
         "stat": 'case $1 in /evicted) echo "stat: $1: Permission denied" >&2; exit 1 ;; /hangs) exec sleep 60 ;; esac',
     }
-    for name, script in programs.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
-        (tmp_path / name).chmod(0o755)
-    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    environment = install_stand_ins(tmp_path, programs)
     output = subprocess.check_output(["sh", "-s", "--", "2"], input=kernel_clients._SCRIPT, env=environment, timeout=30)
     assert kernel_clients.kernel_clients(output.decode()).evicted == ("/evicted",)

@@ -1,11 +1,11 @@
 """The journal's directory is created only where the owner has left the decision to it."""
 
-import os
 import subprocess
 
 import pytest
 
 from meshctl.roles.system import journal
+from tests.roles.stand_ins import install_stand_ins
 
 
 @pytest.mark.parametrize(
@@ -18,10 +18,8 @@ from meshctl.roles.system import journal
     ],
 )
 def test_the_last_storage_setting_decides(tmp_path, configuration, needed):
-    (tmp_path / "systemd-analyze").write_text(f"#!/bin/sh\necho '{configuration}'\n")
-    (tmp_path / "systemd-analyze").chmod(0o755)
+    environment = install_stand_ins(tmp_path, {"systemd-analyze": f"echo '{configuration}'"})
     argv = [word.replace(journal.DIRECTORY, f"{tmp_path}/journal") for word in journal.NEEDS_DIRECTORY]
-    environment = {"PATH": f"{tmp_path}:{os.defpath}"}
     assert subprocess.call(argv, env=environment) == (0 if needed else 1)
     (tmp_path / "journal").mkdir()
     assert subprocess.call(argv, env=environment) == 1

@@ -9,6 +9,7 @@ import pytest
 from meshctl.contract.condition import State
 from meshctl.roles.system.status import SCRIPT, answers, condition_from_reports, incus_notes
 from tests.roles import golden
+from tests.roles.stand_ins import install_stand_ins
 
 CAPTURED = answers((Path(__file__).parent / "data" / "status.txt").read_text())
 
@@ -62,19 +63,15 @@ def test_dns_that_stalls() -> None:
 @pytest.mark.parametrize(("slow_lookups", "stalls"), [(0, False), (1, False), (2, True)])
 def test_one_lost_datagram_is_no_slow_name_server(tmp_path, slow_lookups, stalls):
     calls = tmp_path / "calls"
-    getent = f'#!/bin/sh\necho >>{calls}\n[ "$(wc -l <{calls})" -le {slow_lookups} ] && exit 124\nexit 2\n'
-    (tmp_path / "getent").write_text(getent)
-    (tmp_path / "getent").chmod(0o755)
-    environment = {"PATH": f"{tmp_path}:/usr/bin:/bin", "MESHCTL_SLOW": "30"}
+    getent = f'echo >>{calls}\n[ "$(wc -l <{calls})" -le {slow_lookups} ] && exit 124\nexit 2'
+    environment = install_stand_ins(tmp_path, {"getent": getent}) | {"MESHCTL_SLOW": "30"}
     done = subprocess.run(["sh", "-s"], input=SCRIPT, env=environment, capture_output=True, check=True)
     assert answers(done.stdout.decode()).stalls is stalls
 
 
 def test_a_nic_that_has_hung_is_a_note(tmp_path):
     line = "[ 8123.4] e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang:"
-    (tmp_path / "dmesg").write_text(f"#!/bin/sh\necho '{line}'; echo '{line}'\n")
-    (tmp_path / "dmesg").chmod(0o755)
-    path = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    path = install_stand_ins(tmp_path, {"dmesg": f"echo '{line}'; echo '{line}'"})
     output = subprocess.run(["sh", "-s"], input=SCRIPT, env=path, capture_output=True, check=True).stdout.decode()
     found = condition_from_reports({"node1": replace(CAPTURED, hung_nics=answers(output).hung_nics)}, {})
     (note,) = found.findings

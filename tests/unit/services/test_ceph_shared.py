@@ -51,12 +51,8 @@ async def test_a_refused_change_is_an_error(host: CephHost) -> None:
         await ceph.tell(host, [ceph.Setting("mon", "a", "1").set], reason="why")
 
 
-async def test_a_dry_run_says_nothing() -> None:
-    host = FakeHost().on(f"{ceph.ASK} *", "")
-    await ceph.tell(host, [ceph.Setting("mon", "a", "1").set], reason="why")
-
-
 async def test_a_slow_host_has_more_time_for_every_round() -> None:
+    """The empty answer is that of a dry run, and is no error."""
     host = FakeHost().on(f"{ceph.ASK} *", "")
     host.slow = 2.5
     await ceph.tell(host, [ceph.Setting("mon", "a", "1").set], reason="why")

@@ -1,7 +1,6 @@
 """What a disk is to a cluster: one table with every kind of disk."""
 
 import base64
-import os
 import struct
 import subprocess
 from dataclasses import replace
@@ -14,9 +13,10 @@ from meshctl.services.disks.emptying import WIPE
 from meshctl.services.disks.facts import DiskFacts, blank_table, disks
 from meshctl.services.disks.label import Label, bluestore_label
 from meshctl.services.disks.unchanged import guarded
+from tests.fakes.ceph import FSID
 from tests.fakes.disk_facts import FINISHED, label, marked, told, volume
+from tests.roles.stand_ins import PATH_WITH_SBIN, install_stand_ins
 
-FSID = "25ba3556-bf5f-43b4-8b83-afb67ec1f63b"
 THEIRS = "3f6f9e0a-1b7c-4a54-9a3a-0d5e2c1b7a11"
 RUNS, NEW, GONE = (f"11111111-2222-4333-8444-{n:012}" for n in range(3))
 KNOWN = {RUNS: Osd(3, up=True, in_=True, new=False), NEW: Osd(4, up=False, in_=True, new=True)}
@@ -180,11 +180,8 @@ def test_a_wipe_unlocks_the_disk_before_it_waits_for_udev(tmp_path):
     image, size = tmp_path / "disk", 16 << 20
     image.write_bytes(b"x" * size)
     programs = {"blockdev": f"echo {size}", "lsblk": "", "udevadm": f"flock --shared --nonblock {image} echo settled"}
-    for name, script in programs.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
-        (tmp_path / name).chmod(0o755)
+    environment = install_stand_ins(tmp_path, programs, PATH_WITH_SBIN)
     facts = DiskFacts(str(image), str(image), "block", head=base64.b64encode(b"x" * 4096).decode())
-    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}:/usr/sbin:/sbin"}
     assert subprocess.check_output(guarded("wipe", WIPE, facts), env=environment).endswith(b"settled\n")
 
 

@@ -11,6 +11,7 @@ import pytest
 from meshctl.services.network import firewall
 from meshctl.services.network.firewall import Lost, Ruleset
 from tests.roles import golden
+from tests.roles.stand_ins import PATH_WITH_SBIN, install_stand_ins
 
 MESH = golden.topology("triangle")
 NODE = MESH.node("node3")
@@ -38,16 +39,19 @@ owner /etc/nftables.conf
 """
 
 
+def reported_rulesets(script: bytes, environment: dict[str, str], ends: Sequence[str]) -> tuple[Ruleset, ...]:
+    argv = ["sh", "-s", "--", *ends]
+    done = subprocess.run(argv, input=script, env=environment, capture_output=True, check=True, timeout=60)
+    return firewall.rulesets(done.stdout.decode())
+
+
 def tried(rules: str, tmp_path: Path, ends: Sequence[str] = tuple(ENDS)) -> tuple[Ruleset, ...]:
     """What the script tells of a host that has these rules."""
     (tmp_path / "rules").write_text(rules)
     ours = f'[ "$1 $2 $3" != "-s list ruleset" ] || exec cat {tmp_path}/rules'
-    (tmp_path / "nft").write_text(f'#!/bin/sh\n{ours}\nexec {shutil.which("nft")} "$@"\n')
-    (tmp_path / "nft").chmod(0o755)
-    path = f"{tmp_path}:/usr/sbin:/usr/bin:/sbin:/bin"
-    argv = ["sh", "-s", "--", *ends]
-    done = subprocess.run(argv, input=firewall.SCRIPT, env={"PATH": path}, capture_output=True, check=True, timeout=60)
-    return tuple(one for one in firewall.rulesets(done.stdout.decode()) if not one.at_boot)
+    nft = f'{ours}\nexec {shutil.which("nft")} "$@"'
+    environment = install_stand_ins(tmp_path, {"nft": nft}, PATH_WITH_SBIN)
+    return tuple(one for one in reported_rulesets(firewall.SCRIPT, environment, ends) if not one.at_boot)
 
 
 real = pytest.mark.skipif(
@@ -153,13 +157,9 @@ def test_forwarding_that_is_off_now(value: str, closes: bool, tmp_path: Path) ->
         (tmp_path / "net/ipv4/conf" / nic / "forwarding").write_text(f"{value}\n")
     script = firewall.SCRIPT.replace(b"/proc/sys/$setting", f"{tmp_path}/$setting".encode())
     node = script.replace(b"/etc/sysctl.d/90-meshctl.conf", str(tmp_path).encode())
-    for name in ("nft", "ls", "systemd-analyze"):
-        (tmp_path / name).write_text("#!/bin/sh\n")
-        (tmp_path / name).chmod(0o755)
-    env = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    environment = install_stand_ins(tmp_path, dict.fromkeys(("nft", "ls", "systemd-analyze"), ""))
     for text, expected in ((node, closes), (script, False)):
-        done = subprocess.run(["sh", "-s", "--", *ENDS], input=text, env=env, capture_output=True, check=True)
-        found = firewall.rulesets(done.stdout.decode())
+        found = reported_rulesets(text, environment, ENDS)
         assert any(one.closes for one in found) is expected
         assert [one.seen for one in firewall.problems(NODE, found)] == [
             "net/ipv4/conf/eth2/forwarding = 0, net/ipv4/conf/eth1/forwarding = 0"
@@ -172,13 +172,9 @@ def test_forwarding_that_another_file_switches_off_at_boot(hardened: str, count:
     ours = tmp_path / "90-meshctl.conf"
     ours.write_text("net.ipv4.ip_forward = 1\n")
     shown = f"# /etc/sysctl.d/90-meshctl.conf\n{ours.read_text()}\n# /etc/sysctl.d/99-cis.conf\n{hardened}\n"
-    for name, said in {"systemd-analyze": shown, "nft": "", "ls": ""}.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\ncat <<'END'\n{said}END\n")
-        (tmp_path / name).chmod(0o755)
+    environment = install_stand_ins(tmp_path, {"systemd-analyze": f"cat <<'END'\n{shown}END", "nft": "", "ls": ""})
     script = firewall.SCRIPT.replace(b"/etc/sysctl.d/90-meshctl.conf", str(ours).encode())
-    env = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
-    done = subprocess.run(["sh", "-s", "--", *ENDS], input=script, env=env, capture_output=True, check=True, timeout=60)
-    found = list(firewall.problems(NODE, firewall.rulesets(done.stdout.decode())))
+    found = list(firewall.problems(NODE, reported_rulesets(script, environment, ENDS)))
     assert [problem.advice for problem in found] == [
         "Remove the setting with `sed -i '/ip_forward/d' /etc/sysctl.d/99-cis.conf`"
     ] * count

@@ -1,6 +1,5 @@
 """How fast an empty disk is; the program runs here on a file."""
 
-import asyncio
 import base64
 import subprocess
 import time
@@ -9,11 +8,11 @@ from dataclasses import replace
 import pytest
 
 from meshctl.errors import CommandError
-from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 from meshctl.services.disks import DiskFacts, Speed, meaning, measure, read_disks, unmeasurable
 from meshctl.services.disks.measuring import _PROGRAM, speed
 from tests.fakes.disk_facts import told
+from tests.unit.services.local_host import LocalHost
 
 SIZE = 200 << 20
 SSD = "writes 310.2\nmedian 3.1\np99 5.25\nsequential 412000000\n"
@@ -75,16 +74,6 @@ async def test_a_disk_that_changed_meanwhile():
         await measure(host, seen)
 
 
-class Here(FakeHost):
-    """Runs commands on this machine."""
-
-    async def run(self, argv, *, stdin=None, **_more):
-        done = await asyncio.to_thread(subprocess.run, argv, input=stdin, capture_output=True, check=False)
-        if done.returncode:
-            raise CommandError(self.name, argv, done.returncode, done.stderr.decode())
-        return Result(tuple(argv), 0, done.stdout.decode(), "")
-
-
 @pytest.mark.needs("wipefs")
 async def test_what_was_formatted_meanwhile_is_left_alone(file):
     """Its first 4 KiB are still empty."""
@@ -94,7 +83,7 @@ async def test_what_was_formatted_meanwhile_is_left_alone(file):
     before = file.read_bytes()
     seen = DiskFacts(str(file), str(file), "block", head=base64.b64encode(bytes(4096)).decode())
     with pytest.raises(CommandError, match="isn't empty any more"):
-        await measure(Here(), seen)
+        await measure(LocalHost(), seen)
     assert file.read_bytes() == before
 
 

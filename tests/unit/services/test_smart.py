@@ -1,8 +1,6 @@
 """What disks say of themselves, in the words of smartctl (smartmontools 7.4)."""
 
 import json
-import os
-import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +14,8 @@ from meshctl.services.disks.smart import read_system_smart, smart_findings
 from meshctl.services.disks.smart_health import health
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.roles.stand_ins import install_stand_ins
+from tests.unit.services.local_host import LocalHost
 
 FAILS = "the disk fails its SMART health check"
 
@@ -126,22 +126,8 @@ async def test_the_advice_for_a_failing_disk_depends_on_what_it_holds() -> None:
     assert "meshctl disk replace" in osd_disk.remedy
 
 
-class LocalHost(FakeHost):
-    """A host that runs its queries on this machine, with the stand-ins in `programs`."""
-
-    programs = Path()
-
-    def _lookup(self, argv):
-        path = {"PATH": f"{self.programs}:{os.environ['PATH']}"}
-        self.on("*", subprocess.check_output(argv, env=path, text=True))
-        return super()._lookup(argv)
-
-
 async def test_every_disk_below_the_root_file_system_is_asked(tmp_path: Path) -> None:
     below = "/dev/mapper/vg-root lvm\n/dev/md0 raid1\n/dev/sda2 part\n/dev/sda    disk\n/dev/nvme0n1 disk"
-    for name, output in {"findmnt": "/dev/mapper/vg-root", "lsblk": below, "smartctl": "{}"}.items():
-        (tmp_path / name).write_text(f"#!/bin/sh\necho '{output}'\n")
-        (tmp_path / name).chmod(0o755)
-    host = LocalHost()
-    host.programs = tmp_path
+    programs = {"findmnt": "echo /dev/mapper/vg-root", "lsblk": f"echo '{below}'", "smartctl": "echo '{}'"}
+    host = LocalHost(environment=install_stand_ins(tmp_path, programs))
     assert list(await read_system_smart(host)) == ["/dev/nvme0n1", "/dev/sda"]

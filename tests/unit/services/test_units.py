@@ -1,16 +1,15 @@
 """Units of systemd, from what `systemctl show` printed on a host of the lab."""
 
-import os
-import subprocess
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
 from meshctl.errors import CommandError, HostError, ParseError
-from meshctl.host.base import Result
 from meshctl.host.fake import FakeHost
 from meshctl.services.systemd.units import Unit, parse, refuse_masked, start_units, units, unread
+from tests.roles.stand_ins import install_stand_ins
+from tests.unit.services.local_host import LocalHost
 
 SHOWN = (Path(__file__).parents[2] / "roles/ovn" / "data" / "units.txt").read_text()
 
@@ -20,11 +19,6 @@ def test_units_that_run() -> None:
     assert found["ovn-northd.service"] == Unit("ovn-northd.service", "active", enabled=False)
     assert found["ovn-central.service"] == Unit("ovn-central.service", "active", enabled=True)
     assert found["ovn-central.service"].active
-
-
-async def test_units_that_others_asked_for_in_the_same_command_are_left_out() -> None:
-    host = FakeHost().on("systemctl show *", SHOWN)
-    assert list(await units(host, "ovn-northd.service")) == ["ovn-northd.service"]
 
 
 @pytest.mark.parametrize("files", [True, False])
@@ -64,7 +58,7 @@ async def test_a_unit_that_is_not_there_neither_runs_nor_starts_at_boot() -> Non
     host = FakeHost().on("systemctl show *", SHOWN)
     found = await units(host, "ovn-northd.service", "gone.service", "ceph-osd@*")
     assert found["gone.service"] == Unit("gone.service")
-    assert "ceph-osd@*" not in found
+    assert found.keys() == {"ovn-northd.service", "gone.service"}, "patterns and the units of others are left out"
 
 
 async def test_nonsense_names_the_command() -> None:
@@ -104,27 +98,13 @@ async def test_of_several_services_the_one_that_fails_is_quoted() -> None:
     assert caught.value.advice == "For the full log, run on that host: journalctl -u a@11.service"
 
 
-class Local(FakeHost):
-    """Runs queries here, with the programs in `folder` before others."""
-
-    folder: Path
-
-    async def query(self, argv, **_more):
-        path = {"PATH": f"{self.folder}:{os.defpath}"}
-        done = subprocess.run(argv, env=path, capture_output=True, text=True, check=False)  # noqa: ASYNC221  (a test)
-        return Result(tuple(argv), done.returncode, done.stdout, done.stderr)
-
-
 @pytest.mark.parametrize(
     ("started", "found"), [(-60.0, ["new"]), (60.0, []), (None, [])], ids=["before", "afterwards", "never"]
 )
 async def test_a_unit_has_not_read_what_changed_after_its_start(tmp_path, started, found):
     when = f"{datetime.now(UTC) + timedelta(seconds=started):%a %Y-%m-%d %H:%M:%S.%f} UTC" if started else ""
-    (tmp_path / "systemctl").write_text(f"#!/bin/sh\necho '{when}'\n")
-    (tmp_path / "systemctl").chmod(0o755)
+    host = LocalHost(environment=install_stand_ins(tmp_path, {"systemctl": f"echo '{when}'"}))
     (tmp_path / "new").touch()
-    host = Local()
-    host.folder = tmp_path
     paths = [str(tmp_path / name) for name in ("new", "missing")]
     assert await unread(host, "a.service", *paths) == [str(tmp_path / name) for name in found]
     assert await unread(host, "a.service") == []

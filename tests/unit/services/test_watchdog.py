@@ -3,7 +3,7 @@
 import asyncio
 import os
 import sys
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
 import pytest
@@ -61,11 +61,8 @@ class Here(FakeHost):
         environment = {**os.environ, "PATH": f"{self._folder}:{os.environ['PATH']}"}
         process = await asyncio.create_subprocess_exec(*here, stderr=asyncio.subprocess.PIPE, env=environment)
         _, said = await process.communicate()
-        return self._end(here, process.returncode or 0, said.decode(), (0,))
-
-    def _end(self, argv: Sequence[str], status: int, said: str, ok: Collection[int]) -> Result:
-        assert status in ok, said
-        return Result(tuple(argv), status, "", said)
+        assert process.returncode == 0, said.decode()
+        return Result(tuple(here), 0, "", said.decode())
 
 
 async def test_the_command_runs_when_the_run_is_over(tmp_path: Path, run: asyncio.subprocess.Process) -> None:
