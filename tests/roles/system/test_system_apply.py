@@ -1,7 +1,7 @@
 """The system role against a fake Debian 13."""
 
-from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import pytest
@@ -22,7 +22,6 @@ from meshctl.services.apt.sources import entries
 from meshctl.topology import Topology
 from meshctl.topology.site import Packages
 from tests.clusters import cluster_of
-from tests.roles import golden
 
 DEBIAN = 'PRETTY_NAME="Debian GNU/Linux 13 (trixie)"\nID=debian\nVERSION_ID="13"\n'
 STOCK_HOSTS = "127.0.0.1\tlocalhost\n127.0.1.1\tnode1\n"
@@ -66,11 +65,11 @@ def stock() -> FakeHost:
     host.on("grep -sH *", kernel(net_ipv4_ip_forward=0))
     host.on("find /proc/sys/*", "\n".join(s.path for s in sysctls.SETTINGS))
     host.on(UNIT_STATES, clocks()).on(ENVIRONMENT, "LC_ALL=C\n").on(PRIORITIES, slice_state(stale="no"))
-    host.on(f"systemctl enable --now {TIMER}", then=_then(host, UNIT_STATES, clocks(timer="active")))
+    host.on(f"systemctl enable --now {TIMER}", then=partial(host.on, UNIT_STATES, clocks(timer="active")))
     host.on(f"sh -c * chrony.service {CHRONY} *").on("chronyd -p *", status=1)
     host.on("getent *", RESOLVED)
-    host.on("hostname node1", then=_then(host, "cat /proc/sys/kernel/hostname", "node1\n"))
-    host.on("sh -s -- /proc/sys/*", then=_then(host, "grep -sH *", kernel()))
+    host.on("hostname node1", then=partial(host.on, "cat /proc/sys/kernel/hostname", "node1\n"))
+    host.on("sh -s -- /proc/sys/*", then=partial(host.on, "grep -sH *", kernel()))
     host.on("systemctl restart chrony.service")
     host.on("sh -c * apparmor_parser *", status=1)
     host.on("sh -c * /var/log/journal *", status=1)
@@ -78,16 +77,8 @@ def stock() -> FakeHost:
     return host
 
 
-def _then(host: FakeHost, pattern: str, stdout: str) -> Callable[[], None]:
-    def answer() -> None:
-        host.on(pattern, stdout)
-
-    return answer
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
+def stock_without(*packages: str) -> FakeHost:
+    return stock().on("dpkg-query *", listing(without=packages), status=1)
 
 
 def thrice(mesh: Topology, host: FakeHost, **more: Any) -> Cluster:
@@ -99,7 +90,7 @@ async def apply(mesh: Topology, host: FakeHost) -> None:
     await System(mesh).apply(mesh.nodes[0], host, thrice(mesh, host))
 
 
-async def test_first_run_changes_what_differs(mesh: Topology) -> None:
+async def test_the_first_run_changes_what_differs_and_satisfies_the_gate(mesh: Topology) -> None:
     host = stock()
     await apply(mesh, host)
     assert host.ran == [
@@ -110,79 +101,52 @@ async def test_first_run_changes_what_differs(mesh: Topology) -> None:
     ]
     assert "10.50.1.3\tnode3\n" in host.files["/etc/hosts"].content.decode()
     assert "127.0.1.1" not in host.files["/etc/hosts"].content.decode()
+    system, osd = 1536 << 20, 3200 << 20  # Placement reserves this memory for the daemons.
+    assert f"MemoryMin={system + osd}\n" in host.files[priorities.MEMORY].content.decode()
+    assert [p for p in await System(mesh).verify(thrice(mesh, host)) if p.host == "node1"] == []
 
 
-async def test_second_run_changes_nothing(mesh: Topology) -> None:
+@pytest.fixture
+async def configured(mesh: Topology) -> FakeHost:
+    """Return a host after its first run, without a record of that run's changes."""
     host = stock()
     await apply(mesh, host)
     host.ran.clear()
     host.written.clear()
-    await apply(mesh, host)
-    assert host.ran == []
-    assert host.written == []
+    return host
 
 
-async def test_chrony_is_restarted_when_a_killed_run_only_wrote_its_file(mesh: Topology) -> None:
-    host = stock()
-    await apply(mesh, host)
-    host.ran.clear()
-    host.on(f"sh -c * chrony.service {CHRONY} *", f"{CHRONY}\n")
-    await apply(mesh, host)
-    assert host.ran == ["systemctl restart chrony.service"]
+@pytest.mark.parametrize(
+    ("answers", "commands"),
+    [
+        ({}, []),
+        ({f"sh -c * chrony.service {CHRONY} *": f"{CHRONY}\n"}, ["systemctl restart chrony.service"]),
+        ({PRIORITIES: slice_state(stale="yes")}, ["systemctl daemon-reload"]),
+        (
+            {UNIT_STATES: clocks(chrony="inactive", timer="active", stale="yes")},
+            ["systemctl enable chrony.service", "systemctl restart chrony.service", "systemctl daemon-reload"],
+        ),
+    ],
+    ids=["nothing", "a killed run only wrote chrony's file", "a killed run only wrote the priorities", "chrony is off"],
+)
+async def test_a_later_run_does_only_what_is_left(mesh: Topology, configured: FakeHost, answers, commands) -> None:
+    configured.on("systemctl daemon-reload").on("systemctl enable chrony.service")
+    for pattern, output in answers.items():
+        configured.on(pattern, output)
+    await apply(mesh, configured)
+    assert (configured.ran, configured.written) == (commands, [])
 
 
-async def test_systemd_loads_the_locale_when_a_killed_run_only_wrote_the_drop_in(mesh: Topology) -> None:
-    host = stock()
-    await apply(mesh, host)
-    host.ran.clear()
-    host.on(ENVIRONMENT, "\n").on("systemctl daemon-reload", then=_then(host, ENVIRONMENT, "LC_ALL=C\n"))
+async def test_systemd_loads_the_locale_when_a_killed_run_only_wrote_the_drop_in(mesh, configured) -> None:
+    host = configured
+    host.on(ENVIRONMENT, "\n").on("systemctl daemon-reload", then=partial(host.on, ENVIRONMENT, "LC_ALL=C\n"))
     for _ in range(2):
         await apply(mesh, host)
         assert host.ran == ["systemctl daemon-reload"]
 
 
-async def test_systemd_loads_the_priorities_when_a_killed_run_only_wrote_them(mesh):
-    host = stock()
-    await apply(mesh, host)
-    host.ran.clear()
-    host.on(PRIORITIES, slice_state(stale="yes")).on("systemctl daemon-reload")
-    await apply(mesh, host)
-    assert host.ran == ["systemctl daemon-reload"]
-
-
-async def test_the_daemons_keep_the_memory_that_placement_reserves_for_them(mesh):
-    host = stock()
-    await apply(mesh, host)
-    system, osd = 1536 << 20, 3200 << 20
-    assert f"MemoryMin={system + osd}\n" in host.files[priorities.MEMORY].content.decode()
-
-
-async def test_chrony_is_enabled_and_started(mesh: Topology) -> None:
-    host = stock()
-    await apply(mesh, host)
-    host.ran.clear()
-    host.on(UNIT_STATES, clocks(chrony="inactive", timer="active", stale="yes"))
-    host.on("systemctl daemon-reload")
-    host.on("systemctl enable chrony.service")
-    await apply(mesh, host)
-    assert host.ran == [
-        "systemctl enable chrony.service",
-        "systemctl restart chrony.service",
-        "systemctl daemon-reload",
-    ]
-
-
-async def test_only_missing_packages_are_installed(mesh: Topology) -> None:
-    """And of these only what the first layers need: `ceph_packages` brings lvm2."""
-    host = stock()
-    host.on("dpkg-query *", listing(without=("frr", "lvm2")), status=1)
-    host.on("sh -s -- -- frr -- lvm2", then=_then(host, "dpkg-query *", listing(without=("lvm2",))))
-    await apply(mesh, host)
-    assert host.stdins[host.ran.index("sh -s -- -- frr -- lvm2")] == software.INSTALL
-    assert not [problem for problem in await System(mesh).verify(thrice(mesh, host)) if "missing" in problem.what]
-
-
 async def test_layers_install_their_own_packages_in_their_order(mesh: Topology) -> None:
+    """Only missing packages are installed, and the first layer only downloads those of the later layers."""
     host = stock()
     order = (System, CephPackages, IncusPackages)
     lacking = ["frr", "lvm2", "rsync"]
@@ -192,16 +156,15 @@ async def test_layers_install_their_own_packages_in_their_order(mesh: Topology) 
         role, cluster = layer(mesh), thrice(mesh, host)
         assert {problem.seen for problem in await role.verify(cluster) if "missing" in problem.what} == {package}
         lacking.remove(package)
-        host.on(f"sh -s -- -- {package}{later}", then=_then(host, "dpkg-query *", listing(without=tuple(lacking))))
+        host.on(f"sh -s -- -- {package}{later}", then=partial(host.on, "dpkg-query *", listing(without=tuple(lacking))))
         await role.apply(mesh.nodes[0], host, cluster)
-        assert f"sh -s -- -- {package}{later}" in host.ran
+        assert host.stdins[host.ran.index(f"sh -s -- -- {package}{later}")] == software.INSTALL
         assert not [problem for problem in await role.verify(cluster) if "missing" in problem.what]
 
 
 async def test_open_vswitch_is_started_once_it_is_installed(mesh: Topology) -> None:
-    host = stock()
-    host.on("dpkg-query *", listing(without=("openvswitch-switch",)), status=1)
-    host.on("sh -s -- -- openvswitch-switch", then=_then(host, "dpkg-query *", listing()))
+    host = stock_without("openvswitch-switch")
+    host.on("sh -s -- -- openvswitch-switch", then=partial(host.on, "dpkg-query *", listing()))
     host.on("systemctl start openvswitch-switch.service")
     await apply(mesh, host)
     assert host.ran.index("systemctl start openvswitch-switch.service") > host.ran.index(
@@ -210,16 +173,14 @@ async def test_open_vswitch_is_started_once_it_is_installed(mesh: Topology) -> N
 
 
 async def test_installation_is_not_believed_but_looked_at(mesh: Topology) -> None:
-    host = stock()
-    host.on("dpkg-query *", listing(without=("frr",)), status=1)
+    host = stock_without("frr")
     host.on("sh -s -- -- frr").slow = 0.01
     with pytest.raises(WaitError, match="frr"):
         await apply(mesh, host)
 
 
 async def test_failed_installation_says_what_apt_said(mesh: Topology) -> None:
-    host = stock()
-    host.on("dpkg-query *", listing(without=("frr",)), status=1)
+    host = stock_without("frr")
     host.on("sh -s -- -- frr", status=100, stderr="E: Unable to locate package frr\n")
     with pytest.raises(CommandError, match="Unable to locate package frr"):
         await apply(mesh, host)
@@ -228,8 +189,7 @@ async def test_failed_installation_says_what_apt_said(mesh: Topology) -> None:
 async def test_packages_are_left_to_the_operator_on_request(mesh: Topology) -> None:
     """The first gate names those of all layers."""
     own = replace(mesh, packages=mesh.packages.model_copy(update={"install": False}))
-    host = stock()
-    host.on("dpkg-query *", listing(without=("frr", "incus")), status=1)
+    host = stock_without("frr", "incus")
     for layer in (System, CephPackages, IncusPackages):
         await layer(own).apply(own.nodes[0], host, thrice(own, host))
     assert not [line for line in host.ran if "frr" in line]
@@ -242,7 +202,7 @@ async def test_third_party_keys_are_handed_over_on_ubuntu(mesh: Topology) -> Non
     host = stock()
     host.files["/etc/os-release"] = text('ID=ubuntu\nVERSION_ID="24.04"\n')
     host.on("dpkg-query *", listing(without=("incus",)), status=1)
-    host.on("sh -s -- https://pkgs.zabbly.com/key.asc *", then=_then(host, "dpkg-query *", listing()))
+    host.on("sh -s -- https://pkgs.zabbly.com/key.asc *", then=partial(host.on, "dpkg-query *", listing()))
     await apply(mesh, host)
     await IncusPackages(mesh).apply(mesh.nodes[0], host, thrice(mesh, host))
     assert "/etc/apt/sources.list.d/zabbly-incus-lts-6.0.sources" in host.files
@@ -303,16 +263,8 @@ async def test_gate_names_each_fault(mesh: Topology) -> None:
     assert ("node1", "net.ipv4.ip_forward has the wrong value", "0") in seen
 
 
-async def test_gate_is_content_after_apply(mesh: Topology) -> None:
-    host = stock()
-    await apply(mesh, host)
-    problems = await System(mesh).verify(thrice(mesh, host))
-    assert [p for p in problems if p.host == "node1"] == []
-
-
 async def test_packages_that_would_take_others_away_are_refused(mesh: Topology) -> None:
-    host = stock()
-    host.on("dpkg-query *", listing(without=("frr",)), status=1)
+    host = stock_without("frr")
     host.on("apt-get -s *", "Remv systemd-timesyncd [257]\nRemv busybox [1.37]\nRemv bird2 [2.17]\nInst frr (10.3)\n")
     with pytest.raises(RefusedError, match=r"would remove bird2$"):
         await apply(mesh, host)
@@ -325,7 +277,7 @@ SERIES = "dpkg-query * incus incus-base"
 
 
 def without_incus() -> FakeHost:
-    host = stock().on("dpkg-query *", listing(without=("incus",)), status=1).on(SERIES, status=1)
+    host = stock_without("incus").on(SERIES, status=1)
     return host.on("grep -rqsE *", status=1).on("sh -c for path; *").on("sh -s")
 
 

@@ -9,7 +9,6 @@ from meshctl.roles.time.role import Time
 from meshctl.roles.time.status import condition
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
-from tests.roles import golden
 
 DATA = Path(__file__).parent / "data"
 TRACKING, SOURCES = "chronyc -c -n tracking", "chronyc -c -n sources"
@@ -17,11 +16,6 @@ TRACKING, SOURCES = "chronyc -c -n tracking", "chronyc -c -n sources"
 
 def data(name: str) -> str:
     return (DATA / f"{name}.csv").read_text()
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
 
 
 @pytest.fixture
