@@ -34,10 +34,11 @@ def edited(before, after, notes):
     [
         ({}, {"config": {"user.meshctl": "true"}}, [FORWARD], 0),
         ({}, {"config": None}, [], 1),
+        ({}, {"config": {}}, [], 1),
         ({}, None, [], 0),
         (WITH_FORWARD, {"config": {"user.meshctl": "true"}}, [], 0),
     ],
-    ids=["deleted", "the owner's", "already gone", "still wanted"],
+    ids=["deleted", "the owner's", "the owner's, with an empty config", "already gone", "still wanted"],
 )
 async def test_a_forward_is_deleted(after, entry, deleted, note_count):
     notes = []
@@ -45,6 +46,7 @@ async def test_a_forward_is_deleted(after, entry, deleted, note_count):
     if entry:
         cluster.leader.on(f"incus query {FORWARD}", json.dumps(entry))
     assert (await delete_entries(cluster.leader, cluster), len(notes)) == (deleted, note_count)
+    assert cluster.leader.ran == [f"incus query --wait -X DELETE {path}" for path in deleted]
 
 
 def certificates(name, kind="client"):

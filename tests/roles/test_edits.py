@@ -31,14 +31,6 @@ async def refused(role, cluster):
     return [one.message async for one in offered(role, Edits).refusals(cluster)]
 
 
-@pytest.mark.parametrize(("config", "requests"), [({"user.meshctl": "true"}, 1), ({}, 0)])
-async def test_only_a_forward_that_meshctl_created_is_deleted(config, requests):
-    path = "/networks/web/forwards/203.0.113.50"
-    cluster = edited(WEB % "forwards: {203.0.113.50: 10.20.1.2}", "", {path: {"config": config}})
-    await deleted.delete_entries(cluster.leader, cluster)
-    assert cluster.leader.ran == [f"incus query --wait -X DELETE /1.0{path}"] * requests
-
-
 async def test_a_deleted_setting_is_unset_but_the_owners_and_the_subnet_stay():
     config = {"ipv4.address": "10.20.1.1/24", "user.a": "1", "user.b": "mine"}
     network = {"name": "web", "type": "ovn", "managed": True, "status": "Created", "locations": [], "used_by": []}
