@@ -18,7 +18,7 @@ from meshctl.topology import Node, Topology
 from meshctl.topology.settings import Ssh
 from tests.roles import golden
 from tests.ssh.operators import NAMES, Operators
-from tests.ssh.sshd import Server
+from tests.ssh.sshd import Server, serving
 
 
 @pytest.fixture
@@ -32,14 +32,8 @@ def client_key(tmp_path: Path) -> Path:
 async def server(tmp_path: Path, client_key: Path) -> AsyncIterator[Server]:
     folder = tmp_path / "host"
     folder.mkdir()
-    running = Server(
-        folder,
-        asyncssh.generate_private_key("ssh-ed25519"),
-        asyncssh.read_private_key(client_key).convert_to_public(),
-    )
-    await running.start()
-    yield running
-    await running.stop()
+    async with serving(folder, client_key) as running:
+        yield running
 
 
 @pytest.fixture
@@ -51,6 +45,11 @@ def agent(tmp_path: Path) -> Iterator[Path]:
         process.stdout.readline()  # it is there when it says where
         yield path
         process.terminate()
+
+
+@pytest.fixture
+def config(tmp_path: Path) -> Path:
+    return tmp_path / "config"
 
 
 @pytest.fixture

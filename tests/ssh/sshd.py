@@ -3,7 +3,8 @@
 import asyncio
 import os
 import signal
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -122,6 +123,17 @@ class Server:
         self._started.clear()
         self._acceptor = None
 
+    async def reinstall(self, host_key: asyncssh.SSHKey | None = None) -> None:
+        """Restart the server on the same port with another host key."""
+        await self.stop()
+        self.host_key = host_key or asyncssh.generate_private_key("ssh-ed25519")
+        await self.start()
+
+    async def wait_until_clients_leave(self) -> None:
+        for connection in self.connections:
+            async with asyncio.timeout(5):
+                await connection.wait_closed()
+
     async def _ended(self, seconds: float) -> None:
         """Wait until commands have ended by themselves, but not for long."""
         with suppress(TimeoutError):
@@ -178,6 +190,16 @@ class Server:
         process.stdin.close()
         with suppress(OSError):
             await process.stdin.wait_closed()
+
+
+@asynccontextmanager
+async def serving(folder: Path, client_key: Path, **settings) -> AsyncIterator[Server]:
+    """Run a server that has a new host key and accepts the client's key."""
+    authorized = asyncssh.read_private_key(client_key).convert_to_public()
+    server = Server(folder, asyncssh.generate_private_key("ssh-ed25519"), authorized, **settings)
+    await server.start()
+    yield server
+    await server.stop()
 
 
 async def _drain(source: asyncio.StreamReader | None, target: asyncssh.SSHWriter[bytes]) -> None:

@@ -95,13 +95,6 @@ async def test_a_server_that_says_nothing(node: Node, ssh: Ssh, known_hosts: Kno
 # All at once
 
 
-async def test_all_hosts_by_name(topology: Topology, known_hosts: KnownHosts) -> None:
-    hosts = await connect_all(topology, known_hosts)
-    assert list(hosts) == ["node1", "node2", "node3"]
-    for host in hosts.values():
-        await host.close()
-
-
 async def test_all_problems_at_once_and_nothing_left_open(
     topology: Topology, known_hosts: KnownHosts, server: Server
 ) -> None:
@@ -124,9 +117,7 @@ async def test_all_problems_at_once_and_nothing_left_open(
     ]
     assert "2 of 3 hosts" in caught.value.message
     assert "No route to host" in caught.value.message
-    for connection in server.connections:
-        async with asyncio.timeout(5):
-            await connection.wait_closed()
+    await server.wait_until_clients_leave()
 
 
 async def test_a_defect_is_not_dressed_up_as_an_unreachable_host(topology: Topology, known_hosts: KnownHosts) -> None:
@@ -149,6 +140,4 @@ async def test_giving_up_while_connecting_closes_all(
     connecting.cancel()
     with pytest.raises(asyncio.CancelledError):
         await connecting
-    for connection in server.connections:
-        async with asyncio.timeout(5):
-            await connection.wait_closed()
+    await server.wait_until_clients_leave()

@@ -1,6 +1,5 @@
 """Who a host is: its key, recorded, pinned or vouched for by a human; another key is refused whatever was chosen."""
 
-import asyncio
 import io
 import stat
 from dataclasses import replace
@@ -82,9 +81,7 @@ async def test_a_key_that_cannot_be_recorded_is_an_error_and_nothing_stays_open(
 
     with pytest.raises(SecretsError, match="0755"):
         await connect(node, ssh, KnownHosts(state, confirm=yes_but))
-    for connection in server.connections:
-        async with asyncio.timeout(5):
-            await connection.wait_closed()
+    await server.wait_until_clients_leave()
 
 
 @pytest.mark.parametrize("accept_new", [False, True])
@@ -93,9 +90,7 @@ async def test_a_changed_key_is_always_refused(
 ) -> None:
     await (await connect(node, ssh, known_hosts)).close()
     old = server.host_key
-    await server.stop()
-    server.host_key = asyncssh.generate_private_key("ssh-ed25519")
-    await server.start()
+    await server.reinstall()
     before = known_hosts.state.known_hosts.read_text()
     logins = server.logins
     with pytest.raises(HostKeyError) as caught:
@@ -115,9 +110,7 @@ async def test_a_new_machines_key_takes_the_place_of_the_old_ones_once_somebody_
     node: Node, ssh: Ssh, server: Server, known_hosts: KnownHosts
 ) -> None:
     await (await connect(node, ssh, known_hosts)).close()
-    await server.stop()
-    server.host_key = asyncssh.generate_private_key("ssh-ed25519")
-    await server.start()
+    await server.reinstall()
     renewed = replace(known_hosts, renewed=frozenset({node.name}), accept_new=False)
     with pytest.raises(HostKeyError) as caught:
         await connect(node, ssh, renewed)
@@ -135,12 +128,12 @@ async def test_a_changed_key_stops_a_run_with_all_hosts_and_one_piece_of_advice(
     topology: Topology, server: Server, known_hosts: KnownHosts
 ) -> None:
     """What an operator sees: each host with both fingerprints, then once what it can mean."""
-    for host in (await connect_all(topology, known_hosts)).values():
+    hosts = await connect_all(topology, known_hosts)
+    assert list(hosts) == ["node1", "node2", "node3"]
+    for host in hosts.values():
         await host.close()
     old = server.host_key
-    await server.stop()
-    server.host_key = asyncssh.generate_private_key("ssh-ed25519")
-    await server.start()
+    await server.reinstall()
     with pytest.raises(HostsUnreachableError) as caught:
         await connect_all(topology, KnownHosts(known_hosts.state, accept_new=True))
     stream = io.StringIO()
@@ -181,9 +174,7 @@ async def test_a_revoked_key_is_refused(node: Node, ssh: Ssh, server: Server, kn
 async def test_a_known_rsa_key_is_asked_for_although_ed25519_is_preferred(
     node: Node, ssh: Ssh, server: Server, known_hosts: KnownHosts
 ) -> None:
-    await server.stop()
-    server.host_key = asyncssh.generate_private_key("ssh-rsa", key_size=2048)
-    await server.start()
+    await server.reinstall(asyncssh.generate_private_key("ssh-rsa", key_size=2048))
     await (await connect(node, ssh, known_hosts)).close()
     await server.stop()
     server.more_host_keys = [asyncssh.generate_private_key("ssh-ed25519")]

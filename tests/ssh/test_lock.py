@@ -122,6 +122,19 @@ async def test_a_host_without_heartbeat_frees_the_lock(host: SshHost, other: Ssh
     assert lease.cut_off
 
 
+async def until_refused(host: SshHost, because: str) -> None:
+    """Wait until the host refuses changes for this reason."""
+
+    async def refused() -> str:
+        try:
+            await host.run(["true"], reason="test")
+        except LostLockError as error:
+            return "" if because in str(error) else str(error)
+        return "not refused"
+
+    await until("the refusal", refused, timeout=5, every=0.02)
+
+
 async def test_after_a_silence_nothing_is_changed_but_the_run_goes_on(
     host: SshHost, limits: Limits, tmp_path: Path
 ) -> None:
@@ -131,15 +144,7 @@ async def test_after_a_silence_nothing_is_changed_but_the_run_goes_on(
         holder = pid_of_holder(limits)
         os.kill(holder, signal.SIGSTOP)
         try:
-
-            async def refused() -> str:
-                try:
-                    await host.run(["true"], reason="test")
-                except LostLockError as error:
-                    return "" if "has not answered" in str(error) else str(error)
-                return "not refused"
-
-            await until("the silence", refused, timeout=5, every=0.02)
+            await until_refused(host, "has not answered")
             with pytest.raises(LostLockError):
                 await host.run(["touch", str(mark)], reason="test")
             assert (await host.query(["echo", "looking"])).ok
@@ -310,12 +315,4 @@ async def test_the_only_host_stays_lost_after_a_new_connection(host: SshHost, li
     async with locked({"node1": host}, ANNA, limits=limits):
         await host.reconnect()
         await asyncio.sleep(0)
-
-        async def refused() -> str:
-            try:
-                await host.run(["true"], reason="test")
-            except LostLockError as error:
-                return "" if "connection" in str(error) else str(error)
-            return "not refused"
-
-        await until("the loss", refused, timeout=5, every=0.02)
+        await until_refused(host, "connection")

@@ -1,9 +1,7 @@
 """Who we are: the operator's keys, the agent, sudo; and what to say when the host doesn't let us in."""
 
 import asyncio
-from contextlib import suppress
 from pathlib import Path
-from typing import Self
 
 import asyncssh
 import pytest
@@ -14,6 +12,7 @@ from meshctl.host.known_hosts import KnownHosts
 from meshctl.state import StateFolder
 from meshctl.topology import Node
 from meshctl.topology.settings import Ssh
+from tests.ssh.agents import give, key
 from tests.ssh.sshd import Server
 
 WORDS = "correct horse"
@@ -49,48 +48,15 @@ async def test_an_identity_with_a_passphrase(
 
 
 async def test_an_identity_with_a_passphrase_that_the_agent_holds(
-    node: Node, ssh: Ssh, known_hosts: KnownHosts, client_key: Path, monkeypatch: pytest.MonkeyPatch
+    node: Node, ssh: Ssh, server: Server, known_hosts: KnownHosts, agent: Path, *, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    key = asyncssh.read_private_key(client_key)
-    key.write_private_key(client_key, "pkcs8-pem", WORDS)
-    key.write_public_key(client_key.with_name(client_key.name + ".pub"))
-    async with Agent(client_key.with_name("agent"), key) as agent:
-        monkeypatch.setenv("SSH_AUTH_SOCK", str(agent.path))
-        await (await connect(node, ssh, known_hosts)).close()
-
-
-class Agent:
-    """An ssh-agent with one Ed25519 key (draft-ietf-sshm-ssh-agent)."""
-
-    def __init__(self, path: Path, key: asyncssh.SSHKey) -> None:
-        self.path = path
-        self._key = key
-
-    async def __aenter__(self) -> Self:
-        self._server = await asyncio.start_unix_server(self._serve, str(self.path))
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        self._server.close()
-
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with suppress(asyncio.IncompleteReadError):
-            while True:
-                request = await reader.readexactly(int.from_bytes(await reader.readexactly(4)))
-                answer = self._answer(request)
-                writer.write(len(answer).to_bytes(4) + answer)
-        writer.close()
-
-    def _answer(self, request: bytes) -> bytes:
-        def string(data: bytes) -> bytes:
-            return len(data).to_bytes(4) + data
-
-        public_data = self._key.public_data
-        if request[0] == 11:  # list the identities
-            return b"\x0c" + (1).to_bytes(4) + string(public_data) + string(b"comment")
-        start = 5 + len(public_data)
-        data = request[start + 4 : start + 4 + int.from_bytes(request[start : start + 4])]
-        return b"\x0e" + string(self._key.sign(data, b"ssh-ed25519"))
+    identity = Path(ssh.identity)
+    mine = key(identity)
+    server.authorized = mine.convert_to_public()
+    give(agent, identity)
+    mine.write_private_key(identity, "pkcs8-pem", WORDS)
+    monkeypatch.setenv("SSH_AUTH_SOCK", str(agent))
+    await (await connect(node, ssh, known_hosts)).close()
 
 
 SUDO = """#!/bin/sh

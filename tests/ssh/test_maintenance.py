@@ -21,32 +21,23 @@ def go_down(limits: Limits, name: str) -> None:
     shutil.rmtree(own.folder)
 
 
-async def test_the_run_goes_on_and_the_host_is_locked_again(operators: Operators, limits: Limits) -> None:
+async def test_nobody_else_gets_the_lock_and_the_host_is_locked_again(operators: Operators, limits: Limits) -> None:
+    """This also holds when the first host, which decides between runs, is away and is back before the run is."""
     mine, others = operators
     async with Locked(mine, ANNA, limits) as lease:
         async with lease.maintenance("node1"):
             assert (await mine["node1"].run(["echo", "reboot"], reason="test")).ok  # until it goes down
             go_down(limits, "node1")
             await mine["node1"].reconnect(seconds=5)
+            with pytest.raises(LockedError, match="anna on laptop7"):
+                async with Locked(others, BOB, limits):
+                    pytest.fail("two have the lock")
         assert lease.lost is None
         assert (await mine["node1"].run(["echo", "on"], reason="test")).stdout == "on\n"
         shown = await look(others["node1"], of_host(limits, "node1"))
         assert shown
         assert shown.holder == ANNA
     assert await look(others["node1"], of_host(limits, "node1")) is None
-
-
-async def test_nobody_else_gets_the_lock_meanwhile(operators: Operators, limits: Limits) -> None:
-    """Also when the first host, which decides between runs, is the one that is away and is back before we are."""
-    mine, others = operators
-    async with Locked(mine, ANNA, limits) as lease:
-        async with lease.maintenance("node1"):
-            go_down(limits, "node1")
-            await mine["node1"].reconnect(seconds=5)
-            with pytest.raises(LockedError, match="anna on laptop7"):
-                async with Locked(others, BOB, limits):
-                    pytest.fail("two have the lock")
-        assert (await mine["node1"].run(["echo", "on"], reason="test")).stdout == "on\n"
 
 
 async def test_another_run_that_is_about_to_be_refused_is_waited_for(operators: Operators, limits: Limits) -> None:

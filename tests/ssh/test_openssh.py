@@ -16,18 +16,10 @@ from meshctl.host.connect import HostsUnreachableError
 from meshctl.host.sshconfig import logins
 from meshctl.operations.connection import connect_all_hosts, probe_hosts
 from meshctl.state import StateFolder
-from meshctl.topology import load
 from meshctl.topology.settings import Ssh
 from tests.ssh.agents import give, key
-from tests.ssh.sshd import Server, public
-
-TRIANGLE = load(Path(__file__).parents[2] / "topologies/triangle.yaml")
-NAMES = ["node1", "node2", "node3"]
-
-
-@pytest.fixture
-def config(tmp_path: Path) -> Path:
-    return tmp_path / "config"
+from tests.ssh.sshd import Server, public, serving
+from tests.ssh.vagrant_hosts import NAMES, TRIANGLE, reached
 
 
 @pytest.fixture
@@ -56,12 +48,9 @@ async def test_comments_times_and_match(config: Path, hosts: str, client_key: Pa
     assert await names(config, f"{text} PubkeyAuthentication host-bound\nMatch originalhost else\n User x\n") == NAMES
 
 
-async def test_a_configuration_in_utf_16(config: Path, hosts: str, client_key: Path, tmp_path: Path) -> None:
+async def test_a_configuration_in_utf_16(config: Path, hosts: str, client_key: Path, state: StateFolder) -> None:
     config.write_bytes(f"{hosts} IdentityFile {client_key}\n".encode("utf-16"))
-    async with connect_all_hosts(
-        TRIANGLE, Options(ssh_config=config), StateFolder(tmp_path / "s"), accept_new=False
-    ) as found:
-        assert list(found) == NAMES
+    assert await reached(config, state) == NAMES
 
 
 def test_what_is_said_of_all_does_not_hide_what_is_said_of_an_address(config: Path) -> None:
@@ -105,27 +94,28 @@ async def test_a_named_key_is_offered_before_all_others_of_a_full_agent(
     assert set(server.offered) == {server.authorized}
 
 
-async def test_a_certificate(config: Path, hosts: str, server: Server, tmp_path: Path) -> None:
+@pytest.fixture
+def certificate(server: Server, tmp_path: Path) -> Path:
+    """Create the key `mine`, and return its certificate from an authority that the server trusts."""
     authority = asyncssh.generate_private_key("ssh-ed25519")
     mine = key(tmp_path / "mine")
-    certificate = authority.generate_user_certificate(mine.convert_to_public(), "me", principals=["root"])
-    certificate.write_certificate(tmp_path / "signed")
+    signed = authority.generate_user_certificate(mine.convert_to_public(), "me", principals=["root"])
+    signed.write_certificate(tmp_path / "signed")
     server.authority = authority.convert_to_public()
+    return tmp_path / "signed"
+
+
+async def test_a_certificate(config: Path, hosts: str, certificate: Path, tmp_path: Path) -> None:
     hosts += f" IdentityFile {tmp_path}/mine\n IdentityAgent none\n"
     assert "rejects the login of root" in await why_not(config, hosts)
-    assert await names(config, f"{hosts} CertificateFile {tmp_path}/signed\n") == NAMES
+    assert await names(config, f"{hosts} CertificateFile {certificate}\n") == NAMES
 
 
 async def test_a_certificate_for_a_key_in_the_agent(
-    config: Path, hosts: str, server: Server, agent: Path, tmp_path: Path
+    config: Path, hosts: str, certificate: Path, agent: Path, tmp_path: Path
 ) -> None:
-    authority = asyncssh.generate_private_key("ssh-ed25519")
-    mine = key(tmp_path / "mine")
     give(agent, tmp_path / "mine")
-    certificate = authority.generate_user_certificate(mine.convert_to_public(), "me", principals=["root"])
-    certificate.write_certificate(tmp_path / "signed")
-    server.authority = authority.convert_to_public()
-    hosts += f" IdentityAgent {agent}\n IdentityFile {tmp_path}/mine.pub\n CertificateFile {tmp_path}/signed\n"
+    hosts += f" IdentityAgent {agent}\n IdentityFile {tmp_path}/mine.pub\n CertificateFile {certificate}\n"
     assert await names(config, hosts) == NAMES
 
 
@@ -165,11 +155,8 @@ async def test_a_name_that_has_an_ipv6_address_only(config: Path, server: Server
 @pytest.fixture
 async def gate(tmp_path: Path, client_key: Path) -> AsyncIterator[Server]:
     """A host that only passes others on."""
-    allowed = asyncssh.read_private_key(client_key).convert_to_public()
-    gate = Server(tmp_path, asyncssh.generate_private_key("ssh-ed25519"), allowed, users={"guest"})
-    await gate.start()
-    yield gate
-    await gate.stop()
+    async with serving(tmp_path, client_key, users={"guest"}) as gate:
+        yield gate
 
 
 def through(gate: Server, key: Path) -> str:

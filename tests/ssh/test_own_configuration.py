@@ -11,19 +11,11 @@ from meshctl.host.known_hosts import KnownHosts
 from meshctl.host.sshconfig import Login, own_file, own_logins
 from meshctl.host.tunnel import Tunnel
 from meshctl.state import StateFolder
-from meshctl.topology import load, loads
+from meshctl.topology import loads
 from meshctl.topology.settings import Ssh
 from tests.ssh.agents import give, key
 from tests.ssh.sshd import Server, public
-
-TOPOLOGY_FILE = Path(__file__).parents[2] / "topologies/triangle.yaml"
-TRIANGLE = load(TOPOLOGY_FILE)
-NAMES = ["node1", "node2", "node3"]
-
-
-@pytest.fixture
-def config(tmp_path: Path) -> Path:
-    return tmp_path / "config"
+from tests.ssh.vagrant_hosts import NAMES, TRIANGLE
 
 
 def found(config: Path, text: str, ssh: Ssh = TRIANGLE.ssh, *, systems: str = "") -> dict[str, Login]:
@@ -56,8 +48,8 @@ def test_that_entry_may_be_in_another_file(config: Path) -> None:
 
 
 def test_what_the_topology_states_wins(config: Path) -> None:
-    text = TOPOLOGY_FILE.read_text() + "ssh: {user: root, identity: ~/.ssh/cluster}\n"
-    ssh = loads(text, TOPOLOGY_FILE).ssh
+    text = TRIANGLE.source.read_text() + "ssh: {user: root, identity: ~/.ssh/cluster}\n"
+    ssh = loads(text, TRIANGLE.source).ssh
     login = found(config, "Host *\n User kim\n Port 2222\n IdentityFile ~/.ssh/mine\n", ssh)["node1"]
     assert (login.ssh.user, login.ssh.port, login.ssh.identity) == ("root", 2222, "~/.ssh/cluster")
     assert login.stated.keys is None

@@ -113,7 +113,7 @@ async def test_nasty_names(host: SshHost, tmp_path: Path, name: str) -> None:
     assert [child.name for child in path.parent.iterdir()] == [name]
 
 
-@pytest.mark.parametrize("path", ["relative", "/", "/a/../b", "/a//b", "/a/", "/a\0b", ""])
+@pytest.mark.parametrize("path", ["relative", "/", "/a/../b", "/a//b", "/a/", "/a\0b", "/a\0", ""])
 async def test_paths_must_be_plain(host: SshHost, path: str) -> None:
     with pytest.raises(ValueError, match="path"):
         await host.put({path: mine(b"")})

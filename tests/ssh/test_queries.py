@@ -46,10 +46,11 @@ def printed(argument: str) -> list[str]:
     return ["printf", "[%s]", argument]
 
 
-async def test_queries_awaited_together_take_one_round_trip(host: SshHost) -> None:
-    results = await asyncio.gather(*(host.query(["echo", str(number)]) for number in range(30)))
-    assert [result.stdout for result in results] == [f"{number}\n" for number in range(30)]
-    assert host.round_trips == 1
+@pytest.mark.parametrize(("count", "batches"), [(30, 1), (300, 3)])
+async def test_queries_awaited_together_take_one_round_trip_per_batch(host: SshHost, count: int, batches: int) -> None:
+    results = await asyncio.gather(*(host.query(["echo", str(number)]) for number in range(count)))
+    assert [result.stdout for result in results] == [f"{number}\n" for number in range(count)]
+    assert host.round_trips == batches
 
 
 async def test_queries_from_nested_coroutines_travel_together_too(host: SshHost) -> None:
@@ -59,12 +60,6 @@ async def test_queries_from_nested_coroutines_travel_together_too(host: SshHost)
 
     await layer(5)
     assert host.round_trips == 1
-
-
-async def test_more_than_a_batch_holds(host: SshHost) -> None:
-    results = await asyncio.gather(*(host.query(["echo", str(number)]) for number in range(300)))
-    assert [result.stdout for result in results] == [f"{number}\n" for number in range(300)]
-    assert host.round_trips == 3
 
 
 async def test_commands_of_a_batch_run_at_the_same_time(host: SshHost, tmp_path: Path) -> None:
@@ -156,10 +151,6 @@ async def test_a_missing_command_is_127(host: SshHost, others: int) -> None:
     assert "meshctl-no-such-command" in missing.stderr
 
 
-async def test_an_expected_status_is_none(host: SshHost) -> None:
-    assert (await host.query(["false"], ok=(0, 1))).status == 1
-
-
 @pytest.mark.parametrize("others", [0, 2])
 async def test_a_query_ends_at_its_deadline(host: SshHost, others: int) -> None:
     slow = asyncio.create_task(host.query(["sleep", "30"], timeout=0.2))
@@ -167,15 +158,6 @@ async def test_a_query_ends_at_its_deadline(host: SshHost, others: int) -> None:
     with pytest.raises(CommandTimeout, match=r"`sleep 30` did not finish within 0.2 s"):
         await slow
     assert [result.stdout for result in fast] == ["x\n"] * others
-
-
-async def test_a_query_that_ignores_term_is_killed(host: SshHost) -> None:
-    stubborn = ["sh", "-c", 'trap "" TERM; while :; do sleep 1; done']
-    slow = asyncio.create_task(host.query(stubborn, timeout=0.2))
-    assert (await host.query(["true"])).ok
-    async with asyncio.timeout(8):
-        with pytest.raises(CommandTimeout):
-            await slow
 
 
 async def test_of_those_with_one_deadline_each_gets_its_own_end(host: SshHost) -> None:

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 
-import asyncssh
 import pytest
 
 from meshctl.contract.cluster import Cluster
@@ -25,6 +24,7 @@ from meshctl.operations.operator import Operator
 from meshctl.operations.run_log import RunLog
 from tests.ssh import fifo as fifos
 from tests.ssh.operators import ANNA, BOB, NAMES, Locked, free, of_host
+from tests.unit.operations.sessions import states
 
 
 @dataclass(frozen=True)
@@ -43,9 +43,16 @@ class Rig:
         self.mine, self.theirs = operators
         self.operator, self.patience = Listener(), 20
         self.log = state.path.parent / "run.jsonl"
+        self.attempts = 0
 
     def step(self, name, work, node=0):
-        return host_step(self.topology.nodes[node], name, lambda _node, host, _cluster: work(host))
+        """Return a step that does the work, and counts its attempts in `attempts`."""
+
+        async def attempt(_node, host, _cluster):
+            self.attempts += 1
+            await work(host)
+
+        return host_step(self.topology.nodes[node], name, attempt)
 
     def cut(self, *names):
         for name in names or NAMES:
@@ -84,10 +91,6 @@ def rig(topology, operators, limits, state):
     return Rig(topology, operators, limits, state)
 
 
-def states(report):
-    return {result.step.id: result.state for result in report.results}
-
-
 async def test_the_run_goes_on_and_reports_the_changes_of_both_attempts(rig, tmp_path):
     async def create(host):
         if await host.read(str(tmp_path / "file")) is None:
@@ -110,11 +113,10 @@ async def test_the_run_goes_on_and_reports_the_changes_of_both_attempts(rig, tmp
 
 async def test_a_command_that_still_runs_is_waited_for_beyond_the_usual_limit(rig, tmp_path):
     rig.limits = replace(rig.limits, settle=2)
-    fifo, calls = fifos.make(tmp_path / "fifo"), []
+    fifo = fifos.make(tmp_path / "fifo")
 
     async def work(host):
-        calls.append(host.name)
-        if len(calls) == 1:
+        if rig.attempts == 1:
             await host.run(["cat", str(fifo)], reason="test")
 
     async def unsaid():
@@ -125,9 +127,9 @@ async def test_a_command_that_still_runs_is_waited_for_beyond_the_usual_limit(ri
     rig.cut()
     await until("the words about the command", unsaid, timeout=20, every=0.01)
     await asyncio.wait({run}, timeout=2.5)
-    assert (run.done(), len(calls)) == (False, 1)
+    assert (run.done(), rig.attempts) == (False, 1)
     os.close(descriptor)
-    assert ((await run).ok, len(calls)) == (True, 2)
+    assert ((await run).ok, rig.attempts) == (True, 2)
 
 
 async def test_the_run_stops_if_another_has_held_the_lock_meanwhile(rig):
@@ -180,19 +182,18 @@ async def test_a_lock_that_was_broken_during_the_outage_is_not_taken_again(rig):
 
 async def test_a_lock_that_has_expired_is_taken_again(rig):
     """A suspended controller keeps its connections, but sends no heartbeat."""
-    rig.limits, calls = replace(rig.limits, host=2), []
+    rig.limits = replace(rig.limits, host=2)
 
     async def still_held():
         return "" if rig.mine["node1"].cut_off else "it is held"
 
     async def work(host):
-        calls.append(host.name)
-        if len(calls) == 1:
+        if rig.attempts == 1:
             rig.mine["node1"].guard._dialogue.write = lambda _heartbeat: None
             await until("the lock to expire", still_held, timeout=20, every=0.02)
         await host.run(["true"], reason="test")
 
-    assert ((await rig.run(rig.step("pause", work))).ok, len(calls)) == (True, 2)
+    assert ((await rig.run(rig.step("pause", work))).ok, rig.attempts) == (True, 2)
 
 
 async def test_a_host_that_does_not_return_is_named(rig, server):
@@ -217,9 +218,7 @@ async def test_a_host_that_does_not_return_is_named(rig, server):
 
 async def test_a_host_that_returns_with_another_key_is_not_used(rig, server):
     async def replace_the_host():
-        await server.stop()
-        server.host_key = asyncssh.generate_private_key("ssh-ed25519")
-        await server.start()
+        await server.reinstall()
         server.commands.clear()
 
     report = await rig.run(rig.step("cut", rig.cutting_once(replace_the_host)))
@@ -228,24 +227,18 @@ async def test_a_host_that_returns_with_another_key_is_not_used(rig, server):
 
 
 async def test_a_step_that_always_cuts_its_connection_is_given_up(rig):
-    calls = []
-
     async def work(host):
-        calls.append(host.name)
         rig.cut("node1")
         await host.query(["true"])
 
     report = await rig.run(rig.step("cut", work))
-    assert (states(report), len(calls)) == ({"cut@node1": StepState.FAILED}, REPEATS + 1)
+    assert (states(report), rig.attempts) == ({"cut@node1": StepState.FAILED}, REPEATS + 1)
     assert "so the run gave up" in report.notes[-1]
 
 
 async def test_an_error_that_hides_the_lost_connection_is_repeated_too(rig):
-    calls = []
-
     async def work(host):
-        calls.append(host.name)
-        if len(calls) == 1:
+        if rig.attempts == 1:
             rig.cut("node2")
             raise WaitError("a peer", 1)
 
@@ -254,28 +247,22 @@ async def test_an_error_that_hides_the_lost_connection_is_repeated_too(rig):
 
 @pytest.mark.parametrize("error", [HostError("node1", "broken"), RolledBackError("node1", "cut off", ())])
 async def test_a_real_failure_is_not_repeated(rig, error):
-    calls = []
-
     async def work(host):
-        calls.append(host.name)
         if isinstance(error, RolledBackError):
             rig.cut("node1")
         raise error
 
     report = await rig.run(rig.step("fail", work))
-    assert (states(report), len(calls), report.notes) == ({"fail@node1": StepState.FAILED}, 1, ())
+    assert (states(report), rig.attempts, report.notes) == ({"fail@node1": StepState.FAILED}, 1, ())
 
 
 async def test_a_rollback_is_repeated_once_if_no_host_was_reachable(rig):
-    calls = []
-
     async def work(host):
-        calls.append(host.name)
         rig.cut()
         raise RolledBackError(host.name, "cut off", ())
 
     report = await rig.run(rig.step("change", work))
-    assert (states(report), len(calls)) == ({"change@node1": StepState.FAILED}, 2)
+    assert (states(report), rig.attempts) == ({"change@node1": StepState.FAILED}, 2)
 
 
 async def test_an_inspection_without_a_connection_is_repeated_before_any_change(rig):

@@ -3,17 +3,17 @@
 import asyncio
 import subprocess
 from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack
 from pathlib import Path
 
-import asyncssh
 import pytest
 
 from meshctl.cli.options import Options
 from meshctl.host.connect import HostsUnreachableError
-from meshctl.operations.connection import connect_all_hosts, connect_available_hosts
+from meshctl.operations.connection import connect_available_hosts
 from meshctl.state import StateFolder
-from tests.ssh.sshd import Server
-from tests.ssh.vagrant_hosts import NAMES, TRIANGLE, vagrant
+from tests.ssh.sshd import Server, serving
+from tests.ssh.vagrant_hosts import NAMES, TRIANGLE, reached, vagrant
 from tests.unit.cli.terminal import on_terminal
 
 CONNECT = """
@@ -40,45 +40,33 @@ SOME = CONNECT.format(way="connect_available_hosts", more="")
 
 @pytest.fixture
 async def servers(tmp_path: Path, client_key: Path) -> AsyncIterator[list[Server]]:
-    public = asyncssh.read_private_key(client_key).convert_to_public()
-    started = [Server(tmp_path, asyncssh.generate_private_key("ssh-ed25519"), public) for _ in NAMES]
-    for server in started:
-        await server.start()
-    yield started
-    for server in started:
-        await server.stop()
+    async with AsyncExitStack() as stack:
+        yield [await stack.enter_async_context(serving(tmp_path, client_key)) for _ in NAMES]
 
 
-@pytest.fixture
-async def reinstalled(tmp_path: Path, servers: list[Server], client_key: Path) -> Options:
-    """Three hosts that were known, and have new keys."""
+@pytest.fixture(autouse=True)
+async def reinstalled(tmp_path: Path, state: StateFolder, servers: list[Server], client_key: Path) -> None:
+    """Record the keys of three hosts, and then give the hosts new keys."""
     entries = (vagrant([name], server, client_key) for name, server in zip(NAMES, servers, strict=True))
     (tmp_path / "config").write_text("".join(entries))
-    options = Options(ssh_config=tmp_path / "config")
-    async with connect_all_hosts(TRIANGLE, options, StateFolder(tmp_path / "state"), accept_new=False):
-        pass
+    await reached(tmp_path / "config", state)
     for server in servers:
-        await server.stop()
-        server.host_key = asyncssh.generate_private_key("ssh-ed25519")
-        await server.start()
-    return options
+        await server.reinstall()
 
 
 @pytest.mark.parametrize("program", [ALL, SOME])
 async def test_one_question_with_all_fingerprints(
-    tmp_path: Path, reinstalled: Options, servers: list[Server], program: str
+    tmp_path: Path, config: Path, state: StateFolder, servers: list[Server], program: str
 ) -> None:
     code, shown = await asyncio.to_thread(on_terminal, ["-c", program], "y\n", tmp_path, ())
     assert (code, shown.count("[y/N]")) == (0, 1), shown
     words = " ".join(shown.split())
     assert all(f"key {server.host_key.get_fingerprint()}; a different key is on record" in words for server in servers)
     assert "connected: node1 node2 node3" in shown
-    async with connect_all_hosts(TRIANGLE, reinstalled, StateFolder(tmp_path / "state"), accept_new=False) as hosts:
-        assert list(hosts) == NAMES
+    assert await reached(config, state) == NAMES
 
 
-async def test_no_is_no(tmp_path: Path, reinstalled: Options) -> None:
-    assert reinstalled
+async def test_no_is_no(tmp_path: Path) -> None:
     before = (tmp_path / "state/known_hosts").read_text()
     code, shown = await asyncio.to_thread(on_terminal, ["-c", ALL], "\n", tmp_path, ())
     assert code == 1
@@ -86,14 +74,12 @@ async def test_no_is_no(tmp_path: Path, reinstalled: Options) -> None:
     assert (tmp_path / "state/known_hosts").read_text() == before
 
 
-async def test_without_a_terminal_one_command_solves_it(tmp_path: Path, reinstalled: Options) -> None:
+async def test_without_a_terminal_one_command_solves_it(config: Path, state: StateFolder) -> None:
     """Does exactly what the text says."""
-    state = StateFolder(tmp_path / "state")
     with pytest.raises(HostsUnreachableError) as caught:
-        async with connect_all_hosts(TRIANGLE, reinstalled, state, accept_new=True):
-            pass
+        await reached(config, state, accept_new=True)
     _, command = caught.value.advice.splitlines()
     done = await asyncio.to_thread(subprocess.run, ["sh", "-c", command], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
-    async with connect_available_hosts(TRIANGLE, reinstalled, state) as (hosts, errors):
+    async with connect_available_hosts(TRIANGLE, Options(ssh_config=config), state) as (hosts, errors):
         assert (list(hosts), errors) == (NAMES, ())

@@ -18,7 +18,7 @@ from meshctl.operations.connection import connect_all_hosts, connect_available_h
 from meshctl.state import StateFolder
 from meshctl.topology.settings import Ssh
 from tests.ssh.sshd import Server, public
-from tests.ssh.vagrant_hosts import NAMES, TRIANGLE, vagrant
+from tests.ssh.vagrant_hosts import NAMES, TRIANGLE, reached, vagrant
 
 
 @pytest.fixture
@@ -26,11 +26,6 @@ def config(tmp_path: Path, server: Server, client_key: Path) -> Path:
     path = tmp_path / "ssh_config"
     path.write_text(vagrant(NAMES, server, client_key))
     return path
-
-
-@pytest.fixture
-def state(tmp_path: Path) -> StateFolder:
-    return StateFolder(tmp_path / "state")
 
 
 async def test_the_topology_is_used_unchanged(config: Path, state: StateFolder, server: Server) -> None:
@@ -54,8 +49,7 @@ async def test_a_changed_key_is_refused_whatever_the_file_says(config: Path, sta
     port = config.read_text().split("Port ")[1].split()[0]
     state.write_secret("known_hosts", f"[127.0.0.1]:{port} {other}".encode())
     with pytest.raises(HostsUnreachableError) as caught:
-        async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=True):
-            pass
+        await reached(config, state, accept_new=True)
     assert {type(error) for error in caught.value.errors} == {StrangeKeyError}
     assert "ssh-keygen -f" in caught.value.advice
 
@@ -68,16 +62,13 @@ async def test_its_known_hosts_count_and_are_only_read(
     before = known.read_text()
     strict = config.read_text().replace("/dev/null", str(known)).replace("Checking no", "Checking yes")
     config.write_text(strict)
-    async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=False) as hosts:
-        assert list(hosts) == NAMES
+    assert await reached(config, state) == NAMES
     assert known.read_text() == before
     known.write_text("")
-    async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=False) as hosts:
-        assert list(hosts) == NAMES, "once met, a host is on the cluster's own record"
+    assert await reached(config, state) == NAMES, "once met, a host is on the cluster's own record"
     other = StateFolder(tmp_path / "other")
     with pytest.raises(HostsUnreachableError, match=r"host key of 127\.0\.0\.1 is unknown"):
-        async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), other, accept_new=False):
-            pass
+        await reached(config, other)
 
 
 async def test_the_clusters_own_record_outweighs_the_files(
@@ -91,8 +82,7 @@ async def test_the_clusters_own_record_outweighs_the_files(
     with pytest.raises(
         HostsUnreachableError, match=re.escape(f"{other.get_fingerprint()} is recorded in {state.path}")
     ):
-        async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=True):
-            pass
+        await reached(config, state, accept_new=True)
 
 
 async def test_a_revoked_key_is_refused_whoever_says_so(
@@ -103,8 +93,7 @@ async def test_a_revoked_key_is_refused_whoever_says_so(
     config.write_text(config.read_text().replace("/dev/null", str(known)))
     state.write_secret("known_hosts", line.encode())
     with pytest.raises(HostsUnreachableError, match="marked as revoked"):
-        async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=True):
-            pass
+        await reached(config, state, accept_new=True)
 
 
 async def test_a_key_that_ssh_knows_otherwise_is_refused_and_one_command_solves_it(
@@ -114,15 +103,12 @@ async def test_a_key_that_ssh_knows_otherwise_is_refused_and_one_command_solves_
     known.write_text(f"[127.0.0.1]:{server.port} {public(other)}")
     config.write_text(config.read_text().replace("/dev/null", str(known)))
     with pytest.raises(HostsUnreachableError, match=f"is recorded in {known}") as caught:
-        async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=False):
-            pass
+        await reached(config, state)
     other_state = StateFolder(tmp_path / "other")
-    async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), other_state, accept_new=True) as hosts:
-        assert list(hosts) == NAMES, "--accept-new-host-keys: new to the cluster"
+    assert await reached(config, other_state, accept_new=True) == NAMES, "--accept-new-host-keys: new to the cluster"
     _, command = caught.value.advice.splitlines()
     await asyncio.to_thread(subprocess.run, ["sh", "-c", command], check=True, capture_output=True)
-    async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=False) as hosts:
-        assert list(hosts) == NAMES
+    assert await reached(config, state) == NAMES
 
 
 async def test_a_key_that_is_not_let_in_is_named_in_the_files_own_words(
@@ -130,8 +116,7 @@ async def test_a_key_that_is_not_let_in_is_named_in_the_files_own_words(
 ) -> None:
     server.users = {"somebody"}
     with pytest.raises(HostsUnreachableError) as caught:
-        async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=False):
-            pass
+        await reached(config, state)
     assert {type(error) for error in caught.value.errors} == {AuthError}
     assert f"the key (IdentityFile) or the user (User) in {config}" in caught.value.advice
     assert "ssh.identity" not in caught.value.advice
@@ -143,8 +128,7 @@ async def test_each_machine_has_a_key_of_its_own(config: Path, state: StateFolde
     first, rest = text.split("Host node2")
     config.write_text(f"{first.replace(key, str(tmp_path / 'gone'))}Host node2{rest}")
     with pytest.raises(HostsUnreachableError) as caught:
-        async with connect_all_hosts(TRIANGLE, Options(ssh_config=config), state, accept_new=False):
-            pass
+        await reached(config, state)
     (error,) = caught.value.errors
     assert (error.host, error.advice) == ("node1", f"Check IdentityFile in {config}.")
 

@@ -6,7 +6,7 @@ import tarfile
 import pytest
 
 from meshctl.host.base import File
-from meshctl.host.filing import Seen, advice, archive, check_path, differing, parse_look, staged, still_different, store
+from meshctl.host.filing import Seen, advice, archive, differing, parse_look, staged, still_different, store
 
 CONTENT = b"content\n"
 SHA = hashlib.sha256(CONTENT).hexdigest()
@@ -70,12 +70,6 @@ def test_owner_and_mode_are_set_before_the_move() -> None:
         next(n for n, step in enumerate(steps) if step.startswith(word)) for word in ("tar", "chown", "chmod", "mv")
     ]
     assert order == sorted(order)
-
-
-@pytest.mark.parametrize("path", ["", "x", "/", "/a/", "/a/../b", "/a//b", "/a\0"])
-def test_paths_that_are_refused(path: str) -> None:
-    with pytest.raises(ValueError, match="path"):
-        check_path(path)
 
 
 @pytest.mark.parametrize(

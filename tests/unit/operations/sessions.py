@@ -11,3 +11,7 @@ def session(cluster, events=None, roles=None):
 
 def ids(steps):
     return [step.id for step in Plan(steps).order()]
+
+
+def states(report):
+    return {result.step.id: result.state for result in report.results}
