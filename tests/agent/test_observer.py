@@ -1,4 +1,4 @@
-"""The observer's record, and its probes for daemons, uplinks, networks and instances."""
+"""The observer's record, and its probes for uplinks, networks and instances."""
 
 import errno
 import json
@@ -11,9 +11,8 @@ from meshctl.agent.gateway.priorities import uplink_fault
 from meshctl.agent.instances import ports
 from meshctl.agent.instances.inventory import DISK, NIC, Device, Instance, Inventory
 from meshctl.agent.observer import files, guests, neighbours, networks, record
-from meshctl.agent.observer.daemons import DaemonProbe
 from meshctl.agent.observer.loop import Observer, Probe
-from meshctl.agent.observer.record import Fault, ObserverRecord, Reading
+from meshctl.agent.observer.record import Fault, Reading
 from meshctl.agent.observer.system_disk import SystemDiskProbe
 from meshctl.agent.observer.uplink import UplinkProbe
 from meshctl.agent.observer.writes import WriteProbe
@@ -59,116 +58,6 @@ def test_a_fault_must_last_and_an_old_reading_is_unknown(host):
     assert [after(70), after(10)] == [("is silent", {}), ("", {"it": "no answer"})]
     host.sleep(record.OLD)
     assert record.current(host) is None
-
-
-class HungIncus:
-    def __init__(self, host, *, answers_first=True):
-        self.kills, self.releasing, self._host, self._began = 0, "", host, int((host.now - 1) * 1e6)
-        host.write("/run/systemd/units/invocation:incus.service", "")
-        host.run, host.greet, self.probe = self._run, lambda *_: None, DaemonProbe(host, "node1")
-        if answers_first:
-            self.probe.read()
-        host.greet = raising(TimeoutError())
-
-    def _run(self, *argv, **_options):
-        self.kills += "kill" in argv
-        if "MainPID" in argv:
-            return "77"
-        state = f"ActiveState=active\nInactiveExitTimestampMonotonic={self._began}"
-        return self.releasing if argv[0] == "pgrep" else state
-
-    def rounds(self, count):
-        for _ in range(count):
-            self._host.sleep(8)
-            faults = self.probe.read().faults
-        return "".join(one.evidence for one in faults)
-
-
-def test_a_hung_daemon_is_restarted_three_times_in_an_hour(host):
-    incus = HungIncus(host)
-    assert (incus.rounds(1), incus.rounds(2), incus.kills) == ("", "incus runs, but does not answer", 0)
-    incus.rounds(40)
-    incus.probe = DaemonProbe(host, "node1")  # The limit outlasts the observer.
-    assert "3 times within an hour" in incus.rounds(10)
-    assert incus.kills == 3
-    host.sleep(3600)
-    incus.rounds(1)
-    assert incus.kills == 4
-
-
-def test_a_daemon_gets_time_to_start(host):
-    incus = HungIncus(host, answers_first=False)
-    assert (incus.rounds(30), incus.kills) == ("", 0)
-
-
-@pytest.mark.parametrize("reason", ["a run of meshctl", "healing", "for a disk", "system disk", "in the kernel"])
-def test_a_daemon_with_a_reason_to_be_silent_is_left_alone(host, reason):
-    incus = HungIncus(host)
-    host.locked, incus.releasing = reason == "a run of meshctl", "7" * (reason == "healing")
-    host.write("/sys/fs/cgroup/system.slice/incus.service/io.pressure", f"some avg10={99 * (reason == 'for a disk')}")
-    host.write("/proc/77/stat", f"77 (incusd) {'D' if reason == 'in the kernel' else 'S'} 1")
-    ObserverRecord(host.now + 32, [Fault("system-disk-failed", "", "")] * (reason == "system disk")).publish(host)
-    assert reason in incus.rounds(5)
-    assert not incus.kills
-
-
-class SilentCephDaemon(HungIncus):
-    """A daemon whose admin socket is silent. `maps` has the answer to any query, or None without a quorum."""
-
-    def __init__(self, host, unit, maps, *, frozen=False):
-        self.kills, self.releasing, self._host, self._began = 0, "", host, int((host.now - 1000) * 1e6)
-        host.write(f"/run/systemd/units/invocation:{unit}.service", "")
-        host.write("/run/ceph/ceph-client.rgw.node1.77.asok", "")
-        host.run, host.greet, self.probe, self._frozen = self._run, self._greet, DaemonProbe(host, "node1"), frozen
-        host.ceph = raising(TimeoutError()) if maps is None else lambda _command: [maps]
-
-    def _run(self, *argv, **options):
-        if argv[0] != "ss":
-            return super()._run(*argv, **options)
-        listeners = (("10.0.0.1:22", 7), ("10.0.0.1:6801", 77), ("10.0.0.1:6800", 77))
-        return "\n".join(f'LISTEN 0 512 {at} 0.0.0.0:* users:(("ceph",pid={pid},fd=18))' for at, pid in listeners)
-
-    def _greet(self, target, _request):
-        if self._frozen or target != ("10.0.0.1", 6800):
-            raise TimeoutError
-
-
-def ceph_maps(name, osd):
-    return {
-        "osds": [{"osd": 0, "up": int(osd == 0)}, {"osd": 1, "up": 1}],
-        "quorum_names": [name],
-        "active_name": name,
-        "filesystems": [{"mdsmap": {"info": {"gid_1": {"name": name}}}}],
-    }
-
-
-CEPH_UNITS = ("ceph-osd@0", "ceph-mon@node1", "ceph-mgr@node1", "ceph-mds@node1")
-
-
-@pytest.mark.parametrize("unit", [*CEPH_UNITS, "ceph-radosgw@rgw.node1"])
-def test_a_ceph_daemon_that_runs_a_long_command_is_left_alone(host, unit):
-    daemon = SilentCephDaemon(host, unit, ceph_maps("node1", 0))
-    assert "because it still serves its clients" in daemon.rounds(20)
-    assert not daemon.kills
-
-
-@pytest.mark.parametrize("unit", CEPH_UNITS)
-@pytest.mark.parametrize(
-    ("maps", "frozen", "kills"),
-    [(None, False, 0), (ceph_maps("node2", 1), False, 1), (ceph_maps("node1", 0), True, 1), (None, True, 1)],
-    ids=["no quorum", "given up by Ceph", "frozen but listed", "frozen without a quorum"],
-)
-def test_a_ceph_daemon_is_restarted_only_if_it_is_known_to_serve_nobody(host, unit, maps, frozen, kills):
-    daemon = SilentCephDaemon(host, unit, maps, frozen=frozen)
-    daemon.rounds(5)
-    assert daemon.kills == kills
-
-
-@pytest.mark.parametrize("frozen", [False, True])
-def test_a_bypassed_osd_may_wait_for_its_test_write(host, frozen):
-    daemon = SilentCephDaemon(host, "ceph-osd@0", ceph_maps("node1", 1), frozen=frozen)
-    ObserverRecord(host.now + 24, [Fault("disk-bypassed", "osd.0", "", {"osd": "0"})]).publish(host)
-    assert (bool(daemon.rounds(4)), daemon.kills) == (frozen, frozen)
 
 
 class Uplinks:
