@@ -31,11 +31,11 @@ class World:
         self.watches = {name: self.watch(name, root, delay) for name in NAMES}
         self.passes(1)
 
-    def watch(self, name, root, delay):
+    def watch(self, name, root, delay, key="secret"):
         for directory in ("run/ceph", "run/meshctl-ceph-failover", "etc/ceph"):
             (root / directory).mkdir(parents=True, exist_ok=True)
         (root / f"run/ceph/ceph-mon.{name}.asok").touch()
-        (root / ADMIN[1:]).write_text("[client.admin]\n\tkey = secret\n")
+        (root / ADMIN[1:]).write_text(f"[client.admin]\n\tkey = {key}\n")
         peers = [Peer(other, ADDRESSES[other], (other,), 8443) for other in NAMES if other != name]
         return RouteWatch(HostSystem(self, name, root), name, ADDRESSES[name], delay, peers)
 
@@ -162,11 +162,7 @@ def test_unsigned_beacons_neither_close_connections_nor_delay_the_marking(world)
 
 def give_key(world, name, root, secret):
     """Restart a host's watch with a keyring of its own."""
-    world.watch(name, root / name, 10)
-    (root / name / ADMIN[1:]).write_text(f"[client.admin]\n\tkey = {secret}\n")
-    world.watches[name] = RouteWatch(
-        HostSystem(world, name, root / name), name, ADDRESSES[name], 10, world.watches[name]._peers
-    )
+    world.watches[name] = world.watch(name, root / name, 10, secret)
 
 
 def test_a_host_with_another_key_is_not_marked_while_its_frr_restarts(world, tmp_path):
@@ -251,16 +247,14 @@ def test_a_neighbour_that_never_sent_a_beacon_is_not_marked(world, tmp_path):
     assert world.effects == []
 
 
-def test_one_host_alone_marks_nothing(world):
+@pytest.mark.parametrize("has_old_vote", [False, True], ids=["no other vote", "an old vote of node2"])
+def test_one_host_alone_marks_nothing(world, has_old_vote):
+    if has_old_vote:
+        world.keys["meshctl/failover/node3/node2"] = str(world.now - 6)
     world.routes -= {("node1", "node3")}
     world.links -= {("node3", "node1")}
     world.passes(60)
     assert not world.did("down")
-
-
-def test_an_old_vote_does_not_count(world):
-    world.keys["meshctl/failover/node3/node2"] = str(world.now - 6)
-    test_one_host_alone_marks_nothing(world)
 
 
 @pytest.mark.parametrize("cause", ["no quorum", "restart"])

@@ -144,10 +144,13 @@ def test_an_address_behind_a_guest_stays(network):
 
 
 def test_a_guest_is_withdrawn_before_it_is_stopped_and_returns_if_it_does_not_stop(network):
+    declared = dict(network.balancer["vips"])
     with leaving.withdrawn(network.hosts["node2"], uuid_of("web2")):
         assert network.backends() == ["web1"]
+        # The guest stays listed, so that OVN translates its replies.
+        assert network.balancer["vips"] == {LISTEN: f"{GUESTS['web1']}:80", "192.0.0.8:80": f"{GUESTS['web2']}:80"}
     network.run_for(1)
-    assert network.backends() == BOTH
+    assert (network.backends(), network.balancer["vips"]) == (BOTH, declared)
 
 
 def test_a_guest_is_withdrawn_although_the_other_backend_has_only_just_returned(network):
@@ -158,14 +161,6 @@ def test_a_guest_is_withdrawn_although_the_other_backend_has_only_just_returned(
     assert network.backends() == BOTH
     with leaving.withdrawn(network.hosts["node2"], uuid_of("web2")):
         assert network.backends() == ["web1"]
-
-
-def test_a_withdrawn_guest_stays_listed_so_that_ovn_translates_its_replies(network):
-    declared = dict(network.balancer["vips"])
-    with leaving.withdrawn(network.hosts["node2"], uuid_of("web2")):
-        assert network.balancer["vips"] == {LISTEN: f"{GUESTS['web1']}:80", "192.0.0.8:80": f"{GUESTS['web2']}:80"}
-    network.run_for(1)
-    assert network.balancer["vips"] == declared
 
 
 def test_the_list_of_several_withdrawn_guests_is_no_service_of_its_own(network):

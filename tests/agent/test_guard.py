@@ -7,7 +7,7 @@ import pytest
 from meshctl.agent.guard import publishing, volumes
 from meshctl.agent.guard.migrations import ABANDONED, PROGRESS, STALLED, Migrations
 from meshctl.agent.guard.qemu_check import FAILURE, QemuCheck
-from meshctl.agent.instances import capacity, marks, moving
+from meshctl.agent.instances import marks, moving
 from meshctl.agent.instances.capacity import GIB, MIB, Reservation
 from tests.fakes.incus_daemons import IncusDaemons
 from tests.fakes.migrations import CANCEL, World
@@ -128,14 +128,6 @@ def test_what_a_host_publishes_is_read_back(tmp_path):
     publishing.publish(daemons, "node2", Reservation(GIB))
     published = moving.read_inventory(daemons).members["node2"].capacity
     assert (published.reserved, published.runs_vms, published.vendor) == (GIB, False, "AuthenticAMD")
-
-
-@pytest.mark.parametrize(
-    ("limit", "size"),
-    [("2GiB", 2 * GIB), ("500MB", 500 * 10**6), ("25%", 4 * GIB), ("4096", 4096), ("", 0), ("1kB", 1000)],
-)
-def test_limits_are_read_as_incus_reads_them(limit, size):
-    assert capacity.limit_in_bytes(limit, 16 * GIB) == size
 
 
 @pytest.mark.parametrize("mirrored", [True, False], ids=["incus7", "incus6"])

@@ -70,17 +70,11 @@ def test_an_agent_that_hung_does_not_move_an_instance_that_runs_on_its_host_agai
     assert settle(faults).runs(node3, "web")
 
 
-def test_an_agent_that_hung_does_not_evacuate_a_host_that_has_returned(faults):
+@pytest.mark.parametrize("step", ['"out": true', "UPDATE nodes SET state = 2"], ids=["evacuation", "fence"])
+def test_an_agent_that_hung_neither_evacuates_nor_fences_a_host_that_has_returned(faults, step):
     node1, node2, node3 = faults.cluster.hosts.values()
     faults.afflict(node2, "agent freeze", 100)
-    faults.once_after('"out": true', lambda: faults.afflict(node1, "agent freeze", 200))
-    assert settle(faults).runs(node3, "web")
-
-
-def test_an_agent_that_hung_does_not_fence_a_host_that_has_returned(faults):
-    node1, node2, node3 = faults.cluster.hosts.values()
-    faults.afflict(node2, "agent freeze", 100)
-    faults.once_after("UPDATE nodes SET state = 2", lambda: faults.afflict(node1, "agent freeze", 200))
+    faults.once_after(step, lambda: faults.afflict(node1, "agent freeze", 200))
     assert settle(faults).runs(node3, "web")
 
 

@@ -13,9 +13,14 @@ def write(root, path, content):
     (root / path).write_text(content)
 
 
-@pytest.fixture(autouse=True)
-def own_score(tmp_path):
-    write(tmp_path, "proc/self/oom_score_adj", "-900")
+def score_after_check(root, command=QEMU, score="0", guard_score="-900"):
+    """Run the guard on a host whose machine `db` has the process ID 42, and return the score of that process."""
+    write(root, "proc/self/oom_score_adj", guard_score)
+    write(root, "run/incus/db/qemu.pid", "42\n")
+    write(root, "proc/42/cmdline", command)
+    write(root, "proc/42/oom_score_adj", score)
+    protect_machines(SimulatedSystem(root))
+    return (root / "proc/42/oom_score_adj").read_text()
 
 
 @pytest.mark.parametrize(
@@ -28,26 +33,14 @@ def own_score(tmp_path):
     ],
 )
 def test_only_a_machine_without_a_priority_is_changed(tmp_path, command, before, after):
-    write(tmp_path, "run/incus/db/qemu.pid", "42\n")
-    write(tmp_path, "proc/42/cmdline", command)
-    write(tmp_path, "proc/42/oom_score_adj", before)
-    protect_machines(SimulatedSystem(tmp_path))
-    assert (tmp_path / "proc/42/oom_score_adj").read_text() == after
+    assert score_after_check(tmp_path, command, before) == after
 
 
 def test_machines_that_start_or_have_stopped_do_not_hide_another(tmp_path):
-    for name, pid in (("a-stopped", "41"), ("b-starting", ""), ("running", "42"), ("z-stopped", "43")):
+    for name, pid in (("a-stopped", "41"), ("b-starting", ""), ("z-stopped", "43")):
         write(tmp_path, f"run/incus/{name}/qemu.pid", pid)
-    write(tmp_path, "proc/42/cmdline", QEMU)
-    write(tmp_path, "proc/42/oom_score_adj", "0")
-    protect_machines(SimulatedSystem(tmp_path))
-    assert (tmp_path / "proc/42/oom_score_adj").read_text() == "-500"
+    assert score_after_check(tmp_path) == "-500"
 
 
 def test_a_host_that_may_not_lower_a_score_does_not_try(tmp_path):
-    write(tmp_path, "proc/self/oom_score_adj", "0")
-    write(tmp_path, "run/incus/db/qemu.pid", "42")
-    write(tmp_path, "proc/42/cmdline", QEMU)
-    write(tmp_path, "proc/42/oom_score_adj", "0")
-    protect_machines(SimulatedSystem(tmp_path))
-    assert (tmp_path / "proc/42/oom_score_adj").read_text() == "0"
+    assert score_after_check(tmp_path, guard_score="0") == "0"
