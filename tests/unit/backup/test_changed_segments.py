@@ -1,43 +1,8 @@
 """The segments that are found in clones, in large objects and at the end of an image, and what that costs the OSDs."""
 
-from dataclasses import dataclass, field
-
 from meshctl.backup.worker import changes
 from meshctl.backup.worker.changes import SEGMENT
-
-
-@dataclass
-class Snapshot:
-    """An RBD snapshot. `asked` has each range for which librbd would ask the OSDs instead of the object map."""
-
-    objects: set
-    written: set = field(default_factory=set)
-    inherited: set = field(default_factory=set)
-    """The objects that a clone reads from its parent."""
-    parent_overlap: int = 0
-    object_size: int = SEGMENT
-    bytes: int = 8 * SEGMENT
-    asked: list = field(default_factory=list)
-
-    def size(self):
-        return self.bytes
-
-    def overlap(self):
-        return self.parent_overlap
-
-    def stat(self):
-        return {"obj_size": self.object_size}
-
-    def diff_iterate(self, offset, length, since, report, *, whole_object=False, include_parent=True):
-        assert (offset % SEGMENT, 0 < length <= self.bytes - offset) == (0, True)
-        if not whole_object:
-            self.asked.append((offset / SEGMENT, length / SEGMENT))
-        existing = self.objects | self.inherited if include_parent else self.objects
-        for number in sorted(self.written if since else existing):
-            start = max(offset, number * self.object_size)
-            end = min(offset + length, (number + 1) * self.object_size)
-            if start < end:
-                report(start, end - start, True)
+from tests.unit.backup.fake_storage import Snapshot
 
 
 def test_a_clone_has_the_data_of_its_parent_up_to_the_last_byte_of_the_overlap():

@@ -5,7 +5,6 @@ import json
 import sys
 import tarfile
 from contextlib import nullcontext
-from datetime import UTC, datetime
 from types import SimpleNamespace
 
 import pytest
@@ -16,45 +15,10 @@ from meshctl.backup.worker.events import TaskError
 from meshctl.backup.worker.sampling import Verdict
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.backup.fake_storage import Bucket, ClientError
 
 EVERYTHING = {"part": 0, "parts": 1}
 PARENT = ("objects", "index")
-
-
-class ClientError(Exception):
-    def __init__(self, status):
-        super().__init__(status)
-        self.response = {"ResponseMetadata": {"HTTPStatusCode": status}}
-
-
-class Bucket:
-    """An S3 client for one bucket. `versions` has the ETags, and `errors` has the HTTP status of unreadable objects."""
-
-    exceptions = SimpleNamespace(ClientError=ClientError)
-
-    def __init__(self, **contents):
-        self.contents, self.versions, self.errors = contents, dict.fromkeys(contents, "1"), {}
-
-    def get_paginator(self, _operation):
-        listed = [
-            {"Key": key, "Size": len(content), "ETag": self.versions[key], "LastModified": "noon"}
-            for key, content in self.contents.items()
-        ]
-        return SimpleNamespace(paginate=lambda **_: [{"Contents": listed}])
-
-    def get_object(self, **request):
-        if request["Key"] in self.errors:
-            raise ClientError(self.errors[request["Key"]])
-        content = self.contents[request["Key"]]
-        if "Range" in request:
-            first, last = map(int, request["Range"].removeprefix("bytes=").split("-"))
-            assert last < len(content)
-            content = content[first : last + 1]
-        return {"Body": io.BytesIO(content), "ContentLength": len(content), "LastModified": datetime.now(UTC)}
-
-    def upload_file(self, path, _bucket, key, **_options):
-        with open(path, "rb") as file:  # noqa: PTH123  (boto3 takes a string)
-            self.contents[key] = file.read()
 
 
 class Repository:

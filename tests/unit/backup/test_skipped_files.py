@@ -150,5 +150,6 @@ def test_a_listing_without_inodes_is_judged_by_the_ctime(parent):
 
 
 def test_each_piece_of_a_file_is_in_one_share():
-    shares = [list(sampled_ranges("a", 2 * SEGMENT + 1, {"part": part, "parts": 3})) for part in range(3)]
-    assert sorted(shares) == [[(0, SEGMENT)], [(SEGMENT, SEGMENT)], [(2 * SEGMENT, 1)]]
+    shares = [list(sampled_ranges("a", 4 * SEGMENT + 1, {"part": part, "parts": 3})) for part in range(3)]
+    pieces = [*((number * SEGMENT, SEGMENT) for number in range(4)), (4 * SEGMENT, 1)]
+    assert sorted(shares) == [[pieces[0], pieces[3]], [pieces[1], pieces[4]], [pieces[2]]]

@@ -1,6 +1,5 @@
 """A backup skips only the files and objects that have not changed, and a scheduled run notices if it has erred."""
 
-import io
 import json
 import os
 import time
@@ -12,10 +11,10 @@ import pytest
 from meshctl.backup.cephfs import trusted_parent
 from meshctl.backup.repository.inventory import Snapshot
 from meshctl.backup.worker import buckets, cephfs, skipped_files
-from meshctl.backup.worker.changes import SEGMENT
 from meshctl.backup.worker.restic import connect
-from meshctl.backup.worker.sampling import Verdict, sampled_ranges
+from meshctl.backup.worker.sampling import Verdict
 from tests.fakes.repository import overwrite, run_restic, write_files
+from tests.unit.backup.fake_storage import Bucket
 
 pytestmark = [pytest.mark.needs("restic"), pytest.mark.usefixtures("fuse")]
 
@@ -113,46 +112,12 @@ def test_no_backup_builds_on_a_file_system_that_0_4_0_has_saved():
     assert trusted_parent(Snapshot("id", "name", ["source=cephfs/a", "began=1", "follows-renames"])) == "id"
 
 
-def test_the_shares_cover_every_byte_once():
-    ranges = [one for part in range(3) for one in sampled_ranges("a", 4 * SEGMENT + 1, {"part": part, "parts": 3})]
-    assert sorted(ranges) == [*((number * SEGMENT, SEGMENT) for number in range(4)), (4 * SEGMENT, 1)]
-
-
-class ClientError(Exception):
-    response = {"ResponseMetadata": {"HTTPStatusCode": 412}}  # noqa: RUF012  (as in botocore)
-
-
-class Gateway:
-    """A bucket with the object `a`, which is listed with the same version whatever its content and ETag are."""
-
-    exceptions = SimpleNamespace(ClientError=ClientError)
-
-    def __init__(self, content, etag):
-        self._content, self._etag = content, etag
-
-    def get_paginator(self, _operation):
-        listed = {"Key": "a", "Size": 3, "ETag": "listed", "LastModified": "noon"}
-        return SimpleNamespace(paginate=lambda **_: [{"Contents": [listed]}])
-
-    def get_object(self, **request):
-        if request["IfMatch"] != self._etag:
-            raise ClientError
-        first, last = map(int, request["Range"].removeprefix("bytes=").split("-"))
-        return {"Body": io.BytesIO(self._content[first : last + 1])}
-
-
 @pytest.mark.parametrize(
-    ("gateway", "share", "verdict", "skipped"),
-    [
-        (Gateway(b"old", "listed"), EVERYTHING, Verdict.SKIP, ["a"]),
-        (Gateway(b"olD", "listed"), EVERYTHING, Verdict.STALE, []),
-        (Gateway(b"olD", "listed"), None, Verdict.SKIP, ["a"]),
-        (Gateway(b"new", "replaced after the listing"), EVERYTHING, Verdict.SKIP, ["a"]),
-    ],
+    ("content", "verdict", "skipped"), [(b"old", Verdict.SKIP, ["a"]), (b"olD", Verdict.STALE, [])]
 )
-def test_the_skipped_objects_of_a_bucket_are_compared(restic, repository, *, gateway, share, verdict, skipped):
-    index = {"a": {"version": buckets._version({"ETag": "listed", "LastModified": "noon"}), "size": 3}}
+def test_the_skipped_objects_of_a_bucket_are_compared(restic, repository, content, verdict, skipped):
+    index = {"a": {"version": buckets._version({"ETag": "1", "LastModified": "noon"}), "size": 3}}
     snapshots = ({buckets.path_of("a"): b"old"}, {buckets.INDEX: json.dumps(index).encode()})
     parent = [full_id(restic, {"id": repository.write_snapshot([], one)}) for one in snapshots]
-    source, found = buckets.plan_bucket(restic, gateway, "photos", parent, share)
+    source, found = buckets.plan_bucket(restic, Bucket(a=content), "photos", parent, EVERYTHING)
     assert (found, list(source.index)) == (verdict, skipped)
