@@ -169,19 +169,13 @@ def test_a_backup_fails_if_its_snapshot_is_deleted_while_it_is_read(backups):
         backups.save()
 
 
-def test_a_disk_that_has_shrunk_to_a_part_of_a_segment_is_restored(backups):
+@pytest.mark.parametrize("size", [SEGMENT + 4096, 2 * SEGMENT], ids=["a part of a segment", "the start of a segment"])
+def test_a_disk_that_has_shrunk_is_restored(backups, size):
     backups.image.snapshot("snapshot_large")
-    backups.image.head.size = SEGMENT + 4096
+    backups.image.head.size = size
     backups.image.discard(2)
     assert backups.restore(backups.save())[""] == {0: "a", 1: "b"}
-    assert backups.pool["restored"].head.size == SEGMENT + 4096
-
-
-def test_a_disk_that_has_shrunk_to_the_start_of_a_segment_is_restored(backups):
-    backups.image.snapshot("snapshot_large")
-    backups.image.head.size = 2 * SEGMENT
-    backups.image.discard(2)
-    assert backups.restore(backups.save())[""] == {0: "a", 1: "b"}
+    assert backups.pool["restored"].head.size == size
 
 
 def test_a_restore_allocates_no_segment_that_has_only_zeros(backups):
@@ -327,13 +321,9 @@ def test_the_survey_keeps_the_base_and_removes_what_interrupted_backups_have_lef
     assert names_of_snapshots(backups) == [f"{PREFIX}1", "snapshot_monday", f"{PREFIX}new"]
 
 
-def test_the_survey_reads_only_the_object_map(backups):
-    images.survey_disks(backups.repository, [backups.disk(backups.image.snapshot(f"{PREFIX}new"))], PREFIX)
-    assert not backups.image.has_asked_osds
-
-
-def test_the_survey_keeps_no_snapshot_that_was_never_saved(backups):
+def test_the_survey_reads_only_the_object_map_and_keeps_no_snapshot_that_was_never_saved(backups):
     backups.image.snapshot(f"{PREFIX}interrupted")
     disk = backups.disk(backups.image.snapshot(f"{PREFIX}new"))
     assert images.survey_disks(backups.repository, [disk], PREFIX) == [{"estimate": 3 * SEGMENT}]
     assert names_of_snapshots(backups) == [f"{PREFIX}new"]
+    assert not backups.image.has_asked_osds

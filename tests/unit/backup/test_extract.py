@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import subprocess
 import threading
 from contextlib import contextmanager, suppress
@@ -54,7 +55,7 @@ def described(directory):
 @pytest.mark.parametrize("options", [(), ("-O", "inline_data")])
 def test_names_links_and_holes_are_extracted_as_they_are(repository, meshctl, tmp_path, options):
     (root := tmp_path / "rootfs/etc").mkdir(parents=True)
-    for name in ("empty", 'a "b"', "two\nlines", os.fsdecode(b"\xff"), "<2>", "# c"):
+    for name in ("empty", 'a "b"', "two\nlines", os.fsdecode(b"\xff"), "<2>", "# c", "passwd"):
         (root / name).write_bytes(b"" if name == "empty" else os.fsencode(name))
     with (root / "sparse").open("wb") as sparse:
         sparse.seek(1 << 20)
@@ -65,6 +66,7 @@ def test_names_links_and_holes_are_extracted_as_they_are(repository, meshctl, tm
         "short": "/etc/<2>",
         "middle": "x" * 70,
         "long": "../" * 90 + "etc/# c",
+        "outside": "/../../../../etc/passwd",
         "loop": "loop",
     }.items():
         (root / name).symlink_to(target)
@@ -72,8 +74,11 @@ def test_names_links_and_holes_are_extracted_as_they_are(repository, meshctl, tm
     repository.backup("20260101T020000Z").container("web", disk_of(tmp_path, *options)).record()
     assert meshctl("extract", repository, "web", "/etc", f"--out={tmp_path}/etc").code == 0
     assert (described(tmp_path / "etc"), (tmp_path / "etc/empty").stat().st_mtime) == (expected, 1234567890)
-    assert meshctl("extract", repository, "web", "/etc/long", f"--out={tmp_path}/file").code == 0
-    assert (tmp_path / "file").read_bytes() == b"# c"
+    for link, content in {"long": b"# c", "outside": b"passwd"}.items():
+        assert meshctl("extract", repository, "web", f"/etc/{link}", f"--out={tmp_path}/{link}").code == 0
+        assert (tmp_path / link).read_bytes() == content
+    listing = meshctl("extract", repository, "web", "/etc", "--list").out
+    assert re.search(r" outside -> /\S+/etc/passwd\n.* 6  passwd\n", listing), listing
     assert "has no /etc/loop" in meshctl("extract", repository, "web", "/etc/loop", f"--out={tmp_path}/loop").text
 
 

@@ -141,8 +141,9 @@ def test_no_flood_of_backups_displaces_those_within_a_duration():
     assert days(pruned(inventory(*real), within=30, last=1), "web") == ["27-06-10", "27-06-01"]
 
 
-def test_a_second_record_with_the_same_time_hides_no_data_within_the_duration():
-    old, recent = backup(40, "idle"), backup(20, "idle")
+@pytest.mark.parametrize("has_old_record", [True, False])
+def test_a_second_record_with_the_same_time_hides_no_data_within_the_duration(has_old_record):
+    old, recent = backup(40, "idle", recorded=has_old_record), backup(20, "idle")
     other = Snapshot("other", "other", [tag for tag in recent[-1].tags if not tag.startswith("part=")])
     found = Inventory({one.name: one for one in (other, *old, recent[-1], *backup(1, "web"))})
     assert {"idle", recent[-1].name} <= pruned(found, within=30, last=1).snapshots.keys()
@@ -163,13 +164,6 @@ def test_a_backup_of_this_very_second_is_not_in_the_future():
 def test_a_scheduled_backup_gives_way_to_a_later_one_of_its_day():
     morning = backup(1.1, "web")
     assert surplus(inventory(morning, backup(1, "web")), Retention(last=1, days=14), NOW) == morning
-
-
-def test_a_record_within_the_duration_keeps_old_data_although_it_is_not_the_first_of_its_time():
-    old, recent = backup(40, "idle"), backup(20, "idle")
-    other = Snapshot("other", "other", [tag for tag in recent[-1].tags if not tag.startswith("part=")])
-    found = Inventory({one.name: one for one in (other, old[0], recent[-1], *backup(1, "web"))})
-    assert "idle" in pruned(found, within=30, last=1).snapshots
 
 
 @pytest.mark.parametrize("later", [backup(-9, "db"), backup(1, "db", whole=False)], ids=["future", "one guest"])

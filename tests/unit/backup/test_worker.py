@@ -1,7 +1,6 @@
 """The worker with this machine's restic, in a local repository."""
 
 import asyncio
-import base64
 import json
 import os
 import subprocess
@@ -133,26 +132,3 @@ async def test_damage_names_its_guest_until_it_is_repaired(worker, tmp_path):
     for share in (int(pack.name[:2], 16), int(pack.name[:2], 16) + 1):
         with pytest.raises(DamagedError, match=r"the backups of web \(2027-01-01T00:00:00Z\)$"):
             await checking.check(worker, await Inventory.read(worker), share % 2, 2)
-
-
-def store_disk(access, tmp_path):
-    """Save a partitioned disk as the worker would, and return its snapshot."""
-    (root := tmp_path / "root/etc").mkdir(parents=True)
-    (root / "passwd").write_text("guest")
-    (root / "link").symlink_to("/../../../../etc/passwd")
-    script = """PATH=$PATH:/usr/sbin; mkfs.ext4 -q -d root -E offset=1048576 disk 7M; mkdir -p files/0; cd files
-    { printf '\\203\\0\\0\\0\\0\\10\\0\\0\\0\\70'; head -c 50 /dev/zero; printf '\\125\\252'; } |
-        dd of=../disk bs=1 seek=450 conv=notrunc
-    truncate -s 8M ../disk; split -da1 -b4M ../disk 0/; stat -c %s ../disk >size; echo '[[0, 1], [1, 1]]' >versions.json
-    restic -q backup ."""
-    variables = {"RESTIC_PASSWORD": access.password, "RESTIC_REPOSITORY": access.location}
-    subprocess.check_call(["sh", "-ec", script], cwd=tmp_path, env=os.environ | variables)
-    return next(tmp_path.glob("repository/snapshots/*")).name
-
-
-@pytest.mark.usefixtures("fuse")
-async def test_a_link_in_a_guest_leads_to_its_own_file(worker, tmp_path):
-    place, events = {"kind": "volumes", "snapshots": [store_disk(worker.access, tmp_path)], "top": ""}, []
-    await worker.call("browse", events.append, path="/etc/link", listing=False, **place)
-    assert base64.b64decode(events[-1]["data"]) == b"guest"
-    assert [one["type"] for one in await worker.call("browse", path="/etc", listing=True, **place)] == ["link", "file"]

@@ -2,7 +2,6 @@
 
 import gzip
 
-import pyrage
 import pytest
 
 from meshctl.agent.instances.capacity import GIB, MIB
@@ -18,7 +17,7 @@ from meshctl.operations.rehearsal.backup_contents import (
     check_fit,
     select_contents,
 )
-from meshctl.secrets import Seal
+from tests.fakes.repository import new_key
 from tests.roles import golden
 
 FREE = Resources(8 * GIB, 20 * GIB)
@@ -30,10 +29,7 @@ def instance(name, **body):
 
 @pytest.fixture
 async def select(tmp_path):
-    identity, path = pyrage.x25519.Identity.generate(), tmp_path / "a.tar.age"
-    (tmp_path / "key").touch(0o600)
-    (tmp_path / "key").write_text(str(identity))
-    envelope = Envelope(Seal((str(identity.to_public()),), tmp_path / "key"))
+    path, envelope = tmp_path / "a.tar.age", Envelope(new_key(tmp_path / "key"))
     devices, body = {"data": {"pool": "local", "source": "data"}}, {"content_type": "filesystem", "location": "node1"}
     saved = [
         catalog.Item("volume", "default", "storage-pools/local/volumes/custom", "data", body, "node1"),
