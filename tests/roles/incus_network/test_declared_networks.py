@@ -5,7 +5,6 @@ from dataclasses import replace
 
 import pytest
 
-from meshctl.roles.incus_network import definitions
 from meshctl.roles.incus_network.role import IncusNetworkRole
 from meshctl.topology import loads
 from tests.fakes import incus as incusworld
@@ -29,7 +28,7 @@ async def test_only_the_entries_within_networks_and_zones_are_harmless_for_the_s
     assert {line.rpartition("/")[2] for line in harmless} == {"records", "forwards", "load-balancers", "peers"}
 
 
-async def test_all_is_made_once_in_the_order_in_which_one_names_the_other(topology, hosts, incus):
+async def test_all_is_made_once_as_declared_and_in_the_order_in_which_one_names_the_other(topology, hosts, incus):
     await apply(topology, hosts)
     assert await verify(topology, hosts) == []
     posts = [line.rsplit(" ", 1)[1] for line in hosts["node1"].ran if " POST " in line]
@@ -59,23 +58,16 @@ async def test_all_is_made_once_in_the_order_in_which_one_names_the_other(topolo
         "dns.zone.forward": "example.net",
         "user.meshctl": "true",
     }
-    before = incusworld.changes(hosts)
-    await apply(topology, hosts)
-    assert incusworld.changes(hosts) == before
-
-
-def test_each_member_states_its_own_nic(topology):
-    dmz = next(network for network in definitions.networks(topology) if network.name == "dmz")
-    assert dmz.per_member == {"node1": {"parent": "eth4"}, "node2": {"parent": "eth5"}, "node3": {"parent": "eth4"}}
-
-
-async def test_a_load_balancer_names_its_backends_by_address(topology, hosts, incus):
-    await apply(topology, hosts)
+    parents = {name: incus.of_members["dmz", name] for name in hosts}
+    assert parents == {"node1": {"parent": "eth4"}, "node2": {"parent": "eth5"}, "node3": {"parent": "eth4"}}
     balancer = incus.declared["/1.0/networks/web/load-balancers"]["203.0.113.52"]
     assert balancer["backends"][1] == {"name": "10.20.1.11", "target_address": "10.20.1.11", "target_port": ""}
     assert balancer["ports"] == [
         {"protocol": "tcp", "listen_port": "80,443", "target_backend": ["10.20.1.10", "10.20.1.11"]}
     ]
+    before = incusworld.changes(hosts)
+    await apply(topology, hosts)
+    assert incusworld.changes(hosts) == before
 
 
 @pytest.mark.parametrize(

@@ -29,12 +29,6 @@ def cluster(mesh: Topology) -> Cluster:
     return cluster_of(mesh, hosts)
 
 
-def ran(mesh: Cluster) -> list[str]:
-    host = mesh.leader
-    assert isinstance(host, FakeHost)
-    return host.ran
-
-
 def test_the_physical_network_tells_frr_and_has_routes_to_give(mesh: Topology) -> None:
     uplink = wanted.uplink(mesh)
     assert uplink
@@ -56,28 +50,25 @@ def test_nobody_asks_for_a_gateway_that_he_may_have_himself(mesh: Topology) -> N
 async def test_every_member_gets_a_server_once(mesh: Topology) -> None:
     incus = cluster(mesh)
     host = incus.leader
-    assert isinstance(host, FakeHost)
     for node in mesh.nodes:
         host.on(f"incus query /1.0?target={node.name}", json.dumps({"config": {}}))
     await bgp.converge(host, incus, {})
-    assert ran(incus)[0] == "incus config set core.bgp_asn=64512"
-    assert ran(incus)[2] == (
+    assert host.ran[0] == "incus config set core.bgp_asn=64512"
+    assert host.ran[2] == (
         "incus config set --target node2 core.bgp_address=127.0.0.2:1790 core.bgp_routerid=203.0.113.10"
     )
-    assert len(ran(incus)) == 4
+    assert len(host.ran) == 4
     host.ran.clear()
     for node in mesh.nodes:
         host.on(f"incus query /1.0?target={node.name}", json.dumps({"config": bgp.member(mesh, node)}))
     await bgp.converge(host, incus, {"core.bgp_asn": "64512"})
-    assert ran(incus) == []
+    assert host.ran == []
 
 
 async def test_frr_has_to_hear_incus_on_every_host(mesh: Topology) -> None:
     incus = cluster(mesh)
     assert await bgp.problems(incus) == []
-    deaf = incus.hosts["node3"]
-    assert isinstance(deaf, FakeHost)
-    deaf.on("perl - bgpd *", SUMMARY.replace("Established", "Active"))
+    incus.hosts["node3"].on("perl - bgpd *", SUMMARY.replace("Established", "Active"))
     (problem,) = await bgp.problems(incus)
     assert (problem.host, problem.seen) == ("node3", "Active")
 

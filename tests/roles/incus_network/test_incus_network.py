@@ -175,13 +175,16 @@ def seen(incus: World) -> Resource:
     return incusapi.networks([{"locations": ["node1", "node2", "node3"], **incus.networks["UPLINK"]}])["UPLINK"]
 
 
-async def test_first_run(triangle: Topology, hosts: dict[str, IncusHost], incus: World) -> None:
+async def test_the_networks_are_created_once(triangle: Topology, hosts: dict[str, IncusHost], incus: World) -> None:
     await apply(triangle, hosts)
     assert incus.config["network.ovn.northbound_connection"] == ADDRESSES
     assert incus.networks["UPLINK"]["config"]["ipv4.ovn.ranges"] == "203.0.113.100-203.0.113.199"
     assert incus.networks["overlay"]["config"]["bridge.mtu"] == "1442"
     assert incus.devices == {"eth0": {"type": "nic", "name": "eth0", "network": "overlay"}}
     assert await verify(triangle, hosts) == []
+    before = incusworld.changes(hosts)
+    await apply(triangle, hosts)
+    assert incusworld.changes(hosts) == before
 
 
 async def test_the_key_goes_through_stdin_in_one_piece_with_the_endpoints(
@@ -198,13 +201,6 @@ async def test_the_key_goes_through_stdin_in_one_piece_with_the_endpoints(
     ]
 
 
-async def test_second_run_changes_nothing(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    await apply(triangle, hosts)
-    before = incusworld.changes(hosts)
-    await apply(triangle, hosts)
-    assert incusworld.changes(hosts) == before
-
-
 async def test_a_renewed_certificate_reaches_incus(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
@@ -218,19 +214,13 @@ async def test_a_renewed_certificate_reaches_incus(
     assert [host.ran[-1] for host in hosts.values()] == ["systemctl restart incus.service"] * 3
 
 
-async def test_an_interrupted_renewal_restarts_the_remaining_members(triangle, hosts):
+async def test_an_interrupted_renewal_restarts_the_remaining_members_and_waits_for_them(triangle, hosts, incus):
     await apply(triangle, hosts)
     before = incusworld.changes(hosts)
-    hosts["node3"].on("sh -c *incus-restart", "/run/meshctl-incus-restart\n")
-    await apply(triangle, hosts)
-    assert [one for one in incusworld.changes(hosts) if one not in before] == ["node3: systemctl restart incus.service"]
-
-
-async def test_requests_reach_a_member_again_after_its_restart(triangle, hosts, incus):
-    await apply(triangle, hosts)
     incus.refusals_after_restart = 2
     hosts["node3"].on("sh -c *incus-restart", "/run/meshctl-incus-restart\n")
     await apply(triangle, hosts)
+    assert [one for one in incusworld.changes(hosts) if one not in before] == ["node3: systemctl restart incus.service"]
     assert incus.unconnected == {"node3": 0}
 
 

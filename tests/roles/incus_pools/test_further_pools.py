@@ -8,7 +8,7 @@ import pytest
 
 from meshctl.errors import HostsError, MeshctlError, RefusedError
 from meshctl.roles.incus_pools.role import IncusPoolsRole
-from meshctl.services.incus.storagepools import access, wanted
+from meshctl.services.incus.storagepools import access
 from meshctl.topology.pools import PoolSection
 from tests.fakes import incus as incusworld
 from tests.roles import golden
@@ -29,19 +29,12 @@ async def test_they_are_made_once_on_every_member(topology, hosts, incus):
         "user.meshctl": "true",
         "volume.size": "20GiB",
     }
+    disks = {name: incus.of_members["scratch", name] for name in hosts}
+    assert disks == {"node1": {"source": "/dev/sdc"}, "node2": {"source": "/dev/sdd"}, "node3": {"source": "/dev/sdc"}}
     assert hosts["node3"].ran == ["mkdir -p /srv/fast"]
     before = incusworld.changes(hosts)
     await apply(topology, hosts)
     assert incusworld.changes(hosts) == before
-
-
-def test_each_member_has_its_own_disk(topology):
-    _, scratch, *_ = wanted.additional_pools(topology)
-    assert scratch.per_member == {
-        "node1": {"source": "/dev/sdc"},
-        "node2": {"source": "/dev/sdd"},
-        "node3": {"source": "/dev/sdc"},
-    }
 
 
 async def test_a_changed_setting_is_corrected_and_the_owners_are_left(topology, hosts, incus):

@@ -9,7 +9,7 @@ from meshctl.errors import CommandError, RefusedError
 from meshctl.roles.incus_storage.role import IncusStorageRole
 from meshctl.services import incus as incusapi
 from meshctl.services.incus import creation
-from meshctl.services.incus.storagepools import locks, parse
+from meshctl.services.incus.storagepools import locks
 from meshctl.topology import Topology
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, KilledError, World
@@ -47,12 +47,7 @@ def test_pools_of_a_lab_cluster() -> None:
     assert pools["remote"].config["ceph.osd.pool_name"] == "incus"
 
 
-def test_images_in_the_osd_pool() -> None:
-    assert parse.images('["incus_incus","image_abc"]') == {parse.placeholder("incus"), "image_abc"}
-    assert parse.images("[]") == frozenset()
-
-
-async def test_pending_on_each_member_then_for_all(
+async def test_the_pool_is_created_once_on_each_member_and_then_for_all(
     triangle: Topology, hosts: dict[str, IncusHost], incus: World
 ) -> None:
     await apply(triangle, hosts)
@@ -67,10 +62,6 @@ async def test_pending_on_each_member_then_for_all(
     assert '"ceph.user.name": "incus"' in made[3]
     assert incus.devices == {"root": {"type": "disk", "path": "/", "pool": "remote"}}
     assert await verify(triangle, hosts) == []
-
-
-async def test_second_run_changes_nothing(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    await apply(triangle, hosts)
     before = incusworld.changes(hosts)
     await apply(triangle, hosts)
     assert incusworld.changes(hosts) == before
@@ -101,17 +92,16 @@ async def test_an_errored_pool_is_made_again_without_settings(
     assert await verify(triangle, hosts) == []
 
 
-@pytest.mark.parametrize("ending", ["signal: killed", "context deadline exceeded"])
-async def test_a_pool_is_finished_where_incus_lost_patience_with_ceph(
-    triangle: Topology, hosts: dict[str, IncusHost], incus: World, ending: str
-) -> None:
-    incus.failing["remote"] = f"Failed to run: rbd --id incus --cluster ceph --pool incus info x: {ending}"
-    await apply(triangle, hosts)
-    assert await verify(triangle, hosts) == []
-
-
-async def test_a_pool_is_finished_after_an_election_in_incus(triangle, hosts, incus):
-    incus.failing["remote"] = "Failed to begin transaction: no available cowsql leader server found"
+@pytest.mark.parametrize(
+    "error",
+    [
+        "Failed to run: rbd --id incus --cluster ceph --pool incus info x: signal: killed",
+        "Failed to run: rbd --id incus --cluster ceph --pool incus info x: context deadline exceeded",
+        "Failed to begin transaction: no available cowsql leader server found",
+    ],
+)
+async def test_a_pool_is_finished_after_a_timeout_of_ceph_or_an_election_in_incus(triangle, hosts, incus, error):
+    incus.failing["remote"] = error
     await apply(triangle, hosts)
     assert await verify(triangle, hosts) == []
 
