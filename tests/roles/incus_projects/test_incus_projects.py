@@ -9,6 +9,14 @@ from tests.roles import golden
 from tests.roles.incus_projects.tenants import ALICE, RENEWED, SHOP, apply, topology
 
 
+@pytest.fixture
+async def host() -> Tenancy:
+    """Return an Incus that has the project `shop` and its certificate."""
+    host = Tenancy()
+    await apply(topology(), host)
+    return host
+
+
 async def test_without_tenants_nothing_is_asked() -> None:
     host = Tenancy()
     assert await apply(golden.topology("triangle"), host) == []
@@ -57,10 +65,8 @@ async def test_a_certificate_for_several_projects() -> None:
     assert await apply(topology(projects={"shop": SHOP, "bakery": SHOP}, certificates=everywhere), host) == []
 
 
-async def test_an_instance_without_options_fits() -> None:
+def test_an_instance_without_options_fits(host: Tenancy) -> None:
     """Incus wants to know the memory and disk of each, where the project has a limit for all."""
-    host = Tenancy()
-    await apply(topology(), host)
     profile = host.profiles["shop", "default"]
     assert profile["config"] == {"limits.memory": "1GiB"}
     assert profile["devices"] == {
@@ -69,16 +75,12 @@ async def test_an_instance_without_options_fits() -> None:
     }
 
 
-async def test_a_moved_limit_is_one_change() -> None:
-    host = Tenancy()
-    await apply(topology(), host)
+async def test_a_moved_limit_is_one_change(host: Tenancy) -> None:
     assert await apply(topology(SHOP | {"pools": {"local": "9GiB"}}), host) == ["PUT /1.0/projects/shop"]
     assert host.projects["shop"]["config"]["limits.disk.pool.local"] == "9GiB"
 
 
-async def test_what_is_no_longer_allowed_is_closed() -> None:
-    host = Tenancy()
-    await apply(topology(), host)
+async def test_what_is_no_longer_allowed_is_closed(host: Tenancy) -> None:
     await apply(topology({"pools": ["remote"]}), host)
     config = host.projects["shop"]["config"]
     assert config["limits.disk.pool.local"] == "0"
@@ -90,17 +92,13 @@ async def test_what_is_no_longer_allowed_is_closed() -> None:
     assert [one.get("pool") for one in devices.values()] == ["remote"]
 
 
-async def test_a_project_moves_to_another_network_with_its_profile() -> None:
-    host = Tenancy()
-    await apply(topology(), host)
+async def test_a_project_moves_to_another_network_with_its_profile(host: Tenancy) -> None:
     await apply(topology(SHOP | {"networks": ["lan"]}), host)
     assert host.projects["shop"]["config"]["restricted.networks.access"] == "lan"
     assert host.profiles["shop", "default"]["devices"]["eth0"]["network"] == "lan"
 
 
-async def test_the_tenants_own_changes_of_his_profile_stay() -> None:
-    host = Tenancy()
-    await apply(topology(), host)
+async def test_the_tenants_own_changes_of_his_profile_stay(host: Tenancy) -> None:
     own = host.profiles["shop", "default"]
     own["config"]["limits.memory"] = "2GiB"
     own["devices"]["eth0"]["name"] = "lan0"
@@ -108,17 +106,13 @@ async def test_the_tenants_own_changes_of_his_profile_stay() -> None:
     assert await apply(topology(), host) == []
 
 
-async def test_a_pool_made_by_hand_is_closed_to_projects_that_were_there() -> None:
-    host = Tenancy()
-    await apply(topology(), host)
+async def test_a_pool_made_by_hand_is_closed_to_projects_that_were_there(host: Tenancy) -> None:
     host.pools.append("new")
     assert await apply(topology(), host) == ["PUT /1.0/projects/shop"]
     assert host.projects["shop"]["config"]["limits.disk.pool.new"] == "0"
 
 
-async def test_a_new_certificate_takes_the_place_of_the_old_one() -> None:
-    host = Tenancy()
-    await apply(topology(), host)
+async def test_a_new_certificate_takes_the_place_of_the_old_one(host: Tenancy) -> None:
     (old,) = host.certificates
     by_hand = {"name": "alice", "type": "client", "description": "", "restricted": False, "projects": []}
     host.certificates["f00"] = by_hand
@@ -127,9 +121,7 @@ async def test_a_new_certificate_takes_the_place_of_the_old_one() -> None:
     assert host.certificates["f00"] == by_hand
 
 
-async def test_access_that_was_widened_by_hand_is_taken_back() -> None:
-    host = Tenancy()
-    await apply(topology(), host)
+async def test_access_that_was_widened_by_hand_is_taken_back(host: Tenancy) -> None:
     (fingerprint,) = host.certificates
     host.certificates[fingerprint] |= {"restricted": False, "projects": []}
     host.projects["shop"]["config"]["restricted.containers.privilege"] = "allow"
@@ -151,9 +143,7 @@ async def test_a_missing_file_is_refused_unless_incus_has_the_certificate() -> N
     assert await apply(topology(text="alice.crt"), host) == []
 
 
-async def test_a_project_that_is_no_longer_named_stays_and_is_told() -> None:
-    host = Tenancy()
-    await apply(topology(), host)
+async def test_a_project_that_is_no_longer_named_stays_and_is_told(host: Tenancy) -> None:
     *made, note = await apply(topology(projects={}, certificates={}, profiles={"web": {}}), host)
     assert made == ["POST /1.0/profiles?project=default", "PATCH /1.0"]
     assert "no longer has the project shop" in note

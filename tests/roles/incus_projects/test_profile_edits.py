@@ -5,10 +5,8 @@ from dataclasses import replace
 import pytest
 
 from meshctl.errors import RefusedError
-from meshctl.roles.incus_projects.role import IncusProjectsRole
-from tests.clusters import cluster_of
 from tests.fakes.incus_tenancy import Tenancy
-from tests.roles.incus_projects.tenants import SHOP, apply, topology
+from tests.roles.incus_projects.tenants import SHOP, apply, edit, topology
 
 KEY = "cloud-init.user-data"
 TPM = {"type": "tpm"}
@@ -19,11 +17,6 @@ def with_profile(project, name, profile):
     return (
         topology(profiles={name: profile}) if project == "default" else topology(SHOP | {"profiles": {name: profile}})
     )
-
-
-async def edit(host, before, after):
-    cluster = cluster_of(after, {node.name: host for node in after.nodes}, earlier=(before,))
-    await IncusProjectsRole(after).apply(after.nodes[0], host, cluster)
 
 
 @pytest.mark.parametrize(("project", "name"), PLACES)

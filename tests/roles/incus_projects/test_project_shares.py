@@ -3,12 +3,11 @@
 import pytest
 
 from meshctl.roles.incus_projects.existing import EXISTING
-from meshctl.roles.incus_projects.role import IncusProjectsRole
 from tests.clusters import cluster_of
 from tests.fakes.incus_tenancy import Tenancy, allows_host_path
 from tests.roles import golden
 from tests.roles.importing import imported, omitted
-from tests.roles.incus_projects.tenants import SHOP, apply, topology
+from tests.roles.incus_projects.tenants import SHOP, apply, edit, topology
 
 FILMS, MUSIC = "/mnt/meshctl/films", "/mnt/meshctl/music"
 PATHS = (FILMS, MUSIC, f"{FILMS}2", "/etc")
@@ -21,14 +20,6 @@ def allowed_paths(host):
 def with_default_disk(share):
     disk = {"type": "disk", "source": f"/mnt/meshctl/{share}", "path": "/nas"}
     return SHOP | {"shares": [share], "profiles": {"default": {"devices": {"nas": disk}}}}
-
-
-async def edit(host, before, after):
-    await apply(topology(before), host)
-    mesh = topology(after)
-    cluster = cluster_of(mesh, {node.name: host for node in mesh.nodes}, earlier=(topology(before),))
-    await IncusProjectsRole(mesh).apply(mesh.nodes[0], host, cluster)
-    assert await IncusProjectsRole(mesh).verify(cluster) == []
 
 
 @pytest.mark.parametrize(
@@ -45,7 +36,9 @@ async def edit(host, before, after):
     ],
 )
 async def test_an_edit_leaves_exactly_the_configured_paths(before, after, paths):
-    await edit(host := Tenancy(), before, after)
+    host = Tenancy()
+    await apply(topology(before), host)
+    await edit(host, topology(before), topology(after))
     assert allowed_paths(host) == paths
 
 
