@@ -6,8 +6,8 @@ from meshctl.roles.smoke import plan
 from meshctl.topology import Topology
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, World
-from tests.roles.incus.running_cluster import incus, triangle
-from tests.roles.smoke.runs import NODES, OK, SUM, running
+from tests.roles.incus.running_cluster import NODES, incus, triangle
+from tests.roles.smoke.runs import OK, SUM, running
 
 __all__ = ["incus", "triangle"]  # the fixtures
 

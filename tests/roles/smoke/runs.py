@@ -10,7 +10,6 @@ from tests.roles.incus.running_cluster import verify_role
 
 SUM = "c0ffee  -\n"
 OK = "mtu 1442\nok 10.158.0.2\nok 10.158.0.3\nok 10.158.0.4\nok 203.0.113.1\nend\n"
-NODES = ("node1", "node2", "node3")
 
 
 def running(node: str, address: str) -> object:

@@ -17,19 +17,20 @@ from meshctl.topology import Topology, loads
 from tests.fakes import incus as incusworld
 from tests.fakes.incus import IncusHost, KilledError, World
 from tests.roles import golden
-from tests.roles.incus.running_cluster import resource
-from tests.roles.smoke.runs import NODES, OK, SUM, apply, verify
+from tests.roles.incus.running_cluster import NODES, resource
+from tests.roles.smoke.runs import OK, SUM, apply, verify
 
 DATA = Path(__file__).parent / "data"
 SCRIPTS = Path(plan.__file__).parent
 
 
-def answer(host: FakeHost, pattern: str, stdout: str = "") -> None:
-    host.on(pattern, stdout)
-
-
 def ran(host: FakeHost) -> list[str]:
     return [" ".join(line.split()[:3]) for line in host.ran]
+
+
+def ping_command(host: FakeHost) -> str:
+    (line,) = [line for line in host.queried if line.startswith("incus exec")]
+    return line
 
 
 # Parsers
@@ -51,11 +52,8 @@ def test_projects_of_a_lab_cluster() -> None:
     assert projects["meshctl-smoke"]["user.meshctl"] == "smoke"
 
 
-def test_pings() -> None:
+def test_pings_and_name_servers() -> None:
     assert parse.pings("mtu 1442\nok 10.158.0.2\nno 203.0.113.1\nend\n") == parse.Pings(1442, ("203.0.113.1",))
-
-
-def test_name_servers_beside_pings() -> None:
     found = parse.pings("mtu 1442\nnames 192.0.2.53 silence\nok 10.158.0.2\nnames fd00::53 \nend\n")
     assert found.names == {"192.0.2.53": "silence", "fd00::53": ""}
 
@@ -96,7 +94,9 @@ def test_scripts_are_posix_shell(script: str) -> None:
 # Runs
 
 
-async def test_first_run(triangle: Topology, hosts: dict[str, IncusHost], incus: World) -> None:
+async def test_the_instances_run_once_and_leave_nothing(
+    triangle: Topology, hosts: dict[str, IncusHost], incus: World
+) -> None:
     notes: list[str] = []
     await apply(triangle, hosts, ("ovn@node1",), notes)
     for node in NODES[1:]:
@@ -111,33 +111,29 @@ async def test_first_run(triangle: Topology, hosts: dict[str, IncusHost], incus:
     assert "rbd --id incus --no-progress rm incus/meshctl-smoke" in hosts["node1"].ran
     assert await verify(triangle, hosts) == []
     assert "cannot map RBD" in notes[0]
-
-
-async def test_second_run_changes_nothing(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    await apply(triangle, hosts, ("ovn@node1",))
     before = incusworld.changes(hosts)
     await apply(triangle, hosts)
     assert incusworld.changes(hosts) == before
 
 
-async def test_a_change_elsewhere_repeats_the_test(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
+async def test_another_configuration_or_a_change_elsewhere_repeats_the_test(triangle, hosts) -> None:
     await apply(triangle, hosts)
+    other = replace(triangle, uplink=None)
+    assert await verify(other, hosts) == ["the smoke test has not passed for this configuration"]
     for host in hosts.values():
         host.ran.clear()
     await apply(triangle, hosts, ("frr@node2",))
     assert ran(hosts["node2"]) == ["incus launch -q", "incus delete -q"]
 
 
-async def test_another_configuration_repeats_the_test(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    await apply(triangle, hosts)
-    other = replace(triangle, uplink=None)
-    assert await verify(other, hosts) == ["the smoke test has not passed for this configuration"]
-
-
-async def test_pings_fill_the_mtu_and_include_the_gateway(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    await apply(triangle, hosts)
-    (line,) = [line for line in hosts["node2"].queried if line.startswith("incus exec")]
-    assert line.endswith(" 8 10.158.0.2/1414 10.158.0.3/1414 10.158.0.4/1414 203.0.113.1/1414")
+@pytest.mark.parametrize(("mtu", "payload", "to_gateway"), [(1500, 1414, 1414), (9000, 8914, 1472)])
+async def test_pings_fill_the_mtu_and_jumbo_frames_end_at_the_gateway(triangle, hosts, mtu, payload, to_gateway):
+    topology = replace(triangle, cables=tuple(replace(cable, mtu=mtu) for cable in triangle.cables))
+    for host in hosts.values():
+        host.on("incus exec *", OK.replace("mtu 1442", f"mtu {mtu - 58}"))
+    await apply(topology, hosts)
+    targets = f"10.158.0.2/{payload} 10.158.0.3/{payload} 10.158.0.4/{payload} 203.0.113.1/{to_gateway}"
+    assert ping_command(hosts["node2"]).endswith(f" 8 {targets}")
 
 
 SIX = {"gateway": None, "range": None, "gateway6": IPv6Interface("2001:db8:7::1/64")}
@@ -157,8 +153,7 @@ async def test_with_ipv6_alone_instances_have_nothing_else(triangle: Topology, h
         host.on("incus exec *", "mtu 1442\nok fd07::2\nno 2001:db8:7::1\nend\n")
     with pytest.raises(WaitError, match=r"no reply from the gateway \(2001:db8:7::1\)"):
         await apply(six, hosts)
-    (line,) = [line for line in hosts["node2"].queried if line.startswith("incus exec")]
-    assert line.endswith(" 8 fd07::2/1394 2001:db8:7::1/1394")
+    assert ping_command(hosts["node2"]).endswith(" 8 fd07::2/1394 2001:db8:7::1/1394")
 
 
 async def test_a_name_server_that_answers_no_instance_is_named(triangle: Topology, hosts, incus: World) -> None:
@@ -168,8 +163,7 @@ async def test_a_name_server_that_answers_no_instance_is_named(triangle: Topolog
     for host in hosts.values():
         host.on("incus exec *", OK.replace("end", "names 192.0.2.53 silence\nnames 192.0.2.54 \nend"))
     await apply(triangle, hosts, notes=notes)
-    (line,) = [line for line in hosts["node2"].queried if line.startswith("incus exec")]
-    assert line.endswith("/1414 192.0.2.53/names 192.0.2.54/names")
+    assert ping_command(hosts["node2"]).endswith("/1414 192.0.2.53/names 192.0.2.54/names")
     assert "192.0.2.53 (silence)" in notes[-1]
     assert "192.0.2.54" not in notes[-1]
 
@@ -177,8 +171,7 @@ async def test_a_name_server_that_answers_no_instance_is_named(triangle: Topolog
 async def test_the_gateway_is_asked_for_names_where_hosts_know_a_name_server(triangle: Topology, hosts) -> None:
     hosts["node1"].files["/etc/resolv.conf"] = text("nameserver 192.0.2.53\n")
     await apply(triangle, hosts)
-    (line,) = [line for line in hosts["node2"].queried if line.startswith("incus exec")]
-    assert line.endswith("/1414 203.0.113.1/names")
+    assert ping_command(hosts["node2"]).endswith("/1414 203.0.113.1/names")
 
 
 def test_the_gateway_owes_no_answer_to_addresses_that_it_has_no_route_to() -> None:
@@ -195,17 +188,7 @@ async def test_slow_hosts_get_more_pings(triangle: Topology, hosts: dict[str, In
         host.on("incus exec *", OK.replace("ok 203.0.113.1", "no 203.0.113.1"))
     with pytest.raises(WaitError, match=r"waited 240 s .* no reply from the gateway"):
         await apply(triangle, hosts)
-    (line,) = [line for line in hosts["node2"].queried if line.startswith("incus exec")]
-    assert " 240 10.158.0.2/1414 " in line
-
-
-async def test_jumbo_frames_end_at_the_gateway(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    jumbo = replace(triangle, cables=tuple(replace(cable, mtu=9000) for cable in triangle.cables))
-    for host in hosts.values():
-        host.on("incus exec *", OK.replace("mtu 1442", "mtu 8942"))
-    await apply(jumbo, hosts)
-    (line,) = [line for line in hosts["node2"].queried if line.startswith("incus exec")]
-    assert line.endswith(" 8 10.158.0.2/8914 10.158.0.3/8914 10.158.0.4/8914 203.0.113.1/1472")
+    assert " 240 10.158.0.2/1414 " in ping_command(hosts["node2"])
 
 
 async def test_hosts_that_can_map_rbd_use_ceph(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
@@ -311,7 +294,7 @@ async def test_a_users_project_of_that_name_is_refused(
 async def test_a_left_over_rbd_image_is_replaced(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
     lead = hosts["node1"]
     lead.on("sh -c *rbd*import*", status=17)
-    lead.on("rbd *rm incus/meshctl-smoke", then=partial(answer, lead, "sh -c *rbd*import*", SUM))
+    lead.on("rbd *rm incus/meshctl-smoke", then=partial(lead.on, "sh -c *rbd*import*", SUM))
     await apply(triangle, hosts)
     assert await verify(triangle, hosts) == []
 
@@ -332,7 +315,7 @@ async def test_an_instance_that_does_not_start_for_a_moment(
 ) -> None:
     host = hosts["node2"]
     host.on("incus launch *", status=1, stderr=f"Error: {said}")
-    host.on("incus delete *", then=partial(answer, host, "incus launch *"))
+    host.on("incus delete *", then=partial(host.on, "incus launch *"))
     await apply(triangle, hosts)
     assert ran(host) == ["incus launch -q", "incus delete -q", "incus launch -q", "incus delete -q"]
 
@@ -375,12 +358,6 @@ async def test_a_pair_that_can_not_ping_is_named_with_the_command_that_shows_it(
     assert await verify(triangle, hosts) == ["the smoke test has not passed for this configuration"]
 
 
-async def test_a_silent_gateway_is_named(triangle: Topology, hosts: dict[str, IncusHost]) -> None:
-    hosts["node1"].on("incus exec *", OK.replace("ok 203", "no 203"))
-    with pytest.raises(WaitError, match=r"smoke-node1 gets no reply from the gateway \(203\.0\.113\.1\)"):
-        await apply(triangle, hosts)
-
-
 def ignore_pings(hosts: dict[str, IncusHost]) -> None:
     """Let the gateway answer ARP, and no ping."""
     for host in hosts.values():
@@ -407,7 +384,7 @@ async def test_a_gateway_that_answers_only_arp_gets_a_note(triangle: Topology, h
 async def test_a_fault_is_not_taken_for_a_gateway_that_ignores_pings(triangle, hosts, node, command, output) -> None:
     ignore_pings(hosts)
     hosts[node].on(command, output)
-    with pytest.raises(WaitError, match="no reply from the gateway"):
+    with pytest.raises(WaitError, match=r"smoke-node1 gets no reply from the gateway \(203\.0\.113\.1\)"):
         await apply(triangle, hosts)
 
 

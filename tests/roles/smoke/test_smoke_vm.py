@@ -2,13 +2,14 @@
 
 import asyncio
 import re
-from dataclasses import replace
 
 import pytest
 
 from meshctl.errors import CommandError, HostError
 from meshctl.roles.smoke import plan
-from tests.roles.smoke.runs import NODES, OK, apply, verify
+from tests.roles import golden
+from tests.roles.incus.running_cluster import NODES
+from tests.roles.smoke.runs import OK, apply, verify
 
 
 @pytest.fixture
@@ -35,11 +36,13 @@ async def test_a_virtual_machine_moves_live_once_and_again_only_after_changes_to
     assert len(moves(able)) == 2
 
 
-async def test_every_instance_of_the_test_is_exempt_from_healing(triangle, able):
+async def test_every_instance_is_exempt_from_healing_and_the_machine_is_deleted_where_it_runs(triangle, able):
     await apply(triangle, able)
     created = [line for host in able.values() for line in host.ran if line.startswith(("incus create", "incus launch"))]
     assert len(created) == 4
     assert all(" -c cluster.evacuate=stop" in line for line in created)
+    command = f"incus delete -q --force --project {plan.PROJECT} smoke-vm"
+    assert [name for name, host in able.items() if command in host.ran] == ["node2"]
 
 
 async def test_a_cluster_that_passed_without_virtual_machines_is_tested_with_one(triangle, incus, able):
@@ -54,12 +57,6 @@ async def test_a_virtual_machine_that_did_not_arrive_live_fails_the_test(triangl
     with pytest.raises(HostError, match="was not migrated live"):
         await apply(triangle, able)
     assert await verify(triangle, able) != []
-
-
-async def test_the_virtual_machine_is_deleted_on_the_host_that_runs_it(triangle, able):
-    await apply(triangle, able)
-    command = f"incus delete -q --force --project {plan.PROJECT} smoke-vm"
-    assert [name for name, host in able.items() if command in host.ran] == ["node2"]
 
 
 async def test_a_virtual_machine_that_crashes_is_not_waited_for(triangle, able):
@@ -80,12 +77,12 @@ async def test_the_search_for_the_arrived_machine_does_not_find_its_own_command(
 
 
 @pytest.mark.parametrize(("slow", "overlaps"), [(1, True), (30, False)])
-async def test_on_slow_hosts_the_virtual_machine_waits_for_the_containers(triangle, able, slow, overlaps):
+async def test_on_slow_hosts_the_virtual_machine_waits_for_the_containers(able, slow, overlaps):
     order = []
     for host in able.values():
         host.on("incus exec *", OK, then=lambda: order.append("ping"))
         host.on("incus create * smoke-vm *", then=lambda: order.append("vm"))
-    await apply(replace(triangle, timeouts=triangle.timeouts.model_copy(update={"slow": slow})), able)
+    await apply(golden.slowed("triangle", slow), able)
     assert (order.index("vm") < len(NODES)) == overlaps
 
 
@@ -102,7 +99,7 @@ async def test_the_virtual_machine_moves_only_after_the_containers_have_passed(t
 @pytest.mark.parametrize(("slow", "moved"), [(9, True), (10, False)])
 async def test_very_slow_hosts_start_the_virtual_machine_and_say_that_it_was_not_moved(triangle, able, slow, moved):
     notes = []
-    await apply(replace(triangle, timeouts=triangle.timeouts.model_copy(update={"slow": slow})), able, notes=notes)
+    await apply(golden.slowed("triangle", slow), able, notes=notes)
     assert any(line.startswith("incus console") for line in able["node3"].queried)
     assert bool(moves(able)) == moved
     assert any("live migration was not tested" in note for note in notes) != moved
