@@ -1,24 +1,21 @@
 """IPv6 beside IPv4: OSPFv3, or OpenFabric for both, over cables without IPv6 addresses of their own."""
 
-import json
 from pathlib import Path
 
 import pytest
 
-from meshctl.host.fake import FakeHost
 from meshctl.roles.frr import parse, status
 from meshctl.roles.frr.checks import RoutingState, routing_problems
 from meshctl.roles.frr.igp import Interface
 from meshctl.roles.frr.ospf import Ospf
 from meshctl.roles.frr.ospf6 import Ospf6
 from meshctl.roles.frr.parse import Adjacency
-from meshctl.roles.frr.role import Frr
 from meshctl.services.network import vtysh
-from meshctl.topology import Node, Topology
-from tests.clusters import cluster_of
-from tests.fakes.frr_host import UNRULED, FrrHost, apply
+from meshctl.topology import Topology
+from tests.fakes.frr_host import FrrHost, apply
 from tests.roles import golden
 from tests.roles.frr.routed_topologies import dual, routed_by
+from tests.roles.frr.routing_hosts import BFD, OSPF6, Hosts, verify
 
 DATA = Path(__file__).parent / "data"
 
@@ -79,73 +76,34 @@ def test_either_session_will_do_for_openfabric(mesh: Topology) -> None:
         ]
 
 
-async def test_ipv6_ends_without_waiting_for_anybody(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    await apply(golden.topology("triangle"), host)
-    assert host.ran == ["systemctl reload frr.service"]
-    assert not any("vtysh -c show ip" in line for line in host.queried)  # the only question to others
+async def test_ipv6_ends_without_waiting_for_anybody(mesh: Topology, configured: FrrHost) -> None:
+    await apply(golden.topology("triangle"), configured)
+    assert configured.ran == ["systemctl reload frr.service"]
+    assert not any("vtysh -c show ip" in line for line in configured.queried)  # the only question to others
 
 
-class DualHost(FakeHost):
-    def __init__(self, mesh: Topology, node: Node) -> None:
-        super().__init__(node.name)
-        self.four = {
-            str(mesh.node(p.peer).loopback): [
-                {"nbrState": "Full/-", "ifaceAddress": p.peer_ip, "ifaceName": f"{p.nic}:x"}
-            ]
-            for p in node.ports
-        }
-        self.six = [
-            {"neighborId": str(mesh.node(p.peer).loopback), "interfaceName": p.nic, "state": "Full"} for p in node.ports
-        ]
-        self.bfd = [{"peer": p.peer_ip, "interface": p.nic, "status": "up"} for p in node.ports]
-        self.bfd += [{"peer": "fe80::1", "interface": p.nic, "status": "up"} for p in node.ports]
-        others = [other for other in mesh.nodes if other is not node]
-        four = [{"dst": str(o.loopback), "protocol": "ospf", "prefsrc": str(node.loopback)} for o in others]
-        self.routes6 = [{"dst": str(o.loopback6), "protocol": "ospf", "prefsrc": str(node.loopback6)} for o in others]
-        self.on("ip -j -4 route show", json.dumps(four)).on("sh -c *ping*").on("sh -c ip -j*rule show*", UNRULED)
-        self.say()
-
-    def say(self) -> None:
-        answers = ({"neighbors": self.four}, {"neighbors": self.six}, self.bfd)
-        self.on("*is-active*vtysh *", "\n".join(json.dumps(answer, indent=1) for answer in answers))
-        self.on("ip -j -6 route show", json.dumps(self.routes6))
-
-
-async def faults(mesh: Topology, hosts: dict[str, DualHost]) -> list[tuple[str, str]]:
-    for host in hosts.values():
-        host.say()
-    return [(p.host, p.what) for p in await Frr(mesh).verify(cluster_of(mesh, hosts))]
-
-
-async def test_the_gate_looks_at_both(mesh: Topology) -> None:
-    hosts = {node.name: DualHost(mesh, node) for node in mesh.nodes}
-    assert await faults(mesh, hosts) == []
-    hosts["node1"].six.pop()
-    hosts["node2"].bfd.pop()
-    hosts["node3"].routes6[0]["prefsrc"] = "fd00:50::77"
-    assert await faults(mesh, hosts) == [
+async def test_the_gate_looks_at_both(mesh: Topology, converged: Hosts) -> None:
+    assert await verify(mesh, converged) == []
+    converged["node1"].frr[OSPF6]["neighbors"].pop()
+    converged["node2"].frr[BFD].pop()
+    converged["node3"].routes[6]["node1"]["prefsrc"] = "fd00:50::77"
+    assert [(p.host, p.what) for p in await verify(mesh, converged)] == [
         ("node1", "OSPFv3 adjacency with node3 on eth2"),
         ("node2", "BFD session with node3 on eth1"),
         ("node3", "kernel route to node1"),
     ]
 
 
-async def test_a_missing_route_is_asked_for_in_its_version_of_ip(mesh: Topology) -> None:
+async def test_a_missing_route_is_asked_for_in_its_version_of_ip(mesh: Topology, converged: Hosts) -> None:
     """Without -6, `ip route show` of an IPv6 address shows nothing even where there is a route."""
-    hosts = {node.name: DualHost(mesh, node) for node in mesh.nodes}
-    hosts["node3"].routes6.clear()
-    hosts["node3"].say()
-    found = await Frr(mesh).verify(cluster_of(mesh, hosts))
+    converged["node3"].routes[6].clear()
+    found = await verify(mesh, converged)
     assert {p.command for p in found} == {"ip -6 route show fd00:50::1", "ip -6 route show fd00:50::2"}
 
 
-async def test_a_silent_loopback(mesh: Topology) -> None:
-    hosts = {node.name: DualHost(mesh, node) for node in mesh.nodes}
-    hosts["node3"].on("sh -c *ping* fd00:50::3 fd00:50::1 fd00:50::2", "fd00:50::2\n")
-    found = await Frr(mesh).verify(cluster_of(mesh, hosts))
+async def test_a_silent_loopback(mesh: Topology, converged: Hosts) -> None:
+    converged["node3"].on("sh -c *ping* fd00:50::3 fd00:50::1 fd00:50::2", "fd00:50::2\n")
+    found = await verify(mesh, converged)
     assert [(p.host, p.what, p.command) for p in found] == [
         ("node3", "node2's loopback does not answer", "ping -I fd00:50::3 fd00:50::2")
     ]

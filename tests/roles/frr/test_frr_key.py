@@ -1,6 +1,5 @@
 """OSPF's packets are signed: one key per cluster, which nobody but FRR gets to see."""
 
-import json
 import stat
 from pathlib import Path
 
@@ -8,18 +7,17 @@ import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.errors import SecretsError
-from meshctl.host.fake import FakeHost
 from meshctl.roles.frr import key, parse
 from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF
 from meshctl.state import StateFolder, VolatileState
 from meshctl.topology import Topology
 from tests.clusters import cluster_of
-from tests.fakes.frr_host import UNRULED, FrrHost, apply
+from tests.fakes.frr_host import FrrHost, apply
 from tests.roles import golden
 from tests.roles.frr.routed_topologies import signed
+from tests.roles.frr.routing_hosts import INTERFACES, Hosts, verify
 
-LOAD = "sh -c umask 077*vtysh -f*"
 KEY = "0123456789abcdef0123456789abcdef"
 
 
@@ -30,9 +28,7 @@ def mesh() -> Topology:
 
 @pytest.fixture
 def host() -> FrrHost:
-    host = FrrHost()
-    host.on(LOAD, then=lambda: None)
-    return host
+    return FrrHost()
 
 
 def keep(folder: Path, content: str = f"{KEY}\n") -> None:
@@ -43,7 +39,7 @@ def kept(folder: Path) -> str:
     return (folder / key.FILE).read_text()
 
 
-async def test_the_first_run_makes_a_key_that_only_its_owner_and_frr_can_read(
+async def test_only_the_first_run_makes_a_key_that_only_its_owner_and_frr_can_read(
     mesh: Topology, host: FrrHost, tmp_path: Path
 ) -> None:
     await apply(mesh, host, tmp_path)
@@ -54,10 +50,6 @@ async def test_the_first_run_makes_a_key_that_only_its_owner_and_frr_can_read(
     assert (file.mode, file.owner, file.group, file.secret) == (0o640, "frr", "frr", True)
     assert parse.routing_key(file.content.decode()) == found
     assert not any(found in line for line in host.ran + host.queried)
-
-
-async def test_the_second_run_changes_nothing(mesh: Topology, host: FrrHost, tmp_path: Path) -> None:
-    await apply(mesh, host, tmp_path)
     host.forget()
     await apply(mesh, host, tmp_path)
     assert (host.ran, host.written) == ([], [])
@@ -121,35 +113,12 @@ async def test_a_rejected_configuration_does_not_show_the_key(mesh: Topology, ho
 # --- the gate
 
 
-def routing_host(mesh: Topology, name: str, *, chain: str = "meshctl", digest: str = "aa") -> FakeHost:
-    node = mesh.node(name)
-    neighbours = {
-        str(mesh.node(p.peer).loopback): [{"nbrState": "Full/-", "ifaceAddress": p.peer_ip, "ifaceName": f"{p.nic}:x"}]
-        for p in node.ports
-    }
-    interface = {"cost": 10, "mtuBytes": 1500, "bandwidthMbit": 10000, "keychain": chain}
-    answers = (
-        {"neighbors": neighbours},
-        [{"peer": p.peer_ip, "interface": p.nic, "status": "up"} for p in node.ports],
-        {"interfaces": {p.nic: interface for p in node.ports}},
-    )
-    routes = [
-        {"dst": str(o.loopback), "protocol": "ospf", "prefsrc": str(node.loopback)} for o in mesh.nodes if o is not node
-    ]
-    host = FakeHost(name).on("*is-active*vtysh *", "\n".join(json.dumps(answer, indent=1) for answer in answers))
-    host.on("sh -c *vtysh*sha256sum", f"{digest}  -\n")
-    return host.on("ip -j -4 route show", json.dumps(routes)).on("sh -c *ping*").on("sh -c ip -j*rule show*", UNRULED)
-
-
-async def test_all_interfaces_sign(mesh: Topology) -> None:
-    hosts = {node.name: routing_host(mesh, node.name) for node in mesh.nodes}
-    assert await Frr(mesh).verify(cluster_of(mesh, hosts)) == []
-
-
-async def test_an_interface_that_does_not_sign_and_a_host_with_another_key(mesh: Topology) -> None:
-    hosts = {node.name: routing_host(mesh, node.name) for node in mesh.nodes}
-    hosts["node2"] = routing_host(mesh, "node2", chain="", digest="bb")
-    found = await Frr(mesh).verify(cluster_of(mesh, hosts))
+async def test_an_interface_that_does_not_sign_and_a_host_with_another_key(mesh: Topology, converged: Hosts) -> None:
+    assert await verify(mesh, converged) == []
+    for interface in converged["node2"].frr[INTERFACES]["interfaces"].values():
+        interface["keychain"] = ""
+    converged["node2"].on("sh -c *vtysh*sha256sum", "bb  -\n")
+    found = await verify(mesh, converged)
     assert [(p.host, p.what) for p in found] == [
         ("node2", "OSPF packets on eth2 are not signed"),
         ("node2", "OSPF packets on eth1 are not signed"),

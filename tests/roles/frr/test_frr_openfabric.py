@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from meshctl.errors import ParseError, WaitError
-from meshctl.host.fake import FakeHost
 from meshctl.roles.frr import parse, status
 from meshctl.roles.frr.igp import Interface
 from meshctl.roles.frr.openfabric import OpenFabric
@@ -15,11 +14,17 @@ from meshctl.roles.frr.parse import Adjacency
 from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF, DAEMONS
 from meshctl.services.network import vtysh
-from meshctl.topology import Node, Topology
+from meshctl.topology import Topology
 from tests.clusters import cluster_of
-from tests.fakes.frr_host import UNRULED, FrrHost
+from tests.fakes.frr_host import FrrHost
 from tests.roles import golden
 from tests.roles.frr.routed_topologies import routed_by, with_bfd
+from tests.roles.frr.routing_hosts import (
+    OPENFABRIC,
+    Hasty,
+    Hosts,
+    verify,
+)
 
 DATA = Path(__file__).parent / "data"
 
@@ -67,49 +72,22 @@ def test_a_drained_host_is_diagnosed(mesh: Topology) -> None:
     ]
 
 
-class FabricHost(FakeHost):
-    def __init__(self, mesh: Topology, node: Node) -> None:
-        super().__init__(node.name)
-        circuits = [{"adj": p.peer, "interface": p.nic, "state": "Up"} for p in node.ports]
-        bfd = [{"peer": p.peer_ip, "interface": p.nic, "status": "up"} for p in node.ports]
-        routes = [
-            {"dst": str(other.loopback), "protocol": "openfabric", "prefsrc": str(node.loopback)}
-            for other in mesh.nodes
-            if other is not node
-        ]
-        neighbours = {"areas": [{"area": "meshctl", "circuits": [*circuits, {"circuit": 0}]}]}
-        said = f"{json.dumps(neighbours, indent=1)}\n{json.dumps(bfd, indent=1)}\n"
-        self.on("*-c show openfabric neighbor json -c show bfd peers json*", said)
-        self.on("ip -j -4 route show", json.dumps(routes)).on("sh -c *ping*").on("sh -c ip -j*rule show*", UNRULED)
-
-
-async def test_a_healthy_fabric(mesh: Topology) -> None:
-    hosts = {node.name: FabricHost(mesh, node) for node in mesh.nodes}
-    assert await Frr(mesh).verify(cluster_of(mesh, hosts)) == []
-
-
-async def test_an_answer_in_another_form_is_told_with_its_command(mesh: Topology) -> None:
-    hosts = {node.name: FabricHost(mesh, node) for node in mesh.nodes}
-    hosts["node2"].on("*is-active*vtysh *", '{"areas": [{"area": "meshctl", "circuits": [{"adj": "node1"}]}]}\n[]\n')
+async def test_an_answer_in_another_form_is_told_with_its_command(mesh: Topology, converged: Hosts) -> None:
+    converged["node2"].frr[OPENFABRIC]["areas"][0]["circuits"] = [{"adj": "node1"}]
     with pytest.raises(ParseError, match=r"answers in a known format \(KeyError: 'interface'\)"):
-        await Frr(mesh).verify(cluster_of(mesh, hosts))
+        await verify(mesh, converged)
 
 
-async def test_a_fabric_without_neighbours(mesh: Topology) -> None:
-    hosts = {node.name: FabricHost(mesh, node) for node in mesh.nodes}
-    hosts["node2"].on("*is-active*vtysh *", '{"areas": [{"area": "meshctl", "circuits": [{"circuit": 0}]}]}\n[]\n')
-    found = await Frr(mesh).verify(cluster_of(mesh, hosts))
-    assert [(p.host, p.what, p.seen) for p in found if "BFD" not in p.what] == [
+async def test_the_gate_names_the_missing_adjacencies(mesh: Topology, converged: Hosts) -> None:
+    assert await verify(mesh, converged) == []
+    converged["node2"].frr[OPENFABRIC]["areas"][0]["circuits"] = [{"circuit": 0}]
+    assert [(p.host, p.what, p.seen) for p in await verify(mesh, converged)] == [
         ("node2", "OpenFabric adjacency with node1 on eth2", "no neighbour"),
         ("node2", "OpenFabric adjacency with node3 on eth1", "no neighbour"),
     ]
 
 
 # --- one protocol after the other
-
-
-class Hasty(Frr):
-    patience = 0.01
 
 
 FOLLOWS = [("fabricd", "ospfd"), ("fabricd",), ("fabricd", "watched")]

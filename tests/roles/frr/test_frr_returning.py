@@ -14,7 +14,6 @@ from meshctl.roles.frr.role import Frr
 from meshctl.services.network import vtysh
 from meshctl.topology import Topology
 from tests.fakes.frr_host import FrrHost, apply
-from tests.roles import golden
 from tests.roles.frr.routed_topologies import configuration, routed_by
 
 SOURCE = "ip protocol ospf route-map meshctl-source"
@@ -25,42 +24,29 @@ REFUSED = json.dumps({
 })  # fmt: skip
 
 
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
+async def test_refused_routes_are_offered_again(mesh: Topology, configured: FrrHost) -> None:
+    configured.start(found=REFUSED)
+    configured.on(OFFERED)
+    await apply(mesh, configured)
+    assert configured.ran == [OFFERED]
 
 
-async def test_refused_routes_are_offered_again(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    host.start(found=REFUSED)
-    host.on(OFFERED)
-    await apply(mesh, host)
-    assert host.ran == [OFFERED]
-
-
-async def test_a_source_that_the_kernel_dropped_needs_no_restart(mesh: Topology) -> None:
+async def test_a_source_that_the_kernel_dropped_needs_no_restart(mesh: Topology, configured: FrrHost) -> None:
     """The kernel takes the source off routes of IPv6 while its address is away; zebra still has it."""
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    host.on("ip -j * route show", json.dumps([{"dst": "10.50.1.2", "protocol": "ospf", "dev": "eth1"}])).on(OFFERED)
+    configured.on("ip -j * route show", json.dumps([{"dst": "10.50.1.2", "protocol": "ospf", "dev": "eth1"}]))
+    configured.on(OFFERED)
     hop = {"interfaceName": "eth1", "rmapSource": "10.50.1.1"}
     told = {"10.50.1.2/32": [{"selected": True, "installed": True, "nexthops": [hop]}]}
-    host.start(found=json.dumps(told))
-    await apply(mesh, host)
-    assert host.ran == [OFFERED]
+    configured.start(found=json.dumps(told))
+    await apply(mesh, configured)
+    assert configured.ran == [OFFERED]
 
 
-async def test_the_service_is_started_where_frr_runs_already(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    del host.files[route_retry.FILE], host.files[vty.DROP_IN]
-    host.unit("active", "enabled", attended=False)
-    await apply(mesh, host)
-    assert host.ran == ["systemctl daemon-reload", f"systemctl start {route_retry.UNIT}"]
+async def test_the_service_is_started_where_frr_runs_already(mesh: Topology, configured: FrrHost) -> None:
+    del configured.files[route_retry.FILE], configured.files[vty.DROP_IN]
+    configured.unit("active", "enabled", attended=False)
+    await apply(mesh, configured)
+    assert configured.ran == ["systemctl daemon-reload", f"systemctl start {route_retry.UNIT}"]
 
 
 def test_the_gate_says_that_the_kernel_refused_a_route(mesh: Topology) -> None:
@@ -76,18 +62,6 @@ def test_a_dead_zebra_is_a_fault_although_all_routes_are_there(mesh: Topology) -
     assert "zebra is not running" in next(routing_problems(mesh, mesh.nodes[0], look)).what
     whole = replace(look, daemons=daemons | {"zebra"})
     assert not [one for one in routing_problems(mesh, mesh.nodes[0], whole) if "zebra" in one.what]
-
-
-def test_verify_and_status_ask_for_the_daemons(mesh: Topology) -> None:
-    assert "show daemons" in observing.state_command(mesh)
-
-
-async def test_a_look_starts_vtysh_once_with_the_question_of_the_gate(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.queried.clear()
-    await apply(mesh, host)
-    assert [line for line in host.queried if "vtysh" in line] == [" ".join(observing.state_command(mesh))]
 
 
 @pytest.mark.parametrize(("protocol", "ran"), [("ospf", []), ("openfabric", ["systemctl restart frr.service"])])

@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-from collections.abc import Collection, Sequence
 from dataclasses import replace
 from ipaddress import IPv4Network
 from pathlib import Path
@@ -10,24 +9,17 @@ from pathlib import Path
 import pytest
 
 from meshctl.errors import CommandError, RefusedError
-from meshctl.host.base import Result
-from meshctl.host.fake import FakeHost
-from meshctl.roles.frr import parse, route_retry, vty
+from meshctl.roles.frr import observing, parse, route_retry, vty
 from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF
 from meshctl.services.network import vtysh
-from meshctl.topology import Node, Topology
-from tests.clusters import cluster_of
-from tests.fakes.frr_host import UNRULED, FrrHost, apply
+from meshctl.topology import Topology
+from tests.fakes.frr_host import FrrHost, apply
 from tests.roles import golden
 from tests.roles.frr.routed_topologies import configuration, with_bfd
+from tests.roles.frr.routing_hosts import BFD, OSPF, Hosts, converged_hosts, verify
 
 DATA = Path(__file__).parent / "data"
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
 
 
 def test_bfd_settings_and_profiles(mesh: Topology) -> None:
@@ -57,19 +49,17 @@ def test_what_a_lab_host_runs_is_what_was_rendered(mesh: Topology) -> None:
     assert parse.differences(configuration(mesh), (DATA / "running.conf").read_text()) == ""
 
 
-async def test_first_run_restarts_once(mesh: Topology) -> None:
-    host = FrrHost()
+@pytest.mark.parametrize("name", ["triangle", "ipv6-only"])
+async def test_the_first_run_restarts_once_and_the_second_only_asks_the_question_of_the_gate(name: str) -> None:
+    mesh, host = golden.topology(name), FrrHost()
     await apply(mesh, host)
     assert host.ran == ["systemctl daemon-reload", "systemctl restart frr.service"]
     assert host.written == ["/etc/frr/daemons", CONF, vty.DROP_IN, route_retry.FILE, route_retry.SCRIPT, vty.VTYSH]
-
-
-async def test_second_run_changes_nothing(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
     host.forget()
+    host.queried.clear()
     await apply(mesh, host)
     assert (host.ran, host.written) == ([], [])
+    assert [line for line in host.queried if "vtysh" in line] == [" ".join(observing.state_command(mesh))]
 
 
 async def test_killed_after_writing_the_files(mesh: Topology) -> None:
@@ -80,36 +70,28 @@ async def test_killed_after_writing_the_files(mesh: Topology) -> None:
     assert host.ran == ["systemctl daemon-reload", "systemctl restart frr.service"]
 
 
-async def test_killed_after_writing_a_drop_in_that_needs_no_restart(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    host.unit("active", "enabled\nNeedDaemonReload=yes")
-    await apply(mesh, host)
-    assert host.ran == ["systemctl daemon-reload"]
+async def test_killed_after_writing_a_drop_in_that_needs_no_restart(mesh: Topology, configured: FrrHost) -> None:
+    configured.unit("active", "enabled\nNeedDaemonReload=yes")
+    await apply(mesh, configured)
+    assert configured.ran == ["systemctl daemon-reload"]
 
 
-async def test_edited_file_is_repaired_without_a_command(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    edited = host.files[CONF].content.decode().replace("dead-interval 4", "dead-interval 9")
-    host.files[CONF] = replace(host.files[CONF], content=edited.encode())
-    await apply(mesh, host)
-    assert (host.ran, host.written) == ([], [CONF])
+async def test_edited_file_is_repaired_without_a_command(mesh: Topology, configured: FrrHost) -> None:
+    edited = configured.files[CONF].content.decode().replace("dead-interval 4", "dead-interval 9")
+    configured.files[CONF] = replace(configured.files[CONF], content=edited.encode())
+    await apply(mesh, configured)
+    assert (configured.ran, configured.written) == ([], [CONF])
 
 
-async def test_routes_without_their_source_are_made_anew(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
+async def test_routes_without_their_source_are_made_anew(mesh: Topology, configured: FrrHost) -> None:
     route = {"dst": "10.50.1.2", "gateway": "192.168.11.2", "dev": "eth1", "protocol": "ospf", "metric": 20}
-    host.on("ip -j * route show", json.dumps([{**route, "prefsrc": "10.50.1.1"}, {**route, "protocol": "kernel"}]))
-    await apply(mesh, host)
-    assert not host.ran
-    host.on("ip -j * route show", json.dumps([route]))
-    await apply(mesh, host)
-    assert host.ran == ["systemctl restart frr.service"]
+    harmless = [{**route, "prefsrc": "10.50.1.1"}, {**route, "protocol": "kernel"}]
+    configured.on("ip -j * route show", json.dumps(harmless))
+    await apply(mesh, configured)
+    assert not configured.ran
+    configured.on("ip -j * route show", json.dumps([route]))
+    await apply(mesh, configured)
+    assert configured.ran == ["systemctl restart frr.service"]
 
 
 @pytest.mark.parametrize(
@@ -125,19 +107,16 @@ def test_a_starting_frr_is_asked_nothing(tmp_path: Path, started: int, scripts: 
     assert (done.returncode, done.stdout) == (status, told)
 
 
-async def test_a_start_that_goes_on_is_waited_for(mesh: Topology) -> None:
+async def test_a_start_that_goes_on_is_waited_for(mesh: Topology, configured: FrrHost) -> None:
     """systemd calls FRR active after a minute, whether its scripts are done or not."""
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    running = host.files[CONF].content.decode()
-    host.on(
+    running = configured.files[CONF].content.decode()
+    configured.on(
         "*vtysh -c show daemons -c show running-config*",
         status=vtysh.STARTING,
-        then=lambda: host.runs("mgmtd zebra watchfrr staticd ospfd bfdd", running),
+        then=lambda: configured.runs("mgmtd zebra watchfrr staticd ospfd bfdd", running),
     )
-    await apply(mesh, host)
-    assert not host.ran
+    await apply(mesh, configured)
+    assert not configured.ran
 
 
 async def test_a_slow_host_gets_time_to_start() -> None:
@@ -167,13 +146,10 @@ def test_on_a_slow_host_all_daemons_start_before_the_one_that_watches_them(
     assert done.stdout == f"{first}watchfrr -d {options} a b\n"
 
 
-async def test_edited_running_configuration_is_reloaded_never_restarted(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    host.runs("zebra ospfd bfdd", "interface eth1\n ip ospf cost 7\n" + host.files[CONF].content.decode())
-    await apply(mesh, host)
-    assert host.ran == ["systemctl reload frr.service"]
+async def test_edited_running_configuration_is_reloaded_never_restarted(mesh: Topology, configured: FrrHost) -> None:
+    configured.runs("zebra ospfd bfdd", "interface eth1\n ip ospf cost 7\n" + configured.files[CONF].content.decode())
+    await apply(mesh, configured)
+    assert configured.ran == ["systemctl reload frr.service"]
 
 
 async def test_a_frr_that_starts_without_its_configuration_is_restarted(mesh: Topology) -> None:
@@ -194,21 +170,18 @@ async def test_a_frr_that_starts_without_its_configuration_is_restarted(mesh: To
     assert host.ran == ["systemctl restart frr.service"]
 
 
-async def test_stopped_unit_is_started(mesh: Topology) -> None:
-    host = FrrHost()
-    await apply(mesh, host)
-    host.forget()
-    host.unit("inactive", "disabled", attended=False)
-    host.on("*is-active*vtysh *", status=1, stderr="failed to connect to any daemons.")
-    host.on("systemctl enable frr.service")
+async def test_stopped_unit_is_started(mesh: Topology, configured: FrrHost) -> None:
+    configured.unit("inactive", "disabled", attended=False)
+    configured.on("*is-active*vtysh *", status=1, stderr="failed to connect to any daemons.")
+    configured.on("systemctl enable frr.service")
 
     def start() -> None:
-        del host.answers["*is-active*vtysh *"]
-        host.start()
+        del configured.answers["*is-active*vtysh *"]
+        configured.start()
 
-    host.on("systemctl restart frr.service", then=start)
-    await apply(mesh, host)
-    assert host.ran == [
+    configured.on("systemctl restart frr.service", then=start)
+    await apply(mesh, configured)
+    assert configured.ran == [
         "systemctl enable frr.service",
         "systemctl restart frr.service",
     ]
@@ -232,131 +205,85 @@ async def test_a_configuration_that_frr_rejects_never_lands(mesh: Topology) -> N
 # --- the gate
 
 
-class RoutingHost(FakeHost):
-    """A host with a view of its neighbours, BFD peers and routes, which tests change."""
-
-    def __init__(self, mesh: Topology, node: Node) -> None:
-        super().__init__(node.name)
-        self.neighbours: dict[str, list[dict[str, str]]] = {}
-        for port in node.ports:
-            self.neighbours.setdefault(str(mesh.node(port.peer).loopback), []).append(
-                {"nbrState": "Full/-", "ifaceAddress": port.peer_ip, "ifaceName": f"{port.nic}:x"}
-            )
-        self.bfd = [{"peer": p.peer_ip, "interface": p.nic, "status": "up"} for p in node.ports]
-        self.routes = [
-            {"dst": str(other.loopback), "protocol": "ospf", "prefsrc": str(node.loopback)}
-            for other in mesh.nodes
-            if other is not node
-        ]
-        self.ospfd_says = ""
-        self.on("sh -c *ping*")
-        self.on("sh -c ip -j*rule show*", UNRULED)
-
-    def _answer(self, argv: Sequence[str], ok: Collection[int] | None) -> Result:
-        ospfd = self.ospfd_says or json.dumps({"neighbors": self.neighbours}, indent=2)
-        sessions = f"{ospfd}\n{json.dumps(self.bfd, indent=2)}\n"
-        self.on("*-c show ip ospf neighbor json -c show bfd peers json*", sessions)
-        self.on("ip -j -4 route show", json.dumps(self.routes))
-        return super()._answer(argv, ok)
-
-
-Hosts = dict[str, RoutingHost]
-
-
-def healthy(mesh: Topology) -> Hosts:
-    return {node.name: RoutingHost(mesh, node) for node in mesh.nodes}
-
-
 async def problems(mesh: Topology, hosts: Hosts) -> list[tuple[str, str, str]]:
-    found = await Frr(mesh).verify(cluster_of(mesh, hosts))
-    return [(p.host, p.what, p.seen) for p in found]
+    return [(p.host, p.what, p.seen) for p in await verify(mesh, hosts)]
 
 
 @pytest.mark.parametrize("name", ["triangle", "five", "ring", "dual", "switched"])
 async def test_healthy_cluster_has_no_problem(name: str) -> None:
     mesh = golden.topology(name)
-    assert await problems(mesh, healthy(mesh)) == []
+    assert await problems(mesh, converged_hosts(mesh)) == []
 
 
-async def test_missing_neighbours(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    hosts["node2"].neighbours.clear()
-    assert set(await problems(mesh, hosts)) == {
+async def test_missing_neighbours(mesh: Topology, converged: Hosts) -> None:
+    converged["node2"].frr[OSPF]["neighbors"].clear()
+    assert set(await problems(mesh, converged)) == {
         ("node2", "OSPF adjacency with node1 on eth2", "no neighbour"),
         ("node2", "OSPF adjacency with node3 on eth1", "no neighbour"),
     }
 
 
-async def test_neighbour_stuck_by_unequal_mtus(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    hosts["node1"].neighbours["10.50.1.2"][0]["nbrState"] = "ExStart/-"
-    found = await Frr(mesh).verify(cluster_of(mesh, hosts))
+async def test_neighbour_stuck_by_unequal_mtus(mesh: Topology, converged: Hosts) -> None:
+    converged["node1"].frr[OSPF]["neighbors"]["10.50.1.2"][0]["nbrState"] = "ExStart/-"
+    found = await verify(mesh, converged)
     assert [(p.host, p.seen) for p in found] == [("node1", "ExStart")]
     assert "MTU" in found[0].advice
 
 
-async def test_wrong_router_at_the_other_end(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    hosts["node1"].neighbours["10.9.9.9"] = hosts["node1"].neighbours.pop("10.50.1.2")
-    [(host, what, seen)] = await problems(mesh, hosts)
+async def test_wrong_router_at_the_other_end(mesh: Topology, converged: Hosts) -> None:
+    neighbours = converged["node1"].frr[OSPF]["neighbors"]
+    neighbours["10.9.9.9"] = neighbours.pop("10.50.1.2")
+    [(host, what, seen)] = await problems(mesh, converged)
     assert (host, what, seen) == ("node1", "OSPF adjacency with node2 on eth1", "router 10.9.9.9, Full")
 
 
-async def test_unexpected_neighbour(mesh: Topology) -> None:
-    hosts = healthy(mesh)
+async def test_unexpected_neighbour(mesh: Topology, converged: Hosts) -> None:
     stranger = {"nbrState": "Full/-", "ifaceAddress": "192.0.2.9", "ifaceName": "eth3:x"}
-    hosts["node3"].neighbours["10.9.9.9"] = [stranger]
-    assert [p[1] for p in await problems(mesh, hosts)] == ["unexpected OSPF neighbour on eth3"]
+    converged["node3"].frr[OSPF]["neighbors"]["10.9.9.9"] = [stranger]
+    assert [p[1] for p in await problems(mesh, converged)] == ["unexpected OSPF neighbour on eth3"]
 
 
 async def test_one_of_two_parallel_cables_is_dead() -> None:
     mesh = golden.topology("dual")
-    hosts = healthy(mesh)
+    hosts = converged_hosts(mesh)
     node = mesh.nodes[0]
     port = node.ports[0]
-    for entries in hosts[node.name].neighbours.values():
+    for entries in hosts[node.name].frr[OSPF]["neighbors"].values():
         entries[:] = [e for e in entries if e["ifaceAddress"] != port.peer_ip]
     assert [p[1] for p in await problems(mesh, hosts)] == [f"OSPF adjacency with {port.peer} on {port.nic}"]
 
 
-async def test_ospfd_is_dead(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    hosts["node1"].ospfd_says = "ospfd is not running"
-    assert [p[1] for p in await problems(mesh, hosts)] == ["ospfd does not answer"]
+async def test_ospfd_is_dead(mesh: Topology, converged: Hosts) -> None:
+    converged["node1"].frr[OSPF] = "ospfd is not running"
+    assert [p[1] for p in await problems(mesh, converged)] == ["ospfd does not answer"]
 
 
-async def test_bfd_session_is_down(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    hosts["node1"].bfd[0]["status"] = "down"
-    assert await problems(mesh, hosts) == [("node1", "BFD session with node2 on eth1", "down")]
+async def test_bfd_session_is_down(mesh: Topology, converged: Hosts) -> None:
+    converged["node1"].frr[BFD][0]["status"] = "down"
+    assert await problems(mesh, converged) == [("node1", "BFD session with node2 on eth1", "down")]
 
 
-async def test_without_bfd_nobody_asks_for_sessions(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    for host in hosts.values():
-        host.bfd.clear()
-    assert await problems(with_bfd(mesh, profile="none"), hosts) == []
+async def test_without_bfd_nobody_asks_for_sessions(mesh: Topology, converged: Hosts) -> None:
+    for host in converged.values():
+        host.frr[BFD].clear()
+    assert await problems(with_bfd(mesh, profile="none"), converged) == []
 
 
-async def test_bfd_session_is_missing(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    hosts["node1"].bfd.clear()
-    assert ("node1", "BFD session with node2 on eth1", "no session") in await problems(mesh, hosts)
+async def test_bfd_session_is_missing(mesh: Topology, converged: Hosts) -> None:
+    converged["node1"].frr[BFD].clear()
+    assert ("node1", "BFD session with node2 on eth1", "no session") in await problems(mesh, converged)
 
 
-async def test_route_is_in_frr_but_not_in_the_kernel(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    hosts["node1"].routes.clear()
-    assert ("node1", "kernel route to node2", "no OSPF route") in await problems(mesh, hosts)
+async def test_route_is_in_frr_but_not_in_the_kernel(mesh: Topology, converged: Hosts) -> None:
+    converged["node1"].routes[4].clear()
+    assert ("node1", "kernel route to node2", "no OSPF route") in await problems(mesh, converged)
 
 
-async def test_route_without_the_loopback_as_source(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    del hosts["node1"].routes[0]["prefsrc"]
-    assert await problems(mesh, hosts) == [("node1", "kernel route to node2", "a route with source address unset")]
+async def test_route_without_the_loopback_as_source(mesh: Topology, converged: Hosts) -> None:
+    del converged["node1"].routes[4]["node2"]["prefsrc"]
+    assert await problems(mesh, converged) == [("node1", "kernel route to node2", "a route with source address unset")]
 
 
-async def test_silent_loopback(mesh: Topology) -> None:
-    hosts = healthy(mesh)
-    hosts["node3"].on("sh -c *ping* 10.50.1.3 10.50.1.1 10.50.1.2", "10.50.1.2\n")
-    assert await problems(mesh, hosts) == [("node3", "node2's loopback does not answer", "no answer within 1 s")]
+async def test_silent_loopback(mesh: Topology, converged: Hosts) -> None:
+    converged["node3"].on("sh -c *ping* 10.50.1.3 10.50.1.1 10.50.1.2", "10.50.1.2\n")
+    assert await problems(mesh, converged) == [("node3", "node2's loopback does not answer", "no answer within 1 s")]

@@ -20,6 +20,9 @@ from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost
 from tests.roles import golden
 from tests.roles.frr.routed_topologies import routed_by
+from tests.roles.frr.routing_hosts import (
+    Hasty,
+)
 
 
 @pytest.fixture
@@ -84,7 +87,7 @@ def test_parallel_cables_follow_each_other() -> None:
     assert [(way.port.peer, way.metric) for way in to_node2][:3] == [("node2", 100), ("node2", 101), ("node3", 200)]
 
 
-async def test_first_and_second_run(mesh: Topology) -> None:
+async def test_a_later_run_changes_nothing_unless_the_kernel_has_lost_a_route(mesh: Topology) -> None:
     hosts, cluster = static_hosts(mesh)
     host, node = hosts["node1"], mesh.node("node1")
     await Frr(mesh).apply(node, host, cluster)
@@ -93,13 +96,6 @@ async def test_first_and_second_run(mesh: Topology) -> None:
     host.written.clear()
     await Frr(mesh).apply(node, host, cluster)
     assert (host.ran, host.written) == ([], [])
-
-
-async def test_routes_that_the_kernel_lost_come_back(mesh: Topology) -> None:
-    hosts, cluster = static_hosts(mesh)
-    host, node = hosts["node1"], mesh.node("node1")
-    await Frr(mesh).apply(node, host, cluster)
-    host.ran.clear()
     host.routes.pop()
     await Frr(mesh).apply(node, host, cluster)
     assert host.ran == ["networkctl reconfigure eth1 eth2"]
@@ -132,9 +128,6 @@ async def test_frr_ends_when_all_hosts_have_static_routes(mesh: Topology) -> Non
 
 
 async def test_frr_goes_on_while_another_host_has_no_static_routes(mesh: Topology) -> None:
-    class Hasty(Frr):
-        patience = 0.01
-
     hosts, cluster = static_hosts(mesh, frr=True)
     hosts["node2"].take()
     with pytest.raises(WaitError, match="the route is missing on node3"):
@@ -208,9 +201,6 @@ class Returning(FrrHost):
 
 
 async def test_static_routes_go_when_ospf_has_found_every_host_everywhere(mesh: Topology) -> None:
-    class Hasty(Frr):
-        patience = 0.01
-
     ospf = golden.topology("triangle")
     hosts = {node.name: Returning(mesh, node.name) for node in mesh.nodes}
     cluster, host = cluster_of(ospf, hosts), hosts["node1"]
