@@ -7,17 +7,16 @@ import pyrage
 import pytest
 
 from meshctl.cli.main import run
-from meshctl.engine.plan import bootstrap_plan
 from meshctl.errors import SecretsError
 from meshctl.host.fake import FakeHost
 from meshctl.operations import connection
-from meshctl.operations.bootstrap import Bootstrap
 from meshctl.roles.pki.role import Pki
 from meshctl.secrets import Seal
 from meshctl.state import StateFolder
 from meshctl.topology import loads
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.engine.toys import ToyBootstrap
 from tests.unit.owners import stored_ca
 
 TEXT = (golden.TOPOLOGIES / "triangle.yaml").read_text() + "ceph: {gateway: {}}\n"
@@ -44,11 +43,6 @@ class RootPki(Pki):
     needs = frozenset()
 
 
-class PkiBootstrap(Bootstrap):
-    def _plan(self, cluster):
-        return bootstrap_plan(cluster.topology, [RootPki(cluster.topology)])
-
-
 async def test_bootstrap_reports_a_missing_identity_before_it_asks(tmp_path):
     questions = []
 
@@ -57,7 +51,7 @@ async def test_bootstrap_reports_a_missing_identity_before_it_asks(tmp_path):
 
     cluster = replace(cluster_of(TRIANGLE, new_hosts()), state=StateFolder(tmp_path / "state", Seal((RECIPIENT,))))
     with pytest.raises(SecretsError, match="no identity was given"):
-        await PkiBootstrap(agree=agree).look(cluster, lambda _event: None)
+        await ToyBootstrap(classes=(RootPki,), agree=agree).look(cluster, lambda _event: None)
     assert questions == []
 
 

@@ -5,11 +5,10 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Rollout
 from meshctl.host.fake import FakeHost
-from meshctl.topology import Topology, load
+from meshctl.topology import Topology
 from tests.clusters import cluster_of
+from tests.roles import golden
 from tests.unit.engine.toys import Diary, MakeRole, ToyRole
-
-TRIANGLE = Path(__file__).parents[3] / "topologies" / "triangle.yaml"
 
 
 @pytest.fixture
@@ -28,7 +27,7 @@ def make_role(diary: Diary) -> MakeRole:
 
 @pytest.fixture
 def topology() -> Topology:
-    return load(TRIANGLE)
+    return golden.topology("triangle")
 
 
 @pytest.fixture

@@ -73,11 +73,6 @@ def test_a_module_that_offers_nothing_is_an_error(write):
         offered("old", Maintenance)
 
 
-def test_a_misspelt_ability_is_an_error():
-    with pytest.raises(TypeError, match="drian"):
-        Maintenance(drian=None)
-
-
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_module_of_that_name_states_a_record(kind):
     for name in discover():

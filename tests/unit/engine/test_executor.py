@@ -12,17 +12,13 @@ from meshctl.engine.plan import bootstrap_plan, verify_plan
 from meshctl.engine.steps import UNCHANGED_GATE_TIMEOUT
 from meshctl.errors import CommandTimeout, ConnectionLost, HostError, ParseError, RefusedError
 from meshctl.host import Host
-from meshctl.topology import Node, Topology
-from tests.unit.engine.toys import Diary, MakeRole, ToyRole
+from meshctl.topology import Node
+from tests.unit.engine.toys import Diary, MakeRole, ToyRole, plan_of
+from tests.unit.operations.sessions import states
 
 
 async def execute(cluster: Cluster, *classes: type[Role], events: list[Event] | None = None) -> Report:
-    plan = bootstrap_plan(cluster.topology, [cls(cluster.topology) for cls in classes])
-    return await Executor(plan, cluster, (events if events is not None else []).append).run()
-
-
-def states(report: Report) -> dict[str, StepState]:
-    return {result.step.id: result.state for result in report.results}
+    return await Executor(plan_of(cluster, classes), cluster, (events if events is not None else []).append).run()
 
 
 async def test_dependent_role_starts_only_after_the_gate(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
@@ -35,9 +31,7 @@ async def test_dependent_role_starts_only_after_the_gate(cluster: Cluster, diary
 async def test_independent_steps_run_at_the_same_time(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
     diary.hold = {f"a@node{n}": asyncio.Event() for n in (1, 2, 3)}
     run = asyncio.create_task(execute(cluster, make_role("a"), make_role("z")))
-    async with asyncio.timeout(5):
-        while "end z.verify" not in diary.lines:
-            await asyncio.sleep(0)
+    await diary.wait_for("end z.verify")
     assert [line for line in diary.lines if " a@" in line] == [f"start a@node{n}" for n in (1, 2, 3)]
     for event in diary.hold.values():
         event.set()
@@ -55,7 +49,9 @@ async def test_rollout_orders_the_hosts(
     assert before_second <= set(diary.lines[: diary.lines.index("start a@node3")])
 
 
-async def test_failure_blocks_only_what_depends_on_it(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
+async def test_a_failure_is_named_and_blocks_only_its_dependants(
+    cluster: Cluster, diary: Diary, make_role: MakeRole
+) -> None:
     diary.fail = {"a@node2"}
     report = await execute(cluster, make_role("a"), make_role("b", "a"), make_role("c"))
     seen = states(report)
@@ -64,11 +60,6 @@ async def test_failure_blocks_only_what_depends_on_it(cluster: Cluster, diary: D
     assert seen["a@node1"] is seen["a@node3"] is StepState.CHANGED
     assert {seen["a.verify"], seen["b@node1"], seen["b.verify"]} == {StepState.BLOCKED}
     assert seen["c.verify"] is StepState.OK
-
-
-async def test_failure_says_host_command_and_stderr(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
-    diary.fail = {"a@node2"}
-    report = await execute(cluster, make_role("a"))
     (problem,) = next(r for r in report.results if r.step.id == "a@node2").problems
     assert (problem.host, problem.command, problem.seen) == ("node2", "false", "no luck")
 
@@ -239,9 +230,7 @@ async def test_cancellation_interrupts_and_reports(cluster: Cluster, diary: Diar
     diary.hold = {"a@node1": asyncio.Event()}
     events: list[Event] = []
     run = asyncio.create_task(execute(cluster, make_role("a"), make_role("b", "a"), events=events))
-    async with asyncio.timeout(5):
-        while "end a@node3" not in diary.lines:
-            await asyncio.sleep(0)
+    await diary.wait_for("end a@node3")
     run.cancel()
     report = await run
     assert report.interrupted
@@ -285,17 +274,20 @@ async def test_a_gate_cannot_change_anything(cluster: Cluster, make_role: MakeRo
     assert states(report)["a.verify"] is StepState.FAILED
 
 
-async def test_a_role_learns_what_changed_before_it(cluster: Cluster, topology: Topology, make_role: MakeRole) -> None:
-    class Last(ToyRole):
-        name = "last"
-        needs = frozenset({"a"})
+class Last(ToyRole):
+    """A role that notes which steps before it have changed something."""
 
-        async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-            cluster.note(" ".join(sorted(cluster.changed())))
+    name = "last"
+    needs = frozenset({"a"})
 
-        async def verify(self, cluster: Cluster) -> list[Problem]:
-            return []
+    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        cluster.note(" ".join(sorted(cluster.changed())))
 
+    async def verify(self, cluster: Cluster) -> list[Problem]:
+        return []
+
+
+async def test_a_role_learns_what_changed_before_it(cluster: Cluster, make_role: MakeRole) -> None:
     events: list[Event] = []
     beside = make_role("b")
     report = await execute(cluster, make_role("a"), beside, Last, events=events)
@@ -310,16 +302,6 @@ async def test_what_nothing_uses_yet_is_no_change_for_others(cluster: Cluster, m
             await super().apply(node, host, cluster)
             if node.name != "node2":
                 cluster.harmless()
-
-    class Last(ToyRole):
-        name = "last"
-        needs = frozenset({"a"})
-
-        async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-            cluster.note(" ".join(sorted(cluster.changed())))
-
-        async def verify(self, cluster: Cluster) -> list[Problem]:
-            return []
 
     report = await execute(cluster, Adding, Last)
     assert states(report)["a@node1"] is StepState.CHANGED
@@ -336,10 +318,6 @@ async def test_only_changes_outside_a_harmless_part_count_for_others(cluster: Cl
             if node.name == "node3":
                 await host.run(["touch", "after"], reason="it is missing")
 
-    class Last(make_role("last", "a")):  # type: ignore[misc]  # a class made by a fixture
-        async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-            cluster.note(" ".join(sorted(cluster.changed())))
-
     report = await execute(cluster, Partly, Last)
     assert states(report)["a@node2"] is StepState.CHANGED
     assert report.notes == ("a@node1 a@node3",)
@@ -348,9 +326,7 @@ async def test_only_changes_outside_a_harmless_part_count_for_others(cluster: Cl
 async def test_critical_path_is_the_chain_that_ended_last(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
     diary.hold = {"slow@node2": asyncio.Event()}
     run = asyncio.create_task(execute(cluster, make_role("fast"), make_role("slow"), make_role("end", "fast", "slow")))
-    async with asyncio.timeout(5):
-        while "end fast.verify" not in diary.lines:
-            await asyncio.sleep(0)
+    await diary.wait_for("end fast.verify")
     diary.hold["slow@node2"].set()
     path = [result.step.id for result in (await run).critical_path]
     assert path[:2] == ["slow@node2", "slow.verify"]

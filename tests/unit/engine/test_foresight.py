@@ -1,6 +1,5 @@
 """What is refused is known before the first change, whichever role comes to it and whatever lies before it."""
 
-from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
@@ -10,7 +9,6 @@ from meshctl.contract.role import Role, Scope
 from meshctl.engine.discovery import discover
 from meshctl.engine.events import Change, Event, RunFinished, StepState
 from meshctl.engine.foresight import check_new_machine, refusal_report, with_foreseen_refusals
-from meshctl.engine.plan import Plan, bootstrap_plan
 from meshctl.engine.preview import Preview, Previewer
 from meshctl.errors import FormerSelfError, HostsError, RefusedError
 from meshctl.host import Host
@@ -18,7 +16,8 @@ from meshctl.host.fake import FakeHost
 from meshctl.topology import Node
 from meshctl.topology.incus_section import Incus
 from tests.clusters import cluster_of
-from tests.unit.engine.toys import Diary, MakeRole, ToyRole
+from tests.unit.engine.toys import Diary, MakeRole, ToyRole, plan_of
+from tests.unit.operations.sessions import states
 
 ROLES = discover()
 
@@ -37,10 +36,6 @@ def stubborn(role: type[Role], when: str, where: str = "node2") -> type[Role]:
             raise RefusedError(host.name, "it is somebody else's")
 
     return type(role.__name__, (role,), {"prepare": prepare, "apply": apply})
-
-
-def plan_of(cluster: Cluster, roles: Sequence[type[Role]]) -> Plan:
-    return bootstrap_plan(cluster.topology, [role(cluster.topology) for role in roles])
 
 
 @pytest.mark.parametrize("when", ["prepare", "apply"])
@@ -67,9 +62,8 @@ async def test_a_refused_run_is_reported_like_any_other(cluster: Cluster, make_r
     report = refusal_report(plan, await Previewer(plan, cluster).run(), "triangle", events.append)
     assert report
     assert (report.ok, report.refused, report.changes) == (False, True, ())
-    states = {result.step.id: result.state for result in report.results}
-    assert states["b@node2"] is StepState.FAILED
-    assert set(states.values()) == {StepState.FAILED, StepState.BLOCKED}
+    assert states(report)["b@node2"] is StepState.FAILED
+    assert set(states(report).values()) == {StepState.FAILED, StepState.BLOCKED}
     assert events[-1] == RunFinished(report)
 
 

@@ -14,12 +14,6 @@ def test_steps_have_the_names_people_grep_for(topology: Topology, make_role: Mak
     assert [step.id for step in plan.order()] == ["frr@node1", "frr@node2", "frr@node3", "frr.verify"]
 
 
-def test_cluster_scope_has_one_step(topology: Topology, make_role: MakeRole) -> None:
-    cls = make_role("pool")
-    cls.scope = Scope.CLUSTER
-    assert [step.id for step in bootstrap_plan(topology, [cls(topology)]).order()] == ["pool@node1", "pool.verify"]
-
-
 def test_a_circle_is_named(topology: Topology, make_role: MakeRole) -> None:
     with pytest.raises(PlanError, match=r"a\.verify"):
         bootstrap_plan(topology, [make_role("a", "b")(topology), make_role("b", "a")(topology)])
@@ -65,7 +59,7 @@ def test_node_limits_every_apply(topology: Topology, make_role: MakeRole) -> Non
     assert {step.role for step in plan.order() if step.kind is Kind.VERIFY} == {"a", "b", "c", "d"}
 
 
-@pytest.mark.parametrize(("nodes", "applied"), [("node2", []), ("node1 node2", ["pool@node1"])])
+@pytest.mark.parametrize(("nodes", "applied"), [("", ["pool@node1"]), ("node2", []), ("node1 node2", ["pool@node1"])])
 def test_what_the_cluster_shares_belongs_to_the_first_node(
     topology: Topology, make_role: MakeRole, nodes: str, applied: list[str]
 ) -> None:

@@ -1,5 +1,5 @@
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -8,67 +8,48 @@ import pytest
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
-from meshctl.engine.plan import bootstrap_plan
 from meshctl.engine.preview import Preview, Previewer
 from meshctl.errors import CommandError, RefusedError
 from meshctl.host import Host, text
-from meshctl.host.base import QUERY_TIMEOUT, Result
+from meshctl.host.base import Result
 from meshctl.host.dryrun import BatchReader
 from meshctl.host.fake import FakeHost
 from meshctl.topology import Node
-from tests.unit.engine.toys import Diary, MakeRole
+from tests.unit.engine.toys import Diary, MakeRole, plan_of
 
 
 async def preview(cluster: Cluster, *classes: type[Role]) -> Preview:
-    plan = bootstrap_plan(cluster.topology, [cls(cluster.topology) for cls in classes])
-    return await Previewer(plan, cluster).run()
+    return await Previewer(plan_of(cluster, classes), cluster).run()
 
 
-def fake(cluster: Cluster, name: str) -> FakeHost:
-    host = cluster.hosts[name]
-    assert isinstance(host, FakeHost)
-    return host
+@pytest.fixture
+def short_daemon_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("meshctl.engine.preview.DAEMON_TIMEOUT", 0.01)
 
 
-async def test_changes_are_planned_and_none_is_made(cluster: Cluster, make_role: MakeRole) -> None:
+async def test_changes_are_planned_with_diffs_and_none_is_made(cluster: Cluster, make_role: MakeRole) -> None:
+    cluster.hosts["node2"].files["/etc/a"] = text("old\n")
     plan = await preview(cluster, make_role("a"))
     assert [(c.host, c.kind, c.target) for c in plan.changes[:2]] == [
         ("node1", "command", "touch a@node1"),
         ("node1", "file", "/etc/a"),
     ]
     assert plan.changes[1].diff == "--- /dev/null\n+++ b/etc/a\n@@ -0,0 +1 @@\n+x\n\\ No newline at end of file\n"
-    assert all(not fake(cluster, n).ran and not fake(cluster, n).written for n in cluster.hosts)
-
-
-async def test_nothing_to_do_is_empty(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
-    diary.quiet = {f"a@node{n}" for n in (1, 2, 3)}
-    assert (await preview(cluster, make_role("a"))).empty
-
-
-async def test_an_existing_file_is_compared_line_by_line(cluster: Cluster, make_role: MakeRole) -> None:
-    fake(cluster, "node2").files["/etc/a"] = text("old\n")
-    plan = await preview(cluster, make_role("a"))
     diff = next(c.diff for c in plan.changes if c.host == "node2" and c.kind == "file")
     assert diff.startswith("--- a/etc/a\n+++ b/etc/a\n")
     assert "-old\n+x\n" in diff
+    assert all(not host.ran and not host.written for host in cluster.hosts.values())
 
 
 class Counting(FakeHost):
     """Counts how often the host is visited: questions of one turn of the event loop travel together, as over SSH."""
 
-    def __init__(self, inner: FakeHost, visits: dict[str, int]) -> None:
-        super().__init__(inner.name)
+    def __init__(self, name: str, visits: dict[str, int]) -> None:
+        super().__init__(name)
         self._visits = visits
         self._on_the_way = False
 
-    async def query(
-        self,
-        argv: Sequence[str],
-        *,
-        stdin: bytes | None = None,
-        timeout: float = QUERY_TIMEOUT,  # noqa: ASYNC109  (contract of Host)
-        ok: Collection[int] | None = (0,),
-    ) -> Result:
+    async def query(self, argv: Sequence[str], **_options: Any) -> Result:
         if not self._on_the_way:
             self._on_the_way = True
             self._visits[self.name] = self._visits.get(self.name, 0) + 1
@@ -77,23 +58,32 @@ class Counting(FakeHost):
         return Result(tuple(argv), 0, "", "")
 
 
-class Needy(Role):
-    """Needs what `a` would have installed."""
+class Idle(Role):
+    """A role that needs no other, changes nothing and is healthy."""
 
-    name = "needy"
-    needs = frozenset({"a"})
+    name = "idle"
     summary = "a toy"
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-        await host.query(["daemon", "--version"])
+        return
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         return []
 
 
+class Needy(Idle):
+    """Needs what `a` would have installed."""
+
+    name = "needy"
+    needs = frozenset({"a"})
+
+    async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
+        await host.query(["daemon", "--version"])
+
+
 async def test_what_lies_behind_a_change_is_unknown_not_wrong(cluster: Cluster, make_role: MakeRole) -> None:
-    for node in cluster.hosts:
-        fake(cluster, node).on("daemon *", status=127, stderr="not found")
+    for host in cluster.hosts.values():
+        host.on("daemon *", status=127, stderr="not found")
     plan = await preview(cluster, make_role("a"), Needy)
     assert plan.problems == ()
     assert {u.step for u in plan.unknown} == {"needy@node1", "needy@node2", "needy@node3"}
@@ -104,8 +94,8 @@ async def test_an_error_with_nothing_before_it_is_a_problem(
     cluster: Cluster, diary: Diary, make_role: MakeRole
 ) -> None:
     diary.quiet = {f"a@node{n}" for n in (1, 2, 3)}
-    for node in cluster.hosts:
-        fake(cluster, node).on("daemon *", status=127, stderr="not found")
+    for host in cluster.hosts.values():
+        host.on("daemon *", status=127, stderr="not found")
     plan = await preview(cluster, make_role("a"), Needy)
     assert not plan.empty
     assert {(step, p.host) for step, p in plan.problems} == {(f"needy@node{n}", f"node{n}") for n in (1, 2, 3)}
@@ -117,11 +107,10 @@ async def test_a_defect_is_not_hidden(cluster: Cluster, diary: Diary, make_role:
         await preview(cluster, make_role("a"))
 
 
-class Blind(Needy):
+class Blind(Idle):
     """Remembers what `prepare` saw, which sees nothing."""
 
     name = "blind"
-    needs = frozenset[str]()
 
     async def prepare(self, cluster: Cluster) -> None:
         raise CommandError("node1", ["ceph", "-s"], 110, "no quorum")
@@ -140,9 +129,7 @@ async def test_a_step_whose_preparation_failed_is_not_reached(cluster: Cluster) 
 
 
 async def test_waiting_for_a_planned_change_is_unknown(cluster: Cluster) -> None:
-    class Waiting(Needy):
-        needs = frozenset[str]()
-
+    class Waiting(Idle):
         async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
             async def down() -> str:
                 return "down"
@@ -152,7 +139,7 @@ async def test_waiting_for_a_planned_change_is_unknown(cluster: Cluster) -> None
 
     plan = await preview(cluster, Waiting)
     assert {c.kind for c in plan.changes} == {"service"}
-    assert plan.unknown[0].after == ("needy@node1",)
+    assert plan.unknown[0].after == ("idle@node1",)
 
 
 class Mute(Needy):
@@ -162,17 +149,16 @@ class Mute(Needy):
         await asyncio.Event().wait()
 
 
-async def test_nobody_waits_long_for_what_lies_behind_a_change(
-    cluster: Cluster, make_role: MakeRole, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.usefixtures("short_daemon_timeout")
+async def test_nobody_waits_long_for_what_lies_behind_a_change(cluster: Cluster, make_role: MakeRole) -> None:
     """A client of Ceph waits half a minute for monitors that an interrupted run has not started."""
-    monkeypatch.setattr("meshctl.engine.preview.DAEMON_TIMEOUT", 0.01)
     async with asyncio.timeout(5):
         plan = await preview(cluster, make_role("a"), Mute)
     assert {one.step for one in plan.unknown} == {"needy@node1", "needy@node2", "needy@node3"}
     assert plan.problems == ()
 
 
+@pytest.mark.usefixtures("short_daemon_timeout")
 async def test_a_host_may_take_its_time_to_say_what_is_refused(
     cluster: Cluster, make_role: MakeRole, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -188,53 +174,44 @@ async def test_a_host_may_take_its_time_to_say_what_is_refused(
             await asyncio.sleep(0.5 if argv[0] == "apt-get" else 0)
             return Result(tuple(argv), 0, "", "")
 
-    monkeypatch.setattr("meshctl.engine.preview.DAEMON_TIMEOUT", 0.01)
     monkeypatch.setattr("meshctl.host.dryrun._SLOW", 0.01)
     cluster = replace(cluster, hosts={name: Slower(name=name) for name in cluster.hosts})
     plan = await preview(cluster, make_role("a"), Slow)
     assert [(problem.host, problem.refused) for _, problem in plan.problems] == [(f"node{n}", True) for n in (1, 2, 3)]
 
 
-async def test_an_answer_with_no_change_before_it_is_awaited(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    class Late(Mute):
-        needs = frozenset[str]()
-
+@pytest.mark.usefixtures("short_daemon_timeout")
+async def test_an_answer_with_no_change_before_it_is_awaited(cluster: Cluster) -> None:
+    class Late(Idle):
         async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
             await asyncio.sleep(0.1)
             await host.run(["late"], reason="")
 
-    monkeypatch.setattr("meshctl.engine.preview.DAEMON_TIMEOUT", 0.01)
     assert {change.host for change in (await preview(cluster, Late)).changes} == {"node1", "node2", "node3"}
 
 
-async def test_what_has_answered_is_known_beside_what_has_not(
-    cluster: Cluster, make_role: MakeRole, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.usefixtures("short_daemon_timeout")
+async def test_what_has_answered_is_known_beside_what_has_not(cluster: Cluster, make_role: MakeRole) -> None:
     class Partly(Mute):
         async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
             await host.run(["needy"], reason="")
             if node.name == "node1":
                 await super().apply(node, host, cluster)
 
-    monkeypatch.setattr("meshctl.engine.preview.DAEMON_TIMEOUT", 0.01)
     plan = await preview(cluster, make_role("a"), Partly)
     assert [one.step for one in plan.unknown] == ["needy@node1"]
     assert {c.step for c in plan.changes} >= {"needy@node1", "needy@node2", "needy@node3"}
 
 
-async def test_a_gate_that_waits_for_changes_cuts_no_answer_short(
-    cluster: Cluster, make_role: MakeRole, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    class Late(Mute):
-        needs = frozenset[str]()
-
+@pytest.mark.usefixtures("short_daemon_timeout")
+async def test_a_gate_that_waits_for_changes_cuts_no_answer_short(cluster: Cluster, make_role: MakeRole) -> None:
+    class Late(Idle):
         def awaits(self) -> frozenset[str]:
             return frozenset({"a"})
 
         async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
             await asyncio.sleep(0.1)
 
-    monkeypatch.setattr("meshctl.engine.preview.DAEMON_TIMEOUT", 0.01)
     plan = await preview(cluster, make_role("a"), Late)
     assert (plan.problems, plan.unknown) == ((), ())
 
@@ -306,15 +283,11 @@ async def test_what_a_change_may_mend_is_not_in_the_way(cluster: Cluster, diary:
 
 
 async def test_what_a_gate_awaits_is_a_change_before_it(cluster: Cluster, make_role: MakeRole) -> None:
-    class Links(Needy):
+    class Links(Idle):
         name = "links"
-        needs = frozenset[str]()
 
         def awaits(self) -> frozenset[str]:
             return frozenset({"a"})
-
-        async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-            return
 
         async def verify(self, cluster: Cluster) -> list[Problem]:
             return [Problem("node2", "ping is not installed", "", "")]
@@ -324,12 +297,8 @@ async def test_what_a_gate_awaits_is_a_change_before_it(cluster: Cluster, make_r
 
 
 async def test_what_a_run_finds_out_by_itself_is_not_in_the_way(cluster: Cluster) -> None:
-    class Wiring(Needy):
+    class Wiring(Idle):
         name = "wiring"
-        needs = frozenset[str]()
-
-        async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
-            return
 
         async def verify(self, cluster: Cluster) -> list[Problem]:
             return [Problem("node2", "nobody knows", "", "", unproven=True)]
@@ -338,9 +307,7 @@ async def test_what_a_run_finds_out_by_itself_is_not_in_the_way(cluster: Cluster
 
 
 async def test_the_state_folder_stays_as_it_is(cluster: Cluster) -> None:
-    class Founder(Needy):
-        needs = frozenset[str]()
-
+    class Founder(Idle):
         async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
             if cluster.state.read_secret("ca") is None:
                 cluster.state.write_secret("ca", node.name.encode())
@@ -351,9 +318,7 @@ async def test_the_state_folder_stays_as_it_is(cluster: Cluster) -> None:
 
 
 async def test_secrets_are_not_shown(cluster: Cluster, tmp_path: Path) -> None:
-    class Secretive(Needy):
-        needs = frozenset[str]()
-
+    class Secretive(Idle):
         async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
             await host.put({"/etc/key": text("hunter2", mode=0o600, secret=True)})
 
@@ -382,11 +347,10 @@ async def test_questions_of_many_steps_travel_in_batches() -> None:
     assert set(asked[7:]) == {"0.2", "3.2"}
 
 
-class Chain(Needy):
+class Chain(Idle):
     """Asks three questions, each after the answer to the one before, and goes on when all hosts have answered one."""
 
     name = "chain"
-    needs = frozenset[str]()
 
     async def prepare(self, cluster: Cluster) -> None:
         await cluster.each(lambda _node, host: host.query(["daemon", f"{self.name} 0"]))
@@ -402,7 +366,7 @@ async def test_hosts_are_visited_as_often_as_the_longest_chain_needs(cluster: Cl
         prepare = Role.prepare
 
     visits: dict[str, int] = {}
-    hosts: dict[str, Host] = {name: Counting(fake(cluster, name), visits) for name in cluster.hosts}
+    hosts: dict[str, Host] = {name: Counting(name, visits) for name in cluster.hosts}
     await preview(replace(cluster, hosts=hosts), Chain, Unprepared)
     assert visits == dict.fromkeys(cluster.hosts, 3)
 

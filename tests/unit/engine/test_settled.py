@@ -5,19 +5,17 @@ import pytest
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Role
 from meshctl.engine.events import Event, NotSettled, RunFinished, StepState
-from meshctl.engine.plan import bootstrap_plan
 from meshctl.engine.settled import Settled, find_settled
 from meshctl.host.base import Host
 from meshctl.host.fake import FakeHost
 from meshctl.topology import Node
-from tests.unit.engine.toys import Diary, MakeRole
+from tests.unit.engine.toys import Diary, MakeRole, plan_of
 
 QUIET = {f"{role}@node{n}" for role in "ab" for n in (1, 2, 3)}
 
 
 async def look(cluster: Cluster, *classes: type[Role], events: list[Event] | None = None) -> Settled:
-    plan = bootstrap_plan(cluster.topology, [cls(cluster.topology) for cls in classes])
-    return await find_settled(plan, cluster, (events if events is not None else []).append)
+    return await find_settled(plan_of(cluster, classes), cluster, (events if events is not None else []).append)
 
 
 async def test_everything_in_place_is_a_whole_run(cluster: Cluster, diary: Diary, make_role: MakeRole) -> None:
@@ -38,9 +36,7 @@ async def test_all_look_at_the_same_time(cluster: Cluster, diary: Diary, make_ro
     diary.quiet = QUIET
     diary.hold = {"a@node1": asyncio.Event()}
     task = asyncio.create_task(look(cluster, make_role("b", "a"), make_role("a")))
-    async with asyncio.timeout(5):
-        while "end b.verify" not in diary.lines:
-            await asyncio.sleep(0)
+    await diary.wait_for("end b.verify")
     diary.hold["a@node1"].set()
     assert (await task).is_whole_plan
 

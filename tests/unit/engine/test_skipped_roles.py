@@ -3,24 +3,14 @@
 import pytest
 
 from meshctl.engine.events import StepState
-from meshctl.engine.plan import bootstrap_plan
 from meshctl.errors import RefusedError
 from meshctl.host.holder import Holder
 from meshctl.operations import bootstrap
 from meshctl.operations.operation import Session
+from tests.unit.engine.toys import ToyBootstrap
 
 NODES = ("node1", "node2", "node3")
 ALL_ROLES = {"base", "middle", "top", "beside"}
-
-
-class ToyBootstrap(bootstrap.Bootstrap):
-    classes = ()
-
-    def _plan(self, cluster, _roles=()):
-        return bootstrap_plan(cluster.topology, [role(cluster.topology) for role in self.classes])
-
-    async def _find_entrance(self, _cluster, _report):
-        self.entrance = None
 
 
 @pytest.fixture(autouse=True)
@@ -39,9 +29,8 @@ def operation(diary, make_role):
             return await super().verify(cluster)
 
     diary.quiet = {f"{role}@{node}" for role in ALL_ROLES for node in NODES} - {"middle@node2"}
-    operation = ToyBootstrap()
-    operation.classes = Base, make_role("middle", "base"), make_role("top", "middle"), make_role("beside", "base")
-    return operation
+    classes = Base, make_role("middle", "base"), make_role("top", "middle"), make_role("beside", "base")
+    return ToyBootstrap(classes=classes)
 
 
 async def inspect_and_run(operation, cluster, diary, *, resumed=False):

@@ -1,14 +1,16 @@
 """Toy roles over fake hosts: what the engine does, without any layer."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import ClassVar
 
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
+from meshctl.engine.plan import Plan, bootstrap_plan
 from meshctl.errors import CommandError
 from meshctl.host import Host, text
+from meshctl.operations.bootstrap import Bootstrap
 from meshctl.topology import Node
 
 
@@ -38,6 +40,11 @@ class Diary:
             raise ZeroDivisionError(step)
         self.lines.append(f"end {step}")
 
+    async def wait_for(self, line: str) -> None:
+        async with asyncio.timeout(5):
+            while line not in self.lines:
+                await asyncio.sleep(0)
+
 
 class ToyRole(Role):
     diary: ClassVar[Diary]
@@ -64,3 +71,20 @@ class ToyRole(Role):
 
 
 MakeRole = Callable[..., type[ToyRole]]
+
+
+def plan_of(cluster: Cluster, classes: Sequence[type[Role]]) -> Plan:
+    return bootstrap_plan(cluster.topology, [role(cluster.topology) for role in classes])
+
+
+@dataclass
+class ToyBootstrap(Bootstrap):
+    """A bootstrap that runs the roles in `classes` instead of the real ones."""
+
+    classes: tuple[type[Role], ...] = ()
+
+    def _plan(self, cluster, _roles=()):
+        return plan_of(cluster, self.classes)
+
+    async def _find_entrance(self, _cluster, _report):
+        self.entrance = None

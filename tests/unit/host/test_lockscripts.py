@@ -10,8 +10,8 @@ import pytest
 from meshctl.host import lockscripts
 from meshctl.host.holder import Holder
 from meshctl.host.quoting import ENVIRONMENT, SUDO, join, one_line
+from tests.ssh.operators import ANNA
 
-ANNA = Holder("anna", "laptop7", "2026-11-20 11:40:51 UTC", "20261120T114051Z-bootstrap", "4711")
 SHELLS = [
     pytest.param(words, marks=pytest.mark.needs(words[0]), id=words[-1])
     for words in (["dash"], ["bash", "--posix"], ["busybox", "sh"])

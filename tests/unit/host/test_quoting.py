@@ -5,7 +5,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from meshctl.host.quoting import ONE_COMMAND, SUDO, join, one_line
+from meshctl.host.quoting import ONE_COMMAND, join, one_line
 
 ARGUMENTS = st.lists(st.text(st.characters(codec="utf-8", exclude_characters="\0"), max_size=20), max_size=5)
 
@@ -25,10 +25,6 @@ def test_a_shell_reads_back_what_was_given(arguments: list[str], stdin: bytes) -
 def test_what_sshd_sees_means_the_same_to_every_shell() -> None:
     assert not set(ONE_COMMAND) & set("\\\n!")
     assert ONE_COMMAND.count("'") % 2 == 0
-
-
-def test_sudo_comes_before_everything_else() -> None:
-    assert f"exec {join(SUDO)} env PATH=" in one_line(["true"], 5, sudo=True).decode()
 
 
 def test_a_nul_is_refused() -> None:

@@ -1,31 +1,24 @@
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 import pytest
 
 from meshctl.errors import CommandError
-from meshctl.host.base import QUERY_TIMEOUT, Files, Result, text
+from meshctl.host.base import Files, Result, text
 from meshctl.host.fake import FakeHost
 from meshctl.host.views import RememberingHost, remembering
 
 
 class SlowHost(FakeHost):
-    """Answers when told to."""
+    """A host that answers `date` only after `go` is set."""
 
-    def hold(self) -> asyncio.Event:
+    def __post_init__(self) -> None:
         self.go = asyncio.Event()
-        return self.go
+        self.on("date", "now")
 
-    async def query(
-        self,
-        argv: Sequence[str],
-        *,
-        stdin: bytes | None = None,
-        timeout: float = QUERY_TIMEOUT,  # noqa: ASYNC109  (contract of Host)
-        ok: Collection[int] | None = (0,),
-    ) -> Result:
+    async def query(self, argv: Sequence[str], **options) -> Result:
         await self.go.wait()
-        return await super().query(argv, stdin=stdin, timeout=timeout, ok=ok)
+        return await super().query(argv, **options)
 
 
 async def test_a_question_is_asked_once() -> None:
@@ -53,21 +46,17 @@ async def test_each_asker_judges_the_status_for_itself() -> None:
 
 async def test_a_cancelled_asker_takes_no_answer_from_others() -> None:
     host = SlowHost()
-    host.on("date", "now")
-    go = host.hold()
     remembering = RememberingHost(host)
     first, second = (asyncio.ensure_future(remembering.query(["date"])) for _ in range(2))
     await asyncio.sleep(0)
     first.cancel()
-    go.set()
+    host.go.set()
     async with asyncio.timeout(5):
         assert (await second).stdout == "now"
 
 
 async def test_closing_gives_up_what_is_under_way() -> None:
     host = SlowHost()
-    host.on("date", "now")
-    host.hold()
     remembering = RememberingHost(host)
     asked = asyncio.ensure_future(remembering.query(["date"]))
     await asyncio.sleep(0)

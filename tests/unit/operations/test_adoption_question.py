@@ -3,11 +3,10 @@
 import pytest
 
 from meshctl.contract.role import Role
-from meshctl.engine.plan import bootstrap_plan
 from meshctl.errors import StandaloneIncusError
-from meshctl.operations.bootstrap import Bootstrap
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.engine.toys import ToyBootstrap
 
 
 class Standalone(Role):
@@ -21,15 +20,6 @@ class Standalone(Role):
         return []
 
 
-class OneRole(Bootstrap):
-    def _plan(self, cluster):
-        return bootstrap_plan(cluster.topology, [Standalone(cluster.topology)])
-
-    async def is_refused(self, cluster):
-        _, preview = await self._preview(self._with_choices(cluster))
-        return any(problem.refused for _, problem in preview.problems)
-
-
 @pytest.mark.parametrize(
     ("flag", "interactive", "answer", "adopted"),
     [(False, True, True, True), (False, True, False, False), (False, False, True, False), (True, False, False, True)],
@@ -38,6 +28,9 @@ async def test_only_the_flag_or_a_yes_lifts_the_refusal(flag, interactive, answe
     async def ask(_question):
         return answer
 
-    operation = OneRole(agree=ask if interactive else None, adopt_incus=flag, ask_to_adopt=ask)
-    assert await operation.is_refused(cluster_of(golden.topology("triangle"))) is not adopted
+    operation = ToyBootstrap(
+        classes=(Standalone,), agree=ask if interactive else None, adopt_incus=flag, ask_to_adopt=ask
+    )
+    _, preview = await operation._preview(operation._with_choices(cluster_of(golden.topology("triangle"))))
+    assert any(problem.refused for _, problem in preview.problems) is not adopted
     assert operation.adopt_incus is adopted

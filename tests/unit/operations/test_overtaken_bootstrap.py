@@ -5,26 +5,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from meshctl.engine.plan import bootstrap_plan
 from meshctl.errors import RefusedError
 from meshctl.host.fake import FakeHost
 from meshctl.operations import own_topologies
-from meshctl.operations.bootstrap import Bootstrap
 from meshctl.topology.standalone import standalone
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.engine.toys import ToyBootstrap
 
 TRIANGLE = golden.topology("triangle")
 OWN = standalone(TRIANGLE.source)
 BEFORE, OTHERS = (f"{OWN}journal: {{size: {size}GiB}}\n" for size in (2, 3))
-
-
-class EmptyBootstrap(Bootstrap):
-    def _plan(self, cluster, _roles=()):
-        return bootstrap_plan(cluster.topology, [])
-
-    async def _find_entrance(self, _cluster, _report):
-        self.entrance = None
 
 
 def cluster_that_stores(state, text, *unfinished):
@@ -38,7 +29,7 @@ def cluster_that_stores(state, text, *unfinished):
 
 
 async def run_after_preview(cluster):
-    operation = EmptyBootstrap()
+    operation = ToyBootstrap()
     assert await operation.look(cluster_that_stores(cluster.state.path.parent, BEFORE), lambda _event: None) is None
     return await operation.run(SimpleNamespace(cluster=cluster, roles=(), emit=lambda _event: None, resumed=False))
 
@@ -62,8 +53,8 @@ async def test_an_older_file_is_refused_without_a_question_and_named_in_one(tmp_
     own_topologies.record_applied(cluster.state, OWN)
     older = "is older than the cluster's topology, and would undo another owner's edits of journal"
     with pytest.raises(RefusedError, match=older):
-        await EmptyBootstrap().look(cluster, lambda _event: None)
-    await EmptyBootstrap(agree=agree).look(cluster, lambda _event: None)
+        await ToyBootstrap().look(cluster, lambda _event: None)
+    await ToyBootstrap(agree=agree).look(cluster, lambda _event: None)
     assert any(older in note for note in notes)
 
 
@@ -71,4 +62,4 @@ async def test_an_operator_may_revert_an_own_edit(tmp_path):
     cluster = cluster_that_stores(tmp_path, OTHERS)
     own_topologies.record_applied(cluster.state, OWN)
     own_topologies.record_use(cluster.state, OTHERS)
-    assert await EmptyBootstrap().look(cluster, lambda _event: None) is None
+    assert await ToyBootstrap().look(cluster, lambda _event: None) is None
