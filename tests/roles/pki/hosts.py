@@ -95,11 +95,15 @@ async def run_role(kind, cluster):
         await role.apply(node, cluster.host(node), cluster)
 
 
-async def bootstrap(cluster):
-    """Apply the role, and switch the CA as the role incus_network does."""
-    await run_role(Pki, cluster)
+async def switch_ca(cluster):
+    """Switch the CA as the role incus_network does."""
     async with switching_ca(cluster):
         pass
+
+
+async def bootstrap(cluster):
+    await run_role(Pki, cluster)
+    await switch_ca(cluster)
 
 
 async def faults(cluster):
@@ -110,10 +114,9 @@ def contents(cluster, path):
     return [host.content(path) for host in cluster.hosts.values()]
 
 
-def forget(cluster):
+async def written_by_bootstrap(cluster):
+    """Run a bootstrap, and return the paths that it has written."""
     for host in cluster.hosts.values():
         host.written.clear()
-
-
-def written(cluster):
+    await bootstrap(cluster)
     return [path for host in cluster.hosts.values() for path in host.written]

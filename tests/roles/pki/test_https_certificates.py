@@ -20,7 +20,6 @@ from meshctl.roles.pki.role import Pki
 from meshctl.secrets import Seal
 from meshctl.services import page_server, tls
 from meshctl.services.ceph.gateway_hosts import gateway_unit
-from meshctl.services.ovn_tls.switch import switching_ca
 from meshctl.state import StateFolder
 from tests.roles.pki.hosts import (
     PAGE,
@@ -28,11 +27,11 @@ from tests.roles.pki.hosts import (
     as_released,
     bootstrap,
     contents,
-    forget,
     new_cluster,
     run_role,
+    switch_ca,
     topology_with,
-    written,
+    written_by_bootstrap,
 )
 from tests.unit.owners import former_ca, owners, stored_ca
 
@@ -71,8 +70,7 @@ async def renew(cluster):
 
 async def replace_cas(cluster):
     await run_role(Trust, cluster)
-    async with switching_ca(cluster):
-        pass
+    await switch_ca(cluster)
     await run_role(Cross, cluster)
     await run_role(Clear, cluster)
 
@@ -113,9 +111,7 @@ async def test_the_servers_hold_nothing_that_ovn_accepts(tmp_path):
     facts = certs.inspect(leaves(cluster)[0])
     assert (facts.usages, facts.names) == ({"server"}, {"node1", "10.50.1.1", "172.31.0.11"})
     assert facts.not_after - facts.not_before < timedelta(days=825)
-    forget(cluster)
-    await bootstrap(cluster)
-    assert written(cluster) == []
+    assert await written_by_bootstrap(cluster) == []
 
 
 async def test_the_files_are_removed_with_the_last_server(tmp_path):
@@ -152,10 +148,11 @@ async def test_a_name_that_locks_s3_clients_out_needs_acceptance(tmp_path, accep
     cluster = new_cluster(tmp_path, S3)
     await bootstrap(cluster)
     cluster.leader.files[tls.GATEWAY_COPY] = text("")
-    forget(cluster)
+    written = [list(host.written) for host in cluster.hosts.values()]
     with pytest.raises(RefusedError, match=r"not valid for 172\.31\.0\.10, cluster\.example\.net") as caught:
         await bootstrap(replace(cluster, topology=topology_with(S3 + FLOATING)))
-    assert ("`new-https-ca`" in caught.value.advice, written(cluster)) == (True, [])
+    assert "`new-https-ca`" in caught.value.advice
+    assert [host.written for host in cluster.hosts.values()] == written
     await bootstrap(replace(cluster, topology=topology_with(S3 + FLOATING + "accept: [new-https-ca]\n")))
     assert all("cluster.example.net" in certs.inspect(leaf).names for leaf in leaves(cluster))
     assert all(accepts(browsers_ca(cluster), leaf) for leaf in leaves(cluster))
@@ -175,9 +172,7 @@ async def test_the_gateways_of_the_release_keep_their_certificates_until_a_renew
     before = contents(cluster, tls.CERTIFICATE), contents(cluster, tls.KEY)
     assert await former_ca_evidence(cluster) == {"OVN trusts an earlier CA"}
     await bootstrap(cluster)
-    forget(cluster)
-    await bootstrap(cluster)
-    assert written(cluster) == []
+    assert await written_by_bootstrap(cluster) == []
     assert (leaves(cluster), contents(cluster, tls.HTTPS_KEY)) == before
     assert set(contents(cluster, tls.HTTPS_TRUSTED)) == {browsers_ca(cluster) + old.certificate}
     assert await former_ca_evidence(cluster) == {"the HTTPS certificate is from an earlier CA"}
@@ -278,9 +273,7 @@ async def test_the_owners_encrypted_key_is_needed_only_to_issue(tmp_path):
     with pytest.raises(SecretsError, match="no identity"):
         await Pki(cluster.topology).foresee(blind)
     await bootstrap(seeing)
-    forget(cluster)
-    await bootstrap(blind)
-    assert written(cluster) == []
+    assert await written_by_bootstrap(blind) == []
 
 
 async def test_a_rebuilt_cluster_has_the_ca_from_its_backup_until_that_is_replaced(tmp_path):

@@ -16,6 +16,7 @@ from meshctl.roles.pki.role import Pki
 from meshctl.services.ovn_tls.switch import switching_ca
 from meshctl.services.tls import AUTHORITY, CA, CERTIFICATE, HTTPS_FOLDER, KEY
 from meshctl.state import StateFolder
+from tests.fakes.incus import KilledError
 from tests.roles import golden
 from tests.roles.pki.hosts import (
     S3,
@@ -23,16 +24,12 @@ from tests.roles.pki.hosts import (
     bootstrap,
     contents,
     faults,
-    forget,
     new_cluster,
     run_role,
-    written,
+    switch_ca,
+    written_by_bootstrap,
 )
 from tests.unit.owners import former_ca, owners
-
-
-class KilledError(Exception):
-    pass
 
 
 @pytest.fixture
@@ -96,9 +93,7 @@ async def test_only_root_on_the_hosts_has_the_keys(cluster):
 
 async def test_a_second_run_changes_nothing(cluster):
     await bootstrap(cluster)
-    forget(cluster)
-    await bootstrap(cluster)
-    assert written(cluster) == []
+    assert await written_by_bootstrap(cluster) == []
 
 
 async def test_two_clusters_with_one_state_directory_have_different_cas(cluster, tmp_path):
@@ -113,9 +108,7 @@ async def test_a_lost_file_comes_back(cluster, lost):
     await bootstrap(cluster)
     ca = only_ca(cluster)
     del cluster.hosts["node2"].files[lost]
-    forget(cluster)
-    await bootstrap(cluster)
-    assert written(cluster) == ([CERTIFICATE, KEY] if lost in {KEY, CERTIFICATE} else [lost])
+    assert await written_by_bootstrap(cluster) == ([CERTIFICATE, KEY] if lost in {KEY, CERTIFICATE} else [lost])
     assert (await faults(cluster), only_ca(cluster)) == ({}, ca)
 
 
@@ -222,8 +215,7 @@ async def test_no_host_switches_before_all_trust_the_new_ca(cluster):
     role, before = Pki(cluster.topology), contents(cluster, CERTIFICATE)
     await role.prepare(cluster)
     await role.apply(cluster.topology.nodes[0], cluster.leader, cluster)
-    async with switching_ca(cluster):
-        pass
+    await switch_ca(cluster)
     assert contents(cluster, CERTIFICATE) == before
 
 
@@ -243,8 +235,7 @@ async def test_a_killed_takeover_is_continued_with_the_same_ca(cluster, monkeypa
 async def test_the_ca_is_replaced_although_killed(cluster, monkeypatch, files):
     async def replace_ca():
         await run_role(Trust, cluster)
-        async with switching_ca(cluster):
-            pass
+        await switch_ca(cluster)
 
     await bootstrap(cluster)
     old = only_ca(cluster)
