@@ -58,12 +58,13 @@ async def apply(cluster: Cluster, host: CephHost) -> None:
     await HandoverRole(TRIANGLE).apply(TRIANGLE.nodes[0], host, cluster)
 
 
-async def test_the_second_run_changes_nothing(tmp_path: Path, seal: Seal) -> None:
+async def test_the_bundle_is_stored_once_and_is_in_no_argument(tmp_path: Path, seal: Seal) -> None:
     state = sealed_state(tmp_path, seal)
     cluster, host = keeping_cluster(tmp_path, state)
     assert await HandoverRole(TRIANGLE).verify(cluster)
     await apply(cluster, host)
-    assert len(host.ran) == 1
+    (ran,) = host.ran
+    assert json.loads(ran.partition(" 5 ")[2]) == {"prefix": "config-key set", "key": KEY, "data": True}
     kept = bundle(host.world.keys[KEY])
     assert kept.topology == TRIANGLE.source.read_text()
     assert kept.authorities == {CA_FILE: (state.read_secret(CA_FILE) or b"").decode()}
@@ -87,13 +88,6 @@ async def test_another_text_of_the_topology_is_kept_and_is_no_change(tmp_path: P
     host.world.keys[KEY] = replace(kept, topology="# mine\n", authorities={}).encode().decode()
     await apply(cluster, host)
     assert len(host.ran) == 2, "a CA that nobody else could get is more than another text"
-
-
-async def test_nothing_of_it_is_in_an_argument(tmp_path: Path, seal: Seal) -> None:
-    cluster, host = keeping_cluster(tmp_path, sealed_state(tmp_path, seal))
-    await apply(cluster, host)
-    (ran,) = host.ran
-    assert json.loads(ran.partition(" 5 ")[2]) == {"prefix": "config-key set", "key": KEY, "data": True}
 
 
 async def test_a_plain_key_is_never_kept(tmp_path: Path) -> None:

@@ -473,17 +473,13 @@ async def test_a_host_that_leaves_gives_up_stopped_local_instances_and_stops_not
     assert world.marked() == []
 
 
-async def test_a_shutdown_stops_the_instances_of_all_hosts_in_one_order(world):
+async def test_a_shutdown_stops_all_instances_in_one_order_and_lets_the_hosts_wait_for_each_other(world):
     world.add("proxy", "node1", config={"boot.autostart.priority": "3"})
     world.add("off", "node1", running=False)
     assert [one.instance for one in await shutdown.forecast(world.cluster)] == ["db", "proxy", "web"]
     await shutdown.shut_down(world.cluster)
     assert (world.done, world.marked()) == (["stop db", "stop proxy", "stop web"], [])
     assert {one.name for one in moving.read_inventory(world).instances if one.running} == {"db", "proxy", "web"}
-
-
-async def test_the_hosts_wait_for_each_other_after_a_shutdown_has_stopped_all_instances(world):
-    await shutdown.shut_down(world.cluster)
     assert list(poweroff.read_other_members(world, "node1").awaited(1000)) == ["node2", "node3"]
 
 

@@ -72,17 +72,12 @@ async def test_the_hosts_get_only_a_hash_of_the_password(topology_with):
     assert PASSWORD not in repr([host.queried, host.ran, [file.content for file in host.files.values()]])
 
 
-async def test_a_second_run_keeps_the_salt_and_changes_nothing(topology_with):
+async def test_later_runs_keep_the_salt_and_restart_the_server_only_for_a_new_certificate(topology_with):
     cluster = prepared(topology_with())
     await apply(cluster)
     host = await apply(cluster)
     assert "openssl passwd -6 -salt 0123456789abcdef -stdin" in host.queried
     assert (host.ran.count(RESTART), len(host.written)) == (1, 4)
-
-
-async def test_a_new_certificate_restarts_the_server(topology_with):
-    cluster = prepared(topology_with())
-    host = await apply(cluster)
     host.on(f"sh -c * {UNIT} {tls.HTTPS_CERTIFICATE} *", tls.HTTPS_KEY)
     await apply(cluster)
     assert host.ran[-2:] == [RESTART, RESTART]
