@@ -26,8 +26,11 @@ def resource(name, locations=NODES, **fields):
 
 
 async def apply_role(role, topology, hosts, notes=None):
+    """Apply a role, and return the commands that it has run, each after the name of its host."""
+    before = {name: len(host.ran) for name, host in hosts.items()}
     cluster = incusworld.cluster(topology, hosts, [] if notes is None else notes)
     await role(topology).apply(topology.nodes[0], cluster.leader, cluster)
+    return [f"{name}: {line}" for name, host in hosts.items() for line in host.ran[before[name] :]]
 
 
 async def verify_role(role, topology, hosts):

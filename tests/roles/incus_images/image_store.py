@@ -37,14 +37,14 @@ class Store(FakeHost):
         method, path, project = argv[argv.index("-X") + 1], url.path, parse_qs(url.query).get("project", [""])[0]
         self.ran.append(f"{method} {path}")
         try:
-            said = self.change(method, path.split("/")[2:], project, body)
+            self.change(method, path.split("/")[2:], project, body)
         except ValueError as no:
             if 1 not in more.get("ok", (0,)):
                 raise CommandError(self.name, argv, 1, f"Error: {no}") from no
             return Result(tuple(argv), 1, "", f"Error: {no}")
-        return Result(tuple(argv), 0, said, "")
+        return Result(tuple(argv), 0, "", "")
 
-    def change(self, method: str, path: list[str], project: str, body: dict[str, Any]) -> str:
+    def change(self, method: str, path: list[str], project: str, body: dict[str, Any]) -> None:
         match method, path:
             case "PATCH", []:
                 self.config |= body["config"]
@@ -63,7 +63,6 @@ class Store(FakeHost):
                 self.call(project, unquote(name), body)
             case _:
                 raise AssertionError(method, path)
-        return ""
 
     def fetch(self, project: str, body: dict[str, Any]) -> None:
         """Two names of one image on a server lead to the same one here."""

@@ -68,6 +68,4 @@ async def test_the_acl_for_dhcp_exists_only_for_a_filtered_nic_on_a_bridge(hosts
     filtered = edited(("  zones:\n", f"{entry}  zones:\n"))
     await apply(filtered, hosts)
     assert ("meshctl-dhcp" in incus.declared["/1.0/network-acls"]) is exists
-    before = incusworld.changes(hosts)
-    await apply(filtered, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(filtered, hosts) == []

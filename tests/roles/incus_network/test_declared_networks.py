@@ -65,9 +65,7 @@ async def test_all_is_made_once_as_declared_and_in_the_order_in_which_one_names_
     assert balancer["ports"] == [
         {"protocol": "tcp", "listen_port": "80,443", "target_backend": ["10.20.1.10", "10.20.1.11"]}
     ]
-    before = incusworld.changes(hosts)
-    await apply(topology, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(topology, hosts) == []
 
 
 @pytest.mark.parametrize(
@@ -87,9 +85,8 @@ async def test_what_ovn_lacks_is_found(topology, hosts, without, what):
 
 async def test_what_is_no_longer_named_is_left_and_told(topology, hosts, incus):
     await apply(topology, hosts)
-    before, notes = incusworld.changes(hosts), []
-    await apply(golden.topology("triangle"), hosts, notes)
-    assert incusworld.changes(hosts) == before
+    notes = []
+    assert await apply(golden.topology("triangle"), hosts, notes) == []
     assert [note.split(";")[0] for note in notes] == [
         f"the network {name!r} was removed from the topology but still exists in Incus"
         for name in ("lan", "dmz", "web", "db")

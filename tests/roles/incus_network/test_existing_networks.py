@@ -104,6 +104,4 @@ incus:
             "203.0.113.150 is in uplink.range 203.0.113.100-203.0.113.199, which OVN's routers use"
         ),
     }
-    before = incusworld.changes(hosts)
-    await apply(found.topology, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(found.topology, hosts) == []

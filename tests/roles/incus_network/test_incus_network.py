@@ -140,10 +140,8 @@ async def test_instances_get_the_hosts_own_name_servers(triangle, hosts, incus) 
 
 async def test_a_cluster_of_an_earlier_meshctl_keeps_its_gateway_for_names(triangle, hosts, incus) -> None:
     await apply(triangle, hosts)
-    before = incusworld.changes(hosts)
     hosts["node1"].files["/etc/resolv.conf"] = text("nameserver 192.0.2.53\n")
-    await apply(triangle, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(triangle, hosts) == []
     held = uplinked(triangle, bgp=golden.topology("uplink").uplink.bgp)  # by a host, which never answers
     assert (await with_name_servers(hosts["node1"], held, wanted.uplink(held), seen(incus))).config[
         "dns.nameservers"
@@ -166,9 +164,7 @@ async def test_networks_hear_of_another_gateway(triangle, hosts, incus, servers:
     ]
     alike = f"{servers},{servers}" if servers else "203.0.113.1,2001:db8:7::1"
     assert changes == [{"ipv6.gateway": "2001:db8:7::1/64", "dns.nameservers": alike}, {"dns.nameservers": servers}]
-    hosts["node1"].ran.clear()
-    await apply(six, hosts)
-    assert hosts["node1"].ran == []
+    assert await apply(six, hosts) == []
 
 
 def seen(incus: World) -> Resource:
@@ -182,9 +178,7 @@ async def test_the_networks_are_created_once(triangle: Topology, hosts: dict[str
     assert incus.networks["overlay"]["config"]["bridge.mtu"] == "1442"
     assert incus.devices == {"eth0": {"type": "nic", "name": "eth0", "network": "overlay"}}
     assert await verify(triangle, hosts) == []
-    before = incusworld.changes(hosts)
-    await apply(triangle, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(triangle, hosts) == []
 
 
 async def test_the_key_goes_through_stdin_in_one_piece_with_the_endpoints(
@@ -216,11 +210,9 @@ async def test_a_renewed_certificate_reaches_incus(
 
 async def test_an_interrupted_renewal_restarts_the_remaining_members_and_waits_for_them(triangle, hosts, incus):
     await apply(triangle, hosts)
-    before = incusworld.changes(hosts)
     incus.refusals_after_restart = 2
     hosts["node3"].on("sh -c *incus-restart", "/run/meshctl-incus-restart\n")
-    await apply(triangle, hosts)
-    assert [one for one in incusworld.changes(hosts) if one not in before] == ["node3: systemctl restart incus.service"]
+    assert await apply(triangle, hosts) == ["node3: systemctl restart incus.service"]
     assert incus.unconnected == {"node3": 0}
 
 
@@ -415,9 +407,7 @@ async def test_an_overlay_that_a_later_member_is_not_written_down_for(
     """Incus starts it there all the same; posting it again is "Network is not in pending state"."""
     await apply(triangle, hosts)
     incus.networks["overlay"]["locations"] = ["node1", "node2"]
-    before = incusworld.changes(hosts)
-    await apply(triangle, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(triangle, hosts) == []
     assert await verify(triangle, hosts) == []
     incus.networks["UPLINK"]["locations"] = ["node1", "node2"]
     assert await verify(triangle, hosts) == ["network UPLINK is not ready on every member"]

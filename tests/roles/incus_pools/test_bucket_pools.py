@@ -8,7 +8,6 @@ from meshctl.services.incus.storagepools.endpoint_ca import CA_TEXT
 from meshctl.services.incus.storagepools.wanted import CA_FILE
 from meshctl.services.tls import CA
 from meshctl.topology import load
-from tests.fakes import incus as incusworld
 from tests.roles import golden
 from tests.roles.incus_pools.pool_hosts import apply, hosts, incus, verify
 
@@ -42,9 +41,7 @@ async def test_the_pool_gets_the_key_that_its_incus_accepts(topology, hosts, inc
     await apply(topology, hosts)
     assert trusted(incus) == expected
     assert await verify(topology, hosts) == []
-    before = incusworld.changes(hosts)
-    await apply(topology, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(topology, hosts) == []
 
 
 async def test_the_copy_in_incus_follows_a_new_ca(topology, hosts, incus):

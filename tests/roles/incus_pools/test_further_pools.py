@@ -32,9 +32,7 @@ async def test_they_are_made_once_on_every_member(topology, hosts, incus):
     disks = {name: incus.of_members["scratch", name] for name in hosts}
     assert disks == {"node1": {"source": "/dev/sdc"}, "node2": {"source": "/dev/sdd"}, "node3": {"source": "/dev/sdc"}}
     assert hosts["node3"].ran == ["mkdir -p /srv/fast"]
-    before = incusworld.changes(hosts)
-    await apply(topology, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(topology, hosts) == []
 
 
 async def test_a_changed_setting_is_corrected_and_the_owners_are_left(topology, hosts, incus):
@@ -60,9 +58,7 @@ async def test_what_is_no_longer_named_is_left_and_told(topology, hosts):
     await apply(topology, hosts)
     notes = []
     triangle = golden.topology("triangle")
-    before = incusworld.changes(hosts)
-    await apply(triangle, hosts, notes)
-    assert incusworld.changes(hosts) == before
+    assert await apply(triangle, hosts, notes) == []
     assert [note.split(":")[0] for note in notes] == [
         f"the topology no longer configures the storage pool {name}" for name in ("ssd", "scratch", "fast", "shared")
     ]
@@ -144,12 +140,10 @@ async def test_another_source_is_refused_with_the_way_out(topology, hosts, pools
 
 async def test_another_name_of_the_same_disk_is_none(topology, hosts):
     await apply(topology, hosts)
-    before = incusworld.changes(hosts)
     for host in hosts.values():
         host.on("readlink *", "/dev/sdc\n/dev/sdc\n")
     lasting = {"driver": "btrfs", "source": "/dev/disk/by-id/ata-X"}
-    await apply(stating(topology, scratch=lasting), hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(stating(topology, scratch=lasting), hosts) == []
 
 
 async def test_one_that_a_member_could_not_start_is_named(topology, hosts, incus):

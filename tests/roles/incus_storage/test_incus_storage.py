@@ -62,9 +62,7 @@ async def test_the_pool_is_created_once_on_each_member_and_then_for_all(
     assert '"ceph.user.name": "incus"' in made[3]
     assert incus.devices == {"root": {"type": "disk", "path": "/", "pool": "remote"}}
     assert await verify(triangle, hosts) == []
-    before = incusworld.changes(hosts)
-    await apply(triangle, hosts)
-    assert incusworld.changes(hosts) == before
+    assert await apply(triangle, hosts) == []
 
 
 @pytest.mark.parametrize("number", [1, 2, 3, 4])
