@@ -5,7 +5,6 @@ import io
 import json
 import tarfile
 
-import pyrage
 import pytest
 
 from meshctl.backup.archives import series
@@ -20,8 +19,8 @@ from meshctl.cli.main import run
 from meshctl.contract.backup import Lost, piece
 from meshctl.errors import UsageError
 from meshctl.host.fake import FakeHost
-from meshctl.secrets import Seal
 from tests.clusters import cluster_of
+from tests.fakes.repository import new_key
 from tests.roles import golden
 from tests.unit.cli.schemas import check
 from tests.unit.operations.sessions import session
@@ -43,10 +42,7 @@ def export(*names):
 
 @pytest.fixture
 def envelope(tmp_path):
-    identity, file = pyrage.x25519.Identity.generate(), tmp_path / "key"
-    file.touch(0o600)
-    file.write_text(str(identity))
-    return Envelope(Seal((str(identity.to_public()),), file))
+    return Envelope(new_key(tmp_path / "key"))
 
 
 @pytest.fixture

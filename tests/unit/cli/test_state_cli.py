@@ -3,7 +3,6 @@
 import json
 from pathlib import Path
 
-import pyrage
 import pytest
 
 from meshctl.cli.commands.state import StoredState, as_json, lines, store
@@ -14,9 +13,9 @@ from meshctl.pki.ca import CA_FILE, Authority
 from meshctl.roles.handover import history as kept_history
 from meshctl.roles.handover.bundle import Bundle
 from meshctl.roles.handover.history import LENGTH, Run, encode, runs
-from meshctl.secrets import Seal
 from meshctl.state import StateFolder
 from tests.fakes.ceph import CephHost, World
+from tests.fakes.repository import new_key
 from tests.unit.cli.recorded import finished
 from tests.unit.cli.schemas import check
 from tests.unit.owners import former_ca
@@ -44,11 +43,7 @@ def test_json_is_what_its_schema_says() -> None:
 
 
 def test_a_fetched_ca_is_the_one_that_was_kept(tmp_path: Path) -> None:
-    identity = pyrage.x25519.Identity.generate()
-    file = tmp_path / "identity"
-    file.touch(mode=0o600)
-    file.write_text(str(identity))
-    seal = Seal((str(identity.to_public()),), file)
+    seal = new_key(tmp_path / "identity")
     theirs, mine, other = (StateFolder(tmp_path / name, seal) for name in ("theirs", "mine", "other"))
     certificate = former_ca(theirs, "triangle").certificate
     content = (theirs.read_secret(CA_FILE) or b"").decode()

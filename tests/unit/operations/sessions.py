@@ -15,3 +15,7 @@ def ids(steps):
 
 def states(report):
     return {result.step.id: result.state for result in report.results}
+
+
+async def nothing(node, host, cluster):
+    pass

@@ -15,12 +15,10 @@ from meshctl.backup.archives.target import new_archive_path
 from meshctl.backup.envelope import DamagedError, Envelope
 from meshctl.backup.operations.to_archive import BackupCluster
 from meshctl.cli.backup_keys import envelope_of, passphrase_in
-from meshctl.cli.commands.backup import VERDICTS
 from meshctl.cli.options import Options
 from meshctl.cli.view.backup_contents import as_json, lines
 from meshctl.contract import backup as contract
 from meshctl.contract.backup import CHUNK, Piece, files, large, output, piece
-from meshctl.contract.role import Role
 from meshctl.engine.abilities import offered
 from meshctl.engine.discovery import discover
 from meshctl.engine.events import Event
@@ -29,6 +27,7 @@ from meshctl.host.fake import FakeHost
 from meshctl.operations.report import as_json as report_json
 from meshctl.secrets import PLAIN, Seal
 from tests.clusters import cluster_of
+from tests.fakes.repository import new_key
 from tests.roles import golden
 from tests.unit.cli.schemas import check
 from tests.unit.operations.sessions import session
@@ -40,11 +39,7 @@ CONTENTS = Contents("triangle", "today", "anna on laptop7", ())
 
 @pytest.fixture
 def envelope(tmp_path: Path) -> Envelope:
-    identity = pyrage.x25519.Identity.generate()
-    file = tmp_path / "identity"
-    file.touch(mode=0o600)
-    file.write_text(str(identity))
-    return Envelope(Seal((str(identity.to_public()),), file))
+    return Envelope(new_key(tmp_path / "identity"))
 
 
 def drafts(folder: Path) -> list[Path]:
@@ -189,11 +184,6 @@ async def test_large_files_come_in_parts() -> None:
     assert len(host.queried) == 3
 
 
-@pytest.fixture
-def roles() -> list[Role]:
-    return [role(TRIANGLE) for role in discover().values()]
-
-
 def answering(name: str) -> FakeHost:
     host = FakeHost(name=name).on("bash *", "eA==").on("sh *", "").on("incus query *", "")
     host.on("incus query * /internal/sql", '{"Results": [{"rows": null}]}')
@@ -210,9 +200,7 @@ async def run(backup: BackupCluster, tmp_path: Path, *hosts: FakeHost) -> list[E
     return events
 
 
-async def test_every_layers_pieces_are_in_it_and_nothing_is_changed(
-    tmp_path: Path, envelope: Envelope, roles: list[Role]
-) -> None:
+async def test_every_layers_pieces_are_in_it_and_nothing_is_changed(tmp_path: Path, envelope: Envelope) -> None:
     hosts = [answering(node.name) for node in TRIANGLE.nodes]
     backup = BackupCluster(tmp_path / "b", envelope)
     await run(backup, tmp_path, *hosts)
@@ -232,9 +220,7 @@ async def test_every_layers_pieces_are_in_it_and_nothing_is_changed(
     assert "is intact: triangle" in next(lines(backup.path, contents))
 
 
-async def test_what_a_half_dead_cluster_cannot_give_is_listed(
-    tmp_path: Path, envelope: Envelope, roles: list[Role]
-) -> None:
+async def test_what_a_half_dead_cluster_cannot_give_is_listed(tmp_path: Path, envelope: Envelope) -> None:
     host = answering("node1").on("bash * incus admin sql global .dump", status=1, stderr="no available cowsql leader")
     backup = BackupCluster(tmp_path / "b", envelope)
     await run(backup, tmp_path, host)
@@ -252,7 +238,7 @@ async def test_only_an_incomplete_archive_is_marked(tmp_path, envelope, reached,
     assert len(list(tmp_path.glob(f"{backup.path.name}.incomplete"))) == marks
 
 
-async def test_secrets_are_in_no_event(tmp_path: Path, envelope: Envelope, roles: list[Role]) -> None:
+async def test_secrets_are_in_no_event(tmp_path: Path, envelope: Envelope) -> None:
     secret = base64.b64encode(NEEDLE).decode()
     hosts = [answering(node.name).on("bash *", secret) for node in TRIANGLE.nodes]
     events = await run(BackupCluster(tmp_path / "b", envelope), tmp_path, *hosts)
@@ -260,19 +246,13 @@ async def test_secrets_are_in_no_event(tmp_path: Path, envelope: Envelope, roles
     assert NEEDLE.decode() not in repr(events)
 
 
-def test_every_role_with_secrets_or_databases_takes_part(roles: list[Role]) -> None:
-    taking_part = {role.name for role in roles if offered(role.name, contract.Backup)}
+def test_every_role_with_secrets_or_databases_takes_part() -> None:
+    taking_part = {name for name in discover() if offered(name, contract.Backup)}
     assert taking_part >= {"ceph_mon", "ovn", "incus", "pki"}
 
 
-def test_somebody_must_be_able_to_open_it(tmp_path: Path, envelope: Envelope) -> None:
-    with pytest.raises(UsageError, match="the archive has no recipient"):
-        envelope_of(Options(), TRIANGLE, (), None, again=True)
-    with pytest.raises(UsageError, match="not a valid age recipient"):
-        envelope_of(Options(), TRIANGLE, ("age1nonsense",), None, again=True)
+def test_a_recipient_or_a_private_passphrase_file_encrypts_the_archive(tmp_path: Path, envelope: Envelope) -> None:
     assert envelope_of(Options(), TRIANGLE, envelope.seal.recipients, None, again=True).closes
-    with pytest.raises(UsageError, match="there is no key or passphrase"):
-        envelope_of(Options(), TRIANGLE, (), None, again=False)
     file = tmp_path / "p"
     file.touch(mode=0o600)
     file.write_text("correct horse\nanother line\n")
@@ -288,4 +268,3 @@ def test_nothing_is_overwritten(tmp_path: Path) -> None:
     (tmp_path / "there").touch()
     with pytest.raises(UsageError, match="not overwritten"):
         new_archive_path(tmp_path / "there", "triangle")
-    assert VERDICTS

@@ -23,14 +23,11 @@ from meshctl.operations.gates import SETTLE, health_gate, wait_for_gate
 from meshctl.operations.maintenance import cleanup_steps, refuse
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.operations.sessions import nothing
 
 TRIANGLE = golden.topology("triangle")
 ROLES = roles_of(TRIANGLE)
 NODE1, NODE2, _ = TRIANGLE.nodes
-
-
-async def nothing(node, host, cluster):
-    pass
 
 
 REBOOT = Plan(reboot.steps(ROLES, NODE1, host_step(NODE1, "reboot", nothing)))
@@ -159,15 +156,13 @@ async def test_gates_that_passed_wait_for_the_others_and_then_all_pass_in_one_lo
 
 
 async def test_a_wait_for_a_gate_ends_at_once_when_another_host_is_lost():
-    topology = golden.topology("triangle")
-
     def lose():
         raise ConnectionLost("node3", "the SSH connection was lost", advice="Check the host.")
 
-    hosts = [FakeHost(node.name).on("*", then=lose) for node in topology.nodes]
-    role = next(role for role in roles_of(topology) if role.name == "frr")
+    hosts = [FakeHost(node.name).on("*", then=lose) for node in TRIANGLE.nodes]
+    role = next(role for role in roles_of(TRIANGLE) if role.name == "frr")
     with pytest.raises(HostError, match="connection was lost") as raised:
-        await asyncio.wait_for(wait_for_gate(role, cluster_of(topology, hosts)), 5)
+        await asyncio.wait_for(wait_for_gate(role, cluster_of(TRIANGLE, hosts)), 5)
     assert raised.value.advice == "Check the host."
 
 

@@ -98,10 +98,9 @@ async def test_an_inhibited_reboot_is_an_error() -> None:
 
 
 async def test_only_hosts_with_a_reason() -> None:
-    topology = golden.topology("triangle")
-    hosts = [FakeHost(node.name).on("sh -c *") for node in topology.nodes]
+    hosts = [FakeHost(node.name).on("sh -c *") for node in TRIANGLE.nodes]
     hosts[1].on("sh -c *", "kernel 6.12.9-amd64 is installed, 6.12.6-amd64 runs\n")
-    found = await hosts_needing_reboot(cluster_of(topology, hosts))
+    found = await hosts_needing_reboot(cluster_of(TRIANGLE, hosts))
     assert found == {"node2": ("kernel 6.12.9-amd64 is installed, 6.12.6-amd64 runs",)}
 
 

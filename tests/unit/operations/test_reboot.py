@@ -15,7 +15,7 @@ from meshctl.operations.reboot import RebootHosts
 from meshctl.operations.window import Window
 from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.unit.operations.sessions import session
+from tests.unit.operations.sessions import nothing, session, states
 
 TRIANGLE = golden.topology("triangle")
 
@@ -33,31 +33,21 @@ class Power:
         self.order.append(node.name)
 
 
-async def nothing(node, host, cluster):
-    pass
+async def rolling(operation, power, events):
+    """Run the operation with toy steps for each host."""
+    each = {
+        node.name: in_turn(
+            host_step(node, "drain", nothing),
+            host_step(node, "reboot", power.reboot),
+            host_step(node, "restore", nothing),
+        )
+        for node in TRIANGLE.nodes
+    }
+    first = [host_step(node, "leftovers", nothing) for node in TRIANGLE.nodes]
+    return await operation.one_by_one(session(cluster_of(TRIANGLE), events), first, each)
 
 
-@pytest.fixture
-def rolling():
-    """Runs toys of what is done to each host."""
-
-    async def run(operation, power, events):
-        each = {
-            node.name: in_turn(
-                host_step(node, "drain", nothing),
-                host_step(node, "reboot", power.reboot),
-                host_step(node, "restore", nothing),
-            )
-            for node in TRIANGLE.nodes
-        }
-        first = [host_step(node, "leftovers", nothing) for node in TRIANGLE.nodes]
-        cluster = cluster_of(TRIANGLE, [FakeHost(node.name) for node in TRIANGLE.nodes])
-        return await operation.one_by_one(session(cluster, events), first, each)
-
-    return run
-
-
-async def test_all_hosts_in_turn_as_one_run(rolling):
+async def test_all_hosts_in_turn_as_one_run():
     power, operation, events = Power(), RebootHosts(TRIANGLE.nodes), []
     report = await rolling(operation, power, events)
     assert report.ok
@@ -70,15 +60,14 @@ async def test_all_hosts_in_turn_as_one_run(rolling):
     assert all(first <= second for first, second in pairwise(ends))
 
 
-async def test_after_a_failure_nobody_else_goes(rolling):
+async def test_after_a_failure_nobody_else_goes():
     power, operation = Power(fails="node2"), RebootHosts(TRIANGLE.nodes)
     report = await rolling(operation, power, [])
     assert (report.ok, report.refused) == (False, True)
     assert list(operation.rebooted) == ["node1"]
     assert operation.remaining == ["node2", "node3"]
-    states = {result.step.id: result.state for result in report.results}
-    assert states["restore@node2"] is StepState.BLOCKED
-    assert "reboot@node3" not in states
+    assert states(report)["restore@node2"] is StepState.BLOCKED
+    assert "reboot@node3" not in states(report)
 
 
 def closing(after):
@@ -89,7 +78,7 @@ def closing(after):
         yield datetime(2026, 11, 20, 5, 0, tzinfo=UTC)
 
 
-async def test_the_window_closes_between_two_hosts(rolling):
+async def test_the_window_closes_between_two_hosts():
     power, clock = Power(), closing(after=3)
     operation = RebootHosts(TRIANGLE.nodes, Window.parse("01:00-05:00", lambda: next(clock)))
     report = await rolling(operation, power, [])
@@ -99,14 +88,14 @@ async def test_the_window_closes_between_two_hosts(rolling):
     assert report.notes == ("the maintenance window 01:00-05:00 is closed",)
 
 
-async def test_outside_the_window_nothing_is_touched(rolling):
+async def test_outside_the_window_nothing_is_touched():
     power, clock = Power(), closing(after=0)
     operation = RebootHosts(TRIANGLE.nodes, Window.parse("01:00-05:00", lambda: next(clock)))
     report = await rolling(operation, power, [])
     assert (report.ok, report.results, power.order) == (True, (), [])
 
 
-async def test_a_resumed_run_finishes_its_host_although_the_window_has_closed(rolling):
+async def test_a_resumed_run_finishes_its_host_although_the_window_has_closed():
     clock = closing(after=2)
     operation = RebootHosts(TRIANGLE.nodes, Window.parse("01:00-05:00", lambda: next(clock)))
     await rolling(operation, Power(fails="node1"), [])

@@ -39,15 +39,12 @@ from tests.unit.operations.sessions import session
 
 TRIANGLE = golden.topology("triangle")
 NODE1, NODE2, NODE3 = TRIANGLE.nodes
+MONITORS_LOST = RecoveryState(NODE1, (NODE2, NODE3), {"ceph_mon": QuorumStatus(QuorumState.LOST, "x")})
 
 
 @pytest.fixture
 def roles() -> list[Role]:
     return [role(TRIANGLE) for role in discover().values()]
-
-
-def recovery_of(roles: list[Role], name: str) -> Any:
-    return offered(name, Recovery)
 
 
 def mon(*quorum: str, of: tuple[str, ...] = ("node1", "node2", "node3")) -> dict[str, Any]:
@@ -182,9 +179,9 @@ async def test_a_dead_host_is_forgotten_by_the_survivor_alone() -> None:
     assert seen == [(NODE1, ["node1", "node3"])]
 
 
-async def test_a_monitor_that_is_alone_is_left_alone(roles: list[Role]) -> None:
+async def test_a_monitor_that_is_alone_is_left_alone() -> None:
     host = Survivor(name="node1")
-    monitors = recovery_of(roles, "ceph_mon")
+    monitors = offered("ceph_mon", Recovery)
     cluster = lost(host)
     edit = "sh -c # The monitor *"
     host.on(edit, then=lambda: setattr(host, "mon", mon("node1", of=("node1",))))
@@ -195,11 +192,15 @@ async def test_a_monitor_that_is_alone_is_left_alone(roles: list[Role]) -> None:
     assert len(host.ran) == 1
 
 
-async def test_data_is_served_from_one_copy_until_all_is_clean(roles: list[Role]) -> None:
+def survivor_with_osd(world: World) -> Survivor:
+    enabled = {"ceph-osd@0.service", "ceph-osd.target", "ceph.target"}
+    return Survivor(name="node1", world=world, active={"ceph-osd@0.service"}, enabled=enabled)
+
+
+async def test_data_is_served_from_one_copy_until_all_is_clean() -> None:
     world = Lost()
-    host = Survivor(name="node1", world=world, active={"ceph-osd@0.service"}, enabled={"ceph-osd@0.service"})
-    host.enabled |= {"ceph-osd.target", "ceph.target"}
-    osds = recovery_of(roles, "ceph_osd")
+    host = survivor_with_osd(world)
+    osds = offered("ceph_osd", Recovery)
     cluster = lost(host)
     assert (await osds.quorum_status(NODE1, host, cluster)).detail == "osd.1, osd.2 listed as up"
     host.on("/usr/local/lib/meshctl/ceph-ask *")
@@ -228,17 +229,16 @@ async def test_data_is_served_from_one_copy_until_all_is_clean(roles: list[Role]
     assert await pools.verify(whole) == []
 
 
-async def test_what_pools_wanted_before_survives_a_killed_run(roles: list[Role]) -> None:
+async def test_what_pools_wanted_before_survives_a_killed_run() -> None:
     world = Lost()
     world.keys[ceph.MIN_SIZE_KEY] = '{"incus": 2}'
     world.pools["incus"]["min_size"] = 1
-    host = Survivor(name="node1", world=world, active={"ceph-osd@0.service"}, enabled={"ceph-osd@0.service"})
-    host.enabled |= {"ceph-osd.target", "ceph.target"}
-    await recovery_of(roles, "ceph_osd").recover(NODE1, host, lost(host))
+    host = survivor_with_osd(world)
+    await offered("ceph_osd", Recovery).recover(NODE1, host, lost(host))
     assert json.loads(world.keys[ceph.MIN_SIZE_KEY]) == {"incus": 2, ".mgr": 2}
 
 
-async def test_a_note_that_cannot_be_read_is_not_overwritten(roles: list[Role]) -> None:
+async def test_a_note_that_cannot_be_read_is_not_overwritten() -> None:
     class Unreadable(Lost):
         def on_config_key_get(self, _: dict[str, Any]) -> tuple[int, str]:
             return -errno.ETIMEDOUT, ""
@@ -246,18 +246,16 @@ async def test_a_note_that_cannot_be_read_is_not_overwritten(roles: list[Role]) 
     world = Unreadable()
     world.keys[ceph.MIN_SIZE_KEY] = '{"incus": 2}'
     world.pools["incus"]["min_size"] = 1
-    host = Survivor(name="node1", world=world, active={"ceph-osd@0.service"}, enabled={"ceph-osd@0.service"})
-    host.enabled |= {"ceph-osd.target", "ceph.target"}
+    host = survivor_with_osd(world)
     with pytest.raises(CommandError, match="config-key get"):
-        await recovery_of(roles, "ceph_osd").recover(NODE1, host, lost(host))
+        await offered("ceph_osd", Recovery).recover(NODE1, host, lost(host))
     assert world.keys[ceph.MIN_SIZE_KEY] == '{"incus": 2}'
 
 
-async def test_an_osd_that_waits_for_itself_since_it_stalled_is_freed(roles: list[Role]) -> None:
+async def test_an_osd_that_waits_for_itself_since_it_stalled_is_freed() -> None:
     world = Lost()
-    host = Survivor(name="node1", world=world, active={"ceph-osd@0.service"}, enabled={"ceph-osd@0.service"})
-    host.enabled |= {"ceph-osd.target", "ceph.target"}
-    osds, cluster = recovery_of(roles, "ceph_osd"), lost(host)
+    host = survivor_with_osd(world)
+    osds, cluster = offered("ceph_osd", Recovery), lost(host)
     await osds.recover(NODE1, host, cluster)
     world.marked.clear()
     world.groups = ["active+undersized+laggy", "active+undersized+laggy", "active+undersized+wait", "active+undersized"]
@@ -300,10 +298,10 @@ class Lost(World):
         }
 
 
-async def test_each_database_is_founded_anew_once(roles: list[Role]) -> None:
+async def test_each_database_is_founded_anew_once() -> None:
     host = Survivor(name="node1")
     host.alone("nb")  # a killed run had come as far
-    databases, cluster = recovery_of(roles, "ovn"), lost(host)
+    databases, cluster = offered("ovn", Recovery), lost(host)
     host.on("systemctl *")
     host.on("sh -c # The database file *", then=lambda: host.alone("sb"))
     host.on("ovn-appctl * connection-status", "not connected")
@@ -327,9 +325,9 @@ async def test_each_database_is_founded_anew_once(roles: list[Role]) -> None:
 UNITS = {f"{name}.service" for name in ("ovn-ovsdb-server-nb", "ovn-ovsdb-server-sb", "ovn-northd", "ovn-controller")}
 
 
-async def test_incus_goes_on_with_one_voter(roles: list[Role]) -> None:
+async def test_incus_goes_on_with_one_voter() -> None:
     host = Survivor(name="node1")
-    incus, cluster = recovery_of(roles, "incus"), lost(host)
+    incus, cluster = offered("incus", Recovery), lost(host)
 
     def done() -> None:
         host.on("python3 -c *raft_nodes*", "10.50.1.1:8443\n").on("incus query *", MEMBER)
@@ -341,30 +339,27 @@ async def test_incus_goes_on_with_one_voter(roles: list[Role]) -> None:
     assert len(host.ran) == 1
 
 
-async def test_an_unknown_answer_of_incus_is_no_lost_quorum(roles: list[Role]) -> None:
+async def test_an_unknown_answer_of_incus_is_no_lost_quorum() -> None:
     """Whoever took it for one would give up members that live."""
     host = Survivor(name="node1").on("incus query *", "{}")
     with pytest.raises(ParseError):
-        await recovery_of(roles, "incus").quorum_status(NODE1, host, lost(host))
+        await offered("incus", Recovery).quorum_status(NODE1, host, lost(host))
 
 
-async def test_the_backup_comes_first_and_one_that_cannot_be_written_ends_it(tmp_path: Path, roles: list[Role]) -> None:
+async def test_the_backup_comes_first_and_one_that_cannot_be_written_ends_it(tmp_path: Path) -> None:
     host = Survivor(name="node1")
-    ground = RecoveryState(NODE1, (NODE2, NODE3), {"ceph_mon": QuorumStatus(QuorumState.LOST, "x")})
     events: list[Event] = []
-    (tmp_path / "folder").mkdir()
-    operation = RecoverCluster(ground, BackupCluster(tmp_path / "nowhere" / "b", Envelope(PLAIN, "x")))
+    operation = RecoverCluster(MONITORS_LOST, BackupCluster(tmp_path / "nowhere" / "b", Envelope(PLAIN, "x")))
     with pytest.raises(UsageError, match="can't be written"):
         await operation.run(session(lost(host), events))
     assert (host.ran, events) == ([], [])
 
 
-async def test_a_quorum_that_comes_back_meanwhile_ends_it(roles: list[Role]) -> None:
+async def test_a_quorum_that_comes_back_meanwhile_ends_it() -> None:
     host = Survivor(name="node1", world=World(refused={"mgr stat": 110, "osd dump": 110}))
     host.mon = mon("node1", "node2")
-    ground = RecoveryState(NODE1, (NODE2, NODE3), {"ceph_mon": QuorumStatus(QuorumState.LOST, "x")})
     events: list[Event] = []
-    operation = RecoverCluster(ground)
+    operation = RecoverCluster(MONITORS_LOST)
     report = await operation.run(session(lost(host), events))
     assert report.refused
     assert "node1, node2 have a quorum" in report.results[0].problems[0].what
@@ -378,8 +373,7 @@ async def test_a_quorum_that_comes_back_meanwhile_ends_it(roles: list[Role]) -> 
 async def test_a_layer_is_recovered_and_the_dead_are_forgotten(roles: list[Role]) -> None:
     host = Survivor(name="node1", world=Monitors())
     host.on("sh -c # The monitor *", then=lambda: setattr(host, "mon", mon("node1", of=("node1",))))
-    ground = RecoveryState(NODE1, (NODE2, NODE3), {"ceph_mon": QuorumStatus(QuorumState.LOST, "x")})
-    operation = RecoverCluster(ground)
+    operation = RecoverCluster(MONITORS_LOST)
     events: list[Event] = []
     report = await operation.run(session(lost(host), events, [role for role in roles if role.name == "ceph_mon"]))
     assert [(result.step.id, str(result.state)) for result in report.results] == [

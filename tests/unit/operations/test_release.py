@@ -1,7 +1,6 @@
 """A release upgrade goes host by host, begins with who was left in between, and says how to finish by hand."""
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -10,20 +9,15 @@ from meshctl.errors import CommandError, UsageError
 from meshctl.operations.release import install_action, pending_hosts, runbook, survey, target_release
 from meshctl.operations.release_checks import Outlook
 from meshctl.operations.versions import UpgradeRefusedError
-from meshctl.services.apt.release import release_state, upgrade_simulation
-from meshctl.services.apt.sources import switch_sources
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.operations.newer_packages import PROSPECT_TEXT, READY, STANDING, STANDING_TEXT
 
 TRIANGLE = golden.topology("triangle")
 ROLES = [role(TRIANGLE) for role in discover().values()]
-DATA = Path(__file__).parents[2] / "roles/system/data"
-STANDING, PROSPECT = ((DATA / f"release-{name}.txt").read_text() for name in ("standing", "prospect"))
-SEEN = release_state(STANDING)
 TRIXIE = target_release("trixie")
-OLD = Outlook(SEEN, switch_sources(SEEN.sources, SEEN.archives, "bookworm", "trixie"), upgrade_simulation(PROSPECT))
-DONE = replace(OLD, standing=replace(SEEN, codename="trixie"))
-BETWEEN = Outlook(replace(SEEN, codename="trixie", begun=True), OLD.sources, None)
+DONE = replace(READY, standing=replace(STANDING, codename="trixie"))
+BETWEEN = Outlook(replace(STANDING, codename="trixie", begun=True), READY.sources, None)
 
 
 @pytest.fixture
@@ -31,7 +25,7 @@ def cluster():
     """Hosts of Debian 12 that can be upgraded."""
     found = cluster_of(TRIANGLE)
     for host in found.hosts.values():
-        host.on("sh -s -- standing", STANDING).on("sh -s -- prospect *", PROSPECT)
+        host.on("sh -s -- standing", STANDING_TEXT).on("sh -s -- prospect *", PROSPECT_TEXT)
     return found
 
 
@@ -40,13 +34,13 @@ def names(**outlooks: Outlook) -> list[str]:
 
 
 def test_who_was_left_in_between_is_first() -> None:
-    assert names(node1=OLD, node2=OLD, node3=OLD) == ["node1", "node2", "node3"]
-    assert names(node1=DONE, node2=OLD, node3=BETWEEN) == ["node3", "node2"]
+    assert names(node1=READY, node2=READY, node3=READY) == ["node1", "node2", "node3"]
+    assert names(node1=DONE, node2=READY, node3=BETWEEN) == ["node3", "node2"]
     assert names(node1=DONE, node2=DONE, node3=DONE) == []
 
 
 def test_the_runbook_has_a_step_for_each_host() -> None:
-    steps = runbook(ROLES, TRIANGLE.nodes, {"node1": DONE, "node2": OLD, "node3": BETWEEN}, TRIXIE)
+    steps = runbook(ROLES, TRIANGLE.nodes, {"node1": DONE, "node2": READY, "node3": BETWEEN}, TRIXIE)
     assert steps[0].startswith("fetch packages on node3, node2")
     assert [step.partition(":")[0] for step in steps[1:3]] == ["node3", "node2"]
     assert "the remaining packages" in steps[1]
@@ -58,10 +52,10 @@ async def test_hosts_are_asked_before_anything_is_changed(cluster) -> None:
     assert {host: one.offer.changes["incus"].new[:5] for host, one in outlooks.items()} == dict.fromkeys(
         cluster.hosts, "6.0.4"
     )
-    cluster.hosts["node2"].on("sh -s -- standing", STANDING.replace("deb12u10", "deb12u2"))
+    cluster.hosts["node2"].on("sh -s -- standing", STANDING_TEXT.replace("deb12u10", "deb12u2"))
     with pytest.raises(UpgradeRefusedError, match="node2: its sshd"):
         await survey(ROLES, cluster, TRIXIE)
-    cluster.hosts["node2"].on("sh -s -- standing", STANDING.replace("bookworm", "bullseye"))
+    cluster.hosts["node2"].on("sh -s -- standing", STANDING_TEXT.replace("bookworm", "bullseye"))
     with pytest.raises(UpgradeRefusedError, match=r"node2 runs .*: only Debian 12 can be upgraded"):
         await survey(ROLES, cluster, TRIXIE)
     assert not any(host.ran for host in cluster.hosts.values())
@@ -69,7 +63,7 @@ async def test_hosts_are_asked_before_anything_is_changed(cluster) -> None:
 
 async def test_what_carries_the_mesh_is_not_masked(cluster) -> None:
     node, host = TRIANGLE.nodes[0], cluster.hosts["node1"].on("sh -s -- ceph-volume -- *")
-    await install_action(ROLES, {"node1": OLD}, TRIXIE)(node, host, cluster)
+    await install_action(ROLES, {"node1": READY}, TRIXIE)(node, host, cluster)
     masked = host.ran[0].partition(" -- ceph-volume -- ")[2].split()
     assert {"ceph-osd", "incus", "ovn-central"} <= set(masked)
     assert not {"frr", "openvswitch-switch"} & set(masked)
@@ -79,7 +73,7 @@ async def test_a_host_that_fails_comes_with_the_way_to_finish_it_by_hand(cluster
     node = TRIANGLE.nodes[1]
     host = cluster.hosts["node2"].on("sh -s -- ceph-volume -- *", status=100, stderr="E: no space left")
     with pytest.raises(CommandError, match="no space left") as caught:
-        await install_action(ROLES, {"node2": OLD}, TRIXIE)(node, host, cluster)
+        await install_action(ROLES, {"node2": READY}, TRIXIE)(node, host, cluster)
     assert caught.value.advice.startswith(
         "node2 stays drained, and the other hosts keep serving. On that host, repeat `dpkg --configure -a;"
     )

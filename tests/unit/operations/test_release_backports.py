@@ -1,7 +1,5 @@
 """`upgrade --backports`: versions are known before any host has their source; then it is an upgrade like any other."""
 
-from pathlib import Path
-
 import pytest
 
 from meshctl.engine.discovery import discover
@@ -9,14 +7,11 @@ from meshctl.errors import RefusedError
 from meshctl.operations.release_backports import UpgradeFromBackports
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.unit.operations.newer_packages import PROSPECT_TEXT, STANDING_TEXT, TOLD
 
 TRIANGLE = golden.topology("triangle")
 ROLES = [role(TRIANGLE) for role in discover().values()]
-DATA = Path(__file__).parents[2] / "roles/system/data"
-STANDING, PROSPECT, OFFERS = (
-    (DATA / name).read_text() for name in ("release-standing.txt", "release-prospect.txt", "offers.txt")
-)
-PROSPECT = PROSPECT.replace("will be REMOVED", "stay")  # as when only Incus changes
+PROSPECT = PROSPECT_TEXT.replace("will be REMOVED", "stay")  # as when only Incus changes
 SOURCE, PREFERENCE = (
     "/etc/apt/sources.list.d/meshctl-backports.sources",
     "/etc/apt/preferences.d/meshctl-backports.pref",
@@ -28,9 +23,8 @@ def cluster():
     found = cluster_of(TRIANGLE)
     for host in found.hosts.values():
         host.on("cat -- /etc/os-release", "ID=debian\nVERSION_ID=13\nPRETTY_NAME='Debian 13'\n")
-        host.on("sh -s -- *", OFFERS).on("grep -rqsE *", status=1).on("sh -s -- standing", STANDING).on(
-            "sh -s -- prospect *", PROSPECT
-        )
+        host.on("sh -s -- *", TOLD).on("grep -rqsE *", status=1)
+        host.on("sh -s -- standing", STANDING_TEXT).on("sh -s -- prospect *", PROSPECT)
         host.on("apt-get -q update")
     return found
 

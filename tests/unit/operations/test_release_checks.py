@@ -1,7 +1,6 @@
 """Why hosts can't go to the next release, and what their owner is told: from what hosts have said, without hosts."""
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -10,23 +9,16 @@ from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import discover
 from meshctl.operations.release_checks import Outlook, blockers, notes, previous, target, unsupported_hosts
 from meshctl.services.apt import Change
-from meshctl.services.apt.release import release_state, upgrade_simulation
-from meshctl.services.apt.sources import switch_sources
 from tests.roles import golden
+from tests.unit.operations.newer_packages import PROSPECT, READY, SOURCES, STANDING
 
 TRIANGLE = golden.topology("triangle")
 PROVIDERS = providers([role(TRIANGLE) for role in discover().values()], Upgrade)
-DATA = Path(__file__).parents[2] / "roles/system/data"
 TRIXIE, BOOKWORM = target("trixie"), target("bookworm")
-STANDING = release_state((DATA / "release-standing.txt").read_text())
-PROSPECT = upgrade_simulation((DATA / "release-prospect.txt").read_text())
-SOURCES = switch_sources(STANDING.sources, STANDING.archives, "bookworm", "trixie")
-READY = Outlook(STANDING, SOURCES, PROSPECT)
 
 
 def why(**changed) -> list[str]:
     """Of three hosts that are alike but for node2."""
-    assert TRIXIE
     return blockers({"node1": READY, "node2": replace(READY, **changed), "node3": READY}, PROVIDERS, TRIXIE)
 
 
@@ -99,13 +91,11 @@ def test_incus_of_another_version_would_wait_for_the_last_host() -> None:
         for name, change in PROSPECT.offer.changes.items()
     }
     one = replace(READY, prospect=offering(changes=newer))
-    assert TRIXIE
     reasons = blockers(dict.fromkeys(("node1", "node2"), one), PROVIDERS, TRIXIE)
     assert [reason.partition(":")[0] for reason in reasons] == ["incus 6.0.4 → 7.0.2"]
 
 
 def test_a_release_may_not_be_passed_over() -> None:
-    assert TRIXIE
     old = replace(STANDING, codename="bullseye", title="Debian GNU/Linux 11 (bullseye)")
     debian12 = previous(TRIXIE)
     assert debian12
@@ -114,7 +104,6 @@ def test_a_release_may_not_be_passed_over() -> None:
 
 
 def test_the_owner_learns_what_happens_to_his_own_things() -> None:
-    assert TRIXIE
     sources = replace(SOURCES, off=("https://download.docker.com/linux/debian bookworm",))
     standing = replace(STANDING, settings=("vm.swappiness = 1",), plain=("swap",))
     mine = Outlook(standing, sources, PROSPECT)

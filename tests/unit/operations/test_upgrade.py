@@ -29,11 +29,10 @@ from meshctl.roles.ceph_osd import upgrade as osd_upgrade
 from meshctl.topology import Node
 from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.unit.operations.newer_packages import NEWER, TOLD
+from tests.unit.operations.newer_packages import NEWER, NOTHING, TOLD
 
 TRIANGLE = golden.topology("triangle")
 ROLES = [role(TRIANGLE) for role in discover().values()]
-NOTHING = replace(NEWER, changes={}, replaced=frozenset())
 
 
 def in_order(plan: Plan, *steps: str) -> None:

@@ -1,7 +1,6 @@
 """Why an upgrade is refused: from what hosts have said, without hosts."""
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -9,12 +8,12 @@ from meshctl.contract.upgrade import Upgrade
 from meshctl.engine.abilities import providers
 from meshctl.engine.discovery import discover
 from meshctl.operations.versions import blockers, unreadable_list_notes
-from meshctl.services.apt import Change, Offer, offer
+from meshctl.services.apt import Change, Offer
 from tests.roles import golden
+from tests.unit.operations.newer_packages import NEWER
 
 TRIANGLE = golden.topology("triangle")
 PROVIDERS = providers([role(TRIANGLE) for role in discover().values()], Upgrade)
-NEWER = offer((Path(__file__).parents[2] / "roles/system/data/offers.txt").read_text())
 
 
 def of(node2: Offer, others: Offer = NEWER) -> list[str]:
