@@ -19,12 +19,7 @@ from tests.clusters import cluster_of
 from tests.fakes.frr_host import FrrHost
 from tests.roles import golden
 from tests.roles.frr.routed_topologies import routed_by, with_bfd
-from tests.roles.frr.routing_hosts import (
-    OPENFABRIC,
-    Hasty,
-    Hosts,
-    verify,
-)
+from tests.roles.frr.routing_hosts import OPENFABRIC, Hasty, Hosts, verify
 
 DATA = Path(__file__).parent / "data"
 

@@ -7,13 +7,7 @@ import pytest
 from meshctl.roles.frr import maintenance
 from tests.clusters import cluster_of
 from tests.roles import golden
-from tests.roles.frr.routing_hosts import (
-    BFD,
-    OSPF6,
-    Hosts,
-    converged_hosts,
-    verify,
-)
+from tests.roles.frr.routing_hosts import BFD, OSPF6, Hosts, converged_hosts, verify
 
 MESH = golden.topology("ipv6-only")
 AVOID = "vtysh -c configure terminal -c router ospf6 -c stub-router administrative"

@@ -20,9 +20,7 @@ from tests.clusters import cluster_of
 from tests.fakes.frr_host import UNRULED, FrrHost
 from tests.roles import golden
 from tests.roles.frr.routed_topologies import routed_by
-from tests.roles.frr.routing_hosts import (
-    Hasty,
-)
+from tests.roles.frr.routing_hosts import Hasty
 
 
 @pytest.fixture
