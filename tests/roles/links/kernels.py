@@ -9,6 +9,7 @@ from meshctl.contract.cluster import Cluster
 from meshctl.host.fake import FakeHost
 from meshctl.host.views import ReadOnlyHost
 from meshctl.roles.links.role import Links
+from meshctl.services.network import deadman
 from meshctl.topology import Node, Topology
 from tests.clusters import cluster_of
 
@@ -82,5 +83,15 @@ async def apply(mesh: Topology, kernels: dict[str, Kernel], name: str = "node1")
     kernel = kernels[name]
     kernel.host.ran.clear()
     kernel.host.written.clear()
+    kernel.host.safeguards.clear()
     await Links(mesh).apply(kernel.node, kernel.host, looked_at(mesh, kernels))
     return kernel.host
+
+
+def steps(host: FakeHost) -> list[str]:
+    """`arm`, `confirm`, `rollback` in their order, with how they travelled."""
+    return [
+        ("fresh " if line.startswith("fresh: ") else "") + line.split(f" {deadman.FOLDER} ", 1)[1].split(" ", 1)[0]
+        for line in host.safeguards
+        if deadman.FOLDER in line
+    ]

@@ -13,12 +13,11 @@ from meshctl.contract.condition import State
 from meshctl.host.fake import FakeHost
 from meshctl.roles.links import bonds
 from meshctl.roles.links.cables import drift
-from meshctl.roles.links.iproute import commands
 from meshctl.roles.links.parse import Link
 from meshctl.roles.links.status import HostStatus, derive_condition
-from meshctl.roles.links.wanted import devices
 from meshctl.topology import loads
 from tests.roles import golden
+from tests.roles.links.vlan_kernel import kernel, told
 
 MESH = golden.topology("bonded")
 NODE1 = MESH.node("node1")
@@ -36,8 +35,8 @@ eth4/bonding_slave/mii_status:up
 """
 
 
-def link(name: str, mac: str = "", master: str = "", mtu: int = 9000) -> Link:
-    return Link(name, 7, mtu, up=True, carrier=True, addresses=frozenset(), mac=mac, master=master)
+def link(name: str, mac: str = "") -> Link:
+    return Link(name, 7, 9000, up=True, carrier=True, addresses=frozenset(), mac=mac)
 
 
 LINKS = {"node2": {"bond0": link("bond0", FAR)}, "node3": {"bond1": link("bond1")}}
@@ -113,30 +112,18 @@ async def test_partner_behind_a_switch_is_the_switch() -> None:
     assert list(bonds.check(mesh, NODE1, found, LINKS)) == []
 
 
-def kernel() -> dict[str, Link]:
-    """Node1 as it should be."""
-    found = {}
-    for device in devices(NODE1):
-        made = link(device.name, master=device.master or "", mtu=device.mtu or 1500)
-        found[device.name] = replace(made, addresses=frozenset(device.addresses))
-    return found
-
-
 def test_member_outside_its_bond_is_drift() -> None:
-    links = kernel()
+    links = kernel(NODE1)
     assert drift(NODE1, links) == {}
+    assert told(NODE1, links) == []
     links["eth2"] = replace(links["eth2"], master="")
     assert drift(NODE1, links) == {"eth2": "eth2 is not a member of bond0"}
 
 
-def told(links: Mapping[str, Link]) -> list[str]:
-    return [" ".join(argv) for _, argv in commands(devices(NODE1), links)]
-
-
 def test_kernel_gets_a_bond_before_its_members() -> None:
-    links = {name: one for name, one in kernel().items() if not name.startswith("bond")}
+    links = {name: one for name, one in kernel(NODE1).items() if not name.startswith("bond")}
     links |= {name: replace(one, master="") for name, one in links.items()}
-    lines = told(links)
+    lines = told(NODE1, links)
     made = (
         "ip link add name bond0 type bond mode 802.3ad miimon 100 xmit_hash_policy layer3+4 lacp_rate fast min_links 1"
     )
@@ -150,20 +137,11 @@ def test_kernel_gets_a_bond_before_its_members() -> None:
     )
 
 
-def test_kernel_that_is_right_is_told_nothing() -> None:
-    assert told(kernel()) == []
-
-
 async def test_status_shows_a_bond_that_does_not_aggregate() -> None:
     looks = {}
     for node in MESH.nodes:
         answers = {port.cable: (True, True) for port in node.ports}
-        links = {
-            device.name: replace(
-                link(device.name, FAR, device.master or "", device.mtu or 1500), addresses=frozenset(device.addresses)
-            )
-            for device in devices(node)
-        }
+        links = {name: replace(one, mac=FAR) for name, one in kernel(node).items()}
         looks[node.name] = HostStatus(links, answers)
     assert derive_condition(MESH, looks, {}, {}).state is State.HEALTHY
     broken = await asked(SYS.replace("num_ports:2", "num_ports:1"))

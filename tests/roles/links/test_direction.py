@@ -9,10 +9,8 @@ from meshctl.roles.links.cables import ping_all
 from meshctl.roles.links.status import derive_condition
 from meshctl.topology import End
 from tests.clusters import cluster_of
-from tests.roles import golden
-from tests.roles.links.link_states import NOTHING, looks
+from tests.roles.links.link_states import MESH, NOTHING, looks
 
-MESH = golden.topology("triangle")
 DEAF = End("node1", "eth2")
 CABLE = next(i for i, cable in enumerate(MESH.cables) if DEAF in {cable.a, cable.b})
 

@@ -16,31 +16,11 @@ from meshctl.roles.links.networkd import DIRECTORY, PREFIX
 from meshctl.roles.links.role import Links
 from meshctl.services.network import deadman
 from meshctl.topology import Topology
-from tests.roles import golden
-from tests.roles.links.kernels import Kernel, apply, fresh, looked_at
+from tests.roles.links.kernels import Kernel, apply, looked_at, steps
 
 ARM, CONFIRM, ROLLBACK = (f"sh -c *{deadman.FOLDER} {word} *" for word in ("arm", "confirm", "rollback"))
 ETH1 = f"{DIRECTORY}/{PREFIX}eth1.network"
 REPORT = f"removed {ETH1}, which had 172.31.0.253/30\ntook 172.31.0.253/30 from eth1\n"
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
-def kernels(mesh: Topology) -> dict[str, Kernel]:
-    return {node.name: fresh(node) for node in mesh.nodes}
-
-
-def steps(host: FakeHost) -> list[str]:
-    """`arm`, `confirm`, `rollback` in their order, with how they travelled."""
-    return [
-        ("fresh " if line.startswith("fresh: ") else "") + line.split(f" {deadman.FOLDER} ", 1)[1].split(" ", 1)[0]
-        for line in host.safeguards
-        if deadman.FOLDER in line
-    ]
 
 
 async def test_armed_first_and_confirmed_over_a_new_connection(mesh: Topology, kernels: dict[str, Kernel]) -> None:
@@ -88,26 +68,10 @@ async def test_confirmed_only_when_networkd_has_read_the_files(mesh: Topology, k
     assert seen == ["200.2"]
 
 
-async def test_second_run_arms_nothing(mesh: Topology, kernels: dict[str, Kernel]) -> None:
-    await apply(mesh, kernels)
-    kernels["node1"].host.safeguards.clear()
-    host = await apply(mesh, kernels)
-    assert host.safeguards == []
-
-
-async def test_repair_of_the_kernel_alone_is_armed_too(mesh: Topology, kernels: dict[str, Kernel]) -> None:
-    await apply(mesh, kernels)
-    kernels["node1"].nics["eth2"] |= {"mtu": 1400}
-    kernels["node1"].show()
-    kernels["node1"].host.safeguards.clear()
-    assert steps(await apply(mesh, kernels)) == ["arm", "fresh confirm"]
-
-
 async def test_file_and_nic_that_left_the_mesh_are_remembered(mesh: Topology, kernels: dict[str, Kernel]) -> None:
     await apply(mesh, kernels)
     stale = f"{DIRECTORY}/{PREFIX}eth7.network"
     host = kernels["node1"].host
-    host.safeguards.clear()
     host.on("sh -c exec grep *", f"{stale}:Name=eth7\n").on("rm -f -- *")
     await apply(mesh, kernels)
     paths, nics = host.safeguards[0].split(" -- ")
@@ -323,7 +287,6 @@ async def test_unconfirmed_change_of_a_killed_run_is_taken_back_first(
         host.files.clear()
         host.on("cat *pending", status=1)
 
-    host.safeguards.clear()
     host.on("cat *pending", "token boot\n").on(ROLLBACK, then=rolled_back)
     await apply(mesh, kernels)
     assert steps(host) == ["rollback", "arm", "fresh confirm"]

@@ -5,15 +5,8 @@ import pytest
 from meshctl.host.fake import FakeHost
 from meshctl.roles.links import ifupdown, netplan, networkd
 from meshctl.roles.links.removal import holdings, remove
-from meshctl.services.network import deadman
 from meshctl.topology import Topology
-from tests.roles import golden
-from tests.roles.links.kernels import OURS, Kernel, fresh, looked_at
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
+from tests.roles.links.kernels import OURS, Kernel, fresh, looked_at, steps
 
 
 def kernel_of(mesh: Topology, ours: str) -> Kernel:
@@ -53,7 +46,7 @@ async def test_one_file_for_all(mesh: Topology, path: str) -> None:
     ]
     netplans = ["sh -c umask 022 && netplan generate"] if path == netplan.PATH else []
     assert host.ran == [*told, *netplans, "networkctl reload"]
-    assert [line.split(f" {deadman.FOLDER} ")[1].split()[0] for line in host.safeguards] == ["arm", "confirm"]
+    assert steps(host) == ["arm", "fresh confirm"]
 
 
 async def test_bridge_of_networkd_goes_once(mesh: Topology) -> None:

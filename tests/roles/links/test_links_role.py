@@ -1,6 +1,5 @@
 """The links role against fake hosts whose kernel is a dictionary."""
 
-from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import IPv4Interface
 from typing import Any
@@ -11,35 +10,15 @@ from meshctl.errors import ParseError, RefusedError
 from meshctl.roles.links.networkd import DIRECTORY, PREFIX
 from meshctl.roles.links.role import Links
 from meshctl.topology import Topology
-from tests.roles import golden
-from tests.roles.links.kernels import ALL, OURS, TIMES, Kernel, apply, fresh, looked_at, networkd
+from tests.roles.links.kernels import ALL, OURS, TIMES, Kernel, apply, looked_at, networkd, steps
 
 
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
-def kernels(mesh: Topology) -> dict[str, Kernel]:
-    return {node.name: fresh(node) for node in mesh.nodes}
-
-
-async def test_first_run_writes_and_reloads(mesh: Topology, kernels: dict[str, Kernel]) -> None:
+async def test_only_the_first_run_writes_and_reloads(mesh: Topology, kernels: dict[str, Kernel]) -> None:
     host = await apply(mesh, kernels)
     assert host.ran == ["networkctl reload"]
     assert host.written == [f"{DIRECTORY}/{PREFIX}{nic}.network" for nic in ("eth1", "eth2", "eth3", "lo")]
-
-
-async def test_second_run_changes_nothing(mesh: Topology, kernels: dict[str, Kernel]) -> None:
     await apply(mesh, kernels)
-    host = await apply(mesh, kernels)
-    assert host.ran == host.written == []
-
-
-async def test_management_nic_has_no_file(mesh: Topology, kernels: dict[str, Kernel]) -> None:
-    host = await apply(mesh, kernels)
-    assert not [path for path in host.files if "eth0" in path]
+    assert host.ran == host.written == host.safeguards == []
 
 
 @pytest.mark.parametrize(
@@ -58,6 +37,7 @@ async def test_drift_is_repaired_without_touching_files(
     host = await apply(mesh, kernels)
     assert host.ran == [f"networkctl reconfigure {nic}"]
     assert host.written == []
+    assert steps(host) == ["arm", "fresh confirm"]
 
 
 async def test_killed_between_writing_and_reload(mesh: Topology, kernels: dict[str, Kernel]) -> None:
@@ -81,17 +61,14 @@ async def test_nic_that_left_the_mesh_loses_address_and_file(mesh: Topology, ker
     kernel.nics["eth7"] = {"up": True, "mtu": 1500, "addresses": {IPv4Interface("192.168.11.5/30")}}
     kernel.show()
     kernel.host.on(OURS, f"{stale}:Name=eth7\n{stale}:Address=192.168.11.5/30\n")
-    kernel.host.on("ip addr del *", then=_gone(kernel, "eth7")).on("rm -f -- *")
-    host = await apply(mesh, kernels)
-    assert host.ran == ["ip addr del 192.168.11.5/30 dev eth7", f"rm -f -- {stale}", "networkctl reload"]
 
-
-def _gone(kernel: Kernel, nic: str) -> Callable[[], None]:
-    def remove() -> None:
-        kernel.nics[nic]["addresses"] = set()
+    def remove_address() -> None:
+        kernel.nics["eth7"]["addresses"] = set()
         kernel.show()
 
-    return remove
+    kernel.host.on("ip addr del *", then=remove_address).on("rm -f -- *")
+    host = await apply(mesh, kernels)
+    assert host.ran == ["ip addr del 192.168.11.5/30 dev eth7", f"rm -f -- {stale}", "networkctl reload"]
 
 
 async def test_networkd_is_started_where_nothing_else_depends_on_it(mesh: Topology, kernels: dict[str, Kernel]) -> None:

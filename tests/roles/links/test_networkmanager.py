@@ -9,21 +9,16 @@ LOOK = "sh -c ! systemctl -q is-active NetworkManager.service*"
 BEFORE = "eth3:connecting (getting IP configuration)\neth0:connected (externally)\neth1:connected (externally)\n"
 
 
-async def test_it_lets_go_of_the_meshs_devices_and_of_no_other() -> None:
+async def test_it_lets_go_of_the_meshs_devices_once_and_of_no_other() -> None:
     host = FakeHost("node3").on(LOOK, BEFORE).on("sh -c for nic*")
     await networkmanager.keep_off(NODE, host)
     assert [line.split(" sh ")[1] for line in host.ran] == ["eth1 eth3"]
     content = host.files[networkmanager.PATH].content.decode()
     assert "interface-name:eth1,interface-name:eth2,interface-name:eth3\nmanaged=0\n" in content
     assert "eth0" not in content
-
-
-async def test_a_second_run_changes_nothing() -> None:
-    host = FakeHost("node3").on(LOOK, "eth1:unmanaged\neth2:unmanaged\neth3:unmanaged\neth0:connected\n")
+    host.on(LOOK, "eth1:unmanaged\neth2:unmanaged\neth3:unmanaged\neth0:connected\n")
     await networkmanager.keep_off(NODE, host)
-    host.written.clear()
-    await networkmanager.keep_off(NODE, host)
-    assert (host.ran, host.written) == ([], [])
+    assert (len(host.ran), host.written) == (1, [networkmanager.PATH])
 
 
 async def test_it_gets_them_back() -> None:

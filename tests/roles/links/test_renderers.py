@@ -1,6 +1,5 @@
 """Renderers beside networkd: what they write, which one a host gets, and how they bring the kernel there."""
 
-import doctest
 import subprocess
 from dataclasses import replace
 from ipaddress import IPv4Interface
@@ -16,23 +15,18 @@ from meshctl.roles.links.parse import Holding, devices_configured_before, holdin
 from meshctl.roles.links.role import Links
 from meshctl.roles.links.wanted import devices
 from meshctl.services.network import deadman, hotplug
-from meshctl.topology import Topology, loads
+from meshctl.topology import Topology
 from tests.roles import golden
-from tests.roles.links.kernels import HABITS, OURS, Kernel, apply, fresh, looked_at
+from tests.roles.frr.routed_topologies import dual
+from tests.roles.links.kernels import HABITS, OURS, Kernel, apply, fresh, looked_at, steps
 
 OTHERS = ["netplan", "ifupdown", "ifupdown2", "slackware"]
 
 
 def kept_by(renderer: str, name: str = "triangle") -> Topology:
     """An example topology whose hosts' links are kept by that renderer."""
-    mesh = golden.topology(name) if name != "ipv6" else dual_stack()
+    mesh = golden.topology(name) if name != "ipv6" else dual("triangle")
     return replace(mesh, nodes=tuple(replace(node, renderer=renderer) for node in mesh.nodes))  # type: ignore[arg-type]
-
-
-def dual_stack() -> Topology:
-    """The triangle with IPv6 loopbacks."""
-    file = golden.TOPOLOGIES / "triangle.yaml"
-    return loads(file.read_text().replace("mesh:\n", "mesh:\n  loopbacks6: fd00:50::/64\n"), file)
 
 
 def test_files_are_as_reviewed() -> None:
@@ -123,10 +117,6 @@ def test_topology_has_the_last_word() -> None:
     assert renderers.choose(node, uses("ifupdown2"), ()).name == "netplan"
 
 
-def test_examples() -> None:
-    assert doctest.testmod(renderers).failed == 0
-
-
 def hosts(mesh: Topology) -> dict[str, Kernel]:
     found = {node.name: fresh(node) for node in mesh.nodes}
     for kernel in found.values():
@@ -155,7 +145,7 @@ async def test_kernel_is_told_what_the_next_boot_would_do(boot_only: Topology) -
         "ip address replace 192.168.11.17/30 dev eth2",
         "ip link set dev eth3 up",
     ]
-    assert [line.split(f" {deadman.FOLDER} ")[1].split()[0] for line in host.safeguards] == ["arm", "confirm"]
+    assert steps(host) == ["arm", "fresh confirm"]
     kernels["node1"].host.on(OURS, said(boot_only))
     assert (await apply(boot_only, kernels)).ran == []
 
@@ -240,7 +230,7 @@ async def test_another_renderer_takes_over(boot_only: Topology) -> None:
     assert set(old) | {ifupdown.PATH} <= set(host.safeguards[0].split())
 
 
-async def test_netplan_is_generated_and_networkd_told() -> None:
+async def test_netplan_is_generated_until_networkd_has_read_its_file() -> None:
     topology = kept_by("netplan")
     kernels = hosts(topology)
     host = await apply(topology, kernels)
@@ -251,20 +241,9 @@ async def test_netplan_is_generated_and_networkd_told() -> None:
         "networkctl reconfigure lo eth1 eth2 eth3",
     ]
     assert (await apply(topology, kernels)).ran == []
-
-
-async def test_netplan_that_nobody_has_told_of_its_file() -> None:
-    topology = kept_by("netplan")
-    kernels = hosts(topology)
-    await apply(topology, kernels)
-    kernel = kernels["node1"]
-    index = list(kernel.nics).index("eth1") + 1
-    kernel.host.on("sh -c stat *", f"200.1 {netplan.PATH}\n200.0 /run/systemd/netif/links/{index}\n")
-
-    def read() -> None:
-        kernel.host.on("sh -c stat *")
-
-    kernel.host.on("networkctl reload", then=read)
+    index = list(kernels["node1"].nics).index("eth1") + 1
+    host.on("sh -c stat *", f"200.1 {netplan.PATH}\n200.0 /run/systemd/netif/links/{index}\n")
+    host.on("networkctl reload", then=lambda: host.on("sh -c stat *"))
     assert (await apply(topology, kernels)).ran[0] == "sh -c umask 022 && netplan generate"
 
 

@@ -7,13 +7,11 @@ from dataclasses import replace
 from pathlib import Path
 
 from meshctl.roles.links.cables import check, drift
-from meshctl.roles.links.iproute import commands
-from meshctl.roles.links.parse import Link
 from meshctl.roles.links.role import Links
 from meshctl.roles.links.wanted import Kind, devices
-from meshctl.topology import Node, Topology, loads
+from meshctl.topology import Topology, loads
 from tests.roles import golden
-from tests.roles.links.vlan_kernel import kernel
+from tests.roles.links.vlan_kernel import kernel, told
 
 MESH = golden.topology("vlans")
 NODE1 = MESH.node("node1")
@@ -23,10 +21,6 @@ TRIANGLE = (golden.TOPOLOGIES / "triangle.yaml").read_text()
 def mesh(old: str, new: str) -> Topology:
     assert old in TRIANGLE
     return loads(TRIANGLE.replace(old, new), Path("t.yaml"))
-
-
-def told(node: Node, links: dict[str, Link]) -> list[str]:
-    return [" ".join(argv) for _, argv in commands(devices(node), links)]
 
 
 def test_nic_of_many_vlans_is_there_once_and_first() -> None:

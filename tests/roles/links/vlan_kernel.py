@@ -1,5 +1,6 @@
-"""A fake kernel with VLAN interfaces."""
+"""A fake kernel with VLAN interfaces and bonds."""
 
+from meshctl.roles.links.iproute import commands
 from meshctl.roles.links.parse import Link
 from meshctl.roles.links.wanted import devices
 from meshctl.topology import Node
@@ -12,3 +13,8 @@ def kernel(node: Node) -> dict[str, Link]:
                           addresses=frozenset(device.addresses), master=device.master or "")
         for n, device in enumerate(devices(node))
     }  # fmt: skip
+
+
+def told(node: Node, links: dict[str, Link]) -> list[str]:
+    """Return the commands that bring these links to the node's configuration."""
+    return [" ".join(argv) for _, argv in commands(devices(node), links)]
