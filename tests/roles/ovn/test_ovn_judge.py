@@ -2,7 +2,6 @@ from dataclasses import replace
 
 import pytest
 
-from meshctl.contract.role import Problem
 from meshctl.roles.ovn.checks import DaemonState, ovn_problems
 from meshctl.roles.ovn.parse import Chassis
 from meshctl.topology import Topology
@@ -58,12 +57,6 @@ def test_without_a_leader_nobody_speaks_of_two_clusters() -> None:
         looks = change(looks, name, role="follower", leader="unknown")
     (problem,) = (one for one in ovn_problems(MESH, looks, all_chassis()) if one.what == "OVN_Northbound cluster")
     assert "elect" in problem.advice
-    assert "a separate cluster" in judge_two_clusters().advice
-
-
-def judge_two_clusters() -> Problem:
-    looks = change(healthy(), "node3", cluster="another", role="leader")
-    return next(one for one in ovn_problems(MESH, looks, all_chassis()) if one.what == "OVN_Northbound cluster")
 
 
 def test_dead_server() -> None:
@@ -73,23 +66,22 @@ def test_dead_server() -> None:
     assert seen(looks) == [("node2", "OVN_Northbound server", "no answer")]
 
 
-def test_server_that_waits_to_be_let_in() -> None:
-    looks = change(healthy(), "node3", status="joining cluster", leader="unknown")
-    assert seen(looks) == [("node3", "OVN_Northbound server", "joining cluster, leader unknown")]
+TWO_VOTERS = ["ssl:10.50.1.1:6643", "ssl:10.50.1.2:6643"]
+ONE_WITHOUT_TLS = [*TWO_VOTERS, "tcp:10.50.1.3:6643"]
 
 
-def test_server_without_a_majority() -> None:
-    looks = change(healthy(), "node3", role="candidate", leader="unknown")
-    assert seen(looks) == [("node3", "OVN_Northbound server", "cluster member, leader unknown")]
-
-
-def test_voter_too_few_and_voter_without_tls() -> None:
-    for servers in (
-        {"ssl:10.50.1.1:6643", "ssl:10.50.1.2:6643"},
-        {"ssl:10.50.1.1:6643", "ssl:10.50.1.2:6643", "tcp:10.50.1.3:6643"},
-    ):
-        looks = change(healthy(), "node1", servers=frozenset(servers))
-        assert seen(looks) == [("node1", "OVN_Northbound server", ", ".join(sorted(servers)))]
+@pytest.mark.parametrize(
+    ("host", "status", "reported"),
+    [
+        ("node3", {"status": "joining cluster", "leader": "unknown"}, "joining cluster, leader unknown"),
+        ("node3", {"role": "candidate", "leader": "unknown"}, "cluster member, leader unknown"),
+        ("node1", {"servers": frozenset(TWO_VOTERS)}, ", ".join(TWO_VOTERS)),
+        ("node1", {"servers": frozenset(ONE_WITHOUT_TLS)}, ", ".join(ONE_WITHOUT_TLS)),
+    ],
+    ids=["waits to be let in", "has no majority", "lacks a voter", "has a voter without TLS"],
+)
+def test_a_faulty_server_is_named(host: str, status: dict[str, object], reported: str) -> None:
+    assert seen(change(healthy(), host, **status)) == [(host, "OVN_Northbound server", reported)]
 
 
 def test_a_member_that_lost_its_database_and_joined_again_counts_twice() -> None:
@@ -100,6 +92,8 @@ def test_a_member_that_lost_its_database_and_joined_again_counts_twice() -> None
 def test_two_clusters_and_two_leaders() -> None:
     looks = change(healthy(), "node3", cluster="another", role="leader", leader="self")
     assert seen(looks) == [("node1", "OVN_Northbound cluster", "leaders: node1, node3; clusters: another, cluster-nb")]
+    (problem,) = ovn_problems(MESH, looks, all_chassis())
+    assert "a separate cluster" in problem.advice
 
 
 def test_northd() -> None:

@@ -62,11 +62,18 @@ def mesh(hosts: list[Member]) -> Cluster:
     return cluster_of(TRIANGLE, hosts)
 
 
-async def test_the_chassis_signs_off_while_its_database_answers(hosts: list[Member], mesh: Cluster) -> None:
+async def test_the_databases_stop_last_and_come_back_first(hosts: list[Member], mesh: Cluster) -> None:
+    """The chassis must sign off while its database answers."""
     await maintenance.drain(NODE1, hosts[0], mesh)
     assert hosts[0].ran == [f"systemctl stop {unit}" for unit in ALL]
     await maintenance.drain(NODE1, hosts[0], mesh)
     assert len(hosts[0].ran) == len(ALL)
+    hosts[0].ran.clear()
+    await maintenance.restore(NODE1, hosts[0], mesh)
+    starts = [f"systemctl start {' '.join(SERVERS)}", f"systemctl start {NORTHD} {CONTROLLER}"]
+    assert hosts[0].ran == starts
+    await maintenance.restore(NODE1, hosts[0], mesh)
+    assert hosts[0].ran == starts
 
 
 async def test_a_database_without_a_new_leader_keeps_the_other_server(hosts: list[Member], mesh: Cluster) -> None:
@@ -75,13 +82,3 @@ async def test_a_database_without_a_new_leader_keeps_the_other_server(hosts: lis
     with pytest.raises(WaitError, match="a new leader of OVN_Northbound"):
         await maintenance.drain(NODE1, hosts[0], mesh)
     assert hosts[0].units[SERVERS[1]] == "active"
-
-
-async def test_databases_come_back_first(hosts: list[Member], mesh: Cluster) -> None:
-    await maintenance.drain(NODE1, hosts[0], mesh)
-    hosts[0].ran.clear()
-    await maintenance.restore(NODE1, hosts[0], mesh)
-    starts = [f"systemctl start {' '.join(SERVERS)}", f"systemctl start {NORTHD} {CONTROLLER}"]
-    assert hosts[0].ran == starts
-    await maintenance.restore(NODE1, hosts[0], mesh)
-    assert hosts[0].ran == starts

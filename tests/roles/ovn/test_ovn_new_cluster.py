@@ -30,7 +30,10 @@ def run(host: Path, broken: str = "") -> int:
     return subprocess.run(argv, env={"PATH": f"{host}/bin:/usr/bin:/bin", "BROKEN": broken}, check=False).returncode
 
 
-def test_the_data_is_in_a_new_cluster_and_the_old_file_kept(host: Path) -> None:
+@pytest.mark.parametrize("leftovers", [(), ("nb.db.alone", "nb.db.draft")], ids=["first run", "after a killed run"])
+def test_the_data_is_in_a_new_cluster_and_the_old_file_kept(host: Path, leftovers: tuple[str, ...]) -> None:
+    for leftover in leftovers:
+        (host / leftover).write_text("half")
     assert run(host) == 0
     assert (host / "nb.db").read_text() == "first at ssl:10.50.1.1:6643: data\n"
     (copy,) = (host / "copies").iterdir()
@@ -41,10 +44,3 @@ def test_the_data_is_in_a_new_cluster_and_the_old_file_kept(host: Path) -> None:
 def test_the_database_stays_until_the_new_one_is_whole(host: Path) -> None:
     assert run(host, broken="yes") != 0
     assert (host / "nb.db").read_text() == "member of the old: data\n"
-
-
-def test_leftovers_of_a_killed_run_are_no_obstacle(host: Path) -> None:
-    for leftover in ("nb.db.alone", "nb.db.draft"):
-        (host / leftover).write_text("half")
-    assert run(host) == 0
-    assert (host / "nb.db").read_text() == "first at ssl:10.50.1.1:6643: data\n"

@@ -15,9 +15,6 @@ from tests.clusters import cluster_of
 from tests.fakes.ovn_host import DROP_IN, OvnHost, World
 from tests.roles import golden
 
-SERVERS = "Servers:\n    55a1 (55a1 at ssl:10.50.1.1:6643)\n"
-WORDS = "Status: cluster member\nCluster ID: x\nRole: leader\nLeader: self\n" + SERVERS
-
 
 class Lab:
     """A cluster of simulated hosts, and runs of the role against it."""
@@ -28,12 +25,17 @@ class Lab:
         self.hosts = {node.name: OvnHost(node.name, self.world) for node in mesh.nodes}
         self.cluster = cluster_of(mesh, self.hosts)
 
-    async def run(self) -> None:
+    async def run(self) -> list[str]:
+        """Run the role on all hosts, and return the changes of this run."""
+        for host in self.hosts.values():
+            host.ran.clear()
+            host.written.clear()
         role = Ovn(self.mesh)
         await role.prepare(self.cluster)
         async with asyncio.timeout(20), asyncio.TaskGroup() as tasks:
             for node in self.mesh.nodes:
                 tasks.create_task(role.apply(node, self.hosts[node.name], self.cluster))
+        return self.changes
 
     async def killed_after(self, changes: int) -> bool:
         """Run until the controller dies; False if it was done before."""
@@ -45,11 +47,6 @@ class Lab:
             killed = True
         self.world.changes_left = 10**6
         return killed
-
-    def forget(self) -> None:
-        for host in self.hosts.values():
-            host.ran.clear()
-            host.written.clear()
 
     @property
     def changes(self) -> list[str]:
@@ -78,20 +75,14 @@ def test_files_are_as_reviewed() -> None:
 
 
 @pytest.mark.parametrize("name", ["triangle", "five", "ipv6-only"])
-async def test_first_run_then_nothing(name: str) -> None:
+async def test_the_first_run_copies_and_replaces_the_databases_and_the_second_changes_nothing(name: str) -> None:
     lab = Lab(golden.topology(name))
     await lab.run()
     lab.assert_done()
-    lab.forget()
-    await lab.run()
-    assert lab.changes == []
-
-
-async def test_standalone_databases_are_copied_before_they_are_replaced(lab: Lab) -> None:
-    await lab.run()
     for host in lab.hosts.values():
         copy = host.ran.index("cp -p /var/lib/ovn/ovnnb_db.db /var/lib/ovn/ovnnb_db.db.standalone-4711")
         assert copy < host.ran.index("mv -f /var/lib/ovn/ovnnb_db.db.draft /var/lib/ovn/ovnnb_db.db")
+    assert await lab.run() == []
 
 
 @pytest.mark.parametrize("name", ["node1", "node3"])
@@ -105,9 +96,7 @@ async def test_a_damaged_database_is_kept_aside_replaced_and_told(lab: Lab, name
     assert "cp -p /var/lib/ovn/ovnnb_db.db /var/lib/ovn/ovnnb_db.db.standalone-4711" in ran
     assert not any("create-cluster" in line and "ovnnb_db.db ssl" in line for line in ran), "nothing is made out of it"
     assert [note.split(" ")[:2] for note in notes] == [[f"{name}:", "/var/lib/ovn/ovnnb_db.db"]]
-    lab.forget()
-    await lab.run()
-    assert lab.changes == []
+    assert await lab.run() == []
 
 
 async def test_an_ovn_of_somebody_else_is_refused(lab: Lab) -> None:
@@ -164,9 +153,7 @@ async def test_killed_anywhere_and_run_again() -> None:
         killed = await lab.killed_after(changes)
         await lab.run()
         lab.assert_done()
-        lab.forget()
-        await lab.run()
-        assert lab.changes == [], f"killed after {changes} changes"
+        assert await lab.run() == [], f"killed after {changes} changes"
         if not killed:
             break
         changes += 1
@@ -178,7 +165,6 @@ async def test_host_that_lost_its_disk_joins_again(lab: Lab) -> None:
     host = lab.hosts["node1"]
     host.stores = {"nb": "absent", "sb": "absent"}
     host.active -= {"nb", "sb"}
-    lab.forget()
     await lab.run()
     lab.assert_done()
     assert {letter: sorted(names) for letter, names in lab.world.members.items()} == {
@@ -192,29 +178,22 @@ async def test_who_a_host_was_before_it_lost_its_database_is_struck_out(lab: Lab
     """Its files were deleted, and ovn-ctl let it join by itself: raft counts both."""
     await lab.run()
     lab.world.former["nb"] = {"8b1f": "node2", "77aa": "node2"}
-    lab.forget()
     await lab.run()
     kick = "ovs-appctl -t /var/run/ovn/ovnnb_db.ctl cluster/kick OVN_Northbound"
     assert lab.changes == [f"node2: {kick} 77aa", f"node2: {kick} 8b1f"]
-    lab.forget()
-    await lab.run()
-    assert lab.changes == []
+    assert await lab.run() == []
 
 
 async def test_stopped_server_is_started(lab: Lab) -> None:
     await lab.run()
     lab.hosts["node2"].active -= {"sb"}
-    lab.forget()
-    await lab.run()
-    assert lab.changes == ["node2: systemctl restart ovn-ovsdb-server-sb.service"]
+    assert await lab.run() == ["node2: systemctl restart ovn-ovsdb-server-sb.service"]
 
 
 async def test_listener_without_tls_is_taken_away_by_the_leader(lab: Lab) -> None:
     await lab.run()
     lab.world.targets["nb"].add("ptcp:6641")
-    lab.forget()
-    await lab.run()
-    [change] = lab.changes
+    [change] = await lab.run()
     assert change.startswith("node1: ovn-nbctl")
     assert change.endswith("set-connection pssl:6641")
 
@@ -235,7 +214,6 @@ async def test_drift_of_the_chassis(lab: Lab) -> None:
     del host.files["/etc/openvswitch/system-id.conf"]
     host.ids["system-id"] = "bogus"
     host.active -= {"controller"}
-    lab.forget()
     await lab.run()
     lab.assert_done()
     assert [line.split(" --")[0] for line in lab.changes] == [
@@ -263,7 +241,6 @@ async def test_northd_is_never_stopped_by_a_unit_that_takes_the_databases_along(
     host.tls["northd"] = False
     del host.files[DROP_IN]
     host.stale = True
-    lab.forget()
     await lab.run()
     lab.assert_done()
     assert host.ran == [
@@ -294,13 +271,9 @@ def gate_answers(lab: Lab) -> None:
         host.on("ovsdb-tool schema-version *", "7.0.0\n").on("ovsdb-client * get-schema-version *", "7.0.0\n")
 
 
-async def test_healthy(lab: Lab) -> None:
+async def test_a_healthy_cluster_passes_only_if_its_chassis_can_be_listed(lab: Lab) -> None:
     gate_answers(lab)
     assert await Ovn(lab.mesh).verify(lab.cluster) == []
-
-
-async def test_chassis_that_nobody_can_be_asked_for_do_not_pass(lab: Lab) -> None:
-    gate_answers(lab)
     lab.hosts["node1"].on('ovsdb-client * ?"OVN_Southbound*', status=1, stderr="timed out")
     found = await Ovn(lab.mesh).verify(lab.cluster)
     assert [(p.host, p.what, p.seen) for p in found] == [("node1", "southbound database", "no answer")]
@@ -316,18 +289,14 @@ async def test_port_without_tls_is_final(lab: Lab) -> None:
     }
 
 
-async def test_a_standby_northd_that_could_not_write_is_a_problem(lab: Lab) -> None:
+async def test_a_standby_northd_that_could_not_write_is_a_problem_unless_it_is_the_old_one(lab: Lab) -> None:
     gate_answers(lab)
     lab.hosts["node3"].on("ovsdb-tool schema-version *", "7.11.0\n").on("sh -s", "")
     found = await Ovn(lab.mesh).verify(lab.cluster)
     assert [(p.host, p.expected, p.seen) for p in found] == [
         ("node3", "the schemas 7.11.0 and 7.11.0", "7.0.0 and 7.0.0")
     ]
-
-
-async def test_an_old_northd_that_outlives_its_package_is_no_problem(lab):
-    gate_answers(lab)
-    lab.hosts["node3"].on("ovsdb-tool schema-version *", "7.11.0\n").on("sh -s", "ovn-northd.service\n")
+    lab.hosts["node3"].on("sh -s", "ovn-northd.service\n")  # The old process has outlived its package.
     assert await Ovn(lab.mesh).verify(lab.cluster) == []
 
 
@@ -339,9 +308,7 @@ async def test_a_newer_northd_waits_until_all_voters_have_its_schemas(lab: Lab) 
         assert [name for name, host in lab.hosts.items() if "northd" in host.active] == running
         assert lab.hosts[name].masked
         assert lab.world.schemas == {"nb": "7.0.0", "sb": "7.0.0"}
-        lab.forget()
-        await lab.run()
-        assert lab.changes == []
+        assert await lab.run() == []
     lab.hosts["node2"].packaged_schema = "7.11.0"
     await lab.run()
     assert lab.world.schemas == {"nb": "7.11.0", "sb": "7.11.0"}
@@ -405,9 +372,7 @@ async def test_dead_daemons_are_problems_not_crashes(lab: Lab) -> None:
 async def test_a_draft_goes_when_the_host_has_joined_without_it(lab: Lab) -> None:
     """It lost its power before the draft was in place, and ovn-ctl joined the cluster at boot."""
     await lab.run()
-    lab.forget()
     draft = "/var/lib/ovn/ovnnb_db.db.draft"
     lab.hosts["node3"].drafts[draft] = "join-cluster"
-    await lab.run()
-    assert lab.changes == [f"node3: rm -rf --one-file-system -- {draft}"]
+    assert await lab.run() == [f"node3: rm -rf --one-file-system -- {draft}"]
     lab.assert_done()
