@@ -23,7 +23,7 @@ from meshctl.services.disks import Label, Part
 from meshctl.services.network.firewall import rulesets
 from meshctl.services.network.management import REACHED
 from meshctl.services.network.policyrules import Detour
-from meshctl.topology import Disk, Topology
+from meshctl.topology import Disk, End, Plug, Topology
 from tests.clusters import cluster_of
 from tests.roles import golden
 
@@ -75,7 +75,6 @@ def test_fit_host(mesh: Topology, facts: HostFacts) -> None:
         ({"os_version": "11"}, "the operating system is not supported"),
         ({"cpu": frozenset({"ssse3"})}, "Ceph would crash on this CPU (illegal instruction)"),
         ({"hostname": "node2"}, "172.31.0.11 is another node's address"),
-        ({"memory": GIB}, "too little memory for the daemons"),
         ({"spaces": (Space("/", 20 * GIB, GIB),)}, "too little free space on /"),
         ({"spaces": (Space("/", 1000 * GIB, 40 * GIB),)}, "too little free space on /"),
         ({"nics": None}, "there is no `ip` command"),
@@ -88,6 +87,7 @@ def test_unfit_host(mesh: Topology, facts: HostFacts, changes: dict[str, object]
 
 def test_memory_that_is_needed_is_itemised(mesh: Topology, facts: HostFacts) -> None:
     [problem] = faults(mesh, replace(facts, memory=GIB))
+    assert problem.what == "too little memory for the daemons"
     assert problem.expected == (
         "2046 MiB (system, FRR, OVS and OVN 400, ceph-mon 100, ceph-mgr 400, Incus 250, 1 OSDs 896)"
     )
@@ -140,6 +140,18 @@ def test_nic_with_another_mac(mesh: Topology, facts: HostFacts) -> None:
     node = mesh.nodes[0]
     pinned = replace(node, ports=(replace(node.ports[0], mac="02:aa:aa:aa:aa:aa"), *node.ports[1:]))
     [problem] = nics.check(mesh, pinned, facts)
+    assert problem.what == "eth1 does not have the configured MAC address"
+
+
+def test_strand_of_a_bond_that_is_up_already(mesh: Topology, facts: HostFacts) -> None:
+    """All members show the bond's address; the one they were made with is the pinned one."""
+    node = mesh.nodes[0]
+    members = tuple(Plug(nic, f"02:00:00:00:00:0{nic[-1]}", End("node2", nic)) for nic in ("eth1", "eth2"))
+    pinned = replace(node, ports=(replace(node.ports[0], nic="bond0", members=members),))
+    for name in ("bond0", "eth1", "eth2"):
+        facts = with_nic(facts, name, mac="02:00:00:00:00:02", max_mtu=0, addresses=(), static=())
+    assert list(nics.check(mesh, pinned, with_nic(facts, "eth1", permanent="02:00:00:00:00:01"))) == []
+    [problem] = nics.check(mesh, pinned, with_nic(facts, "eth1", mac="02:ff"))
     assert problem.what == "eth1 does not have the configured MAC address"
 
 
@@ -316,7 +328,7 @@ def test_address_of_a_former_topology_is_for_the_links_role_to_take_back(mesh: T
     [
         ("own-osd", f"an OSD of the Ceph cluster {FSID} (11111111-2222-4333-8444-555555555555)"),
         ("mounted-ext4", "mounted on /mnt; signatures: ext4"),
-        ("partitioned", "signatures: dos"),
+        ("partitioned", "signatures: dos"),  # As util-linux 2.38 prints a partition table.
     ],
 )
 def test_disk_with_anything_on_it(mesh: Topology, facts: HostFacts, capture: str, seen: str) -> None:
@@ -411,15 +423,20 @@ def test_slow_connection_excuses_an_offset() -> None:
 CPU, KVM = "sh -c *cpuinfo*", "vendor=GenuineIntel\nvmx\nkvm\n"
 
 
+def host_with(name: str, output: str) -> FakeHost:
+    """Return a host on which the script that collects the facts prints `output`."""
+    return FakeHost(name).on("sh -s -- 10.*").on(WAYS, status=1).on(CPU, KVM).on("sh -s", output).on(DISK, output)
+
+
+async def verify(mesh: Topology, hosts: list[FakeHost], **more: object) -> list[Problem]:
+    cluster = cluster_of(mesh, {host.name: ReadOnlyHost(host) for host in hosts}, **more)
+    return await Preflight(mesh, clock=lambda: 0.0).verify(cluster)
+
+
 async def look(mesh: Topology, outputs: list[str]) -> tuple[list[Problem], list[str], list[FakeHost]]:
-    fakes = [
-        FakeHost(n.name).on("sh -s -- 10.*").on(WAYS, status=1).on(CPU, KVM).on("sh -s", out).on(DISK, out)
-        for n, out in zip(mesh.nodes, outputs, strict=True)
-    ]
+    fakes = [host_with(node.name, output) for node, output in zip(mesh.nodes, outputs, strict=True)]
     notes: list[str] = []
-    hosts = {host.name: ReadOnlyHost(host) for host in fakes}
-    cluster = cluster_of(mesh, hosts, note=notes.append)
-    return await Preflight(mesh, clock=lambda: 0.0).verify(cluster), notes, fakes
+    return await verify(mesh, fakes, note=notes.append), notes, fakes
 
 
 async def test_all_findings_of_all_hosts_come_at_once(mesh: Topology) -> None:
@@ -435,11 +452,8 @@ async def test_all_findings_of_all_hosts_come_at_once(mesh: Topology) -> None:
 
 async def test_a_packet_filter_is_refused_before_anything_changes(mesh: Topology) -> None:
     dropped = "now\nlost OSPF eth1\tinet filter input policy drop\nowner /etc/nftables.conf\n"
-    fakes = [FakeHost(n.name).on("sh -s -- /dev/sdb", data("empty")).on("sh -s -- 10.*", dropped) for n in mesh.nodes]
-    for fake in fakes:
-        fake.on(WAYS, status=1).on(CPU, KVM).on("sh -s", data("empty"))
-    cluster = cluster_of(mesh, {fake.name: ReadOnlyHost(fake) for fake in fakes})
-    found = [p for p in await Preflight(mesh, clock=lambda: 0.0).verify(cluster) if "packet filter" in p.what]
+    fakes = [host_with(node.name, data("empty")).on("sh -s -- 10.*", dropped) for node in mesh.nodes]
+    found = [p for p in await verify(mesh, fakes) if "packet filter" in p.what]
     assert [(p.host, p.final) for p in found] == [("node1", True), ("node2", True), ("node3", True)]
     assert found[0].seen == "dropped by inet filter input policy drop (/etc/nftables.conf)"
 
@@ -449,7 +463,7 @@ async def test_a_host_without_kvm_and_another_cpu_vendor_are_notes(mesh: Topolog
     fakes[0].on(CPU, "vendor=GenuineIntel\n")
     fakes[1].on(CPU, "vendor=AuthenticAMD\nsvm\nkvm\n")
     notes: list[str] = []
-    found = await Preflight(mesh, clock=lambda: 0.0).verify(cluster_of(mesh, fakes, note=notes.append))
+    found = await verify(mesh, fakes, note=notes.append)
     assert [one.what for one in found] == [one.what for one in problems]
     assert notes[-2].startswith(
         "node1: containers can run, but virtual machines cannot: the host's CPU offers no virtualization"
@@ -510,15 +524,10 @@ def test_only_what_nothing_uses_may_be_wiped(
 async def test_users_are_looked_for_only_on_disks_that_are_to_be_wiped(mesh: Topology) -> None:
     users = "\n@@ users /dev/sdb\nceph-osd 77\n"
     text = data("own-osd").replace(f"fsid = {FSID}", "")
-    outputs = {"node1": text.replace("@@ clock.end", f"{users}\n@@ clock.end")}
-    fakes = [FakeHost(n.name).on("sh -s -- /dev/sdb", outputs.get(n.name, data("empty"))) for n in mesh.nodes[1:]]
-    first = FakeHost("node1").on(DISK, outputs["node1"])
-    for host in (first, *fakes):
-        host.on("sh -s", text).on("sh -s -- 10.*").on(WAYS, status=1).on(CPU, KVM)
-    hosts = {host.name: ReadOnlyHost(host) for host in (first, *fakes)}
-    cluster = cluster_of(mesh, hosts, wipe=frozenset({("node1", "/dev/sdb")}))
-    problems = await Preflight(mesh, clock=lambda: 0.0).verify(cluster)
-    assert [host.queried.count(DISK) for host in (first, *fakes)] == [2, 1, 1]
+    fakes = [host_with(node.name, text).on(DISK, data("empty")) for node in mesh.nodes]
+    fakes[0].on(DISK, text.replace("@@ clock.end", f"{users}\n@@ clock.end"))
+    problems = await verify(mesh, fakes, wipe=frozenset({("node1", "/dev/sdb")}))
+    assert [host.queried.count(DISK) for host in fakes] == [2, 1, 1]
     assert [p.what for p in problems if p.refused] == [
         "/dev/sdb (unknown model, no serial number, 8.6 GB) is in use by ceph-osd (process 77), so it will not be wiped"
     ]

@@ -45,16 +45,6 @@ def test_disk_with_an_osd() -> None:
     assert disk.osds == (Label("11111111-2222-4333-8444-555555555555", FSID, 0),)
 
 
-def test_disk_in_use() -> None:
-    disk = host_facts(data("mounted-ext4")).disks["/dev/sdb"]
-    assert (disk.signatures, disk.mounts) == (("ext4",), ("/mnt",))
-
-
-def test_partition_table_as_util_linux_2_38_prints_it() -> None:
-    disk = host_facts(data("partitioned")).disks["/dev/sdb"]
-    assert (disk.signatures, disk.mounts) == (("dos",), ())
-
-
 def test_devices_on_top_of_a_disk_are_found_at_any_depth() -> None:
     top = '"mountpoints": []\n'
     inside = (
