@@ -45,12 +45,15 @@ async def apply(host: FakeHost, topology: Topology | None = None) -> list[str]:
     return notes
 
 
-async def test_a_second_run_changes_nothing() -> None:
+async def test_the_first_run_is_confirmed_over_a_new_connection_and_the_second_changes_nothing() -> None:
     host = host_with()
     for _ in range(2):
         assert await apply(host) == []
         assert sorted(host.written) == [UNIT_FILE, BESIDE_NFTABLES, RULES]
         assert host.ran == [f"systemctl enable {UNIT}", LOAD]
+        armed, confirmed = host.safeguards
+        assert armed.endswith(f" {UNIT_FILE} {BESIDE_NFTABLES} {AT_BOOT} {RULES} --")
+        assert confirmed.startswith("fresh: ")
 
 
 async def test_systemd_is_reloaded_if_it_lacks_only_the_drop_in() -> None:
@@ -59,14 +62,6 @@ async def test_systemd_is_reloaded_if_it_lacks_only_the_drop_in() -> None:
     host.on("systemctl *").on("systemctl show *", "Id=nftables.service\nActiveState=active\nNeedDaemonReload=yes\n")
     await apply(host)
     assert host.ran[2:] == ["systemctl daemon-reload"]
-
-
-async def test_the_change_is_confirmed_over_a_new_connection() -> None:
-    host = host_with()
-    await apply(host)
-    armed, confirmed = host.safeguards
-    assert armed.endswith(f" {UNIT_FILE} {BESIDE_NFTABLES} {AT_BOOT} {RULES} --")
-    assert confirmed.startswith("fresh: ")
 
 
 @pytest.mark.parametrize(("fault", "seconds"), [("absent", "100"), ("not loaded", "15"), ("", "15")])

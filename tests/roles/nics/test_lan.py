@@ -15,30 +15,24 @@ from meshctl.roles.nics.role import Nics
 from meshctl.services.network import hotplug
 from tests.clusters import cluster_of
 from tests.roles import golden
+from tests.roles.nics_bond.bonded_hosts import link
 
 NETWORKD = "networkd /run/systemd/network/10-netplan-eth0.network\nclient ffaabbccdd0002\nmatch Name\n"
 OWNERS = "/etc/systemd/network/10-netplan-eth0.network.d/meshctl.conf"
 LOOK = " ".join(lan.LINKS)
 
 
-def link(name, index, *, address="", master=None, kind=None, on=None):
-    info = [{"scope": "global", "local": address, "prefixlen": 24}] if address else []
-    entry = {"ifname": name, "ifindex": index, "mtu": 1500, "address": "02:00:00:00:00:01", "addr_info": info}
-    further = {"master": master, "link": on, "linkinfo": {"info_kind": kind} if kind else None}
-    return entry | {key: value for key, value in further.items() if value}
-
-
 def before(*more):
-    return json.dumps([link("eth0", 2, address="172.31.14.11"), *more])
+    return json.dumps([link("eth0", address="172.31.14.11"), *more])
 
 
-AFTER = json.dumps([link("eth0", 2, master="lan"), link("lan", 9, address="172.31.14.11", kind="bridge")])
+AFTER = json.dumps([link("eth0", master="lan"), link("lan", address="172.31.14.11", kind="bridge")])
 
 
 def fake(kept=NETWORKD, links=None):
     """A host that does what it is told to the bridge."""
     host = FakeHost("node1").on(LOOK, links or before()).on("cat -- *pending", status=1)
-    host.on("sh -c * keeper eth0", kept)
+    host.on("sh -c * keeper eth0", kept).on("ip -j addr show", "[]").on("sh -c ls *")
     return host.on("sh * detach create * lan eth0 172.31.14.11", then=lambda: host.on(LOOK, AFTER))
 
 
@@ -51,7 +45,6 @@ async def run(host):
 @pytest.mark.parametrize("kept", [NETWORKD, "ifupdown\n"])
 async def test_the_bridge_takes_over_and_a_second_run_changes_nothing(kept):
     host = fake(kept)
-    host.on("ip -j addr show", "[]").on("sh -c ls *")
     assert await run(host) == []
     assert len(host.ran) == 1
     written = {path: host.files[path].content.decode() for path in host.written}
@@ -74,22 +67,21 @@ async def test_the_bridge_takes_over_and_a_second_run_changes_nothing(kept):
             before(),
             "also applies to other NICs and matches them by Type",
         ),
-        (NETWORKD, before(link("eth0.7", 5, kind="vlan", on="eth0")), "eth0.7 would lose the parent NIC"),
-        (NETWORKD, before(link("lan", 5)), "a device named lan already exists"),
-        (NETWORKD, json.dumps([link("eth0", 2, kind="bridge")]), "eth0 is already a bridge"),
-        (NETWORKD, json.dumps([link("eth0", 2, master="br7")]), "eth0 is already a member of br7"),
+        (NETWORKD, before(link("eth0.7", kind="vlan", on="eth0")), "eth0.7 would lose the parent NIC"),
+        (NETWORKD, before(link("lan")), "a device named lan already exists"),
+        (NETWORKD, json.dumps([link("eth0", kind="bridge")]), "eth0 is already a bridge"),
+        (NETWORKD, json.dumps([link("eth0", master="br7")]), "eth0 is already a member of br7"),
     ],
 )
 async def test_what_cannot_be_undone_is_refused(kept, links, why):
     host = fake(kept, links)
-    host.on("ip -j addr show", "[]").on("sh -c ls *")
     with pytest.raises(RefusedError, match=why):
         await run(host)
     assert host.ran == host.written == []
 
 
 async def test_the_port_of_an_earlier_versions_bridge_gets_allow_hotplug_without_a_reset():
-    host = fake("ifupdown\n", AFTER).on("ip -j addr show", "[]").on("sh -c ls *").on("sh -c for nic; * sh eth0")
+    host = fake("ifupdown\n", AFTER).on("sh -c for nic; * sh eth0")
     host.files[lan.INTERFACES] = text("auto lan\n")
     host.files[hotplug.STATE] = text("eth0=meshctl-port\nlan=eth0\n")
     for _ in range(2):
@@ -148,4 +140,4 @@ def test_an_ipv6_address_does_not_stand_in_for_a_missing_lease(addresses, awaite
 
 
 def test_devices_of_a_veth_have_nothing_below():
-    assert devices(json.dumps([link("eth0", 2, kind="veth", on="x")]))["eth0"].below == ""
+    assert devices(json.dumps([link("eth0", kind="veth", on="x")]))["eth0"].below == ""

@@ -71,7 +71,7 @@ def test_files_are_as_reviewed() -> None:
     golden.check(__file__, UplinkRole, ["uplink", "colo"])
 
 
-async def test_first_and_second_run(mesh: Topology) -> None:
+async def test_a_later_run_changes_nothing_unless_a_rule_was_removed(mesh: Topology) -> None:
     host = Router()
     await apply(mesh, host)
     assert host.written == [UNIT_FILE, SCRIPT]
@@ -79,31 +79,22 @@ async def test_first_and_second_run(mesh: Topology) -> None:
     host.forget()
     await apply(mesh, host)
     assert (host.ran, host.written) == ([], [])
-
-
-async def test_killed_after_writing_the_files(mesh: Topology) -> None:
-    host = Router()
-    host.files.update(UplinkRole(mesh).render(mesh.nodes[0]))
-    host.on(SHOW, f"Id={UNIT}\nActiveState=inactive\nUnitFileState=disabled\nNeedDaemonReload=yes\n")
-    await apply(mesh, host)
-    assert host.ran == [f"systemctl enable {UNIT}", "systemctl daemon-reload", f"systemctl restart {UNIT}"]
-
-
-async def test_a_changed_unit_is_read_again(mesh: Topology) -> None:
-    host = Router()
-    host.files.update(UplinkRole(mesh).render(mesh.nodes[0]))
-    host.on(SHOW, f"Id={UNIT}\nActiveState=inactive\nUnitFileState=enabled\nNeedDaemonReload=yes\n")
-    await apply(mesh, host)
-    assert host.ran == ["systemctl daemon-reload", f"systemctl restart {UNIT}"]
-
-
-async def test_what_somebody_removed_comes_back(mesh: Topology) -> None:
-    host = Router()
-    await apply(mesh, host)
-    host.forget()
     host.on(f"{SCRIPT} check", "no rule 1790 iif br-uplink lookup 179\n")
     await apply(mesh, host)
     assert host.ran == [f"systemctl restart {UNIT}"]
+
+
+@pytest.mark.parametrize(
+    ("at_boot", "enabling"),
+    [("disabled", [f"systemctl enable {UNIT}"]), ("enabled", [])],
+    ids=["a new unit", "a changed unit"],
+)
+async def test_killed_after_writing_the_files(mesh: Topology, at_boot: str, enabling: list[str]) -> None:
+    host = Router()
+    host.files.update(UplinkRole(mesh).render(mesh.nodes[0]))
+    host.on(SHOW, f"Id={UNIT}\nActiveState=inactive\nUnitFileState={at_boot}\nNeedDaemonReload=yes\n")
+    await apply(mesh, host)
+    assert host.ran == [*enabling, "systemctl daemon-reload", f"systemctl restart {UNIT}"]
 
 
 async def test_another_device_takes_the_place_of_the_former(mesh: Topology) -> None:
@@ -168,10 +159,6 @@ def test_what_frr_says() -> None:
     assert (vtysh.sessions(silent), parse.announced_prefixes(silent), parse.vrrp(silent)) == ({}, frozenset(), "")
 
 
-async def test_healthy(mesh: Topology) -> None:
-    assert await problems(mesh, routers(mesh)) == []
-
-
 @pytest.mark.parametrize(
     ("spoil", "what", "seen"),
     [
@@ -193,6 +180,7 @@ async def test_faults(mesh: Topology, spoil: Callable[[Router], object], what: s
 
 async def test_one_host_has_the_gateway(mesh: Topology) -> None:
     hosts = routers(mesh)
+    assert await problems(mesh, hosts) == []
     hosts["node2"].on("perl - bgpd *", ANSWERS)
     seen = "node1 Master, node2 Master, node3 Backup"
     assert await problems(mesh, hosts) == [("node1", "the uplink's gateway is held by several hosts", seen)]

@@ -1,7 +1,6 @@
 """What NICs heard, and what is said about it."""
 
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -9,9 +8,10 @@ from meshctl.contract.role import Problem
 from meshctl.roles.wiring.checks import problems
 from meshctl.services.network.probing import LinkProbe, end, probes
 from meshctl.services.network.segments import Kind, segments
-from meshctl.topology import End, Topology, load
+from meshctl.topology import End, Topology
+from tests.roles import golden
 
-TRIANGLE = Path(__file__).parents[3] / "topologies/triangle.yaml"
+TRIANGLE = golden.topology("triangle")
 MESH = [end(f"node{i}:eth{j}") for i in (1, 2, 3) for j in (1, 2)]
 _NONE: frozenset[End] = frozenset()
 RIGHT = ["node1:eth1 node2:eth2", "node2:eth1 node3:eth2", "node3:eth1 node1:eth2"]
@@ -30,8 +30,13 @@ def wired(*cables: str, way: str = "direct", carriers: bool = False, one_way: st
     return found
 
 
-def judged(heard: dict[End, LinkProbe], topology: Topology | None = None) -> list[Problem]:
-    return problems(topology or load(TRIANGLE), heard)
+def plugged(*cables: str, way: str = "direct") -> dict[End, LinkProbe]:
+    """Return the probes of only those NICs that the cables connect."""
+    return {one: link_probe for one, link_probe in wired(*cables, way=way).items() if link_probe.heard}
+
+
+def judged(heard: dict[End, LinkProbe], topology: Topology = TRIANGLE) -> list[Problem]:
+    return problems(topology, heard)
 
 
 def said(heard: dict[End, LinkProbe]) -> list[str]:
@@ -97,15 +102,12 @@ def test_a_loopback_plug() -> None:
     assert said(wired("node1:eth1", *RIGHT[1:]))[0] == "node1:eth1 receives its own frames"
 
 
-def test_one_direction() -> None:
+def test_a_cable_that_works_in_one_direction_is_named_with_that_direction() -> None:
     [problem] = judged(wired(*RIGHT, one_way="node1:eth1"))
     assert problem.what == (
         "the cable node1:eth1 <-> node2:eth2 works in one direction only, from node1:eth1 to node2:eth2"
     )
     assert (problem.host, problem.seen) == ("node2", "node2:eth2 receives frames from node1:eth1, but not the reverse")
-
-
-def test_the_other_direction_of_the_same_cable() -> None:
     assert said(wired(*RIGHT, one_way="node2:eth2")) == [
         "the cable node1:eth1 <-> node2:eth2 works in one direction only, from node2:eth2 to node1:eth1"
     ]
@@ -118,19 +120,16 @@ def test_a_switch_with_others_in_it() -> None:
 
 
 def test_a_switch_instead_of_a_cable_unless_the_topology_says_so() -> None:
-    heard = wired(*RIGHT[1:]) | {
-        one: link_probe for one, link_probe in wired(RIGHT[0], way="bridged").items() if link_probe.heard
-    }
+    heard = wired(*RIGHT[1:]) | plugged(RIGHT[0], way="bridged")
     [problem] = judged(heard)
     assert problem.what == "node1:eth1 and node2:eth2 are plugged into a switch instead of each other"
-    topology = load(TRIANGLE)
-    first, *others = topology.cables
-    assert judged(heard, replace(topology, cables=(replace(first, switch=True), *others))) == []
+    first, *others = TRIANGLE.cables
+    assert judged(heard, replace(TRIANGLE, cables=(replace(first, switch=True), *others))) == []
 
 
 def test_the_management_network_is_nobodys_business() -> None:
-    management = wired("node1:eth0 node2:eth0 node3:eth0", way="bridged")
-    assert judged(wired(*RIGHT) | {one: link_probe for one, link_probe in management.items() if link_probe.heard}) == []
+    management = plugged("node1:eth0 node2:eth0 node3:eth0", way="bridged")
+    assert judged(wired(*RIGHT) | management) == []
 
 
 def test_a_mesh_nic_in_the_management_switch() -> None:
@@ -162,7 +161,7 @@ def test_segments_tell_kinds() -> None:
     assert [(segment.kind, len(segment.ends)) for segment in segments(heard)] == [(Kind.CABLE, 2), (Kind.LOOP, 2)]
 
 
-BONDED = load(TRIANGLE.parent / "bonded.yaml")
+BONDED = golden.topology("bonded")
 STRANDS = [f"{a} {b}" for cable in BONDED.cables for a, b in cable.strands]
 
 
@@ -176,7 +175,7 @@ def bonded(*cables: str) -> dict[End, LinkProbe]:
         for node in BONDED.nodes
         for plug in node.plugs
     }
-    return nobody | {one: link_probe for one, link_probe in wired(*cables).items() if link_probe.heard}
+    return nobody | plugged(*cables)
 
 
 def test_strands_exchanged_between_two_bonds() -> None:
@@ -193,7 +192,7 @@ def test_a_strand_that_is_missing_is_named_and_not_the_bond() -> None:
     assert problem.what == "the cable node1:eth4 <-> node3:eth4 is missing"
 
 
-VLANS = load(TRIANGLE.parent / "vlans.yaml")
+VLANS = golden.topology("vlans")
 ON_SWITCH = "node1:eth1 node2:eth1 node3:eth1"
 
 
@@ -201,7 +200,7 @@ def switched(*switches: str) -> dict[End, LinkProbe]:
     nobody = {
         End(node.name, "eth1"): LinkProbe("02:00:00:00:00:01", was_up=False, carrier=True) for node in VLANS.nodes
     }
-    return nobody | {one: link_probe for one, link_probe in wired(*switches, way="bridged").items() if link_probe.heard}
+    return nobody | plugged(*switches, way="bridged")
 
 
 def test_nics_that_lead_to_many_are_on_one_switch() -> None:

@@ -1,7 +1,6 @@
 """When the wiring is proven already, and when frames have to be sent."""
 
 import json
-from pathlib import Path
 
 import pytest
 
@@ -10,15 +9,14 @@ from meshctl.errors import CommandError
 from meshctl.host.fake import FakeHost
 from meshctl.roles.wiring.parse import Neighbour, neighbours
 from meshctl.roles.wiring.role import LINKS, NEIGHBOURS, Wiring
-from meshctl.topology import Topology, load
+from meshctl.topology import Topology
 from tests.clusters import cluster_of
-
-TRIANGLE = Path(__file__).parents[3] / "topologies/triangle.yaml"
+from tests.roles import golden
 
 
 @pytest.fixture
 def topology() -> Topology:
-    return load(TRIANGLE)
+    return golden.topology("triangle")
 
 
 def mac(node: str, nic: str) -> str:
@@ -41,12 +39,8 @@ def hosts(topology: Topology) -> dict[str, FakeHost]:
     return found
 
 
-def cluster(topology: Topology, hosts: dict[str, FakeHost]) -> Cluster:
-    return cluster_of(topology, hosts)
-
-
 async def applied(topology: Topology, hosts: dict[str, FakeHost]) -> tuple[Wiring, Cluster]:
-    role, all_hosts = Wiring(topology), cluster(topology, hosts)
+    role, all_hosts = Wiring(topology), cluster_of(topology, hosts)
     await role.apply(topology.nodes[0], hosts["node1"], all_hosts)
     return role, all_hosts
 
@@ -84,7 +78,7 @@ async def test_one_end_that_knows_nobody_makes_all_hosts_send(topology: Topology
 
 async def test_without_a_probe_the_gate_says_what_nobody_knows(topology: Topology, hosts: dict[str, FakeHost]) -> None:
     strange(hosts["node2"])
-    problems = await Wiring(topology).verify(cluster(topology, hosts))
+    problems = await Wiring(topology).verify(cluster_of(topology, hosts))
     assert [problem.what for problem in problems] == [
         "the cable node1:eth1 <-> node2:eth2 has not been verified",
         "the cable node2:eth1 <-> node3:eth2 has not been verified",
@@ -96,7 +90,7 @@ async def test_without_a_probe_the_gate_says_what_nobody_knows(topology: Topolog
 async def test_a_neighbour_with_another_mac_is_no_proof(topology: Topology, hosts: dict[str, FakeHost]) -> None:
     entry = {"dst": "192.168.11.2", "dev": "eth1", "lladdr": mac("node3", "eth1"), "state": ["REACHABLE"]}
     hosts["node1"].on(" ".join(NEIGHBOURS), json.dumps([entry]))
-    assert len(await Wiring(topology).verify(cluster(topology, hosts))) == 2
+    assert len(await Wiring(topology).verify(cluster_of(topology, hosts))) == 2
 
 
 async def test_a_host_without_perl_is_named_with_the_package(topology: Topology, hosts: dict[str, FakeHost]) -> None:
@@ -119,7 +113,7 @@ def test_who_does_not_answer_is_no_neighbour() -> None:
 
 
 async def test_bond_is_asked_for_as_a_neighbour_and_its_strands_by_frames() -> None:
-    topology = load(TRIANGLE.parent / "bonded.yaml")
+    topology = golden.topology("bonded")
     hosts = {node.name: FakeHost(node.name).on(" ".join(LINKS), "[]") for node in topology.nodes}
     for name, host in hosts.items():
         strange(host)
@@ -134,7 +128,7 @@ async def test_bond_is_asked_for_as_a_neighbour_and_its_strands_by_frames() -> N
 
 
 async def test_hosts_on_one_switch_hear_each_other() -> None:
-    topology = load(TRIANGLE.parent / "switched.yaml")
+    topology = golden.topology("switched")
     hosts = {node.name: FakeHost(node.name).on(" ".join(LINKS), "[]") for node in topology.nodes}
     for name, host in hosts.items():
         strange(host)
