@@ -21,6 +21,12 @@ def check(text: str, name: str) -> dict[str, Any]:
     return found
 
 
+def check_fields(command: str, fields: dict[str, Any]) -> dict[str, Any]:
+    """Check the object that the command would print with these fields, and return it."""
+    name = f"meshctl/{command}/1"
+    return check(json.dumps({"schema": name, **fields}), name)
+
+
 def validator(name: str) -> Draft202012Validator:
     """The schema `meshctl/COMMAND/1`; those that show a lab share one."""
     _, command, version = name.split("/")

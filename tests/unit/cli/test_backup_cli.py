@@ -4,15 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from meshctl.cli.main import run
-from tests.unit.cli.recorded import UNREACHABLE
-
 RECIPIENT = "age1jysr4nsa8x6u38yzfs97dul0kmrc98ud9keu8gtv0s0x4j82rp7q9l4dr6"
 
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    (tmp_path / "t.yaml").write_text(UNREACHABLE)
     for name, mode in (("pass", 0o600), ("loose", 0o644)):
         (tmp_path / name).write_text("correct horse\n")
         (tmp_path / name).chmod(mode)
@@ -43,9 +39,9 @@ def folder(tmp_path: Path) -> Path:
         ("--passphrase-file {}/pass --verify {}/none", "can't be read: No such file"),
     ],
 )
-def test_wrong_words(folder: Path, words: str, said: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_wrong_words(folder: Path, run_unreachable, words: str, said: str, capsys: pytest.CaptureFixture[str]) -> None:
     given = [word.replace("{}", str(folder)) for word in words.split()]
-    assert run(["--state-dir", str(folder / "state"), "backup", str(folder / "t.yaml"), *given]) == 1
+    assert run_unreachable("backup", *given) == 1
     captured = capsys.readouterr()
     assert said in captured.err
     assert "connecting" not in captured.err

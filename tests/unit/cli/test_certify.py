@@ -10,34 +10,25 @@ from meshctl.certify.document import as_json
 from meshctl.certify.page import page
 from meshctl.certify.verdicts import evaluate_measurements
 from meshctl.cli.commands.certify import _write
-from meshctl.cli.main import run
 from meshctl.errors import UsageError
 from meshctl.operations.run_log import RunLog
 from tests.unit.certify.measurements import healthy
-from tests.unit.cli.recorded import UNREACHABLE
 
 
-def certify(tmp_path: Path, *options: str) -> int:
-    (tmp_path / "t.yaml").write_text(UNREACHABLE)
-    return run(["--state-dir", str(tmp_path / "state"), "certify", str(tmp_path / "t.yaml"), *options])
-
-
-def test_real_hosts_are_not_cut_off_without_asking(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
-    assert certify(tmp_path, "--failover") == 1
+def test_real_hosts_are_not_cut_off_without_asking(capsys: pytest.CaptureFixture[str], run_unreachable) -> None:
+    assert run_unreachable("certify", "--failover") == 1
     captured = capsys.readouterr()
     assert "there is no terminal to ask for confirmation" in captured.err
     assert "pass --yes" in captured.err
 
 
-def test_hosts_that_cannot_be_reached(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
-    assert certify(tmp_path) == 1
+def test_unreachable_hosts_are_reported_and_logged(
+    capsys: pytest.CaptureFixture[str], run_unreachable, tmp_path: Path
+) -> None:
+    assert run_unreachable("certify") == 1
     captured = capsys.readouterr()
     assert captured.out == ""
     assert "1 of 1 hosts can't be reached" in captured.err
-
-
-def test_every_certification_leaves_a_log(tmp_path: Path) -> None:
-    assert certify(tmp_path) == 1
     (log,) = (tmp_path / "state" / "runs").iterdir()
     assert log.name.endswith("-certify.jsonl")
     assert json.loads(log.read_text().splitlines()[-1])["event"] == "run_ended_early"
@@ -61,6 +52,6 @@ def test_the_page_is_written_or_it_says_why_not(tmp_path: Path) -> None:
     assert "2026-11-20 12:00:00 UTC" in page(measured, checks, datetime(2026, 11, 20, 12, tzinfo=UTC))
 
 
-def test_links_are_not_cut_while_disks_are_measured(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
-    assert certify(tmp_path, "--failover", "--disks", "--yes") == 1
+def test_links_are_not_cut_while_disks_are_measured(capsys: pytest.CaptureFixture[str], run_unreachable) -> None:
+    assert run_unreachable("certify", "--failover", "--disks", "--yes") == 1
     assert "Run one after the other" in capsys.readouterr().err

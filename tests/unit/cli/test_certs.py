@@ -60,11 +60,6 @@ def test_only_the_named_host_gets_a_new_certificate() -> None:
     assert [step.id for step in steps if step.id.startswith("pki_renewal@")] == ["pki_renewal@node3"]
 
 
-def test_unknown_node_is_named(capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["certs", "renew", str(TRIANGLE), "--node", "node9"]) == 1
-    assert "there is no node node9" in capsys.readouterr().err
-
-
 def test_damaged_ca_is_said_before_any_host_is_asked(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     StateFolder(tmp_path / "state").write_secret("ca.pem", b"rubbish")
     assert run(["--state-dir", str(tmp_path / "state"), "certs", "list", str(TRIANGLE)]) == SecretsError.exit_code

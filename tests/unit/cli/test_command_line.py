@@ -19,7 +19,7 @@ from meshctl.cli.limits import spread
 from meshctl.cli.main import root, run
 from meshctl.cli.options import COMMON, Options, spell_out_lab
 from tests.roles import golden
-from tests.unit.cli.recorded import UNREACHABLE
+from tests.unit.cli.parsing import context_of
 from tests.unit.cli.schemas import check
 
 ROOT = Path(__file__).parents[3]
@@ -65,6 +65,22 @@ Captured = pytest.CaptureFixture[str]
         ),
         (["--lab", "--ssh-config", "f", "verify", TRIANGLE], 1, "--lab and --ssh-config cannot be used together"),
         (["--ssh-config=/nowhere", "status", TRIANGLE], 1, "vagrant ssh-config > /nowhere"),
+        (["bootstrap", TRIANGLE], 1, "then pass --yes."),
+        (["upgrade", TRIANGLE], 1, "pass --yes"),
+        (["reboot", TRIANGLE], 1, "pass --yes."),
+        (["evacuate", TRIANGLE, "node1"], 1, "pass --yes."),
+        (["reboot", TRIANGLE, "--window", "1-5", "--yes"], 1, "Use the format 01:00-05:00."),
+        (["reboot", TRIANGLE, "--nodes", "node1,node9", "--yes"], 1, "there is no node node9"),
+        (["evacuate", TRIANGLE, "node9", "--yes"], 1, "there is no node node9"),
+        (["restore", TRIANGLE, "node9", "--yes"], 1, "there is no node node9"),
+        (["add", TRIANGLE, "node9", "--yes"], 1, "there is no node node9"),
+        (["remove", TRIANGLE, "node9", "--yes", "node9"], 1, "there is no node node9"),
+        (["replace", TRIANGLE, "node9", "--yes", "node9"], 1, "there is no node node9"),
+        (["certs", "renew", TRIANGLE, "--node", "node9"], 1, "there is no node node9"),
+        (["replace", TRIANGLE, "node3", "--wipe", "node1:/dev/sdb"], 1, "excludes node1"),
+        (["disk", "replace", TRIANGLE, "node2:/dev/sdb", "--wipe", "node1:/dev/sdb"], 1, "excludes node1"),
+        (["disk", "replace", TRIANGLE, "node2:/dev/sdx"], 1, "node2:/dev/sdx: the topology has no such disk"),
+        (["disk", "replace", TRIANGLE, "node9:/dev/sdb"], 1, "node1:/dev/sdb, node2:/dev/sdb, node3:/dev/sdb"),
     ],
 )
 def test_exit_codes_and_what_is_said(capsys: Captured, words: list[str], code: int, says: str) -> None:
@@ -83,16 +99,10 @@ def test_unknown_key_names_its_place_and_the_known_one(capsys: Captured, tmp_pat
     assert any(line.startswith(f"{file}:22:3: mesh.loopback: ") and "'loopbacks'" in line for line in said)
 
 
-def test_bootstrap_without_terminal_asks_for_yes(capsys: Captured) -> None:
-    assert run(["bootstrap", TRIANGLE]) == 1
-    assert "then pass --yes." in capsys.readouterr().err
-
-
 @pytest.mark.parametrize("command", ["bootstrap", "verify"])
-def test_a_run_that_never_started_is_an_object_too(capsys: Captured, tmp_path: Path, command: str) -> None:
-    (tmp_path / "t.yaml").write_text(UNREACHABLE)
-    words = ["--state-dir", str(tmp_path / "state"), "-o", "json", command, str(tmp_path / "t.yaml")]
-    assert run([*words, "--yes"] if command == "bootstrap" else words) == 1
+def test_a_run_that_never_started_is_an_object_too(capsys: Captured, run_unreachable, command: str) -> None:
+    options = ["--yes"] if command == "bootstrap" else []
+    assert run_unreachable(command, "-o", "json", *options) == 1
     captured = capsys.readouterr()
     report = check(captured.out, f"meshctl/{command}/1")
     assert not report["ok"]
@@ -168,16 +178,6 @@ def test_render_says_when_it_cannot_write(capsys: Captured, tmp_path: Path) -> N
     assert "cannot be written" in capsys.readouterr().err
 
 
-def _options(words: list[str]) -> Options:
-    """What the command gets, which isn't run."""
-    context: click.Context = root.make_context("meshctl", list(words))
-    while isinstance(context.command, click.Group):
-        name, command, rest = context.command.resolve_command(context, [*context._protected_args, *context.args])
-        assert command
-        context = command.make_context(name, rest, parent=context)
-    return context.obj
-
-
 GIVEN = [
     (["--lab"], {"lab": ""}),
     (["--lab=x"], {"lab": "x"}),
@@ -194,12 +194,12 @@ GIVEN = [
 @pytest.mark.parametrize(("words", "given"), GIVEN)
 def test_common_options_work_in_every_place(command: list[str], words: list[str], given: dict[str, object]) -> None:
     for i in range(len(command) + 1):
-        assert _options([*command[:i], *words, *command[i:]]) == Options(**given)
+        assert context_of([*command[:i], *words, *command[i:]]).obj == Options(**given)
 
 
 def test_common_options_add_up() -> None:
     words = ["-v", "--lab=a", "lab", "-o", "json", "up", "-v", TRIANGLE, "--lab=b"]
-    assert _options(words) == Options(lab="b", output="json", verbose=2)
+    assert context_of(words).obj == Options(lab="b", output="json", verbose=2)
 
 
 def test_every_command_has_the_common_options_and_none_of_their_names() -> None:
@@ -255,6 +255,7 @@ def test_command_lines_in_advice_can_be_pasted() -> None:
         ([], "boot", {"bootstrap"}),
         ([], "ini", {"init"}),
         (["init"], "--upl", {"--uplink-parent", "--uplink-gateway", "--uplink-range"}),
+        (["init", "--example"], "home", {"home", "home-lan", "homelab-single"}),
         (["--lab"], "veri", {"verify"}),
         (["bootstrap", "t.yaml"], "--st", {"--state-dir"}),
         (["status", "t.yaml", "-o"], "", {"table", "json"}),

@@ -5,7 +5,8 @@ from pathlib import Path
 import click
 import pytest
 
-from meshctl.cli.main import root, run
+from meshctl.cli.main import run
+from tests.unit.cli.parsing import context_of
 
 TRIANGLE = Path(__file__).parents[3] / "topologies/triangle.yaml"
 
@@ -21,11 +22,8 @@ def directory(tmp_path, monkeypatch):
 
 def arguments_of(line):
     """Return the values of a command's arguments, joined with commas."""
-    command, words = root, line.split()
-    while isinstance(command, click.Group):
-        command = command.commands[words.pop(0)]
-    values = command.make_context("", words).params
-    found = [values[one.name] for one in command.params if isinstance(one, click.Argument)]
+    context = context_of(line.split())
+    found = [context.params[one.name] for one in context.command.params if isinstance(one, click.Argument)]
     return ",".join(" ".join(one) if isinstance(one, tuple) else str(one) for one in found)
 
 
@@ -92,7 +90,6 @@ def test_a_missing_archive_is_named_before_a_key_is_asked_for(line, capsys):
         ("import mail.ova", "meshctl instance import mail.ova"),
         ("restore backup.tar.age", "meshctl restore-backup backup.tar.age"),
         ("apply", "meshctl bootstrap"),
-        ("bootstrap --dry-run", "meshctl plan"),
         ("graph --out g.png", "--out g.svg"),
         ("discover --host a@192.0.2.1 --host b@192.0.2.2", "different users: a, b"),
     ],

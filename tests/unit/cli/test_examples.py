@@ -3,10 +3,9 @@
 from pathlib import Path
 
 import pytest
-from click.shell_completion import BashComplete
 
 from meshctl.cli.examples import DIRECTORY, SUMMARIES
-from meshctl.cli.main import root, run
+from meshctl.cli.main import run
 from meshctl.topology import load
 from meshctl.topology.named_files import named_files
 from tests.unit.cli.schemas import check
@@ -75,8 +74,3 @@ def test_a_terminal_is_asked_for_the_file_only_if_the_default_is_taken(tmp_path)
     assert (code, shown.count(" bootstrap\r\n")) == (0, 1)
     assert on_terminal(["init", "--example", "ring"], "\n", tmp_path)[0] == 0
     assert [len(load(Path(name)).nodes) for name in ("meshctl.yaml", "ring.yaml")] == [3, 4]
-
-
-def test_names_complete():
-    items = BashComplete(root, {}, "meshctl", "_MESHCTL_COMPLETE").get_completions(["init", "--example"], "home")
-    assert {item.value for item in items} == {"home", "home-lan", "homelab-single"}

@@ -5,10 +5,10 @@ import re
 import shlex
 from pathlib import Path
 
-import click
 import pytest
 
-from meshctl.cli.main import root, run
+from meshctl.cli.main import run
+from tests.unit.cli.parsing import context_of
 
 TRIANGLE = (Path(__file__).parents[3] / "topologies/triangle.yaml").read_text()
 GUESTS = "incus: {projects: {shop: {pools: [remote]}}, instances: {dns: {}, shop/db: {}, node3: {}}}\n"
@@ -20,16 +20,6 @@ def directory(tmp_path, monkeypatch):
     monkeypatch.delenv("MESHCTL_TOPOLOGY", raising=False)
     for name in ("meshctl.yaml", "other.yaml"):
         Path(name).write_text(TRIANGLE + GUESTS)
-
-
-def parse(line):
-    """Parse a command line without running it, and return its values."""
-    command, words, context = root, shlex.split(line), click.Context(root, info_name="meshctl")
-    while isinstance(command, click.Group):
-        command = command.commands[name := words.pop(0)]
-        if isinstance(command, click.Group):
-            context = click.Context(command, context, name)
-    return command.make_context(name, words, context).params
 
 
 @pytest.mark.parametrize(
@@ -81,11 +71,11 @@ def test_the_right_command_replaces_the_guess_from_the_spelling(typed, advised, 
 def test_a_guest_in_the_wrong_place_gets_a_form_that_meshctl_accepts(typed, advised, capsys):
     assert run(typed.split()) == 1
     assert re.findall(r"is a guest.* run `meshctl (.*)`", capsys.readouterr().err) == [advised]
-    assert typed.split()[-1] in str(parse(advised).values())
+    assert typed.split()[-1] in str(context_of(shlex.split(advised)).params.values())
 
 
 def test_a_host_that_shares_its_name_with_a_guest_is_a_host():
-    assert parse("evacuate node3")["node"] == "node3"
+    assert context_of(["evacuate", "node3"]).params["node"] == "node3"
 
 
 @pytest.mark.parametrize("typed", ["instance restrat dns", "certs lst"])

@@ -10,6 +10,7 @@ import pytest
 from meshctl.cli.helptext import examples_of, walk_commands
 from meshctl.cli.main import TASKS, root, run
 from meshctl.cli.manual import manual_page
+from tests.unit.cli.parsing import context_of
 
 ROOT = click.Context(root, info_name="meshctl", **root.context_settings)
 COMMANDS = {context.command_path: context.command for context in (ROOT, *walk_commands(ROOT))}
@@ -17,11 +18,7 @@ COMMANDS = {context.command_path: context.command for context in (ROOT, *walk_co
 
 def parse(line):
     """Parse a shell command line without running it, and return the command that it selects."""
-    context = root.make_context("meshctl", shlex.split(re.split(" [>|] ", line)[0])[1:])
-    while isinstance(context.command, click.Group):
-        name, command, rest = context.command.resolve_command(context, [*context._protected_args, *context.args])
-        context = command.make_context(name, rest, parent=context)
-    return context.command_path
+    return context_of(shlex.split(re.split(" [>|] ", line)[0])[1:]).command_path
 
 
 @pytest.mark.parametrize("path", COMMANDS)

@@ -1,7 +1,5 @@
 """`import`: what an operator reads of it, and what a program does."""
 
-import json
-
 from meshctl.cli.commands.importing import as_json, lines
 from meshctl.contract.existing import Inventory, Omission
 from meshctl.contract.role import Problem
@@ -10,7 +8,7 @@ from meshctl.engine.events import Change
 from meshctl.engine.preview import Preview
 from meshctl.topology import read
 from tests.roles import golden
-from tests.unit.cli.schemas import check
+from tests.unit.cli.schemas import check_fields
 
 FILE = golden.TOPOLOGIES / "triangle.yaml"
 FOUND = Inventory(
@@ -23,7 +21,7 @@ LOCKS = Change("incus_storage@node1", "node1", "command", "incus storage set", "
 def said(found, changes=(), problems=(), text=""):
     completed = complete(read(FILE) + text, FILE, found)
     preview = Preview(tuple(changes), (), tuple(problems))
-    check(json.dumps({"schema": "meshctl/import/1", **as_json(completed, preview, ["+x"], None)}), "meshctl/import/1")
+    check_fields("import", as_json(completed, preview, ["+x"], None))
     return list(lines(completed, preview, ["+x"], lambda text, _colour: text))
 
 

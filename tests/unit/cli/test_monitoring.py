@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from meshctl.cli.main import run
 from meshctl.condition import metrics, page
 from meshctl.contract.activity import Event, Instance, Traffic
 from meshctl.contract.condition import Condition, State
@@ -21,13 +20,6 @@ WRITERS = [("status", "--html", 4), ("metrics", "--out", 0)]
 
 def exposed(found):
     return metrics.text(metrics.samples(found, NOW)).replace('cluster="triangle",', "").splitlines()
-
-
-@pytest.fixture
-def call(tmp_path):
-    """The command line on a cluster whose hosts are all off."""
-    (tmp_path / "t.yaml").write_text(UNREACHABLE)
-    return lambda command, *more: run([f"--state-dir={tmp_path}/state", command, f"{tmp_path}/t.yaml", *map(str, more)])
 
 
 def test_a_cable_has_the_load_of_its_busier_end():
@@ -89,30 +81,30 @@ def test_a_series_stands_once_and_on_one_line():
     assert line.endswith(r'fix="a \"b\"\n\\"} 1')
 
 
-def test_hosts_that_are_off_are_values_and_their_cables_unknown(call, capsys):
-    assert call("metrics", "-o", "json") == 0
+def test_hosts_that_are_off_are_values_and_their_cables_unknown(run_unreachable, capsys):
+    assert run_unreachable("metrics", "-o", "json") == 0
     values = {one["name"]: one["value"] for one in check(capsys.readouterr().out, "meshctl/metrics/1")["samples"]}
     assert (values["meshctl_state"], values["meshctl_host_up"]) == (2, 0)
     assert "meshctl_cable_up" not in values
 
 
 @pytest.mark.parametrize(("command", "option", "code"), WRITERS)
-def test_a_report_replaces_the_last_one(call, tmp_path, command, option, code):
+def test_a_report_replaces_the_last_one(run_unreachable, tmp_path, command, option, code):
     """Behind a link, too, and readable by whom it was."""
     file, link = tmp_path / "report", tmp_path / "link"
     link.symlink_to(file)
-    assert call(command, option, link) == code
+    assert run_unreachable(command, option, link) == code
     file.write_text(file.read_text() + "former")
     file.chmod(0o640)
-    assert call(command, option, link) == code
+    assert run_unreachable(command, option, link) == code
     assert not file.read_text().endswith("former")
     assert (file.stat().st_mode & 0o777, list(tmp_path.glob(".*"))) == (0o640, [])
 
 
 @pytest.mark.parametrize("writer", WRITERS)
 @pytest.mark.parametrize(("name", "said"), [("t.yaml", "is not overwritten"), ("no/folder", "cannot be written")])
-def test_and_nothing_else(call, tmp_path, capsys, *, writer, name, said):
-    assert call(*writer[:2], tmp_path / name) == 1
+def test_and_nothing_else(run_unreachable, tmp_path, capsys, *, writer, name, said):
+    assert run_unreachable(*writer[:2], tmp_path / name) == 1
     assert said in capsys.readouterr().err
     assert (tmp_path / "t.yaml").read_text() == UNREACHABLE
 

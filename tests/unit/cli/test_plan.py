@@ -1,6 +1,5 @@
 """What `plan` prints, from a preview made by hand."""
 
-import json
 from dataclasses import replace
 
 from meshctl.cli.view.diffs import as_json, lines, overview
@@ -12,7 +11,7 @@ from meshctl.services.apt.distributions import SUPPORTED
 from tests.clusters import cluster_of
 from tests.unit.cli.conditions import TRIANGLE
 from tests.unit.cli.previews import DIFF, PREVIEW
-from tests.unit.cli.schemas import check
+from tests.unit.cli.schemas import check_fields
 
 
 def plain(*, whole: bool = False, preview: Preview = PREVIEW) -> list[str]:
@@ -20,8 +19,7 @@ def plain(*, whole: bool = False, preview: Preview = PREVIEW) -> list[str]:
 
 
 def test_json_matches_its_schema() -> None:
-    printed = json.dumps({"schema": "meshctl/plan/1", **as_json(PREVIEW)})
-    report = check(printed, "meshctl/plan/1")
+    report = check_fields("plan", as_json(PREVIEW))
     assert report["summary"] == {"hosts": 2, "changes": 3}
     assert report["changes"][0]["diff"] == DIFF
     assert report["changes"][1]["command"] == "systemctl reload frr"

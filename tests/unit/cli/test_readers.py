@@ -18,12 +18,13 @@ from meshctl.cli.view.plain import PlainLines
 from meshctl.cli.view.summary import EFFECTS, summarize
 from meshctl.cli.view.wrapping import echo
 from meshctl.contract.role import Problem, problem_of
-from meshctl.engine.events import Kind, RunFinished, Step, StepFinished, StepResult, StepState
+from meshctl.engine.events import Kind, Step, StepFinished, StepResult, StepState
 from meshctl.errors import LostLockError, UsageError, WaitError
 from meshctl.operations.report import as_json
 from meshctl.operations.run_log import RunLog
 from tests.unit.cli import recorded
-from tests.unit.cli.schemas import check
+from tests.unit.cli.conditions import plain
+from tests.unit.cli.schemas import check, check_fields
 
 
 def half_way(count: int = 3, until: str = "frr.verify") -> Board:
@@ -151,10 +152,6 @@ def test_plain_lines_with_v_show_changes_and_waits() -> None:
     assert "   5.7s  frr.verify              waits        adjacency with node1 is not Full" in lines
 
 
-def plain(text: str, _colour: str) -> str:
-    return text
-
-
 def summary(**how: object) -> str:
     return summarize(recorded.finished(**how), again="meshctl --lab bootstrap t.yaml", log="/runs/1.jsonl", style=plain)
 
@@ -188,53 +185,49 @@ def test_summary_of_a_failure_says_what_works_and_how_to_go_on() -> None:
         assert line in said.splitlines()
 
 
-def test_one_gate_that_sees_the_same_on_several_hosts_says_it_once() -> None:
-    report = recorded.same_problem_everywhere(Kind.VERIFY)
-    assert "base.verify on node1, node2, node3: disk is full" in summarize(report, again="", log="", style=plain)
-
-
-def test_the_same_problem_on_several_hosts_is_told_once() -> None:
-    report = recorded.same_problem_everywhere()
-    said = summarize(report, again="", log="", style=plain)
+@pytest.mark.parametrize(
+    ("kind", "where"),
+    [(Kind.VERIFY, "base.verify on node1, node2, node3"), (Kind.APPLY, "base@node1; base@node2; base@node3")],
+)
+def test_the_same_problem_on_several_hosts_is_told_once(kind: Kind, where: str) -> None:
+    said = summarize(recorded.same_problem_everywhere(kind), again="", log="", style=plain)
     assert said.count("disk is full") == 1
-    assert "base@node1; base@node2; base@node3: disk is full" in said
+    assert f"{where}: disk is full" in said
+
+
+def summary_of_failed_gates(problems: dict[str, Problem]) -> str:
+    """Return the summary of a run in which the gate of each of these roles has failed with its problem."""
+    results = {}
+    for role, problem in problems.items():
+        step = Step(f"{role}.verify", role, Kind.VERIFY, None)
+        results[step.id] = StepResult(step, StepState.FAILED, 0, 1, (), (problem,))
+    return summarize(recorded.report(results), again="", log="", style=plain)
 
 
 def test_one_cause_stands_first_and_what_builds_on_it_in_short() -> None:
-    results = {}
     # pki builds on neither of them; that a host is short of memory explains nothing.
-    for role, what in (("ovn", "no leader"), ("frr", "no route"), ("pki", "too old"), ("preflight", "too small")):
-        step = Step(f"{role}.verify", role, Kind.VERIFY, None)
-        problem = Problem("node2", what, "health", "none", "look", "do")
-        results[step.id] = StepResult(step, StepState.FAILED, 0, 1, (), (problem,))
-    said = summarize(recorded.report(results), again="", log="", style=plain)
+    faults = {"ovn": "no leader", "frr": "no route", "pki": "too old", "preflight": "too small"}
+    problems = {role: Problem("node2", what, "health", "none", "look", "do") for role, what in faults.items()}
+    said = summary_of_failed_gates(problems)
     assert said.index("frr.verify on node2: no route\n  expected: health\n") < said.index(EFFECTS)
     assert said.index("pki.verify on node2: too old\n  expected: health\n") < said.index(EFFECTS)
     assert f"{EFFECTS}\n  ovn.verify on node2: no leader\n\n" in said
 
 
 def test_every_refusal_is_told_with_what_solves_it() -> None:
-    results = {}
-    for role in ("preflight", "frr"):
-        step = Step(f"{role}.verify", role, Kind.VERIFY, None)
-        problem = Problem("node2", "somebody else's", "", "", advice=f"move {role}", refused=True)
-        results[step.id] = StepResult(step, StepState.FAILED, 0, 1, (), (problem,))
-    said = summarize(recorded.report(results), again="", log="", style=plain)
-    assert said.count("advice:") == len(results)
+    problems = {
+        role: Problem("node2", "somebody else's", "", "", advice=f"move {role}", refused=True)
+        for role in ("preflight", "frr")
+    }
+    said = summary_of_failed_gates(problems)
+    assert said.count("advice:") == len(problems)
     assert EFFECTS not in said
     assert "refused, nothing was changed" in said
     assert not [claim for claim in ("healthy", "Works:", "Failed") if claim in said]
 
 
 def test_what_a_wait_saw_last_is_told_once() -> None:
-    step = Step("frr.verify", "frr", Kind.VERIFY, None)
-    problem = problem_of(WaitError("rain", 3, "the sun"), "node1")
-    said = summarize(
-        recorded.report({step.id: StepResult(step, StepState.FAILED, 0, 1, (), (problem,))}),
-        again="",
-        log="",
-        style=plain,
-    )
+    said = summary_of_failed_gates({"frr": problem_of(WaitError("rain", 3, "the sun"), "node1")})
     assert "frr.verify on node1: waited 3 s for rain; last seen: the sun\n" in said
     assert said.count("the sun") == 1
 
@@ -316,13 +309,9 @@ def test_a_run_that_lost_its_lock_says_so_everywhere() -> None:
     assert said[0].startswith("triangle: stopped after ")
     assert said[0].endswith(": node1: this run has lost its lock: why")
     assert said[1] == "  what to do"
-    content = check(json.dumps({"schema": "meshctl/bootstrap/1", **as_json(report)}), "meshctl/bootstrap/1")
+    content = check_fields("bootstrap", as_json(report))
     assert content["problems"][0]["host"] == "node1"
     assert not content["ok"]
-
-
-def test_the_last_event_of_the_recording_is_the_report() -> None:
-    assert isinstance([*recorded.run()][-1], RunFinished)
 
 
 def test_long_waits_keep_their_limit_and_what_they_saw_at_80_columns():

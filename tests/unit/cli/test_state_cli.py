@@ -1,6 +1,5 @@
 """`state`: what is shown of what the cluster keeps, and what gets into another machine's folder."""
 
-import json
 from pathlib import Path
 
 import pytest
@@ -17,7 +16,7 @@ from meshctl.state import StateFolder
 from tests.fakes.ceph import CephHost, World
 from tests.fakes.repository import new_key
 from tests.unit.cli.recorded import finished
-from tests.unit.cli.schemas import check
+from tests.unit.cli.schemas import check_fields
 from tests.unit.owners import former_ca
 
 RUN = Run("2026-11-20 11:40:51 UTC", "anna on laptop7", "bootstrap", ok=False, changed=3, wall_s=12.5, problems=("x",))
@@ -39,7 +38,7 @@ def test_people_see_what_is_kept_and_who_ran_what() -> None:
 
 def test_json_is_what_its_schema_says() -> None:
     for kept in (StoredState(None, ()), StoredState(BUNDLE, (RUN,))):
-        check(json.dumps({"schema": "meshctl/state/1", **as_json(kept, "")}), "meshctl/state/1")
+        check_fields("state", as_json(kept, ""))
 
 
 def test_a_fetched_ca_is_the_one_that_was_kept(tmp_path: Path) -> None:

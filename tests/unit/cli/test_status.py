@@ -1,14 +1,11 @@
 """What `status` and `doctor` print, from made-up examinations."""
 
-import json
 import re
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
 from meshctl.cli.commands import doctor, status
-from meshctl.cli.main import run
 from meshctl.cli.view.summary import EFFECTS
 from meshctl.cli.view.wrapping import hanging
 from meshctl.condition.gather import Examination
@@ -17,8 +14,7 @@ from meshctl.contract.condition import TOO_SLOW, Condition, Finding, Part, State
 from meshctl.contract.role import Problem
 from tests.roles import golden
 from tests.unit.cli.conditions import AWAY, HEALTHY, LOCKED, OVN, THREE, TRIANGLE, plain, report
-from tests.unit.cli.recorded import UNREACHABLE
-from tests.unit.cli.schemas import check
+from tests.unit.cli.schemas import check, check_fields
 
 BLIND = Condition(State.UNKNOWN, TOO_SLOW, unknown=TOO_SLOW)
 
@@ -134,26 +130,23 @@ def test_doctor_tells_effects_in_short() -> None:
 
 @pytest.mark.parametrize("found", [HEALTHY, AWAY, LOCKED])
 def test_json_is_what_its_schema_says(found: Examination) -> None:
-    told = check(json.dumps({"schema": "meshctl/status/1", **status.as_json(found)}), "meshctl/status/1")
+    told = check_fields("status", status.as_json(found))
     assert told["nodes"]["node3"]["reachable"] is not bool(found.unreachable)
-    told = doctor.as_json(found, prognosis(found))
-    told = check(json.dumps({"schema": "meshctl/doctor/1", **told}), "meshctl/doctor/1")
+    told = check_fields("doctor", doctor.as_json(found, prognosis(found)))
     assert told["margin"]["hosts"] == int(not found.unreachable)
 
 
 def test_the_schema_of_doctor_has_the_margin_of_a_switch() -> None:
     found = replace(HEALTHY, topology=golden.topology("switched"))
-    told = json.dumps({"schema": "meshctl/doctor/1", **doctor.as_json(found, prognosis(HEALTHY))})
-    assert check(told, "meshctl/doctor/1")["margin"]["switch"]["may_fail"] is False
+    told = check_fields("doctor", doctor.as_json(found, prognosis(HEALTHY)))
+    assert told["margin"]["switch"]["may_fail"] is False
 
 
 @pytest.mark.parametrize("command", ["status", "doctor"])
 def test_a_cluster_that_is_all_away_is_broken_and_no_error(
-    command: str, capsys: pytest.CaptureFixture[str], tmp_path: Path
+    command: str, capsys: pytest.CaptureFixture[str], run_unreachable
 ) -> None:
-    (tmp_path / "t.yaml").write_text(UNREACHABLE)
-    options = ["--state-dir", str(tmp_path / "state"), "--output", "json"]
-    assert run([*options, command, str(tmp_path / "t.yaml")]) == 4
+    assert run_unreachable(command, "--output", "json") == 4
     captured = capsys.readouterr()
     assert captured.err == ""
     told = check(captured.out, f"meshctl/{command}/1")
@@ -169,7 +162,7 @@ def test_late_answers_are_unknown_and_not_broken():
     assert "  Routing  unknown   no answer in time" in screen(found)
     assert report(found)[0] == "the state of triangle is unknown"
     assert report(replace(found, conditions={"frr": BLIND}))[-1] == "The cluster has an unknown failure margin."
-    told = check(json.dumps({"schema": "meshctl/status/1", **status.as_json(found)}), "meshctl/status/1")
+    told = check_fields("status", status.as_json(found))
     assert (told["state"], told["verdict"], told["timed_out"]) == ("broken", "unknown", ["frr"])
 
 

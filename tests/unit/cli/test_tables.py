@@ -6,7 +6,6 @@ import pytest
 
 from meshctl.cli.view.hardware import hardware_summary
 from meshctl.cli.view.tables import columns, fitted_rows
-from meshctl.cli.view.wrapping import wrap_lines
 from meshctl.topology import loads
 
 TOPOLOGIES = Path(__file__).parents[3] / "topologies"
@@ -41,11 +40,6 @@ def test_no_cell_is_lost_at_any_width(width):
     texts = fitted_rows(ROWS, width)
     assert all(cell in text for row, text in zip(ROWS[1:], texts[1:], strict=True) for cell in row)
     assert all(len(text.partition("\n")[0]) <= max(width, len("  node1")) for text in texts)
-
-
-def test_a_sentence_about_what_meshctl_did_is_wrapped_like_any_other():
-    sentence = "meshctl marked osd.2 on node3 as down, because its host has not answered on any cable for 4 s"
-    assert all(0 < len(line) <= 60 for line in wrap_lines([sentence], 60).splitlines())
 
 
 @pytest.mark.parametrize(

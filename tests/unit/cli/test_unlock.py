@@ -1,19 +1,15 @@
 """What `unlock` says and asks; what it does is in tests/ssh/test_lock.py and tests/lab/bootstrap/test_lock.py."""
 
-import json
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
 from meshctl.cli.commands.unlock import Outcome, _result_lines, as_json, break_locks, show
-from meshctl.cli.main import run
 from meshctl.errors import ConnectError
 from meshctl.host.clusterlock import Shown
 from meshctl.host.fake import FakeHost
 from meshctl.host.holder import Holder
-from tests.unit.cli.recorded import UNREACHABLE
-from tests.unit.cli.schemas import check
+from tests.unit.cli.schemas import check_fields
 
 ANNA = Holder("anna", "laptop7", "2026-11-20 11:40:51 UTC", "20261120T114051Z-bootstrap", "4711")
 LOCKS = {name: Shown(f"epoch{name}", ANNA) for name in ("node1", "node2")}
@@ -62,13 +58,12 @@ async def test_a_host_that_fails_keeps_none_of_the_others() -> None:
 
 def test_json_is_what_its_schema_says() -> None:
     for outcome in (Outcome("triangle", {}, ()), Outcome("triangle", LOCKS, (AWAY,), frozenset({"node1"}))):
-        found = check(json.dumps({"schema": "meshctl/unlock/1", **as_json(outcome)}), "meshctl/unlock/1")
+        found = check_fields("unlock", as_json(outcome))
         assert [lock["broken"] for lock in found["locks"]] == [True, False][: len(outcome.locks)]
 
 
-def test_hosts_that_cannot_be_reached(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
-    (tmp_path / "t.yaml").write_text(UNREACHABLE)
-    assert run(["--state-dir", str(tmp_path / "state"), "unlock", str(tmp_path / "t.yaml")]) == 1
+def test_hosts_that_cannot_be_reached(capsys: pytest.CaptureFixture[str], run_unreachable) -> None:
+    assert run_unreachable("unlock") == 1
     captured = capsys.readouterr()
     assert captured.out == ""
     assert "1 of 1 hosts can't be reached" in captured.err

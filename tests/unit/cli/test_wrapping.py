@@ -53,8 +53,15 @@ def test_a_command_inside_a_sentence_stays_whole():
     assert text.splitlines() == ["If that fails, run", "ceph osd tree down to see", "which OSDs are down."]
 
 
-def test_a_sentence_about_meshctl_is_not_a_command():
-    assert max(map(len, wrap_lines(["error: meshctl did not create " + "this " * 20], 40).splitlines())) <= 40
+@pytest.mark.parametrize(
+    ("sentence", "columns"),
+    [
+        ("error: meshctl did not create " + "this " * 20, 40),
+        ("meshctl marked osd.2 on node3 as down, because its host has not answered on any cable for 4 s", 60),
+    ],
+)
+def test_a_sentence_about_meshctl_is_not_a_command(sentence, columns):
+    assert all(0 < len(line) <= columns for line in wrap_lines([sentence], columns).splitlines())
 
 
 def test_colours_take_no_room():

@@ -29,7 +29,7 @@ from meshctl.secrets import PLAIN, Seal
 from tests.clusters import cluster_of
 from tests.fakes.repository import new_key
 from tests.roles import golden
-from tests.unit.cli.schemas import check
+from tests.unit.cli.schemas import check_fields
 from tests.unit.operations.sessions import session
 
 TRIANGLE = golden.topology("triangle")
@@ -195,8 +195,7 @@ async def run(backup: BackupCluster, tmp_path: Path, *hosts: FakeHost) -> list[E
     events: list[Event] = []
     by_name = {host.name: host for host in hosts}
     report = await backup.run(session(cluster_of(TRIANGLE, by_name, tmp_path / "state"), events))
-    told = {"schema": "meshctl/backup/1", **report_json(report), **backup.as_json()}
-    check(json.dumps(told), "meshctl/backup/1")
+    check_fields("backup", report_json(report) | backup.as_json())
     return events
 
 
@@ -213,9 +212,7 @@ async def test_every_layers_pieces_are_in_it_and_nothing_is_changed(tmp_path: Pa
         "ovn/OVN_Northbound.db", "ovn/OVN_Southbound.db", "incus/global.sql",
         *(f"hosts/{node.name}/{what}" for node in TRIANGLE.nodes for what in ("incus/local.sql", "etc/ceph/ceph.conf")),
     }  # fmt: skip
-    told = check(
-        json.dumps({"schema": "meshctl/backup-verify/1", **as_json(backup.path, contents)}), "meshctl/backup-verify/1"
-    )
+    told = check_fields("backup-verify", as_json(backup.path, contents))
     assert told["complete"]
     assert "is intact: triangle" in next(lines(backup.path, contents))
 
