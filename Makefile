@@ -176,7 +176,8 @@ test-lab: setup test-packages ## Run only the short lab tests (root)
 	$(BIN)/pytest $(TWO_LABS) -m "lab and not long" tests/lab
 
 # Apart from `setup`: half a gigabyte that nothing else here needs.
-VAGRANT_PACKAGES := vagrant vagrant-libvirt libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils dnsmasq-base iptables
+VAGRANT_PACKAGES := vagrant vagrant-libvirt libvirt-daemon-system libvirt-clients qemu-system-x86 qemu-utils dnsmasq-base iptables \
+	libfaketime
 vagrant-packages: ## Install the Debian packages that vagrant/ needs (root)
 	@$(MAKE) packages PACKAGES="$(VAGRANT_PACKAGES)"
 

@@ -12,8 +12,9 @@ module Machines
 
   MAC = "52:54:00:6d"
   CURRENT_BOX = "/var/lib/libvirt/boot/meshctl/current"
+  FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1"
   SETTINGS = %w[
-    topology driver cpus memory disks management_vlan management_network first_port storage_pool storage_path
+    topology driver cpus clock_rate memory disks management_vlan management_network first_port storage_pool storage_path
   ].freeze
 
   module_function

@@ -5,6 +5,7 @@ topology: ../topologies/triangle.yaml   # relative to this folder
 
 driver: auto                  # kvm, qemu (plain emulation, TCG), or auto: kvm where the machine can
 cpus: auto                    # of each machine; auto: 2 with KVM, 1 where emulated (two emulated ones wait for each other)
+clock_rate: 0.25              # of emulated machines only: their clocks advance by this many seconds in each real one
 memory: 4096                  # MiB of each machine; a triangle with two OSDs per host wants 2.9 GiB
 
 disks:                        # of every machine, beside the system's sda: sdb, sdc, …; sparse files
