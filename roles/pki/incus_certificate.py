@@ -1,10 +1,11 @@
-"""Replace the Incus cluster certificate, which all members share, after it has expired.
+"""Replace the Incus cluster certificate, which all members share, if it has expired or differs between them.
 
-With an expired certificate, the members reject each other's connections, so `incus cluster update-certificate` no
-longer works.
+In both cases the members reject each other's connections, so `incus cluster update-certificate` no longer works.
 """
 
 import asyncio
+from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -38,29 +39,58 @@ def _expired(certificate: str) -> bool:
     return facts is not None and facts.not_after <= datetime.now(UTC)
 
 
+def prevailing(certificates: Iterable[str]) -> str | None:
+    """Return the valid certificate that most hosts have. Among equals, that is the one that expires last."""
+    counts = Counter(one.strip() for one in certificates if not _expired(one))
+    ranks = {one: (count, facts.not_after) for one, count in counts.items() if (facts := inspect(one))}
+    return max(ranks, key=ranks.__getitem__, default=None)
+
+
+def missed_renewal(certificate: str, current: str | None) -> bool:
+    """Return whether the certificate is another one for the same key. One for another key may be another cluster's."""
+    own, wanted = inspect(certificate), inspect(current or "")
+    if own is None or wanted is None:
+        return False
+    return own.public_key == wanted.public_key and not same(certificate, current or "")
+
+
 async def replace_expired(cluster: Cluster) -> None:
-    """Replace an expired cluster certificate and the members' certificates, and restart Incus. Instances keep running.
+    """Replace an unusable cluster certificate and the members' certificates, and restart Incus. Instances keep running.
 
     Both kinds expire on the same day, and Incus does not come up before both are valid.
     """
-    behind = await _install_valid_pair(cluster)
+    seen = await _read_states(cluster)
+    if any(_expired(one.stored) or _expired(one.served) for one in seen.values()):
+        behind = await _install_valid_pair(cluster, seen)
+    else:
+        behind = await _repeat_renewal(cluster, seen)
     renewed = await member_certificates.install_renewed(cluster)
     await together(*(_restart(cluster.hosts[name]) for name in (cluster.hosts if renewed else behind)))
     if renewed:
         await member_certificates.finish(cluster)
 
 
-async def _install_valid_pair(cluster: Cluster) -> list[str]:
-    """Store a valid cluster certificate on all hosts if it has expired. Return the hosts that do not serve it yet."""
-
+async def _read_states(cluster: Cluster) -> dict[str, CertificateState]:
     async def look(node: Node, host: Host) -> CertificateState:
         argv = ["sh", "-c", _SERVED, "sh", endpoint(node.loopback, cluster.topology.incus.port)]
         stored, served = await asyncio.gather(host.read(CERTIFICATE), host.query(argv, ok=None))
         return CertificateState(stored or "", served.stdout)
 
-    seen = await cluster.each(look)
-    if not any(_expired(one.stored) or _expired(one.served) for one in seen.values()):
-        return []
+    return await cluster.each(look)
+
+
+async def _repeat_renewal(cluster: Cluster, seen: dict[str, CertificateState]) -> list[str]:
+    """Store the prevailing certificate on the members that have missed it, and return them."""
+    current = prevailing(one.stored for one in seen.values())
+    behind = [
+        name for name, one in seen.items() if missed_renewal(one.stored, current) or missed_renewal(one.served, current)
+    ]
+    await together(*(cluster.hosts[name].put({CERTIFICATE: text(f"{current}\n")}) for name in behind))
+    return behind
+
+
+async def _install_valid_pair(cluster: Cluster, seen: dict[str, CertificateState]) -> list[str]:
+    """Store a valid cluster certificate on all hosts. Return the hosts that do not serve it yet."""
     pair = await _valid_pair(cluster, seen)
     files = {KEY: text(pair.key, mode=0o600, secret=True), CERTIFICATE: text(pair.certificate)}
     await together(*(cluster.hosts[name].put(files) for name, one in seen.items() if one.stored))

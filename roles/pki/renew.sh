@@ -74,10 +74,19 @@ renew_member() {
 	fi
 }
 
+all_members_are_online() {
+	[ "$(incus cluster list --format=csv --columns=s | sort -u)" = ONLINE ]
+}
+
 # Incus sends the certificate to all members. One that a CA has issued is the operator's to renew.
 renew_cluster() {
 	[ -e "$incus/cluster.crt" ] || return 0
 	if expires_within $SOON "$incus/cluster.crt" && is_issued_by "$incus/cluster.crt" "$incus/cluster.crt"; then
+		# Incus 7.0 skips a member that is offline, and that member can then never reach the database again.
+		if ! all_members_are_online; then
+			echo "$incus/cluster.crt is not renewed until \`incus cluster list\` shows all members as ONLINE"
+			return 0
+		fi
 		sign_again cluster
 		incus cluster update-certificate "$incus/cluster.crt.draft" "$incus/cluster.key"
 		rm "$incus/cluster.crt.draft"

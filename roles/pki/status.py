@@ -22,6 +22,7 @@ from meshctl.topology import Topology
 
 from . import leftovers
 from .incus_certificate import CERTIFICATE as CLUSTER_CERTIFICATE
+from .incus_certificate import missed_renewal, prevailing
 from .member_certificates import CERTIFICATE as MEMBER_CERTIFICATE
 from .reading import certificates
 from .timer import SERVICE
@@ -33,6 +34,10 @@ EXPIRING = KnownIssue(
     "certificate-expiring",
     "A certificate has expired or expires soon. Its daemon or its clients then refuse every connection.",
 )
+DIFFERENT = KnownIssue(
+    "incus-certificate-differs",
+    "A member of Incus was offline while the cluster certificate was replaced. It cannot reach the database.",
+)
 
 
 async def condition(cluster: Cluster) -> Condition:
@@ -42,9 +47,30 @@ async def condition(cluster: Cluster) -> Condition:
     if not expiry_dates:
         return no_answer(silent)
     found = derive_condition(cluster.topology, expiry_dates, silent, datetime.now(UTC))
-    others = (*leftovers.former_ca_findings(cluster.topology, by_host), *await leftovers.plain_s3_findings(cluster))
+    others = (
+        *different_certificates(cluster.topology, by_host),
+        *leftovers.former_ca_findings(cluster.topology, by_host),
+        *await leftovers.plain_s3_findings(cluster),
+    )
     state = State.DEGRADED if others and found.state is State.HEALTHY else found.state
     return replace(found, state=state, findings=(*found.findings, *others))
+
+
+def different_certificates(topology: Topology, by_host: Mapping[str, Mapping[str, str]]) -> Iterator[Finding]:
+    """Yield a finding for each host that has missed a renewal of the Incus cluster certificate."""
+    labels = (CLUSTER_CERTIFICATE, f"{CLUSTER_CERTIFICATE} (1)")  # The second is that of a file with a chain.
+    stored = {host: found[label] for host, found in by_host.items() for label in labels if label in found}
+    current = prevailing(stored.values())
+    for host, certificate in stored.items():
+        if missed_renewal(certificate, current):
+            yield Finding(
+                DIFFERENT.name,
+                host,
+                f"{CLUSTER_CERTIFICATE} differs from that of the other members",
+                f"Run `meshctl certs renew {topology.source}` to copy the certificate and restart Incus; "
+                "instances keep running.",
+                f"meshctl certs list {topology.source}",
+            )
 
 
 def _expiry_dates(found: Mapping[str, str]) -> Iterator[tuple[str, datetime]]:
@@ -98,7 +124,7 @@ def _finding(topology: Topology, host: str, path: str, end: datetime, now: datet
     elif path == CLUSTER_CERTIFICATE:
         fix = (
             "If your own CA has issued the certificate, install a new one with `incus cluster update-certificate`. "
-            f"Otherwise run `systemctl start {SERVICE}` on the host, and read its journal if that fails."
+            f"Otherwise bring all members online, run `systemctl start {SERVICE}` on the host, and read its journal."
         )
     elif path == HTTPS_CERTIFICATE:
         fix += " If your own CA has issued this one, use the machine that has its key."
@@ -111,4 +137,4 @@ def _finding(topology: Topology, host: str, path: str, end: datetime, now: datet
     ).with_alert(EXPIRING.name, path=path, host=host)
 
 
-STATUS = Status(condition=condition, known_issues=(EXPIRING, leftovers.FORMER_CA, leftovers.PLAIN_S3))
+STATUS = Status(condition=condition, known_issues=(EXPIRING, DIFFERENT, leftovers.FORMER_CA, leftovers.PLAIN_S3))

@@ -13,6 +13,7 @@ from meshctl.lab.network.netns import call_in
 from tests.fakes.inbox import Inbox
 from tests.lab.accepting import accepting
 from tests.lab.conftest import ROOT, TRIANGLE, running_lab
+from tests.lab.guests import wait_for
 
 NODES = ("node1", "node2", "node3")
 CONTROLLER = "172.31.0.254"
@@ -76,6 +77,16 @@ def process(lab, *arguments):
 def ceph(lab, command, node="node1"):
     """Return the JSON output of a command of Ceph."""
     return json.loads(lab.ssh(node, f"ceph --connect-timeout 20 -f json {command}"))
+
+
+def wait_for_members(lab, offline=()):
+    """Wait until Incus on node1 shows exactly these members as anything but online."""
+
+    def missing_members():
+        members = json.loads(lab.ssh("node1", "incus cluster list --format=json"))
+        return {member["server_name"] for member in members if member["status"] != "Online"}
+
+    wait_for("the members of Incus", missing_members, 180, accept=lambda missing: missing == set(offline))
 
 
 def boot_id(lab, node):

@@ -22,7 +22,16 @@ from tests.lab.guests import launch_containers, wait_for
 from tests.lab.nas import write_key
 from tests.lab.network.outside_network import outside
 from tests.lab.servers import launch_servers, succeeds
-from tests.lab.steps import CONTROLLER, NODES, TRIANGLE_TEXT, apply, hardware, output_of, running_cluster
+from tests.lab.steps import (
+    CONTROLLER,
+    NODES,
+    TRIANGLE_TEXT,
+    apply,
+    hardware,
+    output_of,
+    running_cluster,
+    wait_for_members,
+)
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -181,6 +190,7 @@ def test_the_cluster_certificate_is_replaced_while_instances_run(lab, end, pause
     request += f" -addext subjectAltName=DNS:x {end}"
     lab.ssh("node1", f"{request} && incus cluster update-certificate c k && sleep {pause}")
     for_self_signed = issue(lab, "certificate-expiring")["fix"].rpartition("Otherwise")[2]
+    wait_for_members(lab)
     follow(lab, host, for_self_signed)
     wait_until_healthy(lab, 120)
     assert doctor(lab, 60)["issues"] == []

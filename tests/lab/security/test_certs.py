@@ -7,9 +7,10 @@ from typing import Any
 import pytest
 
 from meshctl.lab.login import ssh_argv
+from tests.lab.advice import follow, issue, issues
 from tests.lab.conftest import ROOT, Lab
 from tests.lab.security.ovn_clients import DAEMONS, asked_all_the_while, is_admitted
-from tests.lab.steps import NODES
+from tests.lab.steps import NODES, wait_for_members
 
 pytestmark = pytest.mark.lab
 
@@ -123,3 +124,39 @@ def test_daemons_find_each_other_between_two_cas(cluster: Lab) -> None:
         cluster.ok("verify", cluster.topology, "--wait", "90")
     assert cluster.report("certs", "renew", cluster.topology, "--ca", "--yes")["ok"]
     assert cluster.bootstrap()["changed"] == 0
+
+
+SIGN_AGAIN = """cd /var/lib/incus
+openssl x509 -in cluster.crt -key cluster.key -days {days} -out /root/signed
+incus cluster update-certificate /root/signed cluster.key
+"""
+START_INCUS = "systemctl start --no-block incus.socket incus.service"
+
+
+def stop_incus_on_node3(lab):
+    lab.ssh("node3", "systemctl stop incus.socket incus.service")
+    wait_for_members(lab, offline=["node3"])
+
+
+@pytest.mark.long
+def test_the_hosts_renew_the_cluster_certificate_only_while_all_members_are_online(cluster):
+    lasts_a_year = "openssl x509 -in /var/lib/incus/cluster.crt -noout -checkend 31536000"
+    cluster.ssh("node1", SIGN_AGAIN.format(days=10))
+    stop_incus_on_node3(cluster)
+    cluster.ssh("node1", f"systemctl start meshctl-certificates && ! {lasts_a_year}")
+    cluster.ssh("node3", START_INCUS)
+    wait_for_members(cluster)
+    cluster.ssh("node1", "systemctl start meshctl-certificates")
+    cluster.ssh("node3", lasts_a_year)
+
+
+@pytest.mark.long
+def test_a_member_that_missed_the_owners_renewal_returns_with_the_advice_of_doctor(cluster):
+    stop_incus_on_node3(cluster)
+    cluster.ssh("node1", SIGN_AGAIN.format(days=3650))
+    cluster.ssh("node3", START_INCUS)
+    finding = issue(cluster, "incus-certificate-differs")
+    assert finding["host"] == "node3"
+    follow(cluster, "node3", finding["fix"], "--yes")
+    wait_for_members(cluster)
+    assert "incus-certificate-differs" not in issues(cluster)

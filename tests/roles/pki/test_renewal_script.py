@@ -19,9 +19,11 @@ echo "${0##*/} $1 $2" >>"$CALLS"
 case "$1 $2" in
 "$FAIL") exit 1 ;;
 "query /1.0") echo '{"environment": {"server_name": "node1"}}' ;;
+"cluster list") printf '%s\\n' ONLINE "$OTHER_MEMBER" ONLINE ;;
 list-units*) echo "page.service loaded active running" ;;
 esac
 """
+QUERIES = ("--plain", "/1.0", "cluster list")
 RESTART = "systemctl restart page.service"
 
 
@@ -52,13 +54,14 @@ class Machine:
         argv = ["openssl", "verify", "-purpose", "sslserver", "-CAfile", self.https / "trusted.pem", file]
         return subprocess.run(argv, check=False).returncode == 0
 
-    def run(self, fail=""):
+    def run(self, fail="", other_member="ONLINE"):
         """Run the script, and return its exit status and the commands that change something."""
         (calls := self.root / "calls").write_text("")
         environment = {"PATH": f"{self.root}/bin:{os.environ['PATH']}", "CALLS": str(calls), "FAIL": fail}
+        environment["OTHER_MEMBER"] = other_member
         argv = ["sh", SCRIPT, self.https, self.incus, "page.service"]
         status = subprocess.run(argv, env=environment, capture_output=True, check=False).returncode
-        return status, [line for line in calls.read_text().splitlines() if not line.endswith(("--plain", "/1.0"))]
+        return status, [line for line in calls.read_text().splitlines() if not line.endswith(QUERIES)]
 
 
 @pytest.fixture
@@ -121,3 +124,12 @@ def test_the_cluster_certificate_is_renewed_unless_a_ca_has_issued_it(machine, m
     machine.with_incus("cluster", leaf)
     machine.with_incus("server", self_signed(monkeypatch, 3000))
     assert machine.run() == (0, [] if own_ca else ["incus cluster update-certificate"])
+
+
+@pytest.mark.parametrize("status", ["OFFLINE", "EVACUATED"])
+def test_only_the_cluster_certificate_waits_for_a_member_that_may_be_down(machine, monkeypatch, status):
+    machine.with_incus("cluster", self_signed(monkeypatch, 29))
+    machine.with_incus("server", self_signed(monkeypatch, 29))
+    assert machine.run(other_member=status) == (0, ["incus query -X", "systemctl try-restart incus.service"])
+    assert machine.run(fail="cluster list") == (0, [])
+    assert machine.run() == (0, ["incus cluster update-certificate"])
