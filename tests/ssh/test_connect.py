@@ -128,15 +128,19 @@ async def test_a_defect_is_not_dressed_up_as_an_unreachable_host(topology: Topol
 async def test_giving_up_while_connecting_closes_all(
     topology: Topology, known_hosts: KnownHosts, server: Server
 ) -> None:
-    reached = asyncio.Event()
+    others_are_connected = asyncio.Event()
 
     async def last_one_hangs(address: str, port: int, seconds: float) -> socket.socket:
-        if server.logins >= 2:
-            reached.set()
+        if asyncio.current_task().get_name() == f"connect {topology.nodes[-1].name}":
+            others = (task for task in asyncio.all_tasks() if task.get_name().startswith("connect "))
+            await asyncio.wait(set(others) - {asyncio.current_task()})
+            others_are_connected.set()
             await asyncio.Event().wait()
         return await open_socket(address, port, seconds)
 
     connecting = asyncio.create_task(connect_all(topology, known_hosts, open_socket=last_one_hangs))
+    await asyncio.wait_for(others_are_connected.wait(), 30)
+    assert server.logins == len(topology.nodes) - 1
     connecting.cancel()
     with pytest.raises(asyncio.CancelledError):
         await connecting
