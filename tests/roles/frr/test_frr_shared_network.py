@@ -8,6 +8,7 @@ import pytest
 from meshctl.errors import WaitError
 from meshctl.host.base import text
 from meshctl.roles.frr import key, parse
+from meshctl.roles.frr.accepted_routes import prefix_lists
 from meshctl.roles.frr.role import Frr
 from meshctl.roles.frr.vty import CONF
 from tests.clusters import cluster_of
@@ -32,6 +33,14 @@ async def test_a_cluster_whose_frr_is_too_old_stays_unsigned(tmp_path):
     host.files["/etc/os-release"] = text('ID=debian\nVERSION_ID="12"\n')
     await apply(ONE_PORT, host, tmp_path)
     assert host.files[CONF].content.decode() == configuration(UNSIGNED)
+
+
+def test_only_the_prefixes_of_the_topology_are_accepted():
+    accepted = [line.split()[6] for line in prefix_lists(golden.topology("small-pcs"))]
+    assert accepted == ["10.50.1.0/24", "192.168.11.0/30", "192.168.11.32/30", "192.168.11.16/30", "10.50.1.8/29"]
+    four, six = configuration(ONE_PORT), configuration(golden.topology("ipv6-only"))
+    assert "route-map meshctl-source permit 10\n match ip address prefix-list meshctl-mesh\n" in four
+    assert "route-map meshctl-source6 permit 10\n match ipv6 address prefix-list meshctl-mesh6\n" in six
 
 
 class RoutingHost(FrrHost):
