@@ -13,4 +13,4 @@ lab/network/names: {commit: 133a16a6c117, date: '2027-01-09 14:22:59', incus: 7.
 lab/network/switched: {commit: 94020a83eb54, date: '2027-01-09 11:24:28', incus: 7.0.2, seconds: 396}
 lab/security/firewall: {commit: 133a16a6c117, date: '2027-01-09 14:14:54', incus: 7.0.2, seconds: 493}
 lab/security/tenant_rights: {commit: 5ad09b819aa3, date: '2027-01-09 10:49:58', incus: '6.0.4, 7.0.2', seconds: 446}
-vagrant/ordinary_user: {failed_on: 8b953f648f0c}
+vagrant/ordinary_user: {commit: b7d3014d5200, date: '2027-01-09 17:18:28', incus: 7.0.2, seconds: 6376}

@@ -120,7 +120,7 @@ matrix/watched: 3000
 ordinary/demo: 8400
 
 # These are model-labelled guesses. They allow two minutes for each cell of the table of faults, and five for its
-# cluster. An emulated bootstrap under Vagrant takes a quarter of an hour.
+# cluster. An emulated bootstrap under Vagrant takes half an hour.
 faults/ceph: 1980
 faults/disks: 1740
 faults/false_alarms: 1020
@@ -133,6 +133,5 @@ stock/bonds: 5400
 stock/cluster: 10800
 vagrant/cluster: 4800
 vagrant/mapper: 2400
-vagrant/ordinary_user: 4800
 vagrant/shared_nic: 2400
-vagrant/variants: 3600
+vagrant/variants: 4200
