@@ -25,14 +25,21 @@ def watchdog_settings(topology: Topology) -> str:
     return f"WatchdogSec={seconds}\nWatchdogSignal=SIGTERM\nTimeoutAbortSec=5"
 
 
+def _units_in(files: Files) -> list[str]:
+    """Return the units whose files are among these. systemd cannot show a template, so those are left out."""
+    names = {path: path.rpartition("/")[2] for path in files}
+    return [name for path, name in names.items() if path == unit_file(name) and "@." not in name]
+
+
 async def keep_running(host: Host, unit: str, files: Files) -> bool:
     """Write a service's files, enable it, and restart it if needed. Return whether it was newly enabled."""
-    written, seen, behind = await asyncio.gather(host.put(files), units(host, unit), unread(host, unit, *files))
-    refuse_masked(host, seen.values())
+    names = list(dict.fromkeys([unit, *_units_in(files)]))  # The files of a timer include those of its service.
+    written, seen, behind = await asyncio.gather(host.put(files), units(host, *names), unread(host, unit, *files))
+    refuse_masked(host, [seen[unit]])
     if not seen[unit].enabled:
         await host.run(["systemctl", "enable", unit], reason="the service would not start at boot")
-    if written or seen[unit].stale:
-        await reload_if_stale(host, unit, reason=f"{unit} has changed")
+    if written or any(one.stale for one in seen.values()):
+        await reload_if_stale(host, *names, reason=f"{unit} has changed")
     if written or behind or not seen[unit].runs:
         await start_units(host, unit, reason="the service is stopped or its files have changed", restart=True)
     return not seen[unit].enabled
