@@ -39,7 +39,6 @@ lab/network/unnumbered: 234
 lab/network/uplink: 395
 lab/network/wiring: 177
 lab/security/access: 146
-lab/security/certs: 620
 lab/security/secrets: 269
 lab/security/web_ui: 258
 lab/storage/disks: 507
@@ -98,7 +97,6 @@ life/ceph_upgrade: 1680
 life/cut_off: 1140
 life/forky: 1680
 life/key_rotation: 840
-life/last_release: 1680
 life/seeded/pcs: 1560
 life/seeded/single: 660
 life/seeded/triangle: 2760
