@@ -1,6 +1,6 @@
 """Replace the Incus cluster certificate, which all members share, if it has expired or differs between them.
 
-In both cases the members reject each other's connections, so `incus cluster update-certificate` no longer works.
+In both cases the members reject each other's connections, so `incus cluster update-certificate` fails.
 """
 
 import asyncio
