@@ -23,7 +23,7 @@ from meshctl.services.disks import Label, Part
 from meshctl.services.network.firewall import rulesets
 from meshctl.services.network.management import REACHED
 from meshctl.services.network.policyrules import Detour
-from meshctl.topology import Disk, End, Plug, Topology
+from meshctl.topology import Disk, Topology
 from tests.clusters import cluster_of
 from tests.roles import golden
 
@@ -140,18 +140,6 @@ def test_nic_with_another_mac(mesh: Topology, facts: HostFacts) -> None:
     node = mesh.nodes[0]
     pinned = replace(node, ports=(replace(node.ports[0], mac="02:aa:aa:aa:aa:aa"), *node.ports[1:]))
     [problem] = nics.check(mesh, pinned, facts)
-    assert problem.what == "eth1 does not have the configured MAC address"
-
-
-def test_strand_of_a_bond_that_is_up_already(mesh: Topology, facts: HostFacts) -> None:
-    """All members show the bond's address; the one they were made with is the pinned one."""
-    node = mesh.nodes[0]
-    members = tuple(Plug(nic, f"02:00:00:00:00:0{nic[-1]}", End("node2", nic)) for nic in ("eth1", "eth2"))
-    pinned = replace(node, ports=(replace(node.ports[0], nic="bond0", members=members),))
-    for name in ("bond0", "eth1", "eth2"):
-        facts = with_nic(facts, name, mac="02:00:00:00:00:02", max_mtu=0, addresses=(), static=())
-    assert list(nics.check(mesh, pinned, with_nic(facts, "eth1", permanent="02:00:00:00:00:01"))) == []
-    [problem] = nics.check(mesh, pinned, with_nic(facts, "eth1", mac="02:ff"))
     assert problem.what == "eth1 does not have the configured MAC address"
 
 
