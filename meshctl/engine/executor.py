@@ -204,8 +204,11 @@ class Executor:
             left = sum(one.seen.amount if isinstance(one.seen, Remaining) else 1 for one in found)
             return "" if hopeless else Remaining("; ".join(p.what for p in found), left)
 
+        # The first attempts of all health checks start at once. On a busy host, that alone can make a daemon's answer
+        # late, and use up the time. Only a caller that does not wait at all gets the verdict of a single attempt.
+        attempts = 2 if timeout else 1
         try:
-            await until("its health check", check, timeout=timeout, every=step.patience.poll)
+            await until("its health check", check, timeout=timeout, every=step.patience.poll, attempts=attempts)
         except WaitError:
             seen = await self._with_overload(await with_causes(cluster, seen))
         else:

@@ -45,18 +45,24 @@ async def until(
     timeout: float,  # noqa: ASYNC109  (a deadline that the error names; asyncio.timeout would lose the last answer)
     every: float = 0.2,
     rest: float = REST,
+    attempts: int = 1,
 ) -> None:
     """Poll until `probe` returns an empty string. At the timeout, raise WaitError with the probe's last result.
 
     `every` is the first polling interval in seconds. The interval grows to five times that value. After a slow check,
     the pause is longer, so that polling does not slow down a busy host. That pause is the check's duration multiplied
-    by the factor `rest`, but at most one minute.
+    by the factor `rest`, but at most one minute. `attempts` is the minimum number of checks. Those that the timeout
+    leaves no room for follow without a pause.
     """
     took, seen, least, since = 0.0, "", inf, time.monotonic()
     slower = wait_exponential(multiplier=every, min=every, max=5 * every, exp_base=1.3)
+
+    def expired() -> bool:
+        return time.monotonic() - since >= timeout
+
     retrying = AsyncRetrying(
-        stop=lambda _: time.monotonic() - since >= timeout,
-        wait=lambda state: max(slower(state), min(rest * took, RESTED)),
+        stop=lambda state: expired() and state.attempt_number >= attempts,
+        wait=lambda state: 0 if expired() else max(slower(state), min(rest * took, RESTED)),
         retry=retry_if_result(bool),
     )
 

@@ -1,5 +1,6 @@
 """`timeouts.slow` scales the defaults, progress extends a wait, and an overload is named as such."""
 
+import asyncio
 import itertools
 from dataclasses import replace
 
@@ -68,6 +69,18 @@ async def test_a_health_check_that_runs_out_of_time_names_an_overloaded_host(pre
     report = await Executor(Plan([gate("ceph", check, Patience(lambda: 0.01))]), cluster, lambda _: None).run()
     ((problem,),) = (result.problems for result in report.results)
     assert (advice in problem.advice, bool(problem.advice)) == (True, bool(advice))
+
+
+@pytest.mark.parametrize(("seconds", "ok"), [(0.01, True), (0, False)])
+async def test_a_health_check_whose_first_attempt_used_up_its_time_is_repeated(seconds, ok):
+    answers = iter([[Problem("node1", "OVN_Northbound server", "a member", "no answer")], []])
+
+    async def check(_cluster):
+        await asyncio.sleep(0.02)
+        return next(answers)
+
+    plan = Plan([gate("ovn", check, Patience(lambda: seconds))])
+    assert (await Executor(plan, cluster_of(MESH), lambda _: None).run()).ok == ok
 
 
 def test_a_late_reply_makes_the_margin_unknown_instead_of_proving_a_fault():

@@ -25,7 +25,7 @@ async def test_the_error_repeats_what_was_last_seen() -> None:
         await until("the answer", lambda: _look(["no"] * 1), timeout=0.05, every=0.1)
 
 
-@pytest.mark.parametrize(("seconds", "looks"), [(10, [0, 30, 60, 90]), (35, [0, 95])])
+@pytest.mark.parametrize(("seconds", "looks"), [(10, [0, 30, 60, 90]), (35, [0, 95]), (110, [0, 110])])
 async def test_a_slow_look_is_followed_by_a_rest_that_ends(seconds, looks, monkeypatch):
     now, began = 0, []
 
@@ -41,5 +41,5 @@ async def test_a_slow_look_is_followed_by_a_rest_that_ends(seconds, looks, monke
     monkeypatch.setattr(wait, "time", SimpleNamespace(monotonic=lambda: now))
     monkeypatch.setattr(wait, "AsyncRetrying", partial(wait.AsyncRetrying, sleep=sleep))
     with pytest.raises(WaitError):
-        await until("the answer", slow, timeout=100)
+        await until("the answer", slow, timeout=100, attempts=2)
     assert began == looks
