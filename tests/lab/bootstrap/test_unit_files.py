@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 FILES = "find /etc/systemd/system -type f -path '*meshctl*' | sort"
 LOADED_AT = "systemctl show -P UnitsLoadTimestampMonotonic"
+TEMPLATE = re.compile(r"([^/]+@)\.service\.d/")
 FORGET = """set -e
 case {path} in
 *.d/*) d=$(dirname {path}); mv $d /root/away; systemctl daemon-reload; mv /root/away $d ;;
@@ -36,6 +37,16 @@ def forget(lab, node, path):
     return lab.ssh(node, LOADED_AT)
 
 
+def has_no_instance(lab, node, path):
+    """Return whether the file is a drop-in of a template of which systemd has loaded no instance."""
+    template = TEMPLATE.search(path)
+    return bool(template) and not lab.ssh(node, f"systemctl list-units --all --no-legend '{template[1]}*'")
+
+
+def drop_ins_of_a_new_instance(lab, node, path):
+    return lab.ssh(node, f"systemctl show -P DropInPaths {TEMPLATE.search(path)[1]}new.service").split()
+
+
 def test_a_new_directory_of_drop_ins_is_noticed(cluster):
     create = "cd /etc/systemd/system && mkdir ssh.service.d && echo [Unit] >ssh.service.d/owner.conf"
     plain = "systemctl show -p Id,ActiveState,NeedDaemonReload"
@@ -44,8 +55,17 @@ def test_a_new_directory_of_drop_ins_is_noticed(cluster):
         cluster.ssh("node1", "rm -r /etc/systemd/system/ssh.service.d && systemctl daemon-reload")
 
 
+def test_the_first_instance_of_a_template_gets_its_drop_in_without_a_reload(cluster):
+    paths = [path for path in cluster.ssh("node1", FILES).split() if has_no_instance(cluster, "node1", path)]
+    assert paths
+    for path in paths:
+        forget(cluster, "node1", path)
+        assert path in drop_ins_of_a_new_instance(cluster, "node1", path)
+
+
 def test_each_file_is_loaded_by_the_next_run(cluster):
-    paths, missed = cluster.ssh("node1", FILES).split(), []
+    paths = [path for path in cluster.ssh("node1", FILES).split() if not has_no_instance(cluster, "node1", path)]
+    missed = []
     assert len(paths) > 15
     # The smoke test writes no unit file, and would take most of the time of each run.
     roles = {re.split("[.@]", step["id"])[0] for step in cluster.bootstrap()["steps"]} - {"smoke"}
