@@ -29,8 +29,16 @@ async def remove_backports(host: Host, release: Distribution) -> None:
         await erase(host, *paths, reason="Incus is not taken from backports")
 
 
+async def _candidate(host: Host) -> str:
+    """Return the version of Incus that apt would install."""
+    found = re.search(r"Candidate: (\S+)", (await host.query(POLICY)).stdout)
+    return found[1] if found else "(none)"
+
+
 async def update_lists(host: Host) -> None:
-    """Update the package lists. The gate reports it if those of the backports are still missing afterwards."""
+    """Update the package lists unless they offer the backported Incus. The gate reports it if they still do not."""
+    if incus_series.series_of(await _candidate(host)) == BACKPORTED_INCUS:
+        return
     reason = "Incus is taken from backports"
     await host.run(["sh", "-s"], stdin=apt.LISTS + b"refresh </dev/null\n", reason=reason, timeout=apt.UPDATE)
 
@@ -42,8 +50,7 @@ async def problems(host: Host, cluster: Cluster, release: Distribution) -> list[
     """
     if not await needs_backports(cluster, release):
         return []
-    found = re.search(r"Candidate: (\S+)", (await host.query(POLICY)).stdout)
-    candidate = found[1] if found else "(none)"
+    candidate = await _candidate(host)
     if incus_series.series_of(candidate) == BACKPORTED_INCUS:
         return []
     advice = (

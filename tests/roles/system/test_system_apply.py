@@ -276,8 +276,9 @@ BACKPORTS_PIN = "/etc/apt/preferences.d/meshctl-backports.pref"
 SERIES = "dpkg-query * incus incus-base"
 
 
-def without_incus() -> FakeHost:
+def without_incus(candidate: str = "6.0.4-2") -> FakeHost:
     host = stock_without("incus").on(SERIES, status=1)
+    host.on("apt-cache policy incus", f"incus:\n  Installed: (none)\n  Candidate: {candidate}\n")
     return host.on("grep -rqsE *", status=1).on("sh -c for path; *").on("sh -s")
 
 
@@ -304,6 +305,13 @@ async def test_a_new_host_follows_the_members_and_else_the_key(mesh: Topology, k
     assert (BACKPORTS_SOURCE in host.files, BACKPORTS_PIN in host.files, "sh -s" in host.ran) == (backports,) * 3
 
 
+async def test_lists_that_offer_the_backports_are_not_updated_again(mesh: Topology) -> None:
+    mesh, host = replace(mesh, incus_series="7.0"), without_incus("7.0.2-4~bpo13+1")
+    await System(mesh).apply(mesh.nodes[0], host, beside_members(mesh, host, ""))
+    assert BACKPORTS_SOURCE in host.files
+    assert "sh -s" not in host.ran
+
+
 async def test_the_backports_come_from_the_mirror_of_the_site(mesh: Topology) -> None:
     mesh = replace(mesh, incus_series="7.0", packages=Packages(mirror="http://mirror.example/debian"))
     host = without_incus().on("sh -s -- sources").on("sh -s -- check")
@@ -322,7 +330,6 @@ async def test_the_pin_of_an_earlier_attempt_does_not_override_the_key(mesh: Top
 
 @pytest.mark.parametrize(("candidate", "problems"), [("7.0.2-4~bpo13+1", 0), ("6.0.4-2", 3), ("(none)", 3)])
 async def test_the_gate_stops_a_host_that_would_get_another_series(mesh: Topology, candidate, problems) -> None:
-    mesh, host = replace(mesh, incus_series="7.0"), without_incus()
-    host.on("apt-cache policy incus", f"incus:\n  Installed: (none)\n  Candidate: {candidate}\n")
+    mesh, host = replace(mesh, incus_series="7.0"), without_incus(candidate)
     found = await System(mesh).verify(thrice(mesh, host))
     assert [(one.seen, one.final) for one in found if "Incus 7.0" in one.what] == [(candidate, True)] * problems
