@@ -26,7 +26,8 @@ systemd-run --quiet sh -c '
 """
 OPEN = "timeout 200 sh -c 'until ss -Hltn | grep -F 172.31.0.13:8443; do sleep 1; done'"
 
-LAYERS = ("--only", "nics", "wiring", "system", "links", "frr", "ceph_config", "ceph_mon", "incus", "--yes")
+MESH = ("nics", "wiring", "system", "links", "firewall", "frr")
+LAYERS = ("--only", *MESH, "ceph_config", "ceph_mon", "incus", "--yes")
 """An Incus cluster, without what takes the time: OVN, OSDs and instances with networks."""
 
 Client = Callable[..., subprocess.CompletedProcess[str]]
