@@ -48,9 +48,10 @@ class Shim:
         try:
             while True:
                 database = await self._socket()
+                underlay = Underlay(self._lab, self._host, root=database.parents[2])
                 with contextlib.suppress(OSError):  # Retry if OVS is not listening yet or has just stopped.
                     async with ovsdb.connected(database, self._event.set) as (ovs, listening):
-                        await self._maintain_bridges(ovs, listening, Underlay(self._lab, self._host, database.parent))
+                        await self._maintain_bridges(ovs, listening, underlay)
                 await asyncio.sleep(_POLL_SECONDS)
         finally:
             loop.remove_reader(changes)

@@ -43,15 +43,16 @@ _GENEVE, _TRANSIT_PORT = 6081, 6080
 class Underlay:
     """The bridge, routes and rules that connect one host's OVS tunnels to its mesh NICs.
 
-    An instance is valid until the host's OVS database restarts. The parameter `run` is the path of the host's
-    /run/openvswitch.
+    An instance is valid until the host's OVS database restarts. The parameter `root` is the path of the host's root
+    directory.
     """
 
-    def __init__(self, lab: LabPlan, host: HostPlan, run: Path) -> None:
+    def __init__(self, lab: LabPlan, host: HostPlan, root: Path) -> None:
         self._host = host
         self._loopback = host.loopback
         self._others = [other.loopback for other in lab.hosts if other.tunnel_nics and other.name != host.name]
-        self._run = run
+        self._root = root
+        self._run = root / "run/openvswitch"
         self._namespace = host_namespace(lab.name, host.name)
         self._six = ":" in host.loopback
         self._length = 128 if self._six else 32
@@ -157,7 +158,9 @@ table inet lab {{
   }}
 }}
 """
-        await run(["nsenter", f"--net={NETNS / self._namespace}", "nft", "-f", "-"], stdin=rules)
+        # The host's own nft loads them. That of Debian 12 crashes when it reads a set that a newer one has created.
+        enter = ["nsenter", f"--net={NETNS / self._namespace}", f"--root={self._root}"]
+        await run([*enter, "/usr/sbin/nft", "-f", "-"], stdin=rules)
 
 
 def _enable_forwarding() -> None:
