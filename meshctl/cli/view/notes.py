@@ -23,7 +23,8 @@ def merge_notes(notes: Iterable[str]) -> list[str]:
     return [_merged_note(names, text) for text, names in subjects.items()]
 
 
-def _merged_note(names: list[str], text: str) -> str:
-    if text.startswith(":") or len(names) == 1:
+def _merged_note(subjects: list[str], text: str) -> str:
+    if text.startswith(":") or len(subjects) == 1:
+        names = dict.fromkeys(name for subject in subjects for name in subject.split(", "))
         return ", ".join(names) + text
-    return f"{names[0]} (and {', '.join(names[1:])}){text}"
+    return f"{subjects[0]} (and {', '.join(subjects[1:])}){text}"

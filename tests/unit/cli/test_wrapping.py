@@ -96,6 +96,7 @@ def test_errors_wrap_on_a_terminal_but_not_in_a_pipe(tmp_path, monkeypatch, caps
 def test_only_notes_with_the_same_text_are_merged():
     notes = ["a: slow", "a gets a key", "b, c: slow", "d: fast", "b gets a key", "a: slow"]
     assert merge_notes(notes) == ["a, b, c: slow", "a (and b) gets a key", "d: fast"]
+    assert merge_notes(["a: slow", "a, b: slow"]) == ["a, b: slow"]
 
 
 def test_plan_doctor_and_summary_show_a_note_once():
