@@ -101,4 +101,4 @@ def test_access_ends(lab: Lab, laptop: Client) -> None:
     clients = lab.report("access", lab.topology, "--list")["clients"]
     assert {one["name"] for one in clients} == {"laptop", "second"}
     lab.ok("access", lab.topology, "--revoke", "laptop")
-    assert "not authorized" in laptop("list", "triangle:").stderr
+    assert "not authorized" in laptop("query", "triangle:/1.0/instances").stderr
