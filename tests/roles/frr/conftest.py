@@ -1,16 +1,10 @@
-"""The topology and hosts of FRR's tests. A file can override `mesh`, and the hosts follow it."""
+"""The hosts of FRR's tests. A file can override `mesh`, and the hosts follow it."""
 
 import pytest
 
 from meshctl.topology import Topology
 from tests.fakes.frr_host import FrrHost, apply
-from tests.roles import golden
 from tests.roles.frr.routing_hosts import Hosts, converged_hosts
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
 
 
 @pytest.fixture

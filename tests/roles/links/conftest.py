@@ -1,15 +1,9 @@
-"""The triangle, and its hosts before the links role has run."""
+"""The hosts before the links role has run."""
 
 import pytest
 
 from meshctl.topology import Topology
-from tests.roles import golden
 from tests.roles.links.kernels import Kernel, fresh
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
 
 
 @pytest.fixture

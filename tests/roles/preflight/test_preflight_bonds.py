@@ -8,14 +8,8 @@ import pytest
 from meshctl.roles.preflight import nics
 from meshctl.roles.preflight.parse import HostFacts, Nic, host_facts
 from meshctl.topology import End, Plug, Topology
-from tests.roles import golden
 
 DATA = Path(__file__).parent / "data"
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
 
 
 @pytest.fixture

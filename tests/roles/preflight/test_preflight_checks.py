@@ -39,11 +39,6 @@ def data(name: str) -> str:
 
 
 @pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
-
-
-@pytest.fixture
 def facts() -> HostFacts:
     """A host with nothing to complain about."""
     found = host_facts(data("empty"))

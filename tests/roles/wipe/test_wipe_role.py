@@ -18,7 +18,6 @@ from meshctl.topology import Topology
 from tests.clusters import cluster_of
 from tests.fakes.ceph import CephHost, World
 from tests.fakes.disk_facts import marked, told
-from tests.roles import golden
 
 DATA = Path(__file__).parents[1] / "preflight" / "data"
 THEIRS = "3f6f9e0a-1b7c-4a54-9a3a-0d5e2c1b7a11"
@@ -50,11 +49,6 @@ class WipeHost(CephHost):
             self.holds = capture("empty")
             return Answer()
         return super()._lookup(argv)
-
-
-@pytest.fixture
-def mesh() -> Topology:
-    return golden.topology("triangle")
 
 
 @pytest.fixture
