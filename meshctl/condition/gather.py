@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 
 from meshctl.condition.causes import add_causes
 from meshctl.condition.hosts import AbsentHost, ImpatientHost, with_deadline
-from meshctl.condition.late_replies import LATE_HOST, late_host_findings
+from meshctl.condition.late_replies import LATE_HOST, hosts_to_blame, late_host_findings
 from meshctl.condition.management import management_condition
 from meshctl.condition.margin import Facts, collect_facts
 from meshctl.condition.role_checks import Ability, check_roles
@@ -25,7 +25,6 @@ from meshctl.contract.condition import (
     answer_or_error,
     is_late,
     is_majority,
-    late_hosts,
     why,
     worst,
 )
@@ -81,11 +80,14 @@ class Examination:
     """The kinds of activity data that could not be read, each with the reason."""
     overload: str = ""
     """The sentences that name the overloaded hosts, or ""."""
+    patience: float = PATIENCE
+    """The seconds that each role had for its queries."""
 
     @property
     def late_findings(self) -> tuple[Finding, ...]:
         """One finding for each host that answered late without a known cause."""
-        return tuple(late_host_findings(str(self.topology.source), self.conditions, self.unreachable, self.overload))
+        source = str(self.topology.source)
+        return tuple(late_host_findings(source, self.conditions, self.unreachable, self.overload, self.patience))
 
     @property
     def down(self) -> dict[str, HostError]:
@@ -95,7 +97,7 @@ class Examination:
     @property
     def busy_hosts(self) -> frozenset[str]:
         """The hosts that were late in more than one layer, for which no single daemon is to blame."""
-        late = [(host, layer_of(role)) for role, one in self.conditions.items() for host in late_hosts(one.nodes)]
+        late = [(host, layer_of(role)) for role, one in self.conditions.items() for host in hosts_to_blame(one)]
         layers = Counter(host for host, layer in set(late) if layer in LAYERS)
         return frozenset(host for host, count in layers.items() if count > 1)
 
@@ -195,7 +197,7 @@ async def examine(
     found = management_condition(cluster) | found | safeguards_condition(cluster.topology, found)
     away |= {name: host.lost for name, host in asked.items() if host.lost}
     held = {name: lock for name, lock in locks.items() if isinstance(lock, Shown)}
-    return Examination(cluster.topology, found, away, held, time.monotonic() - began, facts, unread, slow)
+    return Examination(cluster.topology, found, away, held, time.monotonic() - began, facts, unread, slow, patience)
 
 
 def _gated_roles() -> list[type[Role]]:

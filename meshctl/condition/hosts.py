@@ -33,6 +33,8 @@ class ImpatientHost(ReadOnlyHost):
         """The error that was raised if the connection was lost during the health check."""
         self.late = False
         """Whether a query has timed out."""
+        self.skipped = False
+        """Whether a query was not run, because no time was left."""
 
     async def query(
         self,
@@ -61,7 +63,7 @@ class ImpatientHost(ReadOnlyHost):
         """Cancel the enclosed block at the deadline, and yield the timeout in seconds for its command."""
         left = self._deadline - time.monotonic()
         if left <= MARGIN:
-            self.late = True
+            self.skipped = True
             raise CommandTimeout(self.name, argv, 0)
         limit = min(seconds, left - MARGIN)
         try:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from meshctl.condition.hosts import ImpatientHost
-from meshctl.condition.late_replies import proves_fault, unknown_unless_faulty, without_partial_counts
+from meshctl.condition.late_replies import excuse_unasked, proves_fault, unknown_unless_faulty, without_partial_counts
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.condition import (
     TOO_SLOW,
@@ -32,6 +32,8 @@ class _Check:
 
     report: Condition | None = None
     late: tuple[str, ...] = ()
+    unasked: tuple[str, ...] = ()
+    """The late hosts whose queries were only skipped, because no time was left."""
 
     @property
     def unhealthy(self) -> bool:
@@ -50,6 +52,9 @@ class _Check:
         if not self.late:
             return self.report
         return unknown_unless_faulty(self.report, self.late)
+
+    def excused(self, report: Condition) -> Condition:
+        return excuse_unasked(report, self.unasked, [name for name in self.late if name not in self.unasked])
 
 
 async def check_roles(
@@ -73,7 +78,8 @@ async def check_roles(
         return await _check(partial(_read_gate, role(cluster.topology)), cluster, patience)
 
     gates, _ = await asyncio.gather(asyncio.gather(*map(gate, gated)), asyncio.gather(*running.values()))
-    failed = {role.name: found for role, check in zip(gated, gates, strict=True) if (found := check.condition)}
+    checks = zip(gated, gates, strict=True)
+    failed = {role.name: check.excused(found) for role, check in checks if (found := check.condition)}
     causes = roots(failed.keys(), roles)
     reports = _status_reports({name: task.result() for name, task in running.items()})
     return reports | {name: found for name, found in failed.items() if name in causes}
@@ -85,14 +91,15 @@ def _status_reports(checks: Mapping[str, _Check]) -> dict[str, Condition]:
         name: check.condition if check.late and name in roots(outages | {name}, discover()) else check.report
         for name, check in checks.items()
     }
-    return {name: without_partial_counts(report) for name, report in reports.items() if report}
+    return {name: without_partial_counts(checks[name].excused(report)) for name, report in reports.items() if report}
 
 
 async def _check(ask: Ability, cluster: Cluster, patience: float) -> _Check:
     deadline = time.monotonic() + patience
     hosts = {name: ImpatientHost(host, deadline) for name, host in cluster.hosts.items()}
     report = await ask(replace(cluster, hosts=hosts))
-    return _Check(report, tuple(name for name, host in hosts.items() if host.late))
+    late = tuple(name for name, host in hosts.items() if host.late or host.skipped)
+    return _Check(report, late, tuple(name for name in late if not hosts[name].late))
 
 
 async def _read_status(ability: Ability, cluster: Cluster) -> Condition | None:

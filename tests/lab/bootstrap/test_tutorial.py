@@ -32,8 +32,6 @@ NODES = ("node1", "node2", "node3")
 PAGE = "https://172.31.14.11:8444/"
 BOOT_ID = "cat /proc/sys/kernel/random/boot_id"
 COMMAND_SECONDS = 1800
-WAIT_LONGER = "Pass --timeout 30 to wait longer."
-"""The advice of `status` if hosts answer late. The reader follows it, because another lab may use the same cores."""
 
 # The devices whose names start with lab- or ovs- belong to Open vSwitch itself, or to the lab's stand-in for it.
 NETWORK = """
@@ -99,8 +97,8 @@ class Reader:
 
     def type(self, commands, *, fails=False):
         done = self._call(commands)
-        is_late = "late-host:" in done.stdout or WAIT_LONGER in " ".join(done.stdout.split())
-        if commands == "meshctl status\n" and is_late:
+        # The reader waits longer if hosts answer late, because another lab may use the same cores.
+        if commands == "meshctl status\n" and "late-host:" in done.stdout:
             done = self._call("meshctl status --timeout 30")
         assert bool(done.returncode) == fails, done.stdout
 

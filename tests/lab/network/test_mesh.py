@@ -103,7 +103,9 @@ def test_zebra_may_die_often_and_is_missed_while_it_is_away(lab: Lab) -> None:
     try:
         # vtysh waits for a watchfrr that hangs: no daemon answers then. The unit tests have zebra missing alone.
         assert verified(lab)
-        assert found(lab, "frr")
+        for seconds in (20, 60):  # The first ends before the query's own timeout, and the second after it.
+            late = [one for one in doctor(lab, seconds)["issues"] if one["issue"] == "late-host"]
+            assert [(one["host"], one["evidence"]) for one in late] == [("node3", "no answer in time about Routing")]
     finally:
         lab.ssh("node3", "kill -CONT $(pidof watchfrr); systemctl service-watchdogs yes")
     wait_for_output(lab, "node3", DAEMONS, "1")

@@ -92,6 +92,26 @@ async def test_hosts_that_hang_are_not_waited_for() -> None:
     assert found.conditions["frr"].nodes["node1"] == Part(State.UNKNOWN, "no answer in time")
 
 
+async def test_hosts_are_not_blamed_for_the_time_that_another_has_used_up(monkeypatch) -> None:
+    async def in_two_rounds(cluster):
+        await cluster.each(lambda _node, host: answer_or_error(host.query(["first"])))
+        await cluster.hosts["node1"].query(["second"])
+
+    monkeypatch.setattr("meshctl.condition.gather.abilities", lambda: {"frr": in_two_rounds})
+    monkeypatch.setattr("meshctl.condition.gather._gated_roles", list)
+    hosts = {name: FakeHost(name).on("*") for name in ("node1", "node2")}
+    found = await examine(cluster(hosts | {"node3": Mute("node3")}), patience=0.6)
+    assert [(one.issue, one.host) for one in found.late_findings] == [("late-host", "node3")]
+    assert found.conditions["frr"].state is found.conditions["frr"].nodes["node1"].state is State.UNKNOWN
+
+
+@pytest.mark.parametrize(("patience", "advice"), [(5, "Run `meshctl doctor"), (30, "A daemon or a disk hangs. Read")])
+def test_only_a_longer_timeout_is_advised(patience, advice) -> None:
+    late = Condition(State.UNKNOWN, "", {"node3": Part(State.UNKNOWN, "no answer in time")})
+    (finding,) = Examination(TRIANGLE, {"frr": late}, patience=patience).late_findings
+    assert finding.fix.startswith(advice)
+
+
 async def test_a_host_that_is_lost_while_it_is_asked_is_away() -> None:
     hosts: dict[str, Host] = {node.name: Mute(node.name) for node in TRIANGLE.nodes}
     found = await examine(cluster(hosts | {"node2": Gone("node2")}), patience=0.6)
