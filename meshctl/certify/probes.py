@@ -31,7 +31,7 @@ WITHHELD = 3
 """The threshold for detecting that the kernel refused to send pings to a peer.
 
 If a host pings itself this many times between two consecutive replies from the peer, the gap counts as an outage.
-Scheduling delays explain at most two such pings, even on a heavily loaded host.
+Scheduling delays explain at most two such pings, because all probes of a host share one CPU.
 """
 
 _SCRIPT = Path(__file__).with_name("probes.sh").read_text()

@@ -1,7 +1,12 @@
 """How long nothing was answered, from what ping prints."""
 
+import os
+import subprocess
+from pathlib import Path
+
 import pytest
 
+from meshctl.certify import probes
 from meshctl.certify.probes import Loss, Reply, loss, percentile, ping_replies, replies
 
 PING = """\
@@ -57,6 +62,18 @@ def test_a_host_that_stood_still_lost_nothing() -> None:
         for late in (0, 0.002)
     )
     assert loss(answers, own) == Loss(0, 0, 64)
+
+
+def test_all_probes_of_a_host_share_one_cpu(tmp_path) -> None:
+    ping = tmp_path / "ping"
+    ping.write_text("#!/bin/sh\nawk '/^Cpus_allowed_list/ { print $2 }' /proc/self/status\nsleep 1\n")
+    ping.chmod(0o755)
+    script = Path(probes.__file__).with_suffix(".sh")
+    argv = ["sh", script, tmp_path / "run", "10.50.1.1", "0.01", "5", "10.50.1.1", "10.50.1.2"]
+    output = subprocess.check_output(argv, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}, text=True, timeout=60)
+    _, own, _, peer = output.splitlines()
+    assert own.isdigit()
+    assert peer == own
 
 
 def test_no_answer_at_all() -> None:
