@@ -2,9 +2,13 @@
 installer/bmc: {commit: f75f9e251192, date: '2027-01-05 16:21:22', seconds: 66}
 lab/backup/defaults: {commit: 5ad09b819aa3, date: '2027-01-09 10:38:39', incus: 7.0.2, seconds: 517}
 lab/bootstrap/failures: {commit: 5ad09b819aa3, date: '2027-01-09 10:55:08', incus: 7.0.2, seconds: 310}
+lab/bootstrap/installed: {commit: 31980c25eb1b, date: '2027-01-09 19:20:05', incus: 7.0.2, seconds: 34}
+lab/bootstrap/jump_host: {commit: 31980c25eb1b, date: '2027-01-09 19:16:12', incus: 7.0.2, seconds: 97}
 lab/bootstrap/lock: {commit: c78d6a1bc4e2, date: '2027-01-09 17:45:26', incus: 7.0.2, seconds: 268}
-lab/bootstrap/unit_files: {failed_on: c78d6a1bc4e2}
+lab/bootstrap/standalone: {commit: '375117623327', date: '2027-01-09 19:27:33', incus: 7.0.2, seconds: 160}
+lab/bootstrap/unit_files: {commit: 545de138b174, date: '2027-01-09 19:55:59', incus: 6.0.4, seconds: 511}
 lab/diagnosis/alert_delivery: {commit: c78d6a1bc4e2, date: '2027-01-09 18:03:22', seconds: 478}
+lab/diagnosis/certify: {commit: 702def40ca3d, date: '2027-01-09 19:34:06', incus: 7.0.2, seconds: 174}
 lab/diagnosis/examination_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:36:24', seconds: 134}
 lab/diagnosis/guest_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:37:47', seconds: 36}
 lab/diagnosis/hardware_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:39:04', seconds: 26}
@@ -13,15 +17,36 @@ lab/diagnosis/past: {commit: 5ad09b819aa3, date: '2027-01-09 11:15:26', incus: 7
 lab/diagnosis/remedies: {failed_on: 2b670d11ce06}
 lab/healing/killed_drill: {commit: 5ad09b819aa3, date: '2027-01-09 10:44:50', incus: 7.0.2, seconds: 593}
 lab/hosts/voters: {failed_on: 5ad09b819aa3}
+lab/instances/instance_import: {commit: 702def40ca3d, date: '2027-01-09 19:47:26', incus: 7.0.2, seconds: 253}
+lab/instances/owners_devices: {commit: 83131e0346d1, date: '2027-01-09 19:21:58', seconds: 111}
+lab/instances/syn_probe: {commit: 084f2c4b4f39, date: '2027-01-09 19:12:07', seconds: 7}
+lab/instances/volume_freeze: {commit: 31980c25eb1b, date: '2027-01-09 19:19:30', seconds: 11}
+lab/itself/isolation: {commit: 545de138b174, date: '2027-01-09 19:47:49', incus: 7.0.2, seconds: 34}
+lab/maintenance/unattended: {commit: 31980c25eb1b, date: '2027-01-09 19:14:37', incus: 7.0.2, seconds: 57}
+lab/network/anycast: {commit: 702def40ca3d, date: '2027-01-09 19:45:14', incus: 7.0.2, seconds: 201}
+lab/network/hotplug: {commit: 31980c25eb1b, date: '2027-01-09 19:19:09', seconds: 154}
+lab/network/ipv6_only: {commit: 769c800aaf08, date: '2027-01-09 20:08:00', incus: 7.0.2, seconds: 257}
 lab/network/ipv6_uplink: {commit: 5ad09b819aa3, date: '2027-01-09 11:01:45', incus: 7.0.2, seconds: 396}
 lab/network/lan_guests: {failed_on: 2b670d11ce06}
+lab/network/leases: {commit: 31980c25eb1b, date: '2027-01-09 19:12:59', seconds: 30}
 lab/network/links: {commit: 133a16a6c117, date: '2027-01-09 14:20:02', incus: 7.0.2, seconds: 260}
+lab/network/mesh: {commit: 6cdab8129633, date: '2027-01-09 20:07:02', incus: 7.0.2, seconds: 353}
 lab/network/names: {commit: 133a16a6c117, date: '2027-01-09 14:22:59', incus: 7.0.2, seconds: 150}
 lab/network/routing_syntax: {commit: c78d6a1bc4e2, date: '2027-01-09 17:40:08', seconds: 12}
 lab/network/switched: {commit: 94020a83eb54, date: '2027-01-09 11:24:28', incus: 7.0.2, seconds: 396}
+lab/network/unnumbered: {commit: 545de138b174, date: '2027-01-09 19:53:54', incus: 7.0.2, seconds: 359}
+lab/network/wiring: {commit: 702def40ca3d, date: '2027-01-09 19:31:07', seconds: 159}
+lab/security/access: {commit: 702def40ca3d, date: '2027-01-09 19:28:19', incus: 7.0.2, seconds: 175}
 lab/security/certs: {commit: c78d6a1bc4e2, date: '2027-01-09 17:31:13', incus: 7.0.2, seconds: 680}
 lab/security/firewall: {commit: 133a16a6c117, date: '2027-01-09 14:14:54', incus: 7.0.2, seconds: 493}
+lab/security/ports: {commit: 702def40ca3d, date: '2027-01-09 19:32:11', incus: 7.0.2, seconds: 276}
+lab/security/secrets: {commit: 702def40ca3d, date: '2027-01-09 19:43:08', incus: 7.0.2, seconds: 537}
+lab/security/share_grants: {commit: 702def40ca3d, date: '2027-01-09 19:47:10', incus: 7.0.2, seconds: 114}
 lab/security/tenant_rights: {commit: 5ad09b819aa3, date: '2027-01-09 10:49:58', incus: '6.0.4, 7.0.2', seconds: 446}
+lab/security/web_ui: {commit: 6cdab8129633, date: '2027-01-09 20:03:41', incus: 7.0.2, seconds: 144}
+lab/storage/first_host: {commit: 702def40ca3d, date: '2027-01-09 19:41:50', incus: 7.0.2, seconds: 496}
+lab/upgrades/incus_versions: {commit: 31980c25eb1b, date: '2027-01-09 19:17:15', seconds: 59}
+lab/upgrades/mirror_upgrades: {commit: 702def40ca3d, date: '2027-01-09 19:33:32', incus: 6.0.4, seconds: 79}
 life/last_release: {commit: c78d6a1bc4e2, date: '2027-01-09 17:56:37', incus: 7.0.2, seconds: 2226}
 unit/vagrant/machines: {commit: c78d6a1bc4e2, date: '2027-01-09 17:32:53', seconds: 38}
 vagrant/ordinary_user: {commit: b7d3014d5200, date: '2027-01-09 17:18:28', incus: 7.0.2, seconds: 6376}
