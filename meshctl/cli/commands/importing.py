@@ -104,7 +104,7 @@ def _diff(old: str, new: str, topology: Path, out: Path | None) -> Iterator[str]
 
 def lines(completed: "Completed", preview: "Preview", diff: Sequence[str], style: Style) -> Iterator[str]:
     """Yield the diff of the topology, the resources that were skipped, and the changes that a bootstrap would make."""
-    from meshctl.cli.view.diffs import blocking_problems, in_colour
+    from meshctl.cli.view.diffs import action_of, blocking_problems, in_colour
 
     yield from (in_colour(line, style) for line in diff)
     if completed.omitted:
@@ -112,7 +112,7 @@ def lines(completed: "Completed", preview: "Preview", diff: Sequence[str], style
         yield from (f"  {one_line(what)}: {one_line(why)}" for why, what in _by_reason(completed.omitted).items())
     if preview.changes:
         yield style("A bootstrap of the new topology would change:", "yellow")
-        yield from dict.fromkeys(f"  {change.step}: {_reason(change)}" for change in preview.changes)
+        yield from dict.fromkeys(f"  {one.step}: {action_of(one.step) or _reason(one)}" for one in preview.changes)
     yield from blocking_problems(preview, style)
     if not completed.added:
         yield "The topology already contains everything that can be imported."

@@ -46,9 +46,18 @@ def _change(change: Change) -> dict[str, str]:
     return {**place, **detail, "reason": change.reason}
 
 
+def _actions() -> dict[str, str]:
+    return {name: role.action for name, role in discover().items() if role.action}
+
+
+def action_of(step: str) -> str:
+    """Return the words that sum up all changes of the step's role, such as "run the smoke test", or ""."""
+    return _actions().get(_role(step), "")
+
+
 def lines(preview: Preview, *, style: Style, whole: bool = False) -> Iterator[str]:
     """Yield the text output of `plan`. If `whole` is true, it has every command in full, under the ID of its step."""
-    actions = {} if whole else {name: role.action for name, role in discover().items() if role.action}
+    actions = {} if whole else _actions()
     listed = [change for change in preview.changes if _role(change.step) not in actions]
     steps = (*(change.step for change in preview.changes), *(one.step for one in preview.unknown))
     summed_up = dict.fromkeys(actions[role] for role in map(_role, steps) if role in actions)

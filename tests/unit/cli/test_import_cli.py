@@ -28,7 +28,8 @@ def said(found, changes=(), problems=(), text=""):
 def test_what_is_missing_and_what_would_change_is_listed_with_the_reason():
     file = Change("frr@node1", "node1", "file", "/etc/frr/frr.conf", "content differs")
     problem = Problem("node1", "FRR has a configuration of yours", "", "", "")
-    assert said(FOUND, [LOCKS, LOCKS, file], [("frr@node1", problem)]) == [
+    smoke = [Change("smoke@node1", "node1", "command", "incus", reason) for reason in ("create", "launch")]
+    assert said(FOUND, [LOCKS, LOCKS, file, *smoke], [("frr@node1", problem)]) == [
         "+x",
         "Not imported:",
         "  the description of the network web, the description of the network db: no key",
@@ -36,6 +37,7 @@ def test_what_is_missing_and_what_would_change_is_listed_with_the_reason():
         "A bootstrap of the new topology would change:",
         "  incus_storage@node1: new images would have no lock",
         "  frr@node1: /etc/frr/frr.conf: content differs",
+        "  smoke@node1: run the smoke test",
         "Blocked: frr@node1 on node1: FRR has a configuration of yours",
     ]
 
