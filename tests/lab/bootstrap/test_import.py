@@ -4,6 +4,7 @@ The tests share one cluster, and run in this order.
 """
 
 import json
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -14,7 +15,7 @@ from tests.lab.conftest import Lab
 from tests.lab.guests import wait_for
 from tests.lab.load import image
 from tests.lab.network.outside_network import page_from_outside
-from tests.lab.steps import TRIANGLE_TEXT, running_cluster
+from tests.lab.steps import NODES, TRIANGLE_TEXT, running_cluster
 from tests.unit.topology.certificates import certificate
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -164,13 +165,18 @@ def kept(planned: dict[str, Any]) -> int:
 
 
 def test_nothing_is_left_to_do(lab: Lab, imported: dict[str, Any]) -> None:
-    """Only the imported tenant gets its own zones and its row in the scriptlet. Storing the file is no change."""
+    """Only the rules for the imported tenant and forwards are new. Storing the file is no change."""
     before, _, after = imported["topology"].partition("ceph: {pool: ssd,\n")
     assert (before, after.count("    # fast\n")) == (BEFORE.partition("ceph:")[0], 1)
     assert "fast: [node2]" in imported["topology"]
     planned = json.loads(lab.call("--output", "json", "plan", imported["file"]).stdout)
-    assert ([one["step"] for one in planned["changes"]], kept(planned)) == (["incus_projects@node1"] * 2, 1)
-    assert len(imported["changes"]) == 2
+    steps = [one["step"] for one in planned["changes"]]
+    assert Counter(step for step in steps if step != "smoke@node1") == {
+        "incus_projects@node1": 2,  # The tenant gets its own zones, and its row in the scriptlet.
+        **{f"observer@{node}": 2 for node in NODES},  # Its network becomes a tenants' network.
+        **{f"firewall@{node}": 3 for node in NODES},  # The packet filter admits the forwards.
+    }
+    assert ([one["step"] for one in imported["changes"]], kept(planned)) == (steps, 1)
     lab.ok("bootstrap", imported["file"], "--yes")
     for _ in range(2):
         assert lab.report("bootstrap", imported["file"], "--yes")["changed"] == 0
