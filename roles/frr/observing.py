@@ -37,7 +37,7 @@ def state_command(topology: Topology, *more: str) -> tuple[str, ...]:
     igps = configured_protocols(topology)
     shows = [*(igp.neighbours for igp in igps), PEERS, *(show for igp in igps for show in igp.found)]
     shows += [igp.interfaces for igp in igps if topology.ospf.requires_signing and igp.interfaces not in more]
-    return vtysh.show_command(*RUNS, *shows, *more)
+    return vtysh.show_command(*RUNS, *shows, *more, "show ip prefix-list", "show ipv6 prefix-list")
 
 
 async def read_routing(topology: Topology, node: Node, host: Host, *more: str) -> tuple[RoutingState, tuple[Any, ...]]:

@@ -16,7 +16,7 @@ from meshctl.services.templates import environment
 from meshctl.topology import Node, Topology
 from meshctl.topology.shared_network import signs_ospf
 
-from . import accepted_routes, border, held_routes, key, parse, route_retry, static, vty
+from . import accepted_routes, border, held_routes, key, lost_entries, parse, route_retry, static, vty
 from .checks import different_key_problem, routing_problems
 from .igp import Igp
 from .igps import ALL, configured_protocols
@@ -221,6 +221,7 @@ class Frr(Role):
             await host.run(["systemctl", "enable", UNIT], reason="FRR would not start at boot")
         if reason:
             await vty.start_with(host, wanted, reason)
+            await lost_entries.restore(self.topology, host, wanted)
             return
         if difference := parse.differences(wanted, seen.running):
             await self._prepare_reload(host, wanted, seen)
@@ -228,9 +229,12 @@ class Frr(Role):
         elif DAEMONS in written:
             await host.run(["systemctl", "reload", UNIT], reason="the list of FRR daemons has changed")
         else:
+            if lost_entries.lost_lines(seen.shown, wanted):
+                await lost_entries.restore(self.topology, host, wanted)
             await self._retry_routes(host, wanted, seen)
             return
         await vty.wait_for_configuration(host, wanted)
+        await lost_entries.restore(self.topology, host, wanted)
         await self._retry_routes(host, wanted, seen)
 
     async def _retry_routes(self, host: Host, wanted: str, seen: FrrState) -> None:
@@ -268,6 +272,7 @@ class Frr(Role):
             )
         elif not parse.config_lines(parse.sources(wanted)) <= parse.config_lines(seen.running):
             await vty.load_lines(host, parse.sources(wanted), reason="the list of accepted routes has changed")
+            await lost_entries.restore(self.topology, host, wanted)
         if self._key and parse.routing_key(seen.running) != self._key:
             reason = "the running configuration lacks the cluster's OSPF authentication key"
             await vty.load_lines(host, self._key_chain(), reason=reason)

@@ -47,6 +47,8 @@ class FrrState:
     """Whether systemd has not loaded the current files of frr.service or meshctl-frr-routes.service."""
     daemons: frozenset[str]
     running: str
+    shown: str
+    """The whole output of vtysh, which ends with each daemon's prefix lists."""
     saved: str | None
     switched_on: frozenset[str]
     """The daemons that /etc/frr/daemons enables, whether or not they are running."""
@@ -93,6 +95,7 @@ async def observe(host: Host, routes: Iterable[Sequence[str]], asking: Sequence[
         stale=any(unit.stale for unit in found.values()),
         daemons=daemons,
         running=configuration,
+        shown=running.stdout,
         saved=saved,
         switched_on=parse.enabled_daemons(daemons_file or ""),
         static=tuple(left),

@@ -24,6 +24,7 @@ from meshctl.roles.frr.role import Frr
 from meshctl.topology import load
 from tests.lab import routing
 from tests.lab.conftest import ROOT, TRIANGLE, Lab
+from tests.lab.guests import wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -169,6 +170,15 @@ def test_a_host_with_another_key_is_named_and_mended(mesh: Mesh) -> None:
 
 
 def test_signing_is_switched_off(mesh: Mesh) -> None:
+    ok(mesh.converge())
+    unchanged(mesh.converge())
+
+
+def test_an_entry_that_only_zebra_lacks_is_loaded_again(mesh: Mesh) -> None:
+    entry = "ip prefix-list meshctl-mesh seq 5 permit 10.50.1.0/24 le 32"
+    mesh.ssh("node1", f"vtysh -d mgmtd -c 'configure terminal' -c 'no {entry}'")
+    wait_for("the loss of the routes", mesh.problems, 30)
+    assert entry in mesh.ssh("node1", "vtysh -c 'show running-config'")
     ok(mesh.converge())
     unchanged(mesh.converge())
 
