@@ -2,8 +2,10 @@
 installer/bmc: {commit: f75f9e251192, date: '2027-01-05 16:21:22', seconds: 66}
 lab/backup/defaults: {commit: 5ad09b819aa3, date: '2027-01-09 10:38:39', incus: 7.0.2, seconds: 517}
 lab/bootstrap/failures: {commit: 5ad09b819aa3, date: '2027-01-09 10:55:08', incus: 7.0.2, seconds: 310}
+lab/bootstrap/import: {commit: b9bd80d00b17, date: '2027-01-09 20:26:09', incus: 7.0.2, seconds: 351}
 lab/bootstrap/installed: {commit: 31980c25eb1b, date: '2027-01-09 19:20:05', incus: 7.0.2, seconds: 34}
 lab/bootstrap/jump_host: {commit: 31980c25eb1b, date: '2027-01-09 19:16:12', incus: 7.0.2, seconds: 97}
+lab/bootstrap/like_ubuntu: {commit: 54d0d3459915, date: '2027-01-09 20:22:49', incus: 7.0.2, seconds: 619}
 lab/bootstrap/lock: {commit: c78d6a1bc4e2, date: '2027-01-09 17:45:26', incus: 7.0.2, seconds: 268}
 lab/bootstrap/standalone: {commit: '375117623327', date: '2027-01-09 19:27:33', incus: 7.0.2, seconds: 160}
 lab/bootstrap/unit_files: {commit: 545de138b174, date: '2027-01-09 19:55:59', incus: 6.0.4, seconds: 511}
@@ -15,7 +17,9 @@ lab/diagnosis/hardware_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:39:04
 lab/diagnosis/page_server: {commit: c78d6a1bc4e2, date: '2027-01-09 18:04:53', seconds: 91}
 lab/diagnosis/past: {commit: 5ad09b819aa3, date: '2027-01-09 11:15:26', incus: 7.0.2, seconds: 233}
 lab/diagnosis/remedies: {failed_on: 2b670d11ce06}
+lab/healing/crashes_single: {commit: b607455d9223, date: '2027-01-09 20:36:46', incus: 7.0.2, seconds: 644}
 lab/healing/killed_drill: {commit: 5ad09b819aa3, date: '2027-01-09 10:44:50', incus: 7.0.2, seconds: 593}
+lab/hosts/replace: {commit: b607455d9223, date: '2027-01-09 20:33:59', incus: 7.0.2, seconds: 432}
 lab/hosts/voters: {failed_on: 5ad09b819aa3}
 lab/instances/instance_import: {commit: 702def40ca3d, date: '2027-01-09 19:47:26', incus: 7.0.2, seconds: 253}
 lab/instances/owners_devices: {commit: 83131e0346d1, date: '2027-01-09 19:21:58', seconds: 111}
@@ -32,6 +36,7 @@ lab/network/leases: {commit: 31980c25eb1b, date: '2027-01-09 19:12:59', seconds:
 lab/network/links: {commit: 133a16a6c117, date: '2027-01-09 14:20:02', incus: 7.0.2, seconds: 260}
 lab/network/mesh: {commit: 6cdab8129633, date: '2027-01-09 20:07:02', incus: 7.0.2, seconds: 353}
 lab/network/names: {commit: 133a16a6c117, date: '2027-01-09 14:22:59', incus: 7.0.2, seconds: 150}
+lab/network/protocols: {commit: b607455d9223, date: '2027-01-09 20:25:59', incus: 7.0.2, seconds: 187}
 lab/network/routing_syntax: {commit: c78d6a1bc4e2, date: '2027-01-09 17:40:08', seconds: 12}
 lab/network/switched: {commit: 94020a83eb54, date: '2027-01-09 11:24:28', incus: 7.0.2, seconds: 396}
 lab/network/unnumbered: {commit: 545de138b174, date: '2027-01-09 19:53:54', incus: 7.0.2, seconds: 359}
@@ -44,6 +49,7 @@ lab/security/secrets: {commit: 702def40ca3d, date: '2027-01-09 19:43:08', incus:
 lab/security/share_grants: {commit: 702def40ca3d, date: '2027-01-09 19:47:10', incus: 7.0.2, seconds: 114}
 lab/security/tenant_rights: {commit: 5ad09b819aa3, date: '2027-01-09 10:49:58', incus: '6.0.4, 7.0.2', seconds: 446}
 lab/security/web_ui: {commit: 6cdab8129633, date: '2027-01-09 20:03:41', incus: 7.0.2, seconds: 144}
+lab/storage/disks: {commit: b607455d9223, date: '2027-01-09 20:26:45', incus: 7.0.2, seconds: 34}
 lab/storage/first_host: {commit: 702def40ca3d, date: '2027-01-09 19:41:50', incus: 7.0.2, seconds: 496}
 lab/upgrades/incus_versions: {commit: 31980c25eb1b, date: '2027-01-09 19:17:15', seconds: 59}
 lab/upgrades/mirror_upgrades: {commit: 702def40ca3d, date: '2027-01-09 19:33:32', incus: 6.0.4, seconds: 79}

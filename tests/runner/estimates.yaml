@@ -14,19 +14,16 @@ lab/diagnosis/why: 774
 lab/diagnosis/zabbix: 668
 lab/hosts/grow: 2239
 lab/hosts/recover: 1080
-lab/hosts/replace: 479
 lab/hosts/witness: 562
 lab/instances/instance_entries: 747
 lab/instances/usual_guests: 3382
 lab/network/deadman: 111
 lab/network/lan: 984
 lab/network/one_port: 356
-lab/network/protocols: 275
 lab/network/renderers: 552
 lab/network/serving: 1550
 lab/network/single_address: 421
 lab/network/uplink: 395
-lab/storage/disks: 507
 lab/storage/storage: 806
 lab/upgrades/takeover: 163
 life/agent_migration: 763
@@ -47,7 +44,6 @@ lab/backup/total_loss: 3300
 lab/bootstrap/bootstrap: 540
 lab/bootstrap/edit_classes: 1020
 lab/bootstrap/examples: 1140
-lab/bootstrap/import: 300
 lab/bootstrap/packages: 840
 lab/diagnosis/alerts: 1594
 lab/diagnosis/doctor: 2040
