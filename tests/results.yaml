@@ -10,6 +10,7 @@ lab/bootstrap/lock: {commit: c78d6a1bc4e2, date: '2027-01-09 17:45:26', incus: 7
 lab/bootstrap/standalone: {commit: '375117623327', date: '2027-01-09 19:27:33', incus: 7.0.2, seconds: 160}
 lab/bootstrap/unit_files: {commit: 545de138b174, date: '2027-01-09 19:55:59', incus: 6.0.4, seconds: 511}
 lab/diagnosis/alert_delivery: {commit: c78d6a1bc4e2, date: '2027-01-09 18:03:22', seconds: 478}
+lab/diagnosis/bare_hosts: {commit: b607455d9223, date: '2027-01-09 20:54:53', incus: 7.0.2, seconds: 1082}
 lab/diagnosis/certify: {commit: 702def40ca3d, date: '2027-01-09 19:34:06', incus: 7.0.2, seconds: 174}
 lab/diagnosis/examination_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:36:24', seconds: 134}
 lab/diagnosis/guest_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:37:47', seconds: 36}
@@ -47,6 +48,7 @@ lab/security/firewall: {commit: 133a16a6c117, date: '2027-01-09 14:14:54', incus
 lab/security/ports: {commit: 702def40ca3d, date: '2027-01-09 19:32:11', incus: 7.0.2, seconds: 276}
 lab/security/secrets: {commit: 702def40ca3d, date: '2027-01-09 19:43:08', incus: 7.0.2, seconds: 537}
 lab/security/share_grants: {commit: 702def40ca3d, date: '2027-01-09 19:47:10', incus: 7.0.2, seconds: 114}
+lab/security/shared_network: {commit: b607455d9223, date: '2027-01-09 20:48:37', incus: 7.0.2, seconds: 876}
 lab/security/tenant_rights: {commit: 5ad09b819aa3, date: '2027-01-09 10:49:58', incus: '6.0.4, 7.0.2', seconds: 446}
 lab/security/web_ui: {commit: 6cdab8129633, date: '2027-01-09 20:03:41', incus: 7.0.2, seconds: 144}
 lab/storage/disks: {commit: b607455d9223, date: '2027-01-09 20:26:45', incus: 7.0.2, seconds: 34}
