@@ -37,6 +37,7 @@ lab/network/leases: {commit: 31980c25eb1b, date: '2027-01-09 19:12:59', seconds:
 lab/network/links: {commit: 133a16a6c117, date: '2027-01-09 14:20:02', incus: 7.0.2, seconds: 260}
 lab/network/mesh: {commit: 6cdab8129633, date: '2027-01-09 20:07:02', incus: 7.0.2, seconds: 353}
 lab/network/names: {commit: 133a16a6c117, date: '2027-01-09 14:22:59', incus: 7.0.2, seconds: 150}
+lab/network/one_port: {commit: 78635c159672, date: '2027-01-09 21:00:31', incus: 7.0.2, seconds: 710}
 lab/network/protocols: {commit: b607455d9223, date: '2027-01-09 20:25:59', incus: 7.0.2, seconds: 187}
 lab/network/routing_syntax: {commit: c78d6a1bc4e2, date: '2027-01-09 17:40:08', seconds: 12}
 lab/network/switched: {commit: 94020a83eb54, date: '2027-01-09 11:24:28', incus: 7.0.2, seconds: 396}

@@ -19,7 +19,6 @@ lab/instances/instance_entries: 747
 lab/instances/usual_guests: 3382
 lab/network/deadman: 111
 lab/network/lan: 984
-lab/network/one_port: 356
 lab/network/renderers: 552
 lab/network/serving: 1550
 lab/network/single_address: 421
