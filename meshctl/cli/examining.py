@@ -3,6 +3,7 @@
 
 import time
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import click
@@ -90,6 +91,7 @@ async def examination(
     async with reachable_hosts(topology, options, seconds) as (cluster, away):
         left = max(_MIN_QUERY_TIME, seconds - (time.monotonic() - began))
         found = await examine(cluster, away, patience=left, activity=activity)
+        found = replace(found, patience=seconds)  # The advice refers to --timeout, which includes the login.
         if addresses:
             found = await addresses.add_to(found, cluster, seconds)
         if not advice or (found.state == "healthy" and not found.advisories):

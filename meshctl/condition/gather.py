@@ -81,7 +81,7 @@ class Examination:
     overload: str = ""
     """The sentences that name the overloaded hosts, or ""."""
     patience: float = PATIENCE
-    """The seconds that each role had for its queries."""
+    """The seconds for which the caller was willing to wait."""
 
     @property
     def late_findings(self) -> tuple[Finding, ...]:
