@@ -58,6 +58,11 @@ def found(lab: Lab, layer: str) -> list[dict[str, Any]]:
     return [problem for problem in doctor(lab, 60)["problems"] if problem["layer"] == layer]
 
 
+def wait_for_routing(lab: Lab) -> None:
+    """Wait until a restart of FRR has ended. Its daemons answer before its scripts have loaded the configuration."""
+    wait_for("healthy routing", lambda: found(lab, "frr"), 90, accept=lambda problems: not problems)
+
+
 def wait_for_output(lab: Lab, node: str, command: str, wanted: str, seconds: float = 30) -> None:
     wait_for(command, lambda: lab.there(node, command), seconds, accept=lambda done: done.stdout.strip() == wanted)
 
@@ -98,6 +103,7 @@ def test_zebra_may_die_often_and_is_missed_while_it_is_away(lab: Lab) -> None:
     for _ in range(3):
         lab.ssh("node3", "kill -9 $(pidof zebra)")
         wait_for_output(lab, "node3", DAEMONS, "1")
+    wait_for_routing(lab)
     # Else systemd starts FRR again after a minute.
     lab.ssh("node3", "systemctl service-watchdogs no; kill -STOP $(pidof watchfrr); kill -9 $(pidof zebra)")
     try:
@@ -110,6 +116,7 @@ def test_zebra_may_die_often_and_is_missed_while_it_is_away(lab: Lab) -> None:
     finally:
         lab.ssh("node3", "kill -CONT $(pidof watchfrr); systemctl service-watchdogs yes")
     wait_for_output(lab, "node3", DAEMONS, "1")
+    wait_for_routing(lab)
 
 
 def test_a_vpn_that_takes_the_meshs_packets_is_named_with_a_way_out(lab: Lab) -> None:
