@@ -35,7 +35,7 @@ lab/network/ipv6_uplink: {commit: 5ad09b819aa3, date: '2027-01-09 11:01:45', inc
 lab/network/lan_guests: {failed_on: 2b670d11ce06}
 lab/network/leases: {commit: 31980c25eb1b, date: '2027-01-09 19:12:59', seconds: 30}
 lab/network/links: {commit: 133a16a6c117, date: '2027-01-09 14:20:02', incus: 7.0.2, seconds: 260}
-lab/network/mesh: {commit: 6cdab8129633, date: '2027-01-09 20:07:02', incus: 7.0.2, seconds: 353}
+lab/network/mesh: {commit: df5da38001ab, date: '2027-01-09 21:47:15', incus: 7.0.2, seconds: 261}
 lab/network/names: {commit: 133a16a6c117, date: '2027-01-09 14:22:59', incus: 7.0.2, seconds: 150}
 lab/network/one_port: {commit: 78635c159672, date: '2027-01-09 21:00:31', incus: 7.0.2, seconds: 710}
 lab/network/protocols: {commit: b607455d9223, date: '2027-01-09 20:25:59', incus: 7.0.2, seconds: 187}
