@@ -10,7 +10,7 @@ from meshctl.errors import HostError
 LATE_HOST = KnownIssue("late-host", "A host did not answer in time, so a part of the cluster's state is unknown.")
 
 NOT_ASKED = Part(State.UNKNOWN, "")
-"""The entry of a host that a check could no longer ask, because another host had used up the time."""
+"""The entry of a host that a check does not ask, because another host has used up the time."""
 
 _LONG_WAIT = 30
 """The seconds after which a missing answer is not explained by load."""
