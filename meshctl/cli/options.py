@@ -175,6 +175,8 @@ def spell_out_lab(command: click.Command, args: Sequence[str]) -> list[str]:
 class Seconds(click.FloatRange):
     """A parameter type for a duration in seconds, by default at most one day."""
 
+    name = "number of seconds"
+
     def __init__(self, least: float, most: float = 86400) -> None:
         super().__init__(least, most)
 

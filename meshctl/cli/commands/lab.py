@@ -10,7 +10,7 @@ import click
 
 from meshctl.cli.files import write_new
 from meshctl.cli.helptext import examples
-from meshctl.cli.options import Group, Options, node_argument
+from meshctl.cli.options import Group, Options, Seconds, node_argument
 from meshctl.cli.topology_path import topology_argument
 from meshctl.cli.view.output import emit_json
 from meshctl.cli.view.tables import columns
@@ -80,7 +80,7 @@ def group() -> None:
 @click.option(
     "--carrier-delay",
     metavar="SECONDS",
-    type=click.FloatRange(0, 60),
+    type=Seconds(0, 60),
     help="With --pc: the time that a NIC needs for its carrier (default: 4).",
 )
 @click.option("--spanning-tree", is_flag=True, help="With --pc: block a LAN port for 30 s after it gets its carrier.")
@@ -252,7 +252,10 @@ def heal(options: Options, topology: Path, a: str, b: str) -> None:
 @topology_argument
 @click.argument("ends", metavar="HOST[:NIC]…", nargs=-1, required=True)
 @click.option(
-    "--seconds", type=click.FloatRange(0, 3600), help="Time without a carrier (default: 4, or as in `lab up`)."
+    "--seconds",
+    metavar="SECONDS",
+    type=Seconds(0, 3600),
+    help="Time without a carrier (default: 4, or as in `lab up`).",
 )
 @click.pass_obj
 def flap(options: Options, topology: Path, ends: tuple[str, ...], seconds: float | None) -> None:

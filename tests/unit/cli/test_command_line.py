@@ -52,6 +52,8 @@ Captured = pytest.CaptureFixture[str]
         (["plan", TRIANGLE, "--only", "frr", "--wipe", "node1:/dev/sdb"], 1, "--only excludes the role wipe"),
         (["bootstrap", TRIANGLE, "--node", "node2", "--wipe", "node1:/dev/sdb"], 1, "--node excludes node1"),
         (["verify", TRIANGLE, "--wait", "nan"], 1, "'nan' is not a number of seconds"),
+        (["doctor", TRIANGLE, "--timeout", "soon"], 1, "'soon' is not a valid number of seconds"),
+        (["lab", "flap", TRIANGLE, "node1", "--seconds", "nan"], 1, "'nan' is not a number of seconds"),
         (["verify", TRIANGLE, "--wait", "inf"], 1, "inf is not in the range"),
         (["status", TRIANGLE, "--timeout", "0.1"], 1, "0.1 is not in the range"),
         (["status", "--help"], 0, "  --timeout SECONDS "),
