@@ -9,6 +9,7 @@ from meshctl.engine.events import Step
 from meshctl.engine.steps import apply, for_cluster, host_step, in_turn, prepare, verify, with_id_suffix
 from meshctl.roles.handover import role as handover
 from meshctl.roles.timers import role as timers
+from meshctl.services.incus.storagepools import endpoint_ca
 from meshctl.topology import Node, Topology
 
 
@@ -33,6 +34,7 @@ def renewal_steps(topology: Topology, nodes: Sequence[Node]) -> list[Step]:
         verify(copies),
         prepare(clear),
         *(apply(clear, node) for node in topology.nodes),
+        _bucket_pool_steps(topology, "pools"),
         verify(clear),
     )
 
@@ -51,6 +53,7 @@ def replace_ca_steps(topology: Topology) -> list[Step]:
         verify(serves),
         prepare(trust),
         *(apply(trust, node) for node in topology.nodes),
+        _bucket_pool_steps(topology, "pools-both"),
         apply(copies, first),
         with_id_suffix(verify(serves), " with new certificates"),
         verify(copies),
@@ -58,10 +61,19 @@ def replace_ca_steps(topology: Topology) -> list[Step]:
         *(apply(cross, node) for node in topology.nodes),
         prepare(clear),
         *(apply(clear, node) for node in topology.nodes),
+        _bucket_pool_steps(topology, "pools"),
         verify(clear),
         host_step(first, "handover", for_cluster(handover.store_ca), shown="store the CA"),
         [host_step(node, "timers", timers.store_ca, shown="copy the CA") for node in topology.nodes],
     )
+
+
+def _bucket_pool_steps(topology: Topology, name: str) -> list[Step]:
+    """Return the step that updates the copy of the trusted CAs in Incus, if a bucket pool needs one."""
+    if not endpoint_ca.pools_with_cluster_ca(topology):
+        return []
+    update = for_cluster(lambda cluster: endpoint_ca.update_copies(cluster.leader, topology))
+    return [host_step(topology.nodes[0], name, update, shown="update bucket pools")]
 
 
 def issuer(topology: Topology) -> Certificates:

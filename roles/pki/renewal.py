@@ -89,10 +89,7 @@ class Cross(Pki):
         """Read the hosts, and tell the operator what the clients need."""
         await self.read_hosts(cluster)
         if self.https and not self.https.own:
-            cluster.note(
-                f"browsers and S3 clients need the new CA, which is {tls.HTTPS_CA} on every host; "
-                "`meshctl bootstrap` gives it to the bucket pools of Incus"
-            )
+            cluster.note(f"browsers and S3 clients need the new CA, which is {tls.HTTPS_CA} on every host")
 
     async def apply(self, node: Node, host: Host, cluster: Cluster) -> None:
         """Install a new certificate, and restart the servers."""

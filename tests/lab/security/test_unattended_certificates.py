@@ -17,7 +17,7 @@ from tests.lab.maintenance.reboots import working
 from tests.lab.security.ovn_clients import DAEMONS, asked_all_the_while, is_admitted
 from tests.lab.security.release import built_by_the_release
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]  # It limits the pauses of guests.
 
 BUCKETS = "incus: {storage: {buckets: {driver: cephobject}}}\n"
 ONE_HOST = """cluster: one
@@ -103,7 +103,7 @@ class TestThreeHosts:
         both = s3_access(lab)["ca"]
         assert all_answer(lab, both)
         assert lab.report("certs", "renew", lab.topology, "--yes")["ok"]
-        assert lab.bootstrap()["ok"]
+        assert lab.bootstrap()["changed"] == 0
         assert all_answer(lab, both)
         assert s3_access(lab)["ca"] == lab.ssh("node1", "cat", tls.HTTPS_CA)
         assert_ovn_rejects_the_servers_keys(lab)
@@ -136,6 +136,7 @@ class TestThreeHosts:
         assert not answers(lab, "https://172.31.0.11:7480/", before)
         assert all_answer(lab, lab.ssh("node1", "cat", tls.HTTPS_CA))
         lab.ssh("node2", f"cd {tls.HTTPS_FOLDER} && cat cert.pem key.pem | cmp - {tls.GATEWAY_COPY}")
+        lab.ssh("node2", "incus storage bucket create buckets photos")
         assert lab.bootstrap()["changed"] == 0
 
 

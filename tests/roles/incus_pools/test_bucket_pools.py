@@ -4,8 +4,8 @@ import pytest
 
 from meshctl.errors import HostError
 from meshctl.host.base import File
-from meshctl.services.incus.storagepools.endpoint_ca import CA_TEXT
-from meshctl.services.incus.storagepools.wanted import CA_FILE
+from meshctl.services.incus.storagepools.endpoint_ca import CA_TEXT, update_copies
+from meshctl.services.incus.storagepools.wanted import CA_FILE, ENDPOINT
 from meshctl.services.tls import CA
 from meshctl.topology import load
 from tests.roles import golden
@@ -51,6 +51,23 @@ async def test_the_copy_in_incus_follows_a_new_ca(topology, hosts, incus):
     assert await verify(topology, hosts) == [f"the setting {CA_TEXT} of storage pool s3 differs from the topology"]
     await apply(topology, hosts)
     assert trusted(incus) == {CA_TEXT: "the new CA\n"}
+
+
+@pytest.mark.parametrize(("version", "expected"), [("6.0.4", {CA_FILE: CA}), ("7.0.2", {CA_TEXT: "the new CA\n"})])
+async def test_a_renewal_updates_only_the_copy_of_the_ca(topology, hosts, incus, version, expected):
+    prepare(hosts, incus, version, "the old CA\n")
+    await apply(topology, hosts)
+    prepare(hosts, incus, version, "the new CA\n")
+    incus.pools["s3"]["config"][ENDPOINT] = "https://set.by.hand"
+    await update_copies(hosts["node1"], topology)
+    assert trusted(incus) == expected
+    assert incus.pools["s3"]["config"][ENDPOINT] == "https://set.by.hand"
+
+
+async def test_a_renewal_creates_no_pool(topology, hosts, incus):
+    prepare(hosts, incus, "7.0.2", "the CA\n")
+    await update_copies(hosts["node1"], topology)
+    assert "s3" not in incus.pools
 
 
 async def test_a_missing_ca_file_is_named(topology, hosts, incus):

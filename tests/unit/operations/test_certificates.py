@@ -2,6 +2,7 @@
 
 from meshctl.engine.plan import Plan
 from meshctl.operations.certificates import renewal_steps, replace_ca_steps
+from meshctl.topology import load
 from tests.roles import golden
 
 TRIANGLE = golden.topology("triangle")
@@ -30,3 +31,14 @@ def test_every_host_trusts_both_cas_before_any_has_a_certificate_of_the_new_one(
         assert plan.ancestors(f"pki@{node}") >= {f"pki_cross@node{n}" for n in (1, 2, 3)}
     order = [step.id for step in plan.order()]
     assert order[-5:] == ["pki.verify", "handover@node1", "timers@node1", "timers@node2", "timers@node3"]
+
+
+def test_a_bucket_pool_trusts_the_ca_of_its_gateway_in_every_phase(tmp_path) -> None:
+    buckets = "ceph: {gateway: {tls: true}}\nincus: {storage: {s3: {driver: cephobject}}}\n"
+    (file := tmp_path / "buckets.yaml").write_text((golden.TOPOLOGIES / "triangle.yaml").read_text() + buckets)
+    topology = load(file)
+    replacement = Plan(replace_ca_steps(topology))
+    assert "pki_trust@node3" in replacement.ancestors("pools-both@node1")
+    assert "pools-both@node1" in replacement.ancestors("pki_cross@node1")
+    for plan in (replacement, Plan(renewal_steps(topology, topology.nodes))):
+        assert "pki@node3" in plan.ancestors("pools@node1")

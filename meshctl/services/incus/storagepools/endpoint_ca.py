@@ -12,7 +12,7 @@ from meshctl.host.base import Host
 from meshctl.services import incus as incusapi
 from meshctl.services import tls
 from meshctl.services.ceph.gateway_scheme import gateway_in_effect
-from meshctl.services.incus.creation import Wanted
+from meshctl.services.incus.creation import Wanted, correct
 from meshctl.services.parsing import parser
 from meshctl.topology import Topology
 
@@ -43,6 +43,22 @@ async def accepted_pools(host: Host, topology: Topology) -> list[Wanted]:
     if not any(CA_FILE in pool.config for pool in pools) or not await incusapi.read(host, "/1.0", _takes_text):
         return pools
     return [await _with_text(host, pool) for pool in pools]
+
+
+def pools_with_cluster_ca(topology: Topology) -> list[Wanted]:
+    """Return the bucket pools that trust the same CAs as the hosts."""
+    pools = additional_pools(topology)
+    return [pool for pool in pools if pool.config.get(CA_FILE) == tls.HTTPS_TRUSTED and CA_TEXT not in pool.config]
+
+
+async def update_copies(host: Host, topology: Topology) -> None:
+    """Copy the CAs that the hosts now trust to each existing pool that holds a copy, and change no other setting."""
+    existing = await incusapi.read(host, incusapi.POOLS, incusapi.pools)
+    for pool in pools_with_cluster_ca(topology):
+        current = existing.get(pool.name)
+        if current and CA_TEXT in current.config:
+            trusted = (await tls.https_paths(host)).trusted
+            await correct(host, await _with_text(host, replace(pool, config={CA_FILE: trusted})), current)
 
 
 @parser
