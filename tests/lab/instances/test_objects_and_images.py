@@ -130,7 +130,7 @@ def test_images_come_from_an_incus(lab: Lab) -> None:
 def test_gateways_restart_for_another_port(lab: Lab) -> None:
     everywhere = {f"ceph_gateway@{node}" for node in NODES}
     edit(lab, "users: [backup]", "users: [backup, media], port: 9443")
-    opened = {f"firewall@{node}" for node in NODES} | {"smoke@node1"}
+    opened = {f"{role}@{node}" for role in ("firewall", "observer") for node in NODES} | {"smoke@node1"}
     assert changed(lab) == everywhere | opened
 
 
