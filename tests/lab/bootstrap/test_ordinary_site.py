@@ -139,7 +139,7 @@ def test_hosts_without_the_drop_ins_are_repaired_while_their_guests_run(site):
     doctor = site.call("--output", "json", "doctor", site.topology, "--timeout", "30")
     assert doctor.returncode != 0
     assert "Incus sends its requests for other members to a proxy" in doctor.stdout
-    assert "Incus cannot forward requests to node3" in doctor.stdout
+    assert "cannot forward" not in doctor.stdout  # Incus 7 forwards requests directly; see test_incus_6.py.
 
     site.bootstrap()
     after = running_processes(site)

@@ -33,6 +33,18 @@ def lab(tmp_path_factory):
         yield lab
 
 
+def test_a_proxy_that_stops_forwarded_requests_is_reported_and_bypassed(lab):
+    """Nothing listens at the proxy's port, and node2's Incus starts without meshctl's exemptions."""
+    lab.ssh("node2", "echo https_proxy=http://127.0.0.1:3128 >>/etc/environment")
+    lab.ssh("node2", "sed -i /no-proxy/d /etc/systemd/system/incus.service.d/meshctl.conf")
+    lab.ssh("node2", "systemctl daemon-reload && systemctl restart incus")
+    doctor = lab.call("--output", "json", "doctor", lab.topology, "--timeout", "30")
+    assert "Incus cannot forward requests to node3" in doctor.stdout
+    assert lab.bootstrap()["ok"]
+    lab.ssh("node2", "incus query '/1.0?target=node3'")
+    lab.ssh("node2", "sed -i /https_proxy/d /etc/environment")
+
+
 def test_a_move_whose_target_fails_is_cancelled_although_incus_does_not_notice(lab):
     guest = launch_machine(lab)
     assert_recovers_from_a_failed_move(lab, guest, FAIL)
