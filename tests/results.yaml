@@ -3,20 +3,26 @@ installer/bmc: {commit: f75f9e251192, date: '2027-01-05 16:21:22', seconds: 66}
 lab/backup/defaults: {commit: 5ad09b819aa3, date: '2027-01-09 10:38:39', incus: 7.0.2, seconds: 517}
 lab/backup/repository: {commit: de6aa245e2e0, date: '2027-01-09 23:50:20', incus: 7.0.2, seconds: 2591}
 lab/bootstrap/bare: {commit: de6aa245e2e0, date: '2027-01-09 23:07:06', seconds: 36}
+lab/bootstrap/bootstrap: {commit: edd8ce904166, date: '2027-01-10 00:18:34', incus: 7.0.2, seconds: 854}
 lab/bootstrap/failures: {commit: 5ad09b819aa3, date: '2027-01-09 10:55:08', incus: 7.0.2, seconds: 310}
 lab/bootstrap/import: {commit: b9bd80d00b17, date: '2027-01-09 20:26:09', incus: 7.0.2, seconds: 351}
 lab/bootstrap/installed: {commit: 31980c25eb1b, date: '2027-01-09 19:20:05', incus: 7.0.2, seconds: 34}
 lab/bootstrap/jump_host: {commit: 31980c25eb1b, date: '2027-01-09 19:16:12', incus: 7.0.2, seconds: 97}
 lab/bootstrap/like_ubuntu: {commit: 54d0d3459915, date: '2027-01-09 20:22:49', incus: 7.0.2, seconds: 619}
 lab/bootstrap/lock: {commit: c78d6a1bc4e2, date: '2027-01-09 17:45:26', incus: 7.0.2, seconds: 268}
+lab/bootstrap/ordinary_site: {commit: ddd6859c1695, date: '2027-01-10 00:42:21', incus: 7.0.2, seconds: 499}
+lab/bootstrap/plan: {commit: edd8ce904166, date: '2027-01-10 00:26:10', incus: 7.0.2, seconds: 452}
 lab/bootstrap/standalone: {commit: '375117623327', date: '2027-01-09 19:27:33', incus: 7.0.2, seconds: 160}
+lab/bootstrap/unequal: {commit: edd8ce904166, date: '2027-01-10 00:33:58', incus: 6.0.4, seconds: 463}
 lab/bootstrap/unit_files: {commit: 545de138b174, date: '2027-01-09 19:55:59', incus: 6.0.4, seconds: 511}
 lab/diagnosis/alert_delivery: {commit: c78d6a1bc4e2, date: '2027-01-09 18:03:22', seconds: 478}
 lab/diagnosis/bare_hosts: {commit: b607455d9223, date: '2027-01-09 20:54:53', incus: 7.0.2, seconds: 1082}
 lab/diagnosis/certify: {commit: 702def40ca3d, date: '2027-01-09 19:34:06', incus: 7.0.2, seconds: 174}
+lab/diagnosis/certify_disks: {commit: 9c5ce4be734e, date: '2027-01-10 00:00:51', incus: 7.0.2, seconds: 618}
 lab/diagnosis/examination_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:36:24', seconds: 134}
 lab/diagnosis/guest_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:37:47', seconds: 36}
 lab/diagnosis/hardware_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:39:04', seconds: 26}
+lab/diagnosis/page: {commit: edd8ce904166, date: '2027-01-10 00:23:46', incus: 7.0.2, seconds: 1373}
 lab/diagnosis/page_server: {commit: c78d6a1bc4e2, date: '2027-01-09 18:04:53', seconds: 91}
 lab/diagnosis/past: {commit: 5ad09b819aa3, date: '2027-01-09 11:15:26', incus: 7.0.2, seconds: 233}
 lab/diagnosis/remedies: {failed_on: 2b670d11ce06}
@@ -27,7 +33,7 @@ lab/healing/wrong_clock: {commit: e2a9fd2571c0, date: '2027-01-09 22:32:47', sec
 lab/hosts/replace: {commit: b607455d9223, date: '2027-01-09 20:33:59', incus: 7.0.2, seconds: 432}
 lab/hosts/voters: {commit: e2a9fd2571c0, date: '2027-01-09 23:01:59', incus: 7.0.2, seconds: 2114}
 lab/hosts/witness: {commit: 9c5ce4be734e, date: '2027-01-09 23:44:13', incus: 7.0.2, seconds: 879}
-lab/instances/incus_6: {commit: 9c5ce4be734e, date: '2027-01-09 23:50:30', incus: 6.0.4, seconds: 375}
+lab/instances/incus_6: {commit: ddd6859c1695, date: '2027-01-10 00:41:58', incus: 6.0.4, seconds: 599}
 lab/instances/instance_import: {commit: 702def40ca3d, date: '2027-01-09 19:47:26', incus: 7.0.2, seconds: 253}
 lab/instances/objects_and_images: {commit: 9c5ce4be734e, date: '2027-01-09 23:29:03', incus: 7.0.2, seconds: 439}
 lab/instances/owners_devices: {commit: 83131e0346d1, date: '2027-01-09 19:21:58', seconds: 111}
@@ -49,6 +55,7 @@ lab/network/mesh: {commit: df5da38001ab, date: '2027-01-09 21:47:15', incus: 7.0
 lab/network/names: {commit: 133a16a6c117, date: '2027-01-09 14:22:59', incus: 7.0.2, seconds: 150}
 lab/network/one_port: {commit: 78635c159672, date: '2027-01-09 21:00:31', incus: 7.0.2, seconds: 710}
 lab/network/protocols: {commit: b607455d9223, date: '2027-01-09 20:25:59', incus: 7.0.2, seconds: 187}
+lab/network/renderers: {commit: 9c5ce4be734e, date: '2027-01-10 00:04:16', incus: 7.0.2, seconds: 833}
 lab/network/routing_syntax: {commit: c78d6a1bc4e2, date: '2027-01-09 17:40:08', seconds: 12}
 lab/network/single_address: {commit: e2a9fd2571c0, date: '2027-01-09 22:38:53', incus: 7.0.2, seconds: 359}
 lab/network/switched: {commit: 94020a83eb54, date: '2027-01-09 11:24:28', incus: 7.0.2, seconds: 396}

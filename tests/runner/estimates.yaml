@@ -4,11 +4,8 @@
 # These were measured on earlier releases, mostly with Incus 6.0 and a second lab on two cores.
 kernel/shares: 1976
 lab/backup/timers: 2467
-lab/bootstrap/plan: 601
 lab/bootstrap/site: 1260
 lab/bootstrap/tutorial: 2033
-lab/bootstrap/unequal: 759
-lab/diagnosis/certify_disks: 508
 lab/diagnosis/why: 774
 lab/diagnosis/zabbix: 668
 lab/hosts/grow: 2239
@@ -17,7 +14,6 @@ lab/instances/instance_entries: 747
 lab/instances/usual_guests: 3382
 lab/network/deadman: 111
 lab/network/lan: 984
-lab/network/renderers: 552
 lab/network/serving: 1550
 lab/network/uplink: 395
 lab/storage/storage: 806
@@ -37,7 +33,6 @@ lab/backup/old_release: 840
 lab/backup/rehearse: 2539
 lab/backup/repository_servers: 1340
 lab/backup/total_loss: 3300
-lab/bootstrap/bootstrap: 540
 lab/bootstrap/edit_classes: 1020
 lab/bootstrap/examples: 1140
 lab/bootstrap/packages: 840
