@@ -70,7 +70,7 @@ lab/security/secrets: {commit: 702def40ca3d, date: '2027-01-09 19:43:08', incus:
 lab/security/share_grants: {commit: 702def40ca3d, date: '2027-01-09 19:47:10', incus: 7.0.2, seconds: 114}
 lab/security/shared_network: {commit: b607455d9223, date: '2027-01-09 20:48:37', incus: 7.0.2, seconds: 876}
 lab/security/tenant_rights: {commit: 5ad09b819aa3, date: '2027-01-09 10:49:58', incus: '6.0.4, 7.0.2', seconds: 446}
-lab/security/unattended_certificates: {failed_on: be5b74eefa9b}
+lab/security/unattended_certificates: {commit: ddd6859c1695, date: '2027-01-10 00:53:39', incus: 7.0.2, seconds: 669}
 lab/security/web_ui: {commit: 6cdab8129633, date: '2027-01-09 20:03:41', incus: 7.0.2, seconds: 144}
 lab/storage/disks: {commit: b607455d9223, date: '2027-01-09 20:26:45', incus: 7.0.2, seconds: 34}
 lab/storage/first_host: {commit: 702def40ca3d, date: '2027-01-09 19:41:50', incus: 7.0.2, seconds: 496}
