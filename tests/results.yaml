@@ -45,6 +45,7 @@ lab/itself/snapshots: {commit: 9c5ce4be734e, date: '2027-01-09 23:29:31', incus:
 lab/maintenance/rolling: {commit: de6aa245e2e0, date: '2027-01-09 23:10:36', incus: 7.0.2, seconds: 344}
 lab/maintenance/unattended: {commit: 31980c25eb1b, date: '2027-01-09 19:14:37', incus: 7.0.2, seconds: 57}
 lab/network/anycast: {commit: 702def40ca3d, date: '2027-01-09 19:45:14', incus: 7.0.2, seconds: 201}
+lab/network/deadman: {commit: faab4a01d2a0, date: '2027-01-10 01:08:22', incus: 7.0.2, seconds: 112}
 lab/network/hotplug: {commit: 31980c25eb1b, date: '2027-01-09 19:19:09', seconds: 154}
 lab/network/ipv6_only: {commit: 769c800aaf08, date: '2027-01-09 20:08:00', incus: 7.0.2, seconds: 257}
 lab/network/ipv6_uplink: {commit: 5ad09b819aa3, date: '2027-01-09 11:01:45', incus: 7.0.2, seconds: 396}
@@ -77,6 +78,7 @@ lab/storage/first_host: {commit: 702def40ca3d, date: '2027-01-09 19:41:50', incu
 lab/upgrades/incus_versions: {commit: 31980c25eb1b, date: '2027-01-09 19:17:15', seconds: 59}
 lab/upgrades/mirror_upgrades: {commit: 702def40ca3d, date: '2027-01-09 19:33:32', incus: 6.0.4, seconds: 79}
 lab/upgrades/mixed_agents: {commit: e2a9fd2571c0, date: '2027-01-09 22:31:57', incus: 7.0.2, seconds: 314}
+lab/upgrades/takeover: {commit: faab4a01d2a0, date: '2027-01-10 01:12:46', incus: 6.0.4, seconds: 262}
 life/last_release: {commit: c78d6a1bc4e2, date: '2027-01-09 17:56:37', incus: 7.0.2, seconds: 2226}
 unit/vagrant/machines: {commit: c78d6a1bc4e2, date: '2027-01-09 17:32:53', seconds: 38}
 vagrant/ordinary_user: {commit: b7d3014d5200, date: '2027-01-09 17:18:28', incus: 7.0.2, seconds: 6376}

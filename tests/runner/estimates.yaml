@@ -12,12 +12,10 @@ lab/hosts/grow: 2239
 lab/hosts/recover: 1080
 lab/instances/instance_entries: 747
 lab/instances/usual_guests: 3382
-lab/network/deadman: 111
 lab/network/lan: 984
 lab/network/serving: 1550
 lab/network/uplink: 395
 lab/storage/storage: 806
-lab/upgrades/takeover: 163
 life/agent_migration: 763
 life/first_week: 951
 life/verdicts: 2660
