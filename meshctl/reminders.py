@@ -48,8 +48,9 @@ class _Wait:
 
     def describe(self, now: float) -> str:
         """Return the subject of the wait, its age, the time that is left, and what was last seen."""
-        details, left = self.details(), max(0, self.deadline() - now)
-        limit = "" if left > _UNLIMITED else f", gives up in {left:.0f} s"
+        details, left = self.details(), self.deadline() - now
+        # Past the deadline, the last attempt still runs. It may succeed, or its result may extend the wait.
+        limit = f", gives up in {left:.0f} s" if 1 <= left <= _UNLIMITED else ""
         if details[_LONGEST_DETAIL:]:
             details = f"{details[:_LONGEST_DETAIL].rsplit(' ', 1)[0]} ..."
         return f"{self.what} ({now - self.began:.0f} s{limit}){': ' if details else ''}{details}"

@@ -83,5 +83,6 @@ async def test_a_wait_says_when_its_first_limit_expires():
     with reminding(reminders), waiting_for("a step", timeout=600), waiting_for("a daemon", lambda: "down", timeout=90):
         assert reminders.long_waits(time.monotonic()) == {}
         waits = reminders.long_waits(time.monotonic() + 30)
+        assert "gives up" not in reminders.long_waits(time.monotonic() + 100)["a step"]
     assert list(waits) == ["a step"]
     assert re.fullmatch(r"a step \(3\d s, gives up in [56]\d s\): a daemon: down", waits["a step"])
