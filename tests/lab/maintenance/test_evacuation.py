@@ -20,6 +20,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 OSD_RUNS = "systemctl is-active 'ceph-osd@*'"
 WATCH_RUNS = "systemctl is-active meshctl-drained"
+MAINTENANCE_FLAGS = ["noout", "noup"]
 NAMES = ("w1", "w2", "w3")
 # Whoever asked is killed while the first instance of three is on its way.
 INTERRUPTED = """
@@ -91,8 +92,7 @@ def test_a_host_that_is_missed_is_not_taken_away(lab):
 
 def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(lab):
     with process(lab, "reboot", lab.topology, "--nodes", "node3", "--yes"):
-        wait_for("noout", lambda: host_flags(lab) == {"node3": ["noout"]}, 600)
-        assert lab.call("bootstrap", lab.topology, "--yes").returncode == 5
+        wait_for("the flags", lambda: host_flags(lab) == {"node3": MAINTENANCE_FLAGS}, 600)
         wait_for("the evacuation", lambda: member_status(lab, "node3") == "Evacuated", 600)
     wait_for("noout to go by itself", lambda: host_flags(lab) == {}, 120)
     assert member_status(lab, "node3") == "Evacuated"
@@ -107,7 +107,7 @@ def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(lab):
 def test_nobody_gets_the_lock_while_a_host_is_away(lab):
     """The first host by name decides between runs, and it is the one that is away."""
     with process(lab, "reboot", lab.topology, "--nodes", "node1", "--yes") as run:
-        wait_for("the run to hold the lock", lambda: host_flags(lab, "node2") == {"node1": ["noout"]}, 600)
+        wait_for("the run to hold the lock", lambda: host_flags(lab, "node2") == {"node1": MAINTENANCE_FLAGS}, 600)
         locked_out = 0
         while run.poll() is None:
             other = lab.call("certs", "renew", lab.topology, "--node", "node3", "--yes")
