@@ -75,6 +75,7 @@ lab/security/unattended_certificates: {commit: ddd6859c1695, date: '2027-01-10 0
 lab/security/web_ui: {commit: 6cdab8129633, date: '2027-01-09 20:03:41', incus: 7.0.2, seconds: 144}
 lab/storage/disks: {commit: b607455d9223, date: '2027-01-09 20:26:45', incus: 7.0.2, seconds: 34}
 lab/storage/first_host: {commit: 702def40ca3d, date: '2027-01-09 19:41:50', incus: 7.0.2, seconds: 496}
+lab/storage/storage: {commit: c4f96a1f0011, date: '2027-01-10 03:12:52', incus: 7.0.2, seconds: 642}
 lab/upgrades/incus_versions: {commit: 31980c25eb1b, date: '2027-01-09 19:17:15', seconds: 59}
 lab/upgrades/mirror_upgrades: {commit: 702def40ca3d, date: '2027-01-09 19:33:32', incus: 6.0.4, seconds: 79}
 lab/upgrades/mixed_agents: {commit: e2a9fd2571c0, date: '2027-01-09 22:31:57', incus: 7.0.2, seconds: 314}

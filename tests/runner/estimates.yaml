@@ -15,7 +15,6 @@ lab/instances/usual_guests: 3382
 lab/network/lan: 984
 lab/network/serving: 1550
 lab/network/uplink: 395
-lab/storage/storage: 806
 life/agent_migration: 763
 life/first_week: 951
 life/verdicts: 2660
