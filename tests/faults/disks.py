@@ -18,8 +18,8 @@ from tests.life import failures, maintenance
 
 
 def _processes_of(cluster, host, units):
-    """Return the processes of the units in meshctl's slice whose names match a pattern."""
-    groups = (host_cgroup(cluster.lab.name, host) / "payload/meshctl.slice").glob(units)
+    """Return the processes of the units whose names match a pattern. Their slice depends on meshctl's release."""
+    groups = host_cgroup(cluster.lab.name, host).rglob(units)
     return [pid for group in groups for pid in processes(group)]
 
 
