@@ -32,6 +32,8 @@ ten seconds later. A Ceph monitor election also takes a few seconds.
 BUSY = 180.0
 """The number of seconds for which hosts that answer late are asked again. They are often busy after a reboot."""
 
+BUSY_ADVICE = "Run the command again when the hosts are less busy, or raise `timeouts.slow` in the topology."
+
 PATIENCE = 45.0
 """The timeout for Ceph, OVN and the other roles to report their status, in seconds.
 
@@ -156,6 +158,8 @@ async def refuse(
     seen = await reasons_after(lasting)
     if seen.startswith(LATE_REPLIES):
         seen = await reasons_after(BUSY)
+    if seen.startswith(LATE_REPLIES):
+        raise RefusedError(node.name, seen.removeprefix(f"{LATE_REPLIES}: "), advice=BUSY_ADVICE)
     if seen:
         raise RefusedError(
             node.name,

@@ -30,7 +30,7 @@ from meshctl.host.base import Host
 from meshctl.host.wait import until
 from meshctl.operations.destroy import destroy_steps
 from meshctl.operations.evacuate import evacuation
-from meshctl.operations.maintenance import BUSY, PATIENCE
+from meshctl.operations.maintenance import BUSY, BUSY_ADVICE, PATIENCE
 from meshctl.operations.membership import host_resources, remove_member_steps
 from meshctl.operations.operation import Operation, Part, Parts, Session
 from meshctl.services.voters import FEWEST
@@ -192,8 +192,7 @@ async def _margin_blockers(node: Node, cluster: Cluster, missing: Mapping[str, H
     try:
         await until("the hosts to answer in time", late_replies, timeout=timeouts.stretched(BUSY), every=1.0)
     except WaitError as error:
-        advice = "Run the command again when the hosts are less busy, or raise `timeouts.slow` in the topology."
-        raise RefusedError(node.name, error.seen, advice=advice) from error
+        raise RefusedError(node.name, error.seen, advice=BUSY_ADVICE) from error
     return reasons
 
 

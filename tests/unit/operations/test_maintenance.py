@@ -8,6 +8,7 @@ from itertools import pairwise
 import pytest
 
 from meshctl.agent.drained import REASON
+from meshctl.condition.margin import LATE_REPLIES, Reason
 from meshctl.contract.role import Problem, Role
 from meshctl.engine.discovery import roles_of
 from meshctl.engine.events import Kind
@@ -117,6 +118,16 @@ async def test_only_late_replies_are_awaited_for_longer(reason):
     with nullcontext() if "late" in reason else pytest.raises(RefusedError, match=reason):
         await refuse(NODE1, small(FakeHost("node1")), ask, lasting=0.01)
     assert (next(answers, None) is None) == ("late" in reason)
+
+
+async def test_lasting_late_replies_are_refused_without_a_claim_about_survival(monkeypatch):
+    async def ask():
+        return [str(Reason(LATE_REPLIES, "node2 answered too slowly"))]
+
+    monkeypatch.setattr(maintenance, "BUSY", 0.01)
+    with pytest.raises(RefusedError, match=r"^node1: node2 answered too slowly$") as refusal:
+        await refuse(NODE1, small(FakeHost("node1")), ask, lasting=0.01)
+    assert "timeouts.slow" in refusal.value.advice
 
 
 SLOWED = replace(TRIANGLE, timeouts=TRIANGLE.timeouts.model_copy(update={"slow": 30}))
