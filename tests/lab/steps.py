@@ -74,6 +74,19 @@ def process(lab, *arguments):
             run.kill()
 
 
+def wait_for_step(lab, run, command, step, seconds=600):
+    """Wait until the latest log of a command shows the end of a step. Unlike a query, this puts no load on a host."""
+
+    def has_finished():
+        assert run.poll() is None, f"{command} has exited with {run.returncode}"
+        logs = sorted(paths(lab.name).state.glob(f"runs/*-{command}.jsonl"))
+        lines = logs[-1].read_text().splitlines() if logs else []
+        events = [json.loads(line) for line in lines if line.endswith("}")]
+        return any(event["event"] == "step_finished" and event["step"] == step for event in events)
+
+    wait_for(step, has_finished, seconds, pause=0.2)
+
+
 def ceph(lab, command, node="node1"):
     """Return the JSON output of a command of Ceph."""
     return json.loads(lab.ssh(node, f"ceph --connect-timeout 20 -f json {command}"))

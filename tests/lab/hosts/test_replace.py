@@ -1,14 +1,10 @@
 """A host is lost for good and another machine takes its place: real daemons, a fresh system, empty disks, a new key."""
 
-import json
-
 import pytest
 
-from meshctl.lab.names import paths
-from tests.lab.guests import wait_for
 from tests.lab.hosts.recovery import SUM
 from tests.lab.hosts.replacement import assert_members, statuses, whole, work
-from tests.lab.steps import ceph, fingerprint, hardware, process, refused, running_cluster
+from tests.lab.steps import ceph, fingerprint, hardware, process, refused, running_cluster, wait_for_step
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -67,21 +63,13 @@ def test_the_founder_is_replaced_with_a_used_disk_and_the_run_is_killed_half_way
     assert "--wipe node1:/dev/sdb" in refused(lab, "replace", "node1", "--yes", "node1", *options)
     assert_members(lab)
     options += ("--wipe", "node1:/dev/sdb")
-    with process(lab, "replace", lab.topology, "--yes", "node1", *options, "node1"):
-        wait_for("the removal from OVN", lambda: finished(lab, "ovn.remove-from@node1"), 300, pause=0.2)
+    with process(lab, "replace", lab.topology, "--yes", "node1", *options, "node1") as run:
+        wait_for_step(lab, run, "replace", "ovn.remove-from@node1", 300)
     report = lab.report("replace", lab.topology, "node1", "--yes", "node1", *options)
     assert report["ok"]
     whole(lab)
     assert osds(lab) == 3
     assert lab.ssh("node2", SUM) == before
-
-
-def finished(lab, step: str) -> bool:
-    """Whether the latest run has got to the end of a step."""
-    logs = sorted(paths(lab.name).state.glob("runs/*-replace.jsonl"))
-    lines = logs[-1].read_text().splitlines() if logs else []
-    events = [json.loads(line) for line in lines if line.endswith("}")]
-    return any(event["event"] == "step_finished" and event["step"] == step for event in events)
 
 
 def osds(lab) -> int:

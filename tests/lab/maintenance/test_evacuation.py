@@ -14,13 +14,12 @@ from tests.lab import stalls
 from tests.lab.advice import follow
 from tests.lab.guests import instances, launch_containers, until, wait_for
 from tests.lab.maintenance.reboots import host_flags, reboot, watchdogs
-from tests.lab.steps import NODES, ceph, process, refused, running_cluster, without_power
+from tests.lab.steps import NODES, ceph, process, refused, running_cluster, wait_for_step, without_power
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 OSD_RUNS = "systemctl is-active 'ceph-osd@*'"
 WATCH_RUNS = "systemctl is-active meshctl-drained"
-MAINTENANCE_FLAGS = ["noout", "noup"]
 NAMES = ("w1", "w2", "w3")
 # Whoever asked is killed while the first instance of three is on its way.
 INTERRUPTED = """
@@ -91,9 +90,9 @@ def test_a_host_that_is_missed_is_not_taken_away(lab):
 
 
 def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(lab):
-    with process(lab, "reboot", lab.topology, "--nodes", "node3", "--yes"):
-        wait_for("the flags", lambda: host_flags(lab) == {"node3": MAINTENANCE_FLAGS}, 600)
-        wait_for("the evacuation", lambda: member_status(lab, "node3") == "Evacuated", 600)
+    with process(lab, "reboot", lab.topology, "--nodes", "node3", "--yes") as run:
+        wait_for_step(lab, run, "reboot", "incus.drain@node3")
+        assert host_flags(lab) == {"node3": ["noout", "noup"]}
     wait_for("noout to go by itself", lambda: host_flags(lab) == {}, 120)
     assert member_status(lab, "node3") == "Evacuated"
     report = lab.report("restore", lab.topology, "node3", "--yes")
@@ -107,7 +106,7 @@ def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(lab):
 def test_nobody_gets_the_lock_while_a_host_is_away(lab):
     """The first host by name decides between runs, and it is the one that is away."""
     with process(lab, "reboot", lab.topology, "--nodes", "node1", "--yes") as run:
-        wait_for("the run to hold the lock", lambda: host_flags(lab, "node2") == {"node1": MAINTENANCE_FLAGS}, 600)
+        wait_for_step(lab, run, "reboot", "ceph_osd.set-maintenance-in@node1")
         locked_out = 0
         while run.poll() is None:
             other = lab.call("certs", "renew", lab.topology, "--node", "node3", "--yes")
