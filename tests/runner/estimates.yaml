@@ -6,7 +6,6 @@ kernel/shares: 1976
 lab/backup/timers: 2467
 lab/bootstrap/site: 1260
 lab/bootstrap/tutorial: 2033
-lab/diagnosis/why: 774
 lab/diagnosis/zabbix: 668
 lab/hosts/grow: 2239
 lab/hosts/recover: 1080
