@@ -36,10 +36,11 @@ _SCRIPT = Path(__file__).with_name("check.sh").read_bytes()
 _ABSENT = "absent"
 _UNITS = (UNIT, "nftables.service")
 
-_FIRST_DEADLINE = 100.0
-"""The seconds until a host rolls back its first rules.
+_DEADLINE = 100.0
+"""The seconds until a host rolls back new rules.
 
-A new host installs Ceph's packages at the same time. Each sync and each reload of systemd then takes several seconds.
+Other roles install packages and reload systemd at the same time, in the first bootstrap and after an upgrade of
+meshctl. Every call of systemctl waits for those reloads, and each of them takes several seconds on a busy host.
 """
 
 
@@ -80,7 +81,7 @@ class Firewall(Role):
         if fault == _ABSENT:
             await refuse_outside_clients(self.topology, node, host, cluster)
         await refuse_nas_clients(self.topology, host, cluster)
-        deadline = deadman.deadline(self.topology, _FIRST_DEADLINE if fault == _ABSENT else deadman.DEADLINE)
+        deadline = deadman.deadline(self.topology, _DEADLINE)
         async with deadman.guarded(host, {*files, AT_BOOT}, (), deadline=deadline):
             await host.put(files)
             reason = "the firewall rules have changed" if differing else fault

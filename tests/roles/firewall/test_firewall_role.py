@@ -64,12 +64,12 @@ async def test_systemd_is_reloaded_if_it_lacks_only_the_drop_in() -> None:
     assert host.ran[2:] == ["systemctl daemon-reload"]
 
 
-@pytest.mark.parametrize(("fault", "seconds"), [("absent", "100"), ("not loaded", "15"), ("", "15")])
-async def test_only_the_first_rules_get_time_for_the_installation_of_packages(fault, seconds):
+@pytest.mark.parametrize("fault", ["absent", "not loaded", ""])
+async def test_new_rules_get_time_for_the_work_of_other_roles(fault):
     host = host_with(fault)
     await apply(host)
     _token, armed_seconds, *_paths = host.safeguards[0].rpartition(" arm ")[2].split()
-    assert armed_seconds == seconds
+    assert armed_seconds == "100"
 
 
 async def test_rules_that_somebody_removed_are_loaded_again() -> None:
