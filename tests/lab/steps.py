@@ -75,14 +75,16 @@ def process(lab, *arguments):
 
 
 def wait_for_step(lab, run, command, step, seconds=600):
-    """Wait until the latest log of a command shows the end of a step. Unlike a query, this puts no load on a host."""
+    """Wait until the latest log of a command shows that a step has succeeded. This puts no load on a host."""
 
     def has_finished():
         assert run.poll() is None, f"{command} has exited with {run.returncode}"
         logs = sorted(paths(lab.name).state.glob(f"runs/*-{command}.jsonl"))
         lines = logs[-1].read_text().splitlines() if logs else []
         events = [json.loads(line) for line in lines if line.endswith("}")]
-        return any(event["event"] == "step_finished" and event["step"] == step for event in events)
+        states = [event["state"] for event in events if event["event"] == "step_finished" and event["step"] == step]
+        assert set(states) <= {"ok", "changed"}, f"{step} has ended as {states}"
+        return bool(states)
 
     wait_for(step, has_finished, seconds, pause=0.2)
 
