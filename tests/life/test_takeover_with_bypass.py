@@ -1,6 +1,7 @@
 """Today's code takes over a cluster of release 0.4.0 that has alerts, a repository and a bypassed disk.
 
 That release keeps a bypassed disk down although it has recovered, so Ceph is not healthy when the bootstrap begins.
+The disk returns only if it answers quickly, so the test needs an idle machine.
 """
 
 import os
@@ -20,7 +21,7 @@ from tests.life.life import Life
 from tests.life.topologies import ROUTER
 from tests.released.source import source_of
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
+pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 
 RELEASE = "c299f91c"
 BYPASSED_HOST = "node3"
