@@ -91,8 +91,10 @@ def test_a_host_that_is_missed_is_not_taken_away(lab):
 
 def test_a_killed_run_leaves_no_noout_and_the_next_one_undoes_the_rest(lab):
     with process(lab, "reboot", lab.topology, "--nodes", "node3", "--yes") as run:
-        wait_for_step(lab, run, "reboot", "incus.drain@node3")
+        wait_for_step(lab, run, "reboot", "ceph_osd.set-maintenance-in@node3")
         assert host_flags(lab) == {"node3": ["noout", "noup"]}
+        assert lab.call("bootstrap", lab.topology, "--yes").returncode == 5
+        wait_for_step(lab, run, "reboot", "incus.drain@node3")
     wait_for("noout to go by itself", lambda: host_flags(lab) == {}, 120)
     assert member_status(lab, "node3") == "Evacuated"
     report = lab.report("restore", lab.topology, "node3", "--yes")
