@@ -171,8 +171,8 @@ async def examine(
 ) -> Examination:
     """Check the health of all hosts and roles. `cluster.hosts` may omit unreachable hosts.
 
-    Queries are deduplicated and batched for each host, and each role has `patience` seconds. Failures of hosts or
-    daemons are reported in the result and never raised.
+    Queries are deduplicated and batched for each host, and each role has `patience` seconds. The timeouts of single
+    queries grow in proportion. Failures of hosts or daemons are reported in the result and never raised.
     """
     began, away = time.monotonic(), dict(unreachable or {})
     asked = {
@@ -182,6 +182,8 @@ async def examine(
     }
     absent = {name: AbsentHost(name, error) for name, error in away.items()}
     hosts = {node.name: RememberingHost({**asked, **absent}[node.name]) for node in cluster.topology.nodes}
+    for host in hosts.values():
+        host.wait_factor = max(1, patience / cluster.topology.timeouts.stretched(PATIENCE))
     cached = replace(cluster, hosts=hosts)
     view = with_deadline(cached, {}, patience)
     try:

@@ -65,7 +65,7 @@ class ImpatientHost(ReadOnlyHost):
         if left <= MARGIN:
             self.skipped = True
             raise CommandTimeout(self.name, argv, 0)
-        limit = min(seconds, left - MARGIN)
+        limit = min(seconds * self.wait_factor, left - MARGIN)
         try:
             async with asyncio.timeout(left):
                 yield limit

@@ -194,6 +194,13 @@ class Host(ABC):
         """Scale a timeout by `timeouts.slow` and format it as whole seconds, for use as a command argument."""
         return str(round(seconds * self.slow))
 
+    wait_factor: float = 1.0
+    """The factor by which a health check waits longer for replies than it does by default."""
+
+    def reply_timeout(self, seconds: int) -> str:
+        """Return the timeout for a program that queries a daemon. Unlike `patience`, it grows with `--timeout`."""
+        return str(round(seconds * self.slow * self.wait_factor))
+
     async def until(
         self,
         what: str,

@@ -37,7 +37,7 @@ async def read_state(topology: Topology, floating: Floating, node: Node, host: H
     if node.witness:
         return None
     checks, port = files.checks(topology, node), topology.incus.port
-    api, seconds = endpoint(floating.address, port), host.patience(_INCUS_SECONDS)
+    api, seconds = endpoint(floating.address, port), host.reply_timeout(_INCUS_SECONDS)
     holds, seen, sockets, reached, results = await asyncio.gather(
         holds_address(host, str(floating.address)),
         units(host, UNIT, files=False),

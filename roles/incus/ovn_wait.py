@@ -22,7 +22,7 @@ async def await_chassis(host: Host, seed: Host) -> None:
         return
 
     async def missing() -> str:
-        result = await host.query(["ovs-vsctl", f"--timeout={host.patience(5)}", *_REMOTE], ok=None)
+        result = await host.query(["ovs-vsctl", f"--timeout={host.reply_timeout(5)}", *_REMOTE], ok=None)
         return "" if result.ok else result.stderr.strip() or f"ovs-vsctl exited with {result.status}"
 
     await host.until("the role ovn to configure the chassis", missing, timeout=TIMEOUT)

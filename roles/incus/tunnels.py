@@ -70,7 +70,7 @@ def _nbctl(host: Host, topology: Topology) -> list[str]:
     """Return the ovn-nbctl command for this host. Any database server forwards writes to the leader."""
     return [
         "ovn-nbctl",
-        f"--timeout={host.patience(10)}",
+        f"--timeout={host.reply_timeout(10)}",
         "--no-leader-only",
         *remote_options(topology, topology.node(host.name)),
     ]

@@ -52,7 +52,7 @@ def acl_command(host: Host, topology: Topology) -> list[str]:
 
 def _listing(host: Host, topology: Topology, without: str = "") -> list[str]:
     """Return the start of an ovn-nbctl command that prints JSON. Any server may answer, not only the Raft leader."""
-    options = (f"--timeout={host.patience(5)}", "--no-leader-only", "--format=json", "--data=json")
+    options = (f"--timeout={host.reply_timeout(5)}", "--no-leader-only", "--format=json", "--data=json")
     return ["ovn-nbctl", *client(topology, without), *options]
 
 

@@ -13,7 +13,7 @@ from . import nb
 
 async def is_zero(host: Host, topology: Topology) -> bool:
     """Return whether the number is 0. If OVN does not answer, the gate reports that."""
-    nbctl = ["ovn-nbctl", *nb.client(topology), f"--timeout={host.patience(5)}", "--no-leader-only"]
+    nbctl = ["ovn-nbctl", *nb.client(topology), f"--timeout={host.reply_timeout(5)}", "--no-leader-only"]
     return (await host.query([*nbctl, "get", "NB_Global", ".", "nb_cfg"], ok=None)).stdout.strip() == "0"
 
 

@@ -343,7 +343,7 @@ async def listeners(host: Host, database: Database) -> frozenset[str]:
 def client_query(host: Host, database: Database, *operations: dict[str, Any]) -> list[str]:
     """Return the command that queries the host's local database server, which may be a follower."""
     transaction = json.dumps([database.schema, *operations])
-    return ["ovsdb-client", "-t", host.patience(3), "--format=json", "query", database.socket, transaction]
+    return ["ovsdb-client", "-t", host.reply_timeout(3), "--format=json", "query", database.socket, transaction]
 
 
 def select(table: str, *columns: str) -> dict[str, Any]:

@@ -65,7 +65,7 @@ async def _incus_has_used_ovn(host: Host) -> bool:
 
 async def read_switch(host: Host) -> parse.OpenVSwitch | None:
     """Return the settings of Open vSwitch, or None if it is not running."""
-    argv = ["ovs-vsctl", f"--timeout={host.patience(5)}", *_SHOW]
+    argv = ["ovs-vsctl", f"--timeout={host.reply_timeout(5)}", *_SHOW]
     result = await host.query(argv, ok=None)
     if result.ok:
         return parse_output(host.name, argv, parse.open_vswitch, result.stdout)

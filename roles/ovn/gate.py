@@ -31,7 +31,7 @@ _CHASSIS = (select("Chassis", "name"), select("Encap", "type", "ip", "chassis_na
 async def read_daemons(host: Host, topology: Topology) -> DaemonState:
     """Read the state of a host's OVN daemons in one round trip. The result shows which daemons did not answer."""
     both = databases(topology)
-    patience = host.patience(3)
+    patience = host.reply_timeout(3)
     statuses, northd, controller, forwarder, sessions = await asyncio.gather(
         asyncio.gather(*(status_or_none(host, database) for database in both)),
         host.query(["ovn-appctl", "-T", patience, "-t", "ovn-northd", "status"], ok=None),

@@ -33,7 +33,7 @@ async def packaged(host: Host, topology: Topology) -> Versions:
 
 async def served(host: Host, topology: Topology) -> Versions:
     """Return the versions of the schemas that the host's database servers use."""
-    client = ("ovsdb-client", "-t", host.patience(15), "get-schema-version")
+    client = ("ovsdb-client", "-t", host.reply_timeout(15), "get-schema-version")
     return await _versions(host, [[*client, db.socket, db.schema] for db in databases(topology)])
 
 

@@ -89,7 +89,7 @@ async def condition(cluster: Cluster) -> Condition:
 
 
 async def _read_status(host: Host, topology: Topology) -> HostStatus:
-    argv = ["ovs-vsctl", "-t", host.patience(3), *_IDS]
+    argv = ["ovs-vsctl", "-t", host.reply_timeout(3), *_IDS]
     daemons, late, switch, registered = await asyncio.gather(
         gate.read_daemons(host, topology),
         _late_databases(host, topology),

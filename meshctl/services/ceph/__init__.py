@@ -149,7 +149,7 @@ async def ask_monitor(host: Host, node: str) -> Answer:
     """Return the answer of a host's monitor to `mon_status`. Raises CommandTimeout if the monitor runs but is late."""
     (answer,) = await ask(host, {"prefix": "mon_status", "to": mon_socket(node)}, ok=None)
     if answer.error.startswith(TimeoutError.__name__):
-        raise CommandTimeout(host.name, answer.command, float(host.patience(SECONDS)))
+        raise CommandTimeout(host.name, answer.command, float(host.reply_timeout(SECONDS)))
     return answer
 
 
@@ -171,7 +171,7 @@ def _line(command: Command) -> str:
 
 
 async def _send_queries(host: Host, rounds: Sequence[str], commands: Sequence[Command]) -> list[Answer]:
-    argv = [ASK, host.patience(SECONDS), *rounds]
+    argv = [ASK, host.reply_timeout(SECONDS), *rounds]
     result = await host.query(argv, timeout=SECONDS * len(rounds) + _OVERHEAD)
     answers = zip(parse(host.name, argv, result.stdout), commands, strict=False)
     return [replace(answer, host=host.name, command=shown(command)) for answer, command in answers]

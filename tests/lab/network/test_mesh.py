@@ -109,7 +109,7 @@ def test_zebra_may_die_often_and_is_missed_while_it_is_away(lab: Lab) -> None:
     try:
         # vtysh waits for a watchfrr that hangs: no daemon answers then. The unit tests have zebra missing alone.
         assert verified(lab)
-        for seconds in (20, 30):  # The first ends before the query's own timeout, and the second after it.
+        for seconds in (20, 30):
             late = [one for one in doctor(lab, seconds)["issues"] if one["issue"] == "late-host"]
             assert [(one["host"], one["evidence"]) for one in late] == [("node3", "no answer in time about Routing")]
             assert ("--timeout 30" in late[0]["fix"]) == (seconds < 30)

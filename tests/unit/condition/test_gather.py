@@ -1,6 +1,7 @@
 """Asking everybody: who is away or hangs is a fact, and nobody waits for it."""
 
 import asyncio
+import re
 import signal
 import time
 from dataclasses import replace
@@ -9,6 +10,7 @@ from typing import ClassVar
 
 import pytest
 
+from meshctl.agent.healing.states import OLD
 from meshctl.condition.gather import ORDER, Examination, abilities, examine
 from meshctl.condition.hosts import AbsentHost, ImpatientHost
 from meshctl.condition.margin import may_fail
@@ -116,6 +118,44 @@ async def test_a_host_that_is_lost_while_it_is_asked_is_away() -> None:
     hosts: dict[str, Host] = {node.name: Mute(node.name) for node in TRIANGLE.nodes}
     found = await examine(cluster(hosts | {"node2": Gone("node2")}), patience=0.6)
     assert found.unreachable.keys() == {"node2"}
+
+
+class Timed(FakeHost):
+    """A host that records the timeout of each query, and fails the query."""
+
+    def __post_init__(self):
+        self.timeouts = {}
+
+    async def query(self, argv, **options):
+        self.timeouts[" ".join(argv)] = options["timeout"]
+        raise HostError(self.name, "the query failed")
+
+    async def differing(self, files):
+        return frozenset(files)
+
+
+@pytest.mark.parametrize(("patience", "slow", "factor"), [(2, 1, 1), (5, 1, 1), (30, 1, 6), (10, 2, 2), (30, 2, 6)])
+async def test_the_clients_of_ceph_and_ovn_wait_longer_with_more_patience(patience, slow, factor):
+    topology = replace(TRIANGLE, timeouts=TRIANGLE.timeouts.model_copy(update={"slow": slow}))
+    hosts = {node.name: Timed(node.name) for node in topology.nodes}
+    for host in hosts.values():
+        host.slow = slow
+    await examine(cluster_of(topology, hosts), patience=patience)
+    commands = "\n".join(hosts["node1"].timeouts)
+    assert set(re.findall(r"ceph-ask (\d+)", commands)) == {str(5 * factor)}
+    assert set(re.findall(r"(?:appctl -T|ovs-vsctl -t|ovsdb-client -t) (\d+)", commands)) == {str(3 * factor)}
+    assert f"-newermt {OLD * slow} seconds ago" in commands, "the age of a stale agent does not depend on the patience"
+
+
+@pytest.mark.parametrize(("seconds", "limit"), [(2, 12), (15, 30)])
+async def test_a_query_waits_longer_with_more_patience_but_not_beyond_it(monkeypatch, seconds, limit):
+    async def ask(cluster):
+        await cluster.hosts["node1"].query(["forward"], timeout=seconds)
+
+    monkeypatch.setattr("meshctl.condition.gather.abilities", lambda: {"frr": ask})
+    hosts = {node.name: Timed(node.name) for node in TRIANGLE.nodes}
+    await examine(cluster(hosts), patience=30)
+    assert limit * 0.75 < hosts["node1"].timeouts["forward"] <= limit
 
 
 async def test_an_impatient_host_names_the_command() -> None:
