@@ -19,6 +19,7 @@ lab/diagnosis/alert_delivery: {commit: c78d6a1bc4e2, date: '2027-01-09 18:03:22'
 lab/diagnosis/bare_hosts: {commit: b607455d9223, date: '2027-01-09 20:54:53', incus: 7.0.2, seconds: 1082}
 lab/diagnosis/certify: {commit: 702def40ca3d, date: '2027-01-09 19:34:06', incus: 7.0.2, seconds: 174}
 lab/diagnosis/certify_disks: {commit: 9c5ce4be734e, date: '2027-01-10 00:00:51', incus: 7.0.2, seconds: 618}
+lab/diagnosis/doctor: {failed_on: ce0cd821d874}
 lab/diagnosis/examination_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:36:24', seconds: 134}
 lab/diagnosis/guest_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:37:47', seconds: 36}
 lab/diagnosis/hardware_alerts: {commit: c78d6a1bc4e2, date: '2027-01-09 17:39:04', seconds: 26}

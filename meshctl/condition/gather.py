@@ -43,6 +43,9 @@ from meshctl.topology import Topology
 PATIENCE = 5.0
 """The timeout in seconds for all queries of one role together. Only a hung daemon takes more than a second."""
 
+_QUERY_SHARE = 0.5
+"""The share of the patience beyond the default that each query may take. If one hangs, the rest is for other hosts."""
+
 _CAUSES_SHARE = 0.5
 """The share of the patience that the look at silent daemons may take, after all checks have ended."""
 
@@ -172,7 +175,7 @@ async def examine(
     """Check the health of all hosts and roles. `cluster.hosts` may omit unreachable hosts.
 
     Queries are deduplicated and batched for each host, and each role has `patience` seconds. The timeouts of single
-    queries grow in proportion. Failures of hosts or daemons are reported in the result and never raised.
+    queries grow with it. Failures of hosts or daemons are reported in the result and never raised.
     """
     began, away = time.monotonic(), dict(unreachable or {})
     asked = {
@@ -183,7 +186,7 @@ async def examine(
     absent = {name: AbsentHost(name, error) for name, error in away.items()}
     hosts = {node.name: RememberingHost({**asked, **absent}[node.name]) for node in cluster.topology.nodes}
     for host in hosts.values():
-        host.wait_factor = max(1, patience / cluster.topology.timeouts.stretched(PATIENCE))
+        host.shortest_wait = _QUERY_SHARE * max(0, patience - cluster.topology.timeouts.stretched(PATIENCE))
     cached = replace(cluster, hosts=hosts)
     view = with_deadline(cached, {}, patience)
     try:

@@ -19,6 +19,9 @@ MARGIN = 0.15
 The host needs this time to terminate the command and report the timeout.
 """
 
+_STARTUP = 2.0
+"""The seconds that a query gets beyond `shortest_wait`, so that its program can start and report its own timeout."""
+
 _ALARM = frozenset({-signal.SIGALRM, 128 + signal.SIGALRM})
 """The statuses with which the programs of Open vSwitch and OVN end at their own timeout."""
 
@@ -65,7 +68,7 @@ class ImpatientHost(ReadOnlyHost):
         if left <= MARGIN:
             self.skipped = True
             raise CommandTimeout(self.name, argv, 0)
-        limit = min(seconds * self.wait_factor, left - MARGIN)
+        limit = min(max(seconds, self.shortest_wait + _STARTUP), left - MARGIN)
         try:
             async with asyncio.timeout(left):
                 yield limit

@@ -194,12 +194,12 @@ class Host(ABC):
         """Scale a timeout by `timeouts.slow` and format it as whole seconds, for use as a command argument."""
         return str(round(seconds * self.slow))
 
-    wait_factor: float = 1.0
-    """The factor by which a health check waits longer for replies than it does by default."""
+    shortest_wait: float = 0.0
+    """The seconds that every query of a health check gets at least, which grow with `--timeout`."""
 
     def reply_timeout(self, seconds: int) -> str:
         """Return the timeout for a program that queries a daemon. Unlike `patience`, it grows with `--timeout`."""
-        return str(round(seconds * self.slow * self.wait_factor))
+        return str(round(max(seconds * self.slow, self.shortest_wait)))
 
     async def until(
         self,

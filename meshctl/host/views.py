@@ -14,7 +14,7 @@ class ReadOnlyHost(Host):
     def __init__(self, host: Host) -> None:
         self.name = host.name
         self.slow = host.slow
-        self.wait_factor = host.wait_factor
+        self.shortest_wait = host.shortest_wait
         self._host = host
 
     async def query(

@@ -134,28 +134,32 @@ class Timed(FakeHost):
         return frozenset(files)
 
 
-@pytest.mark.parametrize(("patience", "slow", "factor"), [(2, 1, 1), (5, 1, 1), (30, 1, 6), (10, 2, 2), (30, 2, 6)])
-async def test_the_clients_of_ceph_and_ovn_wait_longer_with_more_patience(patience, slow, factor):
+@pytest.mark.parametrize(
+    ("patience", "slow", "ceph", "ovn"), [(2, 1, 5, 3), (5, 1, 5, 3), (45, 1, 20, 20), (10, 2, 10, 6), (50, 2, 20, 20)]
+)
+async def test_the_clients_of_ceph_and_ovn_wait_longer_with_more_patience(patience, slow, ceph, ovn):
     topology = replace(TRIANGLE, timeouts=TRIANGLE.timeouts.model_copy(update={"slow": slow}))
     hosts = {node.name: Timed(node.name) for node in topology.nodes}
     for host in hosts.values():
         host.slow = slow
     await examine(cluster_of(topology, hosts), patience=patience)
     commands = "\n".join(hosts["node1"].timeouts)
-    assert set(re.findall(r"ceph-ask (\d+)", commands)) == {str(5 * factor)}
-    assert set(re.findall(r"(?:appctl -T|ovs-vsctl -t|ovsdb-client -t) (\d+)", commands)) == {str(3 * factor)}
+    assert set(re.findall(r"ceph-ask (\d+)", commands)) == {str(ceph)}
+    assert set(re.findall(r"(?:appctl -T|ovs-vsctl -t|ovsdb-client -t) (\d+)", commands)) == {str(ovn)}
     assert f"-newermt {OLD * slow} seconds ago" in commands, "the age of a stale agent does not depend on the patience"
 
 
-@pytest.mark.parametrize(("seconds", "limit"), [(2, 12), (15, 30)])
-async def test_a_query_waits_longer_with_more_patience_but_not_beyond_it(monkeypatch, seconds, limit):
+@pytest.mark.parametrize(("patience", "seconds", "limit"), [(5, 2, 2), (45, 2, 22), (45, 15, 22), (30, 15, 15)])
+async def test_a_query_waits_longer_with_more_patience_but_leaves_time_for_others(
+    monkeypatch, patience, seconds, limit
+):
     async def ask(cluster):
         await cluster.hosts["node1"].query(["forward"], timeout=seconds)
 
     monkeypatch.setattr("meshctl.condition.gather.abilities", lambda: {"frr": ask})
     hosts = {node.name: Timed(node.name) for node in TRIANGLE.nodes}
-    await examine(cluster(hosts), patience=30)
-    assert limit * 0.75 < hosts["node1"].timeouts["forward"] <= limit
+    await examine(cluster(hosts), patience=patience)
+    assert hosts["node1"].timeouts["forward"] == limit
 
 
 async def test_an_impatient_host_names_the_command() -> None:
