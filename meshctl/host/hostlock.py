@@ -115,9 +115,9 @@ class HostLock:
         self.host.guard = self
 
     def expect_end(self) -> None:
-        """Stop reporting the loss of the lock, because the host is about to go down on purpose.
+        """Stop reporting the loss of the lock, for example because the host is about to go down on purpose.
 
-        The host accepts changes until it goes down.
+        The host accepts changes until the lock ends.
         """
         self._on_revoked = lambda _error: None
 
@@ -127,7 +127,7 @@ class HostLock:
         If the lock was lost earlier, changes stay blocked, so pending tasks cannot alter the host.
         """
         self.expect_end()
-        if self._lost is None:
+        if self.held:
             self.host.guard = None
         if self._pulse:
             self._pulse.cancel()
@@ -183,7 +183,9 @@ class HostLock:
         if word == "held":
             self._answered = time.monotonic()
             self._held.set_result(None)
-        elif word == "busy":
+            return
+        self.expect_end()  # The script exits after a refusal, which is no revocation.
+        if word == "busy":
             self._held.set_exception(locked_by(self.host.name, Holder.decode(rest)))
         elif word == "overtaken":
             self._held.set_exception(_overtaken(self.host.name, rest))

@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from meshctl.errors import LockedError, LostLockError, RefusedError
+from meshctl.errors import LockedError, LostLockError, RefusedError, WaitError
 from meshctl.host.clusterlock import RETAKE, locked, look
 from meshctl.host.hostlock import HostLock, Limits
 from meshctl.host.wait import until
@@ -63,6 +63,35 @@ async def _later(theirs: HostLock, lease: locked) -> None:
 
     await until("an attempt", tried, timeout=RETAKE, every=0.01)  # A slow attempt is followed by a long pause.
     await theirs.release()
+
+
+async def test_a_refused_attempt_is_not_reported_as_a_revoked_lock(operators, limits):
+    """On a busy machine, the refusal and the end of the lock script arrive together, before the attempt is released."""
+    mine, others = operators
+    revocations = []
+    callbacks = {"on_revoked": revocations.append, "again": _never, "say": _ignore}
+    attempt = apart(HostLock(mine["node1"], ANNA, limits, series="anna", **callbacks), limits)
+    async with Locked(others, BOB, limits):
+        with pytest.raises(LockedError):
+            await attempt.take()
+        await asyncio.wait_for(attempt._pulse, 30)
+        await attempt.release()
+    assert revocations == []
+
+
+async def test_a_host_that_cannot_be_locked_again_accepts_no_change(operators, limits, monkeypatch):
+    monkeypatch.setattr("meshctl.host.clusterlock.RETAKE", 0.2)
+    mine, others = operators
+    async with Locked(mine, ANNA, limits) as lease:
+        maintenance = lease.maintenance("node1")
+        await maintenance.__aenter__()
+        go_down(limits, "node1")
+        await mine["node1"].reconnect(seconds=5)
+        async with Locked({"node1": others["node1"]}, BOB, limits):
+            with pytest.raises(WaitError, match="locked by bob"):
+                await maintenance.__aexit__(None, None, None)
+            with pytest.raises(LostLockError):
+                await mine["node1"].run(["echo", "on"], reason="test")
 
 
 async def test_without_another_host_nobody_goes(operators: Operators, limits: Limits) -> None:
