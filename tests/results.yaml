@@ -44,6 +44,7 @@ lab/instances/volume_freeze: {commit: 31980c25eb1b, date: '2027-01-09 19:19:30',
 lab/itself/isolation: {commit: 545de138b174, date: '2027-01-09 19:47:49', incus: 7.0.2, seconds: 34}
 lab/itself/pcs: {commit: de6aa245e2e0, date: '2027-01-09 23:21:42', seconds: 67}
 lab/itself/snapshots: {commit: 9c5ce4be734e, date: '2027-01-09 23:29:31', incus: 7.0.2, seconds: 26}
+lab/maintenance/evacuation: {commit: 3a3622473f17, date: '2027-01-10 09:05:29', incus: 7.0.2, seconds: 2463}
 lab/maintenance/rolling: {commit: de6aa245e2e0, date: '2027-01-09 23:10:36', incus: 7.0.2, seconds: 344}
 lab/maintenance/unattended: {commit: 31980c25eb1b, date: '2027-01-09 19:14:37', incus: 7.0.2, seconds: 57}
 lab/network/anycast: {commit: 702def40ca3d, date: '2027-01-09 19:45:14', incus: 7.0.2, seconds: 201}
@@ -54,7 +55,7 @@ lab/network/ipv6_uplink: {commit: 5ad09b819aa3, date: '2027-01-09 11:01:45', inc
 lab/network/lan_guests: {failed_on: 2b670d11ce06}
 lab/network/leases: {commit: 31980c25eb1b, date: '2027-01-09 19:12:59', seconds: 30}
 lab/network/links: {commit: 133a16a6c117, date: '2027-01-09 14:20:02', incus: 7.0.2, seconds: 260}
-lab/network/mesh: {commit: df5da38001ab, date: '2027-01-09 21:47:15', incus: 7.0.2, seconds: 261}
+lab/network/mesh: {commit: 3a3622473f17, date: '2027-01-10 08:52:32', incus: 7.0.2, seconds: 742}
 lab/network/names: {commit: 133a16a6c117, date: '2027-01-09 14:22:59', incus: 7.0.2, seconds: 150}
 lab/network/one_port: {commit: 78635c159672, date: '2027-01-09 21:00:31', incus: 7.0.2, seconds: 710}
 lab/network/protocols: {commit: b607455d9223, date: '2027-01-09 20:25:59', incus: 7.0.2, seconds: 187}

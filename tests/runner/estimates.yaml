@@ -41,7 +41,6 @@ lab/healing/host_loss: 2100
 lab/healing/vm_survival: 1496
 lab/instances/instances: 1980
 lab/instances/virtual_machine: 900
-lab/maintenance/evacuation: 986
 lab/maintenance/shutdown: 860
 lab/maintenance/under_load: 1140
 lab/network/lan_bridge: 960
