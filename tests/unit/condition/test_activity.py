@@ -43,5 +43,5 @@ async def test_an_instance_on_a_host_that_is_offline_may_still_run():
 
 
 async def test_what_nobody_tells_is_unknown_and_not_empty():
-    assert (await examine(saying(), AWAY, activity=True)).unread["instances"] == "host unreachable"
-    assert (await examine(saying(), AWAY)).unread == {}
+    assert (await examine(saying(), AWAY, patience=60, activity=True)).unread["instances"] == "host unreachable"
+    assert (await examine(saying(), AWAY, patience=60)).unread == {}
