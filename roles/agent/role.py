@@ -7,6 +7,7 @@ from meshctl.contract.advice import bootstrap_first
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.role import Problem, Role
 from meshctl.host.base import Files, Host, text
+from meshctl.services.observer.files import observer_files
 from meshctl.services.systemd import agent, healer, resident
 from meshctl.services.systemd.removal import stop
 from meshctl.services.systemd.units import units
@@ -43,7 +44,7 @@ class AgentRole(Role):
         if await healer.lacks_lease(host):
             await stop(host, healer.UNIT, reason="this healing agent is too old to work beside the new one")
         await agent.run_service(host, UNIT, {**agent.files(), **self.render(node)})
-        await agent.update_service(host, record.UNIT)
+        await agent.update_service(host, record.UNIT, observer_files(self.topology, node))
 
     async def verify(self, cluster: Cluster) -> list[Problem]:
         """Check that the service runs."""

@@ -4,10 +4,9 @@ from meshctl.agent.observer.record import UNIT
 from meshctl.contract.cluster import Cluster
 from meshctl.contract.removal import Removal
 from meshctl.host.base import Host
+from meshctl.services.observer.files import SETTINGS
 from meshctl.services.systemd import resident
 from meshctl.topology import Node
-
-from .role import SETTINGS
 
 
 async def remove(_node: Node, host: Host, _cluster: Cluster) -> None:

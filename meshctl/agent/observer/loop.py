@@ -99,7 +99,7 @@ class Observer:
 
 
 def create_probes(system: System, settings: Mapping[str, Any]) -> dict[str, Probe]:
-    """Return the probes for the settings that `roles/observer/role.py` has written."""
+    """Return the probes for the settings that `meshctl/services/observer/files.py` renders."""
     name, peers = settings["name"], Peers(system, settings["name"], settings["hosts"])
     osds = OsdProbe(system, settings, peers)
     probes = {

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import meshctl.agent
 from meshctl.agent.host_processes import command_lines_of
-from meshctl.host.base import File, Files, Host, Result, text
+from meshctl.host.base import File, Files, Host, Result
 from meshctl.services.systemd.removal import erase
 from meshctl.services.systemd.resident import keep_running, retire, unit_file
 from meshctl.topology import Topology
@@ -79,7 +79,9 @@ class Installation:
 async def survey(host: Host) -> Installation:
     """Return the versions of the agent on a host."""
     commands, _, paths = (await host.query(["sh", "-c", _SURVEY, DIRECTORY, *_FORMER_PATHS])).stdout.partition("---\n")
-    used = {*_ARCHIVE.findall(commands), *[FORMER] * bool(_FORMER_COMMAND.search(commands))}
+    used = set(_ARCHIVE.findall(commands))
+    if _FORMER_COMMAND.search(commands):
+        used.add(FORMER)
     versions = {path: found[1] if (found := _ARCHIVE.match(path)) else FORMER for path in paths.split()}
     return Installation(frozenset(used), tuple(one for one in versions if versions[one] not in {*used, archive()[0]}))
 
@@ -95,11 +97,11 @@ async def run_service(host: Host, unit: str, unit_files: Files) -> bool:
     return enabled
 
 
-async def update_service(host: Host, unit: str) -> None:
-    """Let a service that runs another version of the agent run this one, with the settings that it has."""
+async def update_service(host: Host, unit: str, unit_files: Files) -> None:
+    """Give a service its files if it is installed with another version of the agent."""
     installed = await host.read(unit_file(unit)) or ""
-    if (updated := _ARCHIVE.sub(_path(archive()[0]), installed)) != installed:
-        await run_service(host, unit, {unit_file(unit): text(updated)})
+    if set(_ARCHIVE.findall(installed)) - {archive()[0]}:
+        await run_service(host, unit, unit_files)
 
 
 async def remove_service(host: Host, unit: str, *paths: str, reason: str) -> None:

@@ -1,0 +1,1 @@
+"""The service of the observer, which the roles `agent` and `observer` both write."""
