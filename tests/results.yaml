@@ -84,6 +84,6 @@ lab/upgrades/mirror_upgrades: {commit: 702def40ca3d, date: '2027-01-09 19:33:32'
 lab/upgrades/mixed_agents: {commit: e2a9fd2571c0, date: '2027-01-09 22:31:57', incus: 7.0.2, seconds: 314}
 lab/upgrades/takeover: {commit: faab4a01d2a0, date: '2027-01-10 01:12:46', incus: 6.0.4, seconds: 262}
 life/last_release: {commit: c78d6a1bc4e2, date: '2027-01-09 17:56:37', incus: 7.0.2, seconds: 2226}
-life/takeover_with_bypass: {failed_on: 2bf61641f866}
+life/takeover_with_bypass: {failed_on: a31bf002832c}
 unit/vagrant/machines: {commit: c78d6a1bc4e2, date: '2027-01-09 17:32:53', seconds: 38}
 vagrant/ordinary_user: {commit: b7d3014d5200, date: '2027-01-09 17:18:28', incus: 7.0.2, seconds: 6376}

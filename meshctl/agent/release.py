@@ -74,7 +74,10 @@ def list_open_disks(system: System) -> list[str]:
     table = mount_table.rows(mount_table.read(system, "/proc/1/mountinfo")) if clients else ()
     mounted = {row[2] for row in table if row[row.index("-") + 1] == "ceph"}
     machines = (f"the virtual machine with the process ID {pid}" for pid in machines_on_ceph(system))
-    return [*_mapped(system).values(), *machines, *["CephFS"] * (len(clients) > len(mounted))]
+    disks = [*_mapped(system).values(), *machines]
+    if len(clients) > len(mounted):
+        disks.append("CephFS")
+    return disks
 
 
 def running_containers(system: System) -> set[str]:

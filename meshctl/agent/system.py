@@ -385,7 +385,7 @@ class System:
         for command, answer in zip(commands, answers, strict=False):
             if answer["status"]:
                 raise OSError(f"ceph {command['prefix']}: {answer['error']}")
-        outputs = (answer["output"] * ("format" in one) for one, answer in zip(commands, answers, strict=False))
+        outputs = (answer["output"] if "format" in one else "" for one, answer in zip(commands, answers, strict=False))
         return [json.loads(output or "null") for output in outputs]
 
     def ceph_daemon(self, daemon: str, *commands: dict[str, Any]) -> list[Any]:

@@ -87,7 +87,7 @@ async def save_to_repository(upload: Upload, cluster: Cluster) -> None:
             "save_filesystem",
             tags=[*upload.tags, *tags(source=directory), _FOLLOWS_RENAMES],
             name=name,
-            snapshot=f"meshctl-backup-{upload.key}" * filesystems[name].snapshots,
+            snapshot=f"meshctl-backup-{upload.key}" if filesystems[name].snapshots else "",
             parent=trusted_parent(upload.parents.get(directory)),
             share=upload.share,
         )

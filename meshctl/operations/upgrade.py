@@ -144,7 +144,9 @@ def runbook(roles: Sequence[Role], offers: Offers) -> list[str]:
             how = "" if roles[0].topology.is_single_host else ", at once" if daemons.together else ", one by one"
             found.append(f"{daemons.name} on {', '.join(names)}{how}: {daemons.does}")
     ceph = (offer.changes["ceph-mon"] for offer in offers.values() if "ceph-mon" in offer.changes)
-    return found + [NEW_TYPE] * any(upstream(one.old) != upstream(one.new) for one in ceph)
+    if any(upstream(one.old) != upstream(one.new) for one in ceph):
+        found.append(NEW_TYPE)
+    return found
 
 
 def package_steps(roles: Sequence[Role], nodes: Sequence[Node], offers: Offers, *, at_once: bool = False) -> list[Step]:

@@ -64,7 +64,9 @@ def limits(topology: Topology) -> Iterator[tuple[str, str]]:
     found.multiple_hosts = {(project, disk.get("source", "")) for project, disk in disks if not disk.get("path")}
     for entry, one in zip(configured, found.instances, strict=True):
         device = device_against_migration(topology, entry)
-        effects = [f"it gets no live migration, because of its device {device}"] * bool(device)
+        effects = []
+        if device:
+            effects.append(f"it gets no live migration, because of its device {device}")
         if reason := mobility.bound_because(one, found):
             effects.append(f"it stays down during maintenance and after the loss of its host, because {reason}")
         elif reason := mobility.second_writer(one):

@@ -102,7 +102,9 @@ def findings(topology: Topology, seen: Mapping[str, Observation]) -> list[Findin
     """Return a finding for each faulty part. A part that several hosts see is listed once."""
     found: dict[tuple[str, str, str], Finding] = {}
     for host, one in seen.items():
-        for fault in _causes(one.record) if one.record else [_NO_RECORD] * one.installed:
+        if not one.record and not one.installed:
+            continue
+        for fault in _causes(one.record) if one.record else [_NO_RECORD]:
             key = (fault.issue, fault.part, "" if fault.issue in _SEEN_BY_ALL else host)
             found.setdefault(key, _finding(topology, host, fault))
     order = {name: place for place, name in enumerate(_ISSUES)}

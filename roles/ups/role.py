@@ -81,7 +81,7 @@ class UpsRole(Role):
             await removal.remove(node, host, cluster)
             return
         serves = ups.host == node.name
-        await software.install_for_section(host, cluster, "ups", [NUT_CLIENT, *[NUT_SERVER] * serves])
+        await software.install_for_section(host, cluster, "ups", [NUT_CLIENT, NUT_SERVER] if serves else [NUT_CLIENT])
         if not serves:
             await removal.remove_server(host, reason="the UPS is not connected to this host")
         written = await host.put({**self.render(node), **files.private(self.topology, ups, node, self._passwords)})

@@ -119,7 +119,10 @@ def mark_down(system: System, ballot: Ballot) -> MarkingHistory:
     record = replace(ballot.record, markings=(*earlier, now))
     record = replace(record, held=record.held or len(record.markings) >= MOST_MARKINGS)
     down = {"prefix": "osd down", "ids": [str(number) for number in ballot.running_osds()]}
-    system.ceph(down, record.store_command(ballot.name), *[_noup("set", ballot.name)] * record.held)
+    commands = [down, record.store_command(ballot.name)]
+    if record.held:
+        commands.append(_noup("set", ballot.name))
+    system.ceph(*commands)
     return record
 
 

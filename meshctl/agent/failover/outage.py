@@ -48,7 +48,9 @@ class Outage:
         self._is_only_cut_off = False
         self.disconnected = False
         """Whether this host has given up the peer, and closed all connections to it."""
-        self._steps = [self._hurry_monitors, self._await_election, self._mark, *[self._report_to_incus] * bool(delay)]
+        self._steps = [self._hurry_monitors, self._await_election, self._mark]
+        if delay:
+            self._steps.append(self._report_to_incus)
 
     def advance(self) -> None:
         """Take the steps that are due. A step returns whether it is complete, and is repeated if it raises OSError."""

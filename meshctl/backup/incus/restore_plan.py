@@ -155,9 +155,8 @@ def _merged_items(
         if keys or (named and one not in merged)
     ]
     if kept:
-        hint = ". To roll an instance back, add --roll-back" * (
-            named and any(one.kind == "instance" for one in existing)
-        )
+        can_roll_back = named and any(one.kind == "instance" for one in existing)
+        hint = ". To roll an instance back, add --roll-back" if can_roll_back else ""
         cluster.note(f"already present and not overwritten: {', '.join(kept)}{hint}")
     return merged
 

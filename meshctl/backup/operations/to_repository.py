@@ -225,7 +225,9 @@ class _Run:
         results = [one for one in self._parts.results if one.step.role not in {"spare", "resume", "compare"}]
         contents = manifest(cluster, upload.configuration, results)
         unsaved = sorted(name or "the images" for name in {*upload.guests, *upload.selection.only} - {*saved})
-        missing = (*[f"no backup of {', '.join(unsaved)}"] * bool(unsaved), *contents.missing)
+        missing = contents.missing
+        if unsaved:
+            missing = (f"no backup of {', '.join(unsaved)}", *missing)
         at = f"{datetime.fromisoformat(upload.stamp):%Y-%m-%d %H:%M:%S} UTC"
         return replace(contents, stamp=upload.stamp, at=at, missing=missing)
 

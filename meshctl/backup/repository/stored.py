@@ -60,7 +60,9 @@ class Stored(Saved):
 
 
 def packages(destination: Access | str) -> list[str]:
-    return [*RESTIC, *[RCLONE] * str(destination).startswith("restic:rclone:")]
+    if str(destination).startswith("restic:rclone:"):
+        return [*RESTIC, RCLONE]
+    return list(RESTIC)
 
 
 async def _read_record(worker: Worker, point: Point) -> tuple[str, bytes]:

@@ -22,7 +22,8 @@ def _mounted(name: str, snapshot: str = "") -> Iterator[Path]:
     with mounts.mount_point() as source, mounts.mount_point() as parent, ExitStack() as stack:
         stack.enter_context(mounts.served(["ceph-fuse", "-f", *options, str(source)], source))
         shown = source / ".snap" / snapshot if snapshot else source
-        for directory in [shown] * bool(snapshot) + [parent / FILES]:
+        directories = [shown, parent / FILES] if snapshot else [parent / FILES]
+        for directory in directories:
             if directory.exists():
                 directory.rmdir()
             directory.mkdir()

@@ -215,6 +215,9 @@ def connect(access: Mapping[str, Any]) -> Iterator[Restic]:
             "RESTIC_PROGRESS_FPS": "1",
             "TMPDIR": str(cache),
         }
-        options = [f"--cacert={private}/ca_certificate"] * ("ca_certificate" in access["files"])
-        options += [f"--limit-upload={max(1, access['limit'] >> 10)}"] * bool(access["limit"])
+        options = []
+        if "ca_certificate" in access["files"]:
+            options.append(f"--cacert={private}/ca_certificate")
+        if access["limit"]:
+            options.append(f"--limit-upload={max(1, access['limit'] >> 10)}")
         yield Restic(options, environment, cache)

@@ -55,8 +55,11 @@ def _operation(options: Options, topology: Topology, place: str, given: Mapping[
 def write(options: Options, topology: Topology, place: str, given: Mapping[str, Any]) -> int:
     operation = _operation(options, topology, place, given)
     words = [f"--out={place}", *(f"--{key}={one}" for key in ("only", "exclude", "without") for one in given[key])]
-    words += [f"--to={one}" for one in given["recipients"]] + [f"--keep={given['keep']}"] * bool(given["keep"])
-    words += [f"--limit={given['limit'] // 125}kbit"] if given["limit"] else []
+    words += [f"--to={one}" for one in given["recipients"]]
+    if given["keep"]:
+        words.append(f"--keep={given['keep']}")
+    if given["limit"]:
+        words.append(f"--limit={given['limit'] // 125}kbit")
     if given["new_repository"]:
         words.append("--new-repository")
     if given["new_password"]:

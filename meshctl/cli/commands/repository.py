@@ -72,7 +72,7 @@ def list_backups(options: Options, topology: Path, place: str, name: str) -> int
     inventory = in_repository(options, _load(topology), place, read)
     if inventory.unreadable or inventory.marks_of_damage:
         echo("warning: the repository is damaged; `meshctl repository repair` names what is lost", err=True)
-    names = _known_guests(inventory, [name] * bool(name))
+    names = _known_guests(inventory, [name] if name else [])
     points = [one for one in inventory.points if one.guests.keys() >= {*names}]
     if options.json:
         facts = ((one, sorted(filter(None, one.guests))) for one in points)

@@ -85,8 +85,11 @@ def restore_backup(
         raise UsageError("--roll-back needs --only", advice="Name each instance that must be rolled back with --only.")
     loaded = load(topology) if topology.exists() else None
     asking = loaded and must_ask(options, yes=yes)
-    more = [f"--only={name}" for name in only] + ([f"--passphrase-file={passphrase_file}"] if passphrase_file else [])
-    more += ["--roll-back"] * roll_back
+    more = [f"--only={name}" for name in only]
+    if passphrase_file:
+        more.append(f"--passphrase-file={passphrase_file}")
+    if roll_back:
+        more.append("--roll-back")
     if isinstance(archive, str):
         saved = _open_repository(options, loaded, archive, only, at)
         contents, operation = saved.contents, RestoreBackup([saved], incomplete=saved.incomplete)

@@ -95,7 +95,9 @@ def upgrade(
             return 0
         question = question if steps else "Clean up after interrupted runs and evacuations in"
     announced = _with_announcement(options, loaded, operation, question, yes=yes)
-    flags = " --backports" * backports + " --allow-untested" * allow_untested
+    flags = " --backports" if backports else ""
+    if allow_untested:
+        flags += " --allow-untested"
     return converge.run(converge.Job("upgrade", loaded, options, announced, flags, VERDICTS))
 
 

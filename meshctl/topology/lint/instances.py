@@ -98,7 +98,9 @@ def instance_devices(topology: Topology) -> Iterator[Hit]:
     """
     for where, entry in _entries(topology):
         section = entry.section
-        names = [*section.disks, *section.networks, *section.devices, *[ISO] * bool(section.iso)]
+        names = [*section.disks, *section.networks, *section.devices]
+        if section.iso:
+            names.append(ISO)
         for name in dict.fromkeys(name for name in names if names.count(name) > 1):
             yield where, f"two devices are called {name}; rename one of them"
         for name in (name for name, device in section.devices.items() if "type" not in device):

@@ -75,7 +75,11 @@ def backup_destination(topology: Topology) -> Iterator[Hit]:
             yield (*where, "to"), f"{timer.to} is named twice; give each destination one schedule"
         seen.add(timer.to.rstrip("/"))
         if not timer.is_repository:
-            keys = (given - _OF_ARCHIVES).union(["keep"] * timer.keep.has_periods, ["to"] * (name != "backup"))
+            keys = set(given - _OF_ARCHIVES)
+            if timer.keep.has_periods:
+                keys.add("keep")
+            if name != "backup":
+                keys.add("to")
             yield from (
                 ((*where, key), f"this needs a repository; write `to: restic:{timer.to}`") for key in sorted(keys)
             )
