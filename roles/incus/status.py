@@ -31,6 +31,7 @@ from meshctl.services import incus as incusapi
 from meshctl.services.incus import Member, Resource
 from meshctl.services.incus.database import select
 from meshctl.services.parsing import parse_output
+from meshctl.services.systemd.units import has_exited
 from meshctl.topology import Topology
 
 from . import checks as gate
@@ -99,15 +100,22 @@ async def condition(cluster: Cluster) -> Condition:
     """Return the health of Incus, querying each daemon first and the global database afterwards."""
     journals = asyncio.create_task(cluster.each(lambda _node, host: answer_or_error(damaged.reason(host))))
     versions = asyncio.create_task(cluster.each(lambda _node, host: answer_or_error(outdated.is_behind(host))))
+    exits = asyncio.create_task(cluster.each(lambda _node, host: answer_or_error(has_exited(host, SERVICE))))
     queries = {
         node.name: asyncio.create_task(answer_or_error(_daemon(cluster.topology, cluster.host(node))))
         for node in cluster.topology.nodes
     }
     reasons = {name: line for name, line in split(await journals)[0].items() if line}
     behind = [name for name, is_behind in split(await versions)[0].items() if is_behind and name not in reasons]
-    for name in (*reasons, *behind):  # It will not answer, and waiting would leave no time for the global database.
+    exited = [name for name, is_gone in split(await exits)[0].items() if is_gone]
+    for name in {
+        *reasons,
+        *behind,
+        *exited,
+    }:  # It will not answer, and waiting would leave no time for the global database.
         queries.pop(name).cancel()
     daemons, silent = split({name: await task for name, task in queries.items()})
+    silent |= dict.fromkeys(exited, Part(State.BROKEN, "Incus has exited"))
     silent |= dict.fromkeys(reasons, Part(State.BROKEN, "the host's Incus database is damaged"))
     silent |= dict.fromkeys(behind, Part(State.BROKEN, "the host has missed an upgrade of Incus"))
     found = no_answer(silent)

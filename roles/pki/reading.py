@@ -9,6 +9,8 @@ from meshctl.host.base import Host
 from meshctl.pki.ca import Authority
 from meshctl.pki.certs import bundle
 from meshctl.services import tls
+from meshctl.services.incus import daemon
+from meshctl.services.systemd.units import has_exited
 
 from .parse import HostCertificates
 
@@ -58,6 +60,8 @@ async def certificates(host: Host) -> dict[str, str]:
 
 async def _read_setting(host: Host, argv: list[str]) -> str | None:
     """Return an Incus setting, or None if Incus fails or hangs, as it does when its own certificate has expired."""
+    if await has_exited(host, daemon.UNIT):
+        return None
     try:
         result = await host.query(argv, ok=None)
     except CommandTimeout:

@@ -1,7 +1,7 @@
 """Query and start systemd units, and explain why they failed."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
@@ -151,9 +151,9 @@ _ERROR_LINE = re.compile(
 _SYSTEMD = re.compile(r"^\S+\.(service|socket): |^(Start|Stopp)(ed|ing) |^Failed to start \S+\.service")
 """Matches systemd's own log lines about a unit, which do not explain why the unit failed."""
 
+_FAILURE_PROPERTIES = "ActiveState,SubState,Result,LoadState,MainPID,NRestarts"
 _FAILURE_SCRIPT = (
-    'systemctl show -p ActiveState,SubState,Result,LoadState -- "$1"; echo; '
-    'journalctl -q -b -u "$1" -n 40 -o cat --no-pager'
+    f'systemctl show -p {_FAILURE_PROPERTIES} -- "$1"; echo; journalctl -q -b -u "$1" -n 40 -o cat --no-pager'
 )
 
 
@@ -170,7 +170,7 @@ class UnitFailure:
     load: str = "loaded"
     """The unit's LoadState, such as `loaded`, `not-found` or `masked`."""
     restarts: bool = False
-    """Whether the daemon has exited and systemd waits to start it again."""
+    """Whether the daemon has exited, and systemd has not started its next process yet."""
     runs_from_unit_file: bool = False
     """Whether the unit is active and still has its file. A daemon can outlive the removal of its package."""
 
@@ -183,6 +183,22 @@ async def unit_failure(host: Host, unit: str) -> UnitFailure:
     argv = ["sh", "-c", _FAILURE_SCRIPT, "sh", unit]
     result = await host.query(argv, ok=None)
     return parse_output(host.name, argv, parse_failure, result.stdout)
+
+
+async def has_exited(host: Host, unit: str) -> bool:
+    """Return whether a daemon has exited and awaits its restart. Requests to its socket then hang."""
+    argv = ["systemctl", "show", "-p", _FAILURE_PROPERTIES, "--", unit]
+    result = await host.query(argv, ok=None)
+    return parse_output(host.name, argv, parse_failure, result.stdout).restarts
+
+
+def _awaits_restart(fields: Mapping[str, str]) -> bool:
+    """Return whether a daemon has exited. Its unit may be in ExecStartPre or ExecStartPost, which can take long."""
+    if fields.get("SubState", "").startswith("auto-restart"):
+        return True
+    lacks_process = fields.get("ActiveState") == "activating" and fields.get("MainPID") == "0"
+    has_failed_before = fields.get("Result") != "success" or fields.get("NRestarts") != "0"
+    return lacks_process and has_failed_before
 
 
 @parser
@@ -201,6 +217,6 @@ def parse_failure(output: str) -> UnitFailure:
         state=state,
         lines=tuple((errors or lines)[-_LINES:]),
         load=load,
-        restarts=fields.get("SubState", "").startswith("auto-restart"),
+        restarts=_awaits_restart(fields),
         runs_from_unit_file=(active, load) == ("active", "loaded"),
     )

@@ -72,6 +72,27 @@ def test_watching(cluster: Lab) -> None:
 
 
 @pytest.mark.long
+def test_an_incus_that_exits_at_every_start_is_a_fault_and_not_late(cluster: Lab) -> None:
+    wait_for_status(cluster)
+    drop_in = "/run/systemd/system/incus.service.d/exits.conf"
+    undo = f"rm -f {drop_in}; systemctl daemon-reload"
+    cluster.ssh("node2", f"systemd-run -q --on-active=600 sh -c '{undo}'")
+    try:
+        cluster.ssh(
+            "node2",
+            f"printf '[Service]\\nExecStart=\\nExecStart=/bin/false\\n' | install -D -m 644 /dev/stdin {drop_in} && "
+            "systemctl daemon-reload && systemctl kill --kill-whom=main --signal=KILL incus",
+        )
+        report = wait_for_status(cluster, lambda report: "2 of 3 members online" in layer(report, "incus"))
+        assert report["verdict"] == "degraded"
+        assert report["nodes"]["node2"]["layers"]["incus"] == {"state": "broken", "detail": "Incus has exited"}
+        assert "late-host" not in str(report["issues"])
+    finally:
+        cluster.ssh("node2", undo)
+    wait_for_status(cluster)
+
+
+@pytest.mark.long
 def test_a_host_that_is_off_and_then_no_quorum(cluster: Lab) -> None:
     wait_for_status(cluster)
     cluster.ok("lab", "power-off", cluster.topology, "node3")

@@ -45,6 +45,6 @@ async def test_certificate_files_are_read_while_incus_hangs() -> None:
     def hang() -> None:
         raise CommandTimeout("node1", ["incus"], 5)
 
-    host = FakeHost().on("incus config get *", then=hang)
+    host = FakeHost().on("systemctl show *").on("incus config get *", then=hang)
     await host.put({"/var/lib/incus/server.crt": text(keyed("node1")[0])})
     assert list(await certificates(host)) == ["/var/lib/incus/server.crt"]
