@@ -52,7 +52,7 @@ lab/network/deadman: {commit: faab4a01d2a0, date: '2027-01-10 01:08:22', incus: 
 lab/network/hotplug: {commit: 31980c25eb1b, date: '2027-01-09 19:19:09', seconds: 154}
 lab/network/ipv6_only: {commit: 769c800aaf08, date: '2027-01-09 20:08:00', incus: 7.0.2, seconds: 257}
 lab/network/ipv6_uplink: {commit: 5ad09b819aa3, date: '2027-01-09 11:01:45', incus: 7.0.2, seconds: 396}
-lab/network/lan_guests: {failed_on: 2b670d11ce06}
+lab/network/lan_guests: {failed_on: a31bf002832c}
 lab/network/leases: {commit: 31980c25eb1b, date: '2027-01-09 19:12:59', seconds: 30}
 lab/network/links: {commit: 133a16a6c117, date: '2027-01-09 14:20:02', incus: 7.0.2, seconds: 260}
 lab/network/mesh: {commit: 3a3622473f17, date: '2027-01-10 08:52:32', incus: 7.0.2, seconds: 742}

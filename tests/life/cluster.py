@@ -80,6 +80,12 @@ class Cluster:
             lambda: [] if bool(self.workload.request(self.guests["web"], "state", 81)) == allowed else wrong, 30
         )
 
+    def check_no_agent_crashed(self, since):
+        """Check the logs of meshctl's services. systemd restarts them, so a later look at the units misses a crash."""
+        for host in self.hosts:
+            log = self.lab.ssh(host, f"journalctl -q -o cat --since=@{since:.0f} -u 'meshctl-*'")
+            assert "Traceback" not in log, f"{host}: {log[log.index('Traceback') :][:3000]}"
+
     def check_degraded(self, *down):
         """Check the guests while a fault lasts or hosts are out of service."""
         self.checker.check_guests(may_restart=self.may_restart, down=down)

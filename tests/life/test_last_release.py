@@ -30,6 +30,7 @@ class Takeover(Life):
         owner.source, since = ROOT, time.time()
         assert owner.operate("bootstrap")["changed"]
         cluster.checker.check_guests()  # This fails if any guest has booted again.
+        cluster.check_no_agent_crashed(since)
         pauses = {name: history.longest_pause(one.mac, "root", since) for name, one in cluster.guests.items()}
         self.say(f"  the longest pauses: {', '.join(f'{name} {pause:.1f} s' for name, pause in pauses.items())}")
         assert max(pauses.values()) < LONGEST_PAUSE, pauses

@@ -57,6 +57,7 @@ def take_over(cluster):
     cluster.owner.source, since = ROOT, time.time()
     assert cluster.owner.operate("bootstrap")["changed"]
     cluster.say(f"  the longest pause was {steps.describe_pause(cluster, cluster.guests, since)}")
+    cluster.check_no_agent_crashed(since)
     assert not down_osds(cluster)
     log = cluster.lab.ssh(BYPASSED_HOST, f"journalctl -o cat --since=@{since:.0f} -u {record.UNIT}")
     assert f"osd.{osd} may come up again, because its disk answers well" in log
