@@ -27,7 +27,7 @@ lab/diagnosis/page: {commit: edd8ce904166, date: '2027-01-10 00:23:46', incus: 7
 lab/diagnosis/page_server: {commit: c78d6a1bc4e2, date: '2027-01-09 18:04:53', seconds: 91}
 lab/diagnosis/past: {commit: 5ad09b819aa3, date: '2027-01-09 11:15:26', incus: 7.0.2, seconds: 233}
 lab/diagnosis/remedies: {failed_on: 2b670d11ce06}
-lab/diagnosis/status: {commit: be5b74eefa9b, date: '2027-01-09 22:44:04', incus: 7.0.2, seconds: 305}
+lab/diagnosis/status: {commit: 0b3f8b739833, date: '2027-01-10 11:18:06', incus: 7.0.2, seconds: 441}
 lab/diagnosis/why: {commit: ddfc775c1ab7, date: '2027-01-10 04:15:24', incus: 7.0.2, seconds: 1575}
 lab/healing/crashes_single: {commit: b607455d9223, date: '2027-01-09 20:36:46', incus: 7.0.2, seconds: 644}
 lab/healing/killed_drill: {commit: 5ad09b819aa3, date: '2027-01-09 10:44:50', incus: 7.0.2, seconds: 593}
@@ -84,6 +84,6 @@ lab/upgrades/mirror_upgrades: {commit: 702def40ca3d, date: '2027-01-09 19:33:32'
 lab/upgrades/mixed_agents: {commit: e2a9fd2571c0, date: '2027-01-09 22:31:57', incus: 7.0.2, seconds: 314}
 lab/upgrades/takeover: {commit: faab4a01d2a0, date: '2027-01-10 01:12:46', incus: 6.0.4, seconds: 262}
 life/last_release: {commit: c78d6a1bc4e2, date: '2027-01-09 17:56:37', incus: 7.0.2, seconds: 2226}
-life/takeover_with_bypass: {failed_on: a31bf002832c}
+life/takeover_with_bypass: {commit: 4582ce73198b, date: '2027-01-10 11:29:51', incus: 6.0.4, seconds: 702}
 unit/vagrant/machines: {commit: c78d6a1bc4e2, date: '2027-01-09 17:32:53', seconds: 38}
 vagrant/ordinary_user: {commit: b7d3014d5200, date: '2027-01-09 17:18:28', incus: 7.0.2, seconds: 6376}

@@ -17,7 +17,6 @@ lab/network/uplink: 395
 life/agent_migration: 763
 life/first_week: 951
 life/verdicts: 2660
-life/takeover_with_bypass: 492
 
 # These were measured with Incus 7.0 on two cores. The first is the sum of its tests, which ran one by one.
 kernel/busy_host: 2900
