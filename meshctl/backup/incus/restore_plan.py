@@ -2,6 +2,7 @@
 
 import asyncio
 import shlex
+import uuid
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -217,17 +218,19 @@ def is_unfinished(there: Item) -> bool:
 def _without_duplicate_identity(item: Item, there: Iterable[Item]) -> Item:
     """Return the archived instance without any UUID or address that an existing instance already uses.
 
-    Such a conflict occurs, for example, if the original instance still exists under a new name.
+    Such a conflict occurs, for example, if the original instance still exists under a new name. The restored one then
+    gets a new UUID, because Incus 7 cannot start an instance in an OVN network without one.
     """
     if item.kind != "instance":
         return item
     others = [one.body["config"] or {} for one in there if one.kind == "instance" and one != item]
     config = item.body["config"]
-    twin = config.get(_UUID) in {one.get(_UUID) for one in others}
     taken = {value for one in others for key, value in one.items() if key.endswith(ADDRESSES)}
-    dropped = {key for key in config if twin and (key.startswith(_UUID) or key.endswith(".hwaddr"))}
-    dropped |= {key for key, value in config.items() if key.endswith(ADDRESSES) and value in taken}
-    return replace(item, body={**item.body, "config": {key: config[key] for key in config if key not in dropped}})
+    kept = {key: value for key, value in config.items() if not (key.endswith(ADDRESSES) and value in taken)}
+    if config.get(_UUID) in {one.get(_UUID) for one in others}:
+        kept = {key: value for key, value in kept.items() if not key.endswith(".hwaddr")}
+        kept |= dict.fromkeys((_UUID, f"{_UUID}.generation"), str(uuid.uuid4()))
+    return replace(item, body={**item.body, "config": kept})
 
 
 def _disk(item: Item, image: Image, images: Sequence[Mapping[str, Image]], pools: Pools) -> ImageToRestore:

@@ -215,5 +215,5 @@ def _instance_statements(item: Item) -> list[str]:
     """
     instance, config, template = object_id(item), item.body["config"], "volatile.apply_template"
     kept = {key: config[key] for key in config if key in {*_IDENTITY, template} or key.endswith((ADDRESSES, ".hwaddr"))}
-    surplus = [UNFINISHED, template, *ADDRESS_KEYS, *([] if _IDENTITY[0] in config else ["volatile.uuid%"])]
+    surplus = [UNFINISHED, template, *ADDRESS_KEYS]
     return [database.date_instance(instance, item.body["created_at"]), *database.replace_keys(instance, kept, surplus)]
