@@ -55,14 +55,14 @@ async def plan_restore(cluster: Cluster, chain: Sequence[Saved], only: Sequence[
     merged = _merged_items(cluster, [one for one in wanted if one not in lacking], existing, named=bool(only))
     _note_kept_volumes(cluster, lacking, archived, missing)
     exported, newest = streams.directories(chain[-1]), {(one.pool, one.name): one for one in images[-1].values()}
-    imports = [_without_duplicate_identity(one, existing) for one in lacking if one.export in exported]
+    imports = [without_duplicate_identity(one, existing) for one in lacking if one.export in exported]
     with_data = {one for one in lacking if one in imports or _has_data(one, newest, [*existing, *imports])}
     disks: dict[Item, list[ImageToRestore]] = {merged[one]: [] for one in wanted if one in merged}
     for item in (one for one in lacking if one not in imports):
         if item.kind == "network" and item.body["type"] != "ovn":
             cluster.note(f"{item} is not restored: add it to the topology, with its settings for each host")
         elif item in with_data:
-            disks[_without_duplicate_identity(item, existing)] = [
+            disks[without_duplicate_identity(item, existing)] = [
                 _disk(item, newest[item.pool, name], images, pools) for name in item.images
             ]
         elif drivers.get(item.pool) == "cephfs":
@@ -215,7 +215,7 @@ def is_unfinished(there: Item) -> bool:
     return UNFINISHED in (there.body.get("config") or {}) and not used
 
 
-def _without_duplicate_identity(item: Item, there: Iterable[Item]) -> Item:
+def without_duplicate_identity(item: Item, there: Iterable[Item]) -> Item:
     """Return the archived instance without any UUID or address that an existing instance already uses.
 
     Such a conflict occurs, for example, if the original instance still exists under a new name. The restored one then
