@@ -2,6 +2,7 @@
 installer/bmc: {commit: f75f9e251192, date: '2027-01-05 16:21:22', seconds: 66}
 lab/backup/archives: {failed_on: 4582ce73198b}
 lab/backup/defaults: {commit: 5ad09b819aa3, date: '2027-01-09 10:38:39', incus: 7.0.2, seconds: 517}
+lab/backup/old_release: {commit: 4c741c66ca69, date: '2027-01-10 12:10:53', incus: 6.0.4, seconds: 2196}
 lab/backup/repository: {commit: de6aa245e2e0, date: '2027-01-09 23:50:20', incus: 7.0.2, seconds: 2591}
 lab/bootstrap/bare: {commit: de6aa245e2e0, date: '2027-01-09 23:07:06', seconds: 36}
 lab/bootstrap/bootstrap: {commit: edd8ce904166, date: '2027-01-10 00:18:34', incus: 7.0.2, seconds: 854}

@@ -24,7 +24,6 @@ lab/maintenance/ordinary_events: 814
 
 # These are model-labelled estimates, from the times of the files whose tests they contain and from their number of labs.
 lab/backup/archives: 1080
-lab/backup/old_release: 840
 lab/backup/rehearse: 2539
 lab/backup/repository_servers: 1340
 lab/backup/total_loss: 3300
