@@ -22,6 +22,8 @@ from tests.unit.cli.schemas import check
 
 pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.stages]
 
+SOUTHBOUND_LOG = "ovn-appctl -t /run/ovn/ovnsb_db.ctl cluster/status OVN_Southbound | grep ^Log:"
+SOUTHBOUND_IS_QUIET = f'before=$({SOUTHBOUND_LOG}) && sleep 5 && [ "$({SOUTHBOUND_LOG})" = "$before" ]'
 MADE = """set -e; exec </dev/null
 incus project create shop -c features.images=false -c restricted=true
 incus profile device add default root disk path=/ pool=remote size=1GiB --project shop
@@ -145,6 +147,9 @@ def test_a_backup_is_whole_and_what_is_in_it_can_be_used(lab, identity, tmp_path
     lab.ssh("node1", "cat >/root/monmap", given=(plain / "ceph/monmap").read_bytes())
     assert lab.ssh("node1", "monmaptool --print /root/monmap").count("mon.node") == 3
     lab.ssh("node1", "ovsdb-client restore unix:/run/ovn/ovnnb_db.sock OVN_Northbound </root/nb.db")
+    for node in NODES:
+        lab.ssh(node, "systemctl restart ovn-controller")
+    until(lab, "node1", SOUTHBOUND_IS_QUIET, 120)
     lab.ok("verify", lab.topology)
 
 
