@@ -108,11 +108,8 @@ async def condition(cluster: Cluster) -> Condition:
     reasons = {name: line for name, line in split(await journals)[0].items() if line}
     behind = [name for name, is_behind in split(await versions)[0].items() if is_behind and name not in reasons]
     exited = [name for name, is_gone in split(await exits)[0].items() if is_gone]
-    for name in {
-        *reasons,
-        *behind,
-        *exited,
-    }:  # It will not answer, and waiting would leave no time for the global database.
+    # These daemons will not answer, and waiting would leave no time for the global database.
+    for name in {*reasons, *behind, *exited}:
         queries.pop(name).cancel()
     daemons, silent = split({name: await task for name, task in queries.items()})
     silent |= dict.fromkeys(exited, Part(State.BROKEN, "Incus has exited"))
