@@ -77,7 +77,7 @@ def test_one_survivor_goes_on_with_the_data(lab, tmp_path):
 
 def test_doctor_and_recover_end_a_stall_of_the_only_copies(lab):
     assert "laggy" in lab.ssh("node3", STALL)
-    found = doctor(lab)
+    found = json.loads(lab.call("-o", "json", "doctor", lab.topology).stdout)
     cause, *effects = [(one["issue"], one["host"]) for one in found["issues"]]
     assert cause == ("stalled-single-copy", "node3")
     assert effects in ([], [("writes-stalled", "node3")])  # The observer's test write may not have timed out yet.

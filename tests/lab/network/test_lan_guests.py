@@ -10,7 +10,6 @@ from contextlib import contextmanager
 import pytest
 
 from meshctl.lab.dhcp import NAME as PC
-from tests.lab.advice import wait_for_doctor
 from tests.lab.conftest import running_lab
 from tests.lab.guests import instances, process_id, until, wait_for
 from tests.lab.network import ansible_page, bridge_filter
@@ -209,7 +208,12 @@ def test_everything_survives_the_loss_of_the_guests_host(lab):
         assert_names_and_filters_work(lab)
     lab.ssh("node3", "systemctl stop vrrp")
     until(lab, "node2", "grep watching /run/meshctl-healing/state", 400)
-    wait_for_doctor(lab, seconds=400)
+    wait_for(
+        "a healthy cluster",
+        lambda: lab.call("doctor", lab.topology),
+        400,
+        accept=lambda done: done.returncode == 0,
+    )
 
 
 def test_the_name_server_is_removed_with_its_key(lab):
